@@ -31,6 +31,7 @@ mod pod;
 pub mod production;
 pub mod protected;
 mod sandbox;
+mod stalls;
 pub mod storage_class;
 mod strict_writer;
 mod upgrade;

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use api::v1beta1::Cluster;
+use futures::future::LocalBoxFuture;
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::{Namespace, Pod, ServiceAccount};
 use kube::api::{DeleteParams, ListParams, PostParams};
@@ -14,6 +15,7 @@ use super::{
     cluster::TestCluster,
     dump, operator,
     pod::node_of,
+    stalls,
     wait::{Poll, TIMEOUT, request, until},
 };
 use crate::localkube::{LocalKube, ProcessFault, node::QUIET};
@@ -39,6 +41,22 @@ impl Sandbox {
         let client = client().await?;
         operator::ensure_deployed(&kube, &client).await.context("deploying the operator")?;
         Self::run_in(kube, client, name, scenario).await
+    }
+
+    /// As [`Sandbox::run`], for changes that succeed without a person: no Cluster may ever be `Stalled`.
+    pub async fn run_unaided(
+        name: &str,
+        scenario: impl AsyncFnOnce(&Sandbox) -> Result<()>,
+    ) -> Result<()> {
+        Self::run(name, async |sandbox| sandbox.never_stalled(scenario(sandbox)).await).await
+    }
+
+    /// Runs `steps`, and fails if a Cluster of this namespace is `Stalled` at any moment meanwhile.
+    pub fn never_stalled<'a>(
+        &self,
+        steps: impl Future<Output = Result<()>> + 'a,
+    ) -> LocalBoxFuture<'a, Result<()>> {
+        Box::pin(stalls::forbid(self.api(), Box::pin(steps)))
     }
 
     /// As [`Sandbox::run`], without deploying the operator that all scenarios share.

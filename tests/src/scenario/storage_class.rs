@@ -7,6 +7,7 @@ use kube::{Api, Client};
 use serde_json::{Value, json};
 
 use super::names::MANAGER;
+use super::sandbox::Sandbox;
 use super::wait::request;
 use crate::localkube::layout::PROVISIONER;
 
@@ -18,6 +19,15 @@ pub async fn second_class(client: &Client) -> Result<&'static str> {
 /// A class whose volumes stay in the zone of their first pod. Returns its name.
 pub async fn zonal_class(client: &Client) -> Result<&'static str> {
     create(client, "zonal", "WaitForFirstConsumer").await
+}
+
+/// Creates the class that has the name of this namespace, and is deleted with it.
+pub async fn own_class(sandbox: &Sandbox) -> Result<()> {
+    let class = json!({
+        "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "provisioner": PROVISIONER,
+        "metadata": {"name": sandbox.namespace(), "ownerReferences": [sandbox.owner().await?]},
+    });
+    sandbox.kubectl(&["create", "-f", "-"], &class.to_string()).await.map(drop)
 }
 
 /// Creates the class unless it exists. It stays, because it must outlive a lost namespace.

@@ -37,7 +37,7 @@ pub(crate) async fn served_by(sandbox: &Sandbox, cluster: &str) -> Result<BTreeS
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn a_learner_is_never_behind_the_client_service() -> Result<()> {
-    Sandbox::run("learner", async |sandbox| {
+    Sandbox::run_unaided("learner", async |sandbox| {
         let cluster = sandbox.cluster("pupil", json!({"size": 1})).await?;
         let voter = cluster.ready(1).await?.names();
         cluster.change(json!({"size": 2})).await?;

@@ -24,7 +24,7 @@ const NAME: &str = "etcd.example.com";
 #[tokio::test]
 async fn applications_write_with_their_secret_also_while_authentication_is_switched_on()
 -> Result<()> {
-    Sandbox::run("connection", async |sandbox| {
+    Sandbox::run_unaided("connection", async |sandbox| {
         let service =
             json!({"type": "NodePort", "annotations": {"example.com/a": "b"}, "names": [NAME]});
         let spec = json!({"size": 3, "TLS": {"auto": {}}, "service": service});

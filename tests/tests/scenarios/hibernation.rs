@@ -17,7 +17,7 @@ use crate::storage::storage;
 
 #[tokio::test]
 async fn a_cluster_on_volumes_returns_with_every_acknowledged_write() -> Result<()> {
-    Sandbox::run("hibernate", async |sandbox| {
+    Sandbox::run_unaided("hibernate", async |sandbox| {
         let spec = json!({"size": 3, "storage": storage("512Mi")});
         let cluster = sandbox.cluster("kv", spec).await?;
         let before = cluster.ready(3).await?;
@@ -34,7 +34,7 @@ async fn a_cluster_on_volumes_returns_with_every_acknowledged_write() -> Result<
 #[ignore = "runs with --all"]
 async fn a_cluster_without_volumes_returns_from_its_last_backup_with_every_acknowledged_write()
 -> Result<()> {
-    Sandbox::run("hibernate-pods", async |sandbox| {
+    Sandbox::run_unaided("hibernate-pods", async |sandbox| {
         let spec = json!({"size": 3, "TLS": {"auto": {}}});
         let cluster = filled_with(sandbox, "kv", spec, &BackupStore::Volume).await?.as_root();
         cluster.change(json!({"auth": {"enabled": true}})).await?;
@@ -69,17 +69,21 @@ async fn ten_hibernations(name: &str, spec: Value) -> Result<()> {
         let cluster = filled_with(sandbox, "kv", spec, &BackupStore::Volume).await?;
         let before = keys(&cluster).await?;
         let writer = cluster.writer();
-        for night in 1..=10 {
-            writer.wait_for_puts(20).await?;
-            cluster.change(json!({"hibernated": true})).await?;
-            kill_one_within(sandbox, 2_000).await?;
-            cluster.phase(Phase::Hibernated).await?;
-            cluster.change(json!({"hibernated": false})).await?;
-            kill_one_within(sandbox, 8_000).await?;
-            cluster.ready(3).await?;
-            same_keys(&cluster, &before).await?;
-            sandbox.say(&format!("back from hibernation {night}"));
-        }
+        let nights = async {
+            for night in 1..=10 {
+                writer.wait_for_puts(20).await?;
+                cluster.change(json!({"hibernated": true})).await?;
+                kill_one_within(sandbox, 2_000).await?;
+                cluster.phase(Phase::Hibernated).await?;
+                cluster.change(json!({"hibernated": false})).await?;
+                kill_one_within(sandbox, 8_000).await?;
+                cluster.ready(3).await?;
+                same_keys(&cluster, &before).await?;
+                sandbox.say(&format!("back from hibernation {night}"));
+            }
+            Ok(())
+        };
+        sandbox.never_stalled(nights).await?;
         writer.finish().await.map(drop)
     })
     .await

@@ -16,8 +16,8 @@ use tests::scenario::{
 use tests::writer::{Writer, check};
 
 use crate::data::{
-    all_keys, backup_now, backup_of, fill, filled, in_a_bucket, is_logged, lose, on_a_volume,
-    restore_server_is_gone,
+    all_keys, backup_now, backup_of, fill, filled, is_logged, lose, on_a_volume,
+    restore_server_is_gone, unaided_in_a_bucket,
 };
 use crate::recovery::sidecar_template;
 use crate::storage::storage;
@@ -40,7 +40,7 @@ pub(crate) async fn has_passwords(cluster: &TestCluster) -> Result<()> {
 #[tokio::test]
 async fn a_protected_cluster_is_rolled_back_and_that_is_undone_without_losing_a_write() -> Result<()>
 {
-    in_a_bucket("in-place", async |sandbox, store| {
+    unaided_in_a_bucket("in-place", async |sandbox, store| {
         let protection = Protection::start(sandbox, store).await?;
         let mut fields = protection.fields()?;
         fields.as_object_mut().context("fields")?.remove("drill");

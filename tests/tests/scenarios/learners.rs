@@ -16,7 +16,7 @@ const VERSION: &str = "3.5.17";
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn a_learner_that_calls_itself_ready_gets_no_clients() -> Result<()> {
-    Sandbox::run("learner", async |sandbox| {
+    Sandbox::run_unaided("learner", async |sandbox| {
         let cluster = sandbox.cluster("kv", json!({"size": 1, "version": VERSION})).await?;
         let voter = cluster.ready(1).await?.pods.remove(0);
         cluster.change(json!({"size": 2})).await?;

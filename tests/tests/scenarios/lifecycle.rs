@@ -204,7 +204,7 @@ async fn a_cluster_recreated_at_once_under_its_name_is_a_new_etcd_cluster() -> R
 
 #[tokio::test]
 async fn a_paused_cluster_is_left_alone_and_then_healed() -> Result<()> {
-    Sandbox::run("pause", async |sandbox| {
+    Sandbox::run_unaided("pause", async |sandbox| {
         let cluster = sandbox.cluster("rest", json!({"size": 3})).await?;
         let ready = cluster.ready(3).await?;
         cluster.change(json!({"paused": true})).await?;

@@ -76,7 +76,7 @@ async fn clusters_created_while_the_operator_is_away_are_reconciled_when_it_star
 
 #[tokio::test]
 async fn killed_at_ten_random_moments_the_operator_continues() -> Result<()> {
-    Sandbox::run("killed", async |sandbox| {
+    Sandbox::run_unaided("killed", async |sandbox| {
         let cluster = sandbox.cluster("killed", json!({"size": 3})).await?;
         crash_within(sandbox, Duration::from_secs(4)).await?;
         cluster.ready(3).await?;
@@ -105,7 +105,7 @@ async fn killed_at_ten_random_moments_the_operator_continues() -> Result<()> {
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn killed_while_a_cluster_hibernates_ten_times_no_write_is_lost() -> Result<()> {
-    Sandbox::run("killed-asleep", async |sandbox| {
+    Sandbox::run_unaided("killed-asleep", async |sandbox| {
         let cluster = filled_in(sandbox, "kv", 3, &BackupStore::Volume).await?;
         let before = keys(&cluster).await?;
         let writer = cluster.writer();

@@ -11,7 +11,7 @@ const CLASS: &str = "scenario-high";
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn the_sidecar_gives_up_its_priority_class_when_a_member_needs_the_quota() -> Result<()> {
-    Sandbox::run("priority", async |sandbox| {
+    Sandbox::run_unaided("priority", async |sandbox| {
         let scope = json!({"scopeName": "PriorityClass", "operator": "In", "values": [CLASS]});
         let objects = json!({"apiVersion": "v1", "kind": "List", "items": [
             {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "metadata": {"name": CLASS},

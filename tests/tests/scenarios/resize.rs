@@ -10,7 +10,7 @@ use tests::scenario::{Sandbox, TIMEOUT};
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn kubectl_scale_grows_three_to_five() -> Result<()> {
-    Sandbox::run("grow", async |sandbox| {
+    Sandbox::run_unaided("grow", async |sandbox| {
         let cluster = sandbox.cluster("grow", json!({"size": 3})).await?;
         let before = cluster.ready(3).await?;
         let writer = cluster.writer();
@@ -27,7 +27,7 @@ async fn kubectl_scale_grows_three_to_five() -> Result<()> {
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn kubectl_edit_and_apply_shrink_five_to_three_to_one() -> Result<()> {
-    Sandbox::run("shrink", async |sandbox| {
+    Sandbox::run_unaided("shrink", async |sandbox| {
         let cluster = sandbox.cluster("shrink", json!({"size": 5})).await?;
         let before = cluster.ready(5).await?;
         let writer = cluster.writer();
@@ -60,7 +60,7 @@ async fn edit_size(sandbox: &Sandbox, name: &str, size: u8) -> Result<()> {
 
 #[tokio::test]
 async fn seven_to_one_to_seven_loses_no_acknowledged_write() -> Result<()> {
-    Sandbox::run("seven", async |sandbox| {
+    Sandbox::run_unaided("seven", async |sandbox| {
         let cluster = sandbox.cluster("week", json!({"size": 7})).await?;
         cluster.ready(7).await?;
         sandbox.say("seven members");
@@ -83,7 +83,7 @@ async fn seven_to_one_to_seven_loses_no_acknowledged_write() -> Result<()> {
 
 #[tokio::test]
 async fn shrinking_takes_the_member_that_is_not_healthy() -> Result<()> {
-    Sandbox::run("ill", async |sandbox| {
+    Sandbox::run_unaided("ill", async |sandbox| {
         let cluster = sandbox.cluster("ill", json!({"size": 3})).await?;
         let ready = cluster.ready(3).await?;
         // If both followers were healthy, the one with the higher number would be removed.

@@ -20,7 +20,7 @@ const INVALID_SETTING: &str = "failed to verify flags";
 
 #[tokio::test]
 async fn members_get_other_resources_without_a_failed_write() -> Result<()> {
-    Sandbox::run("rolling", async |sandbox| {
+    Sandbox::run_unaided("rolling", async |sandbox| {
         let (in_pods, on_volumes) = tokio::try_join!(
             sandbox.cluster("pods", json!({"size": 3})),
             sandbox.cluster("volumes", json!({"size": 3, "storage": storage("1Gi")})),
@@ -46,7 +46,7 @@ async fn members_get_other_resources_without_a_failed_write() -> Result<()> {
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn the_only_member_gets_another_pod_and_keeps_every_key() -> Result<()> {
-    Sandbox::run("rolling-one", async |sandbox| {
+    Sandbox::run_unaided("rolling-one", async |sandbox| {
         let (in_pod, on_volume) = tokio::try_join!(
             sandbox.cluster("pod", json!({"size": 1})),
             sandbox.cluster("volume", json!({"size": 1, "storage": storage("1Gi")})),
@@ -104,7 +104,7 @@ async fn a_placement_that_no_node_fits_stops_after_the_first_member_and_can_be_r
 
 #[tokio::test]
 async fn labels_and_annotations_follow_the_spec_in_pods_that_run() -> Result<()> {
-    Sandbox::run("rolling-labels", async |sandbox| {
+    Sandbox::run_unaided("rolling-labels", async |sandbox| {
         let cluster = sandbox.cluster("labels", json!({"size": 1})).await?;
         let before = cluster.ready(1).await?;
         for team in [Some("orders"), Some("billing"), None] {

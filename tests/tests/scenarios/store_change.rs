@@ -21,7 +21,7 @@ pub(crate) async fn make_the_copy_the_first_store(sandbox: &Sandbox) -> Result<(
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn one_edit_keeps_the_members_the_copys_backups_and_every_revision() -> Result<()> {
-    Sandbox::run("store-change", async |sandbox| {
+    Sandbox::run_unaided("store-change", async |sandbox| {
         let mut bucket = Bucket::start(sandbox).await?;
         let spec = production::spec(&mut bucket, &age("age-keygen", &[]).await?)?;
         // The example must also work on nodes that lack its label.

@@ -29,7 +29,7 @@ const MIRROR: &str = "mirror.test/etcd";
 
 #[tokio::test]
 async fn two_minor_versions_up_without_a_failed_write() -> Result<()> {
-    Sandbox::run("upgrade", async |sandbox| {
+    Sandbox::run_unaided("upgrade", async |sandbox| {
         let policy = BackupStore::Volume.policy(&json!({}));
         // Each new leader among the operators counts the entries for the Raft snapshot from zero, and other scenarios
         // kill the leader every few seconds.
@@ -50,7 +50,7 @@ async fn two_minor_versions_up_without_a_failed_write() -> Result<()> {
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn an_idle_cluster_of_any_kind_is_upgraded_twice_in_place() -> Result<()> {
-    Sandbox::run("idle", async |sandbox| {
+    Sandbox::run_unaided("idle", async |sandbox| {
         let storage = json!({"volumeClaimTemplate": {"spec": {
             "resources": {"requests": {"storage": "1Gi"}}
         }}});
@@ -134,7 +134,7 @@ async fn a_member_that_does_not_start_in_an_upgrade_is_rolled_back_and_the_other
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn an_upgrade_can_be_reverted_after_its_first_member() -> Result<()> {
-    Sandbox::run("way-back", async |sandbox| {
+    Sandbox::run_unaided("way-back", async |sandbox| {
         tokio::try_join!(reverted(sandbox, OLD, MIDDLE), reverted(sandbox, MIDDLE, NEW)).map(drop)
     })
     .await
@@ -168,7 +168,7 @@ async fn reverted(sandbox: &Sandbox, old: &str, new: &str) -> Result<()> {
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn another_repository_of_the_same_version_costs_no_write() -> Result<()> {
-    Sandbox::run("mirror", async |sandbox| {
+    Sandbox::run_unaided("mirror", async |sandbox| {
         let cluster = sandbox.cluster("kv", json!({"size": 3, "version": MIDDLE})).await?;
         let before = cluster.ready(3).await?;
         let image = |repository: &str| format!("{repository}:v{MIDDLE}");
@@ -237,7 +237,7 @@ async fn a_version_without_an_image_changes_nothing_and_an_upgrade_waits_for_a_h
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn killed_at_every_stage_an_upgrade_goes_on() -> Result<()> {
-    Sandbox::run("upgrade-killed", async |sandbox| {
+    Sandbox::run_unaided("upgrade-killed", async |sandbox| {
         let cluster = sandbox.cluster("killed", json!({"size": 3, "version": MIDDLE})).await?;
         let before = cluster.ready(3).await?;
         let writer = StrictWriter::start(&cluster);

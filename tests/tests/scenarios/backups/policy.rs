@@ -73,7 +73,7 @@ fn changes(bucket: &Bucket) -> Vec<Value> {
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn no_change_of_a_policy_touches_a_member() -> Result<()> {
-    Sandbox::run("policy-fields", async |sandbox| {
+    Sandbox::run_unaided("policy-fields", async |sandbox| {
         let bucket = Bucket::start(sandbox).await?;
         let cluster = sandbox.cluster("kv", BackupStore::Volume.spec(&json!({}))).await?;
         cluster.ready(1).await?;

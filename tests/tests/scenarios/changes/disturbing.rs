@@ -17,7 +17,7 @@ use super::checks::{is_finished, keeps_members, recorded_modes, serves_only_tls,
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn the_operator_is_killed_after_each_visible_step_and_no_write_is_lost() -> Result<()> {
-    Sandbox::run("change-killed", async |sandbox| {
+    Sandbox::run_unaided("change-killed", async |sandbox| {
         let other = second_class(&sandbox.client).await?;
         let cluster = sandbox.cluster("kv", json!({"size": 3})).await?.following_its_secret();
         settled(sandbox, &cluster, Plain, None).await?;
@@ -71,7 +71,7 @@ async fn kill_until_finished(
 #[ignore = "runs with --all"]
 async fn without_a_spare_node_members_keep_their_volumes_until_anti_affinity_is_off() -> Result<()>
 {
-    Sandbox::run("change-no-node", async |sandbox| {
+    Sandbox::run_unaided("change-no-node", async |sandbox| {
         let other = second_class(&sandbox.client).await?;
         let spec =
             json!({"size": 3, "storage": storage_of(STORAGE_CLASS), "pod": {"antiAffinity": true}});

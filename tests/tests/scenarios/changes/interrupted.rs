@@ -18,7 +18,7 @@ use crate::data::{backup_now, filled, keys, same_keys};
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn each_change_is_reverted_in_the_middle_and_no_write_fails() -> Result<()> {
-    Sandbox::run("change-revert", async |sandbox| {
+    Sandbox::run_unaided("change-revert", async |sandbox| {
         let other = second_class(&sandbox.client).await?;
         let spec = json!({"size": 3, "storage": storage_of(STORAGE_CLASS)});
         let cluster = sandbox.cluster("kv", spec).await?.following_its_secret();

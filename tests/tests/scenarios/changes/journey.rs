@@ -20,14 +20,14 @@ use tests::watcher::Watcher;
 use super::auto_tls;
 use super::checks::{serves_only_tls, settled};
 use crate::connection::switch_on;
-use crate::data::{all_keys, fill, in_a_bucket, is_logged};
+use crate::data::{all_keys, fill, is_logged, unaided_in_a_bucket};
 
 const PASSWORD: &str = "plum";
 
 #[tokio::test]
 async fn a_bare_cluster_gets_volumes_tls_and_backups_and_returns_from_the_same_files() -> Result<()>
 {
-    in_a_bucket("journey", async |sandbox, store| {
+    unaided_in_a_bucket("journey", async |sandbox, store| {
         let class = second_class(&sandbox.client).await?;
         let mut spec = json!({"size": 3});
         let cluster = apply(sandbox, &spec).await?;

@@ -1,12 +1,12 @@
 //! Volumes that cannot work replace no member.
 
 use anyhow::{Result, ensure};
-use api::condition::{STORAGE_READY, reason};
+use api::condition::{RECONCILING, STALLED, STORAGE_READY, reason};
 use api::current::TlsMode::Plain;
 use serde_json::{Value, json};
 use tests::localkube::layout::STORAGE_CLASS;
 use tests::scenario::Sandbox;
-use tests::scenario::storage_class::storage_of;
+use tests::scenario::storage_class::{own_class, storage_of};
 
 use super::checks::{claims, keeps_members, reports, settled};
 use crate::storage::storage;
@@ -14,7 +14,7 @@ use crate::storage::storage;
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn a_class_that_does_not_exist_is_reported_and_can_be_reverted() -> Result<()> {
-    Sandbox::run("change-no-class", async |sandbox| {
+    Sandbox::run_unaided("change-no-class", async |sandbox| {
         let on_a_volume = json!({"size": 1, "storage": storage_of(STORAGE_CLASS)});
         tokio::try_join!(
             Box::pin(mistype_class(sandbox, "added", json!({"size": 1}), None)),
@@ -57,6 +57,9 @@ async fn a_database_that_exceeds_the_new_quota_moves_once_the_size_is_raised() -
 
         cluster.change(json!({"storage": storage("16Mi")})).await?;
         reports(&cluster, STORAGE_READY, reason::VOLUME_TOO_SMALL, "would be 8 MiB").await?;
+        reports(&cluster, STALLED, reason::VOLUME_TOO_SMALL, "raise the size").await?;
+        let watched = sandbox.never_stalled(async { Ok(()) }).await;
+        ensure!(watched.is_err(), "the watch has missed Stalled");
         writer.wait_for_puts(100).await?;
         keeps_members(&cluster, &before).await?;
         ensure!(claims(sandbox, &cluster).await?.is_empty(), "a volume was requested");
@@ -64,6 +67,35 @@ async fn a_database_that_exceeds_the_new_quota_moves_once_the_size_is_raised() -
         cluster.change(json!({"storage": storage_of(STORAGE_CLASS)})).await?;
         settled(sandbox, &cluster, Plain, Some(STORAGE_CLASS)).await?;
         writer.finish().await.map(drop)
+    })
+    .await
+}
+
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn a_change_of_class_waits_for_a_quota_and_a_late_volume_without_stalling() -> Result<()> {
+    Sandbox::run_unaided("change-late", async |sandbox| {
+        let cluster = sandbox.cluster("kv", json!({"size": 1, "storage": storage("1Gi")})).await?;
+        let before = settled(sandbox, &cluster, Plain, Some(STORAGE_CLASS)).await?;
+        cluster.change(json!({"storage": storage_of(STORAGE_CLASS)})).await?;
+        settled(sandbox, &cluster, Plain, Some(STORAGE_CLASS)).await?;
+        keeps_members(&cluster, &before).await?;
+
+        sandbox.kubectl(&["create", "quota", "one", "--hard=persistentvolumeclaims=1"], "").await?;
+        let counted = "--for=jsonpath={.status.used.persistentvolumeclaims}=1";
+        sandbox.kubectl(&["wait", "quota/one", counted], "").await?;
+        let class = sandbox.namespace();
+        cluster.change(json!({"storage": storage_of(class)})).await?;
+        reports(&cluster, RECONCILING, reason::UPGRADE_STOPPED, "raise the quota").await?;
+        sandbox.kubectl(&["delete", "quota", "one"], "").await?;
+
+        reports(&cluster, STORAGE_READY, reason::VOLUME_PENDING, class).await?;
+        own_class(sandbox).await?;
+        settled(sandbox, &cluster, Plain, Some(class)).await?;
+        let size = "-o=jsonpath={.items[*].spec.resources.requests.storage}";
+        let size = sandbox.kubectl(&["get", "pvc", size], "").await?;
+        ensure!(size.trim() == "512Mi", "the new volume has {size}");
+        Ok(())
     })
     .await
 }

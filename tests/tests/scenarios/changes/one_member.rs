@@ -54,10 +54,13 @@ async fn there_and_back(version: &str) -> Result<()> {
         settled(sandbox, &cluster, TlsMode::Plain, None).await?;
 
         let writer = cluster.writer();
-        cluster.change(json!({"storage": storage_of(STORAGE_CLASS)})).await?;
-        settled(sandbox, &cluster, TlsMode::Plain, Some(STORAGE_CLASS)).await?;
-        refuses(&cluster, json!({"storage": null}), "storage cannot be removed").await?;
-        Box::pin(turn_tls_on(sandbox, &cluster)).await?;
+        let changes = async {
+            cluster.change(json!({"storage": storage_of(STORAGE_CLASS)})).await?;
+            settled(sandbox, &cluster, TlsMode::Plain, Some(STORAGE_CLASS)).await?;
+            refuses(&cluster, json!({"storage": null}), "storage cannot be removed").await?;
+            Box::pin(turn_tls_on(sandbox, &cluster)).await
+        };
+        sandbox.never_stalled(changes).await?;
         newest_backup_has_the_changes(sandbox, &cluster).await?;
         backup_now(sandbox, "over-tls").await?;
         Box::pin(turn_tls_off(sandbox, &cluster)).await?;

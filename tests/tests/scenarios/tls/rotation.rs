@@ -23,7 +23,7 @@ const LONG_LIFE: Duration = Duration::from_mins(7);
 /// Ends after the first rotation. The next scenario also waits for the old certificates to expire.
 #[tokio::test]
 async fn members_present_certificates_of_new_cas_without_a_failed_write() -> Result<()> {
-    Sandbox::run("tls-renewal", async |sandbox| {
+    Sandbox::run_unaided("tls-renewal", async |sandbox| {
         start_operator(sandbox, LIFE).await?;
         let cluster = sandbox.cluster("kv", json!({"size": 3, "TLS": {"auto": {}}})).await?;
         cluster.ready(3).await?;
@@ -40,7 +40,7 @@ async fn members_present_certificates_of_new_cas_without_a_failed_write() -> Res
 #[ignore = "runs with --all"]
 async fn certificates_and_authorities_are_replaced_under_load_before_the_old_ones_end() -> Result<()>
 {
-    Sandbox::run("tls-rotation", async |sandbox| {
+    Sandbox::run_unaided("tls-rotation", async |sandbox| {
         start_operator(sandbox, LONG_LIFE).await?;
         let backup = json!({"pv": {"volumeSizeInMB": 64}});
         let spec = json!({"size": 3, "TLS": {"auto": {}}, "backup": backup});

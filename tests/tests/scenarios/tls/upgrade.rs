@@ -13,7 +13,7 @@ use crate::storage::storage;
 #[ignore = "runs with --all"]
 async fn members_accept_each_others_certificates_through_an_upgrade_from_3_5_to_3_7() -> Result<()>
 {
-    Sandbox::run("tls-upgrade", async |sandbox| {
+    Sandbox::run_unaided("tls-upgrade", async |sandbox| {
         let user_certificates = user_certificates(sandbox).await?;
         let spec = |tls| json!({"size": 3, "version": "3.5.35", "TLS": tls});
         let (auto, user_certificates) = tokio::try_join!(
@@ -31,7 +31,7 @@ async fn members_accept_each_others_certificates_through_an_upgrade_from_3_5_to_
 #[ignore = "runs with --all"]
 async fn two_members_on_volumes_accept_each_others_certificates_through_an_upgrade_from_3_5_to_3_7()
 -> Result<()> {
-    Sandbox::run("tls-upgrade-two", async |sandbox| {
+    Sandbox::run_unaided("tls-upgrade-two", async |sandbox| {
         let user_certificates = user_certificates(sandbox).await?;
         let spec = json!({"size": 2, "version": "3.5.35", "TLS": user_certificates, "storage": storage("1Gi")});
         let cluster = sandbox.cluster("given", spec).await?;
