@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use api::internal::survey::{Holding, Namesake, SHUTDOWN, STOPPED_AFTER, Survey};
+use api::internal::survey::{Holding, Namesake, SHUTDOWN, Survey};
 use api::selection::{Purpose, Selection};
 use archive::{Error, Result, inventory, key::Key, layout::ArchivePath, store::Store};
 use archive_reader::{Catalog, Target};
@@ -114,9 +114,6 @@ fn namesake(archive: &ArchivePath, listed: &[Listed], catalog: &Catalog) -> Name
         uid: archive.uid().to_owned(),
         silent_seconds: ages.into_iter().min().filter(|_| !has_ended),
         is_deleted: reason == Some("final"),
-        has_log: newest.map(|backup| {
-            last_piece.is_some_and(|time| backup.start_time.duration_since(time) < STOPPED_AFTER)
-        }),
         remains: last_data.filter(|_| last_data > restorable),
     }
 }

@@ -47,7 +47,6 @@ async fn a_final_backup_ends_a_cluster_and_its_data_remains_without_the_manifest
         let Selection::Found(selected) = selection else { panic!("{selection:?}") };
         assert!(selected.clients.unwrap().requires_tls);
     }
-    assert_eq!(survey.clusters[0].has_log, Some(false));
     assert_eq!((survey.clusters[0].is_deleted, survey.clusters[0].remains), (true, None));
 
     store.delete(&old.manifest(last.id).unwrap()).await.unwrap();

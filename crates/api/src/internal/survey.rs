@@ -49,8 +49,6 @@ pub struct Namesake {
     pub silent_seconds: Option<i64>,
     /// Whether it has ended with the backup of its deletion.
     pub is_deleted: bool,
-    /// Whether its change log was running at its newest backup, or later. Earlier releases do not say.
-    pub has_log: Option<bool>,
     /// The time of its latest data, if no backup with a manifest leads there.
     pub remains: Option<Timestamp>,
 }
