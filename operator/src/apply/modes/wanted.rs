@@ -16,7 +16,9 @@ use crate::spec::modes::{RequestedVolume, recorded};
 pub fn with_modes(cluster: ValidatedCluster, current: &ClusterState) -> ValidatedCluster {
     let cluster = with_wanted_modes(cluster, current);
     // Members move to the spec's size only after their databases were found to fit. Nothing checks a backup that way.
-    let mut measured = current.observed.space.databases.keys();
+    // The member that is being replaced was measured before, so one missed answer does not resize its successor.
+    let replaced = current.observed.record.rollout.as_ref().and_then(|it| it.recreating);
+    let mut measured = current.observed.space.databases.keys().chain(&replaced);
     let is_moving = current.observed.record.restore.is_none()
         && measured.any(|number| cluster.modes.has_other_storage(*number));
     if is_moving { cluster } else { with_possible_size(cluster, &current.claims) }
