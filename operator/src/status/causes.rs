@@ -165,13 +165,15 @@ impl Situation<'_> {
         (self.current.cluster.spec.restore.is_some() && !has_begun).then_some(&observed.source)
     }
 
-    /// Whether a new member waits for a node, or the first one for a store.
+    /// Whether a pod has no node or does not start, or the first member waits for a store.
     fn is_held_up(&self) -> bool {
         let mut revisions = self.current.observed.revisions.values();
         let awaits_store = matches!(self.first_source(), Some(RestoreSource::Unresolved(_)))
             && self.cluster.problems.iter().all(|it| it.reason != reason::SECRET_MISSING);
-        matches!(self.plan.phase, Phase::Creating | Phase::Scaling)
-            && (revisions.any(|it| it.unschedulable.is_some()) || awaits_store)
+        // A rollout reports such pods itself.
+        self.plan.phase != Phase::Upgrading
+            && (revisions.any(|it| it.unschedulable.is_some() || it.failure.is_some())
+                || awaits_store)
     }
 
     /// Whether the etcd of `spec.adopt` has not answered, perhaps for want of its Secret.

@@ -84,6 +84,7 @@ const CAUSES: &[(Fact, Need)] = &[
     (Planned(Phase::Creating, Detail::SilentStore), Arrival),
     (Planned(Phase::Failed, Detail::SilentEtcd), Arrival),
     (Planned(Phase::Scaling, Detail::NoNode), Arrival),
+    (Planned(Phase::Healing, Detail::NoNode), Arrival),
     (Planned(Phase::Scaling, Detail::FullQuota), Arrival),
     (Planned(Phase::Upgrading, Detail::NoNodeForSuccessor), Arrival),
     (Planned(Phase::QuorumLost, Detail::SilentSidecar), Arrival),
