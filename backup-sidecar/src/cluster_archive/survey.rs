@@ -76,7 +76,7 @@ pub(crate) async fn survey(
     let catalog = stores.catalog().await?;
     let plan = |uid: String| async move { stores.plan(target, Some(&uid)).await };
     let mut selection = Box::pin(catalog.select(target, uid, Purpose::NewCluster, plan)).await?;
-    stored_spec::add_client_settings(stores, &mut selection).await?;
+    let spec_error = stored_spec::add_client_settings(stores, &mut selection).await.err();
     let selected = match &selection {
         Selection::Found(found) => catalog.backups.iter().find(|one| one.stored == found.backup),
         _ => None,
@@ -87,6 +87,7 @@ pub(crate) async fn survey(
         stores: listed.iter().map(|store| store.holding).collect(),
         clusters: archives.into_iter().map(|it| namesake(it, listed, &catalog)).collect(),
         selection,
+        spec_error: spec_error.map(|error| error.to_string()),
         is_encrypted: selected.is_some_and(|one| one.encryption.is_some()),
         attachments: attached.map(|it| it.names().map(str::to_owned).collect()).unwrap_or_default(),
     })

@@ -24,6 +24,9 @@ pub struct Survey {
     pub is_encrypted: bool,
     /// The names of its attachments.
     pub attachments: Vec<String>,
+    /// Why no store has returned the spec that it holds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub spec_error: Option<String>,
 }
 
 /// What one store holds under the name.

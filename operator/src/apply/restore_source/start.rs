@@ -120,6 +120,7 @@ pub(super) async fn select(
                 Some(SpecProblem { condition: DEGRADED, reason, message, blocks: false });
             Err(NoData::Yet(why))
         }
+        Verdict::AwaitStore(why) => Err(NoData::Yet(why)),
         Verdict::AwaitSilence { left, why } => {
             check.due_in = Some(left);
             Err(NoData::Yet(why))

@@ -53,6 +53,7 @@ fn lost() -> Case {
         selection: Selection::Found(Box::new(Selected::new(backup()))),
         is_encrypted: false,
         attachments: Vec::new(),
+        spec_error: None,
     };
     let (cluster, record) = (from_value(cluster).unwrap(), StartRecord::default());
     Case { cluster, survey, record, has_volumes: false, has_pods: false, secrets: Vec::new() }
@@ -151,7 +152,7 @@ impl Case {
                 format!("restore {} {warnings:?}", selected.backup.id)
             }
             Verdict::RecordVersion(version) => format!("record {version}"),
-            Verdict::AwaitSecrets(why) => format!("await: {why}"),
+            Verdict::AwaitSecrets(why) | Verdict::AwaitStore(why) => format!("await: {why}"),
             Verdict::StartEmpty(note) => format!("empty: {note}"),
             Verdict::AwaitSilence { left, why } => format!("wait {left:?}: {why}"),
             Verdict::Blocked(why) => format!("blocked: {why}"),
@@ -317,5 +318,16 @@ fn the_version_of_the_backup_is_recorded_before_the_restore() {
         (lost().status(json!({})), "record", "3.6.16"),
         (lost().status(json!({"currentVersion": "3.7.3"})), "record", "3.6.16"),
         (lost().status(json!({})).spec("version", json!("3.7.3")), "restore", "from etcd 3.6.16"),
+    ]);
+}
+
+#[test]
+fn an_unreadable_spec_holds_back_only_a_manifest_without_tls() {
+    let denied = || lost().with(|it| it.survey.spec_error = Some("access denied".into()));
+    check(vec![
+        (denied(), "await", "access denied"),
+        (denied().spec("TLS", json!({"auto": {}})), "restore", "b2"),
+        (denied().annotated(ALLOW_PLAIN_CLIENTS, "new"), "restore", "b2"),
+        (denied().annotated(START_EMPTY, "new"), "empty", "declines"),
     ]);
 }

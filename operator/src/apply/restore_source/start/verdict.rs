@@ -55,6 +55,8 @@ pub(super) enum Verdict<'a> {
     RecordVersion(String),
     /// A secret manager may still deliver them.
     AwaitSecrets(String),
+    /// A store may answer again.
+    AwaitStore(String),
     /// With the note of its Event.
     StartEmpty(String),
     /// This wait ends by itself.
@@ -123,7 +125,9 @@ impl<'a> Facts<'a> {
             return Verdict::Blocked(why);
         }
         // What needs the user comes before what may end by itself.
-        let waits = [self.secrets(backup), self.running(), self.version()].into_iter().flatten();
+        let waits = [self.secrets(backup), self.unread_spec(), self.running(), self.version()]
+            .into_iter()
+            .flatten();
         waits
             .min_by_key(|it| !matches!(it, Verdict::Blocked(_)))
             .unwrap_or(Verdict::Restore(selected))
@@ -268,6 +272,21 @@ impl<'a> Facts<'a> {
         }
         let may_arrive = missing.iter().all(|secret| secret.source == SecretSource::User);
         Some(if may_arrive { Verdict::AwaitSecrets(why) } else { Verdict::Blocked(why) })
+    }
+
+    /// The saved spec decides only whether a manifest without TLS needs approval, so nothing else waits for it.
+    fn unread_spec(&self) -> Option<Verdict<'a>> {
+        let error = self.survey.spec_error.as_ref()?;
+        let is_in_doubt = self.findings.iter().any(|it| matches!(it, Finding::TlsUnknown));
+        let is_allowed =
+            self.cluster.spec.tls.as_ref().is_some_and(|tls| tls.plain_clients.is_some())
+                || is_confirmed(self.cluster, ALLOW_PLAIN_CLIENTS);
+        (is_in_doubt && !is_allowed).then(|| {
+            Verdict::AwaitStore(format!(
+                "cannot read whether the data was served only over TLS: {error}; to serve it without TLS anyway: {}",
+                self.annotate(ALLOW_PLAIN_CLIENTS, &self.uid())
+            ))
+        })
     }
 
     /// Kept volumes use up member numbers, and admission then treats the cluster as one with members.
