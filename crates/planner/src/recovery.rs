@@ -205,6 +205,12 @@ fn refused(observed: &Observed) -> BTreeSet<String> {
     observed.record.restore.as_ref().map(|restore| restore.refused.clone()).unwrap_or_default()
 }
 
+/// Whether the quorum is lost, and a person has yet to approve the recovery.
+pub fn recovery_needs_approval(desired: &Desired, observed: &Observed) -> bool {
+    let loss = QuorumLoss::of(desired, observed, u32::MAX);
+    loss.is_lost() && unapproved(desired, &loss).is_some()
+}
+
 /// What a person must approve first, if anything.
 fn unapproved(desired: &Desired, loss: &QuorumLoss) -> Option<String> {
     let wanted = loss.identity(desired);

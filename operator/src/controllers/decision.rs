@@ -37,6 +37,8 @@ pub struct Decision {
     pub cluster: ValidatedCluster,
     /// The decision.
     pub plan: Plan,
+    /// Whether a recovery waits until the user has chosen one of two histories.
+    pub must_choose_history: bool,
 }
 
 impl Decision {
@@ -110,11 +112,12 @@ pub async fn decide(
         WayCheck { client, cluster: &cluster, current: &current, init_image: &ctx.init_image };
     current.way = Box::pin(check.run(&report, &mut history.no_room, now())).await;
     let mut plan = plan(&cluster, &current, now());
+    let must_choose_history = open_choice.is_some();
     if let Some(choice) = open_choice.filter(|_| plan.phase == planner::Phase::QuorumLost) {
         // The planner waits as it does for any unknown archive, and would blame the sidecar.
         plan.message = choice;
     }
-    Ok(Some(Decision { current, cluster, plan }))
+    Ok(Some(Decision { current, cluster, plan, must_choose_history }))
 }
 
 /// The spec as far as it can be followed now, and what is wrong with it.

@@ -42,7 +42,7 @@ pub async fn report(
     ctx: &Context,
     history: &mut History,
 ) -> Result<(), Error> {
-    let Decision { current, cluster, plan } = decided;
+    let Decision { current, cluster, plan, .. } = decided;
     let plan = until_pods_are_ready(plan.clone(), current);
     let plan = with_failure(with_ending_quorum(plan, current), attempt);
     let plan = with_plain_clients(plan, cluster);
@@ -56,7 +56,9 @@ pub async fn report(
     let answers = current.etcd.statuses().map(|member| (member.cluster_id, member.revision));
     after.records_mut().seen_revision = history.highest_seen.update(&before, answers, now());
     let after = with_backups(after, &before, backups, now());
-    let causes = Situation { cluster, current, plan }.causes(&after.conditions, now());
+    let situation =
+        Situation { cluster, current, plan, must_choose_history: decided.must_choose_history };
+    let causes = situation.causes(&after.conditions, now());
     let after =
         with_ready(after, &before, current.cluster.spec.size, &causes, &mut history.waits, now());
     let after = with_drills(after, &before, drills, now());

@@ -61,8 +61,8 @@ pub mod state;
 pub mod suspects;
 pub mod unlabelled_pods;
 pub mod volumes;
-pub mod waits;
 pub mod votes;
+pub mod waits;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

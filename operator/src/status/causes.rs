@@ -2,14 +2,13 @@
 //!
 //! The conditions alone do not say that: one condition may hold several causes, and several may repeat one.
 
-use api::annotations::RECOVER_FROM;
 use api::condition::{
     AUTH_READY, BACKUP_HEALTHY, DEGRADED, PROGRESSING, STORAGE_READY, TLS_READY, UNSUPPORTED_FIELD,
     UNSUPPORTED_VERSION, reason, status,
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use planner::internal::rollout_needs_user;
+use planner::internal::{recovery_needs_approval, rollout_needs_user};
 use planner::{Archive, Phase, Plan, PodState, RestoreSource};
 
 use crate::observe::pods::restore::failure_reason;
@@ -57,6 +56,8 @@ pub struct Situation<'a> {
     pub current: &'a ClusterState,
     /// The plan as it is reported.
     pub plan: &'a Plan,
+    /// Whether a recovery waits until the user has chosen one of two histories.
+    pub must_choose_history: bool,
 }
 
 impl Situation<'_> {
@@ -184,11 +185,10 @@ impl Situation<'_> {
 
     /// Otherwise the recovery waits for the sidecar or for survivors, as most do for a moment.
     fn recovery_needs_user(&self) -> bool {
-        let asks_for = |annotation| self.plan.message.contains(annotation);
         self.plan.phase == Phase::Unrecoverable
             || self.current.observed.archive == Archive::NoPolicy
-            || asks_for(planner::APPROVAL)
-            || asks_for(RECOVER_FROM)
+            || recovery_needs_approval(&self.cluster.desired, &self.current.observed)
+            || self.must_choose_history
     }
 
     /// A restore in place goes back by itself, and any other is retried after a change of the spec.

@@ -9,7 +9,7 @@ use crate::observe::history::History;
 /// Switches etcd's authentication on or off. The status says what keeps the operator from it, or that clients are
 /// refused.
 pub async fn apply(decided: Decision, ctx: &Context, history: &mut History) -> Decision {
-    let Decision { current, cluster, plan } = &decided;
+    let Decision { current, cluster, plan, .. } = &decided;
     let last = &mut history.authentication;
     let problem =
         authentication::follow_spec(&ctx.client, &ctx.caches, cluster, current, plan, last).await;

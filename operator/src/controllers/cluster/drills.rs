@@ -11,7 +11,7 @@ use crate::status::drills::DrillState;
 /// Starts or ends a restore drill, beside the step of this reconcile. Also orders the backup that follows the removal
 /// of a corrupt member, and the one that closes a gap in the proof.
 pub async fn apply(decided: &Decision, backups: &BackupState, ctx: &Context) -> DrillState {
-    let Decision { current, cluster, plan } = decided;
+    let Decision { current, cluster, plan, .. } = decided;
     let at = &backup_context(cluster, ctx);
     if !cluster.desired.paused {
         let after_removal = Box::pin(corrupt_members::back_up(at, current, backups)).await;

@@ -44,7 +44,7 @@ pub async fn apply(decided: &Decision, ctx: &Context, history: &mut History) -> 
 
 /// Creates and deletes the pod that pulls the next member's image, and remembers if Kubernetes refuses it.
 async fn pull_image(decided: &Decision, ctx: &Context, history: &mut History) -> Result<(), Error> {
-    let Decision { cluster, current, plan } = decided;
+    let Decision { cluster, current, plan, .. } = decided;
     let wanted = plan.image_to_pull.as_ref();
     let refused = &mut history.refused_pods;
     let may_ask = wanted.is_some_and(|it| refused.recent(&it.image.reference, now()).is_none());

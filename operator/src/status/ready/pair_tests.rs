@@ -134,6 +134,7 @@ struct Found {
     current: ClusterState,
     plan: Plan,
     is_refused: bool,
+    must_choose_history: bool,
     backups: Option<&'static str>,
 }
 
@@ -146,6 +147,7 @@ impl Found {
             current,
             plan: Plan { phase, message: String::new(), step: None, image_to_pull: None, requeue },
             is_refused: false,
+            must_choose_history: false,
             backups: None,
         };
         for &fact in facts {
@@ -195,14 +197,18 @@ impl Found {
             }
             Detail::FullQuota => self.is_refused = true,
             Detail::NoPolicy => observed.archive = Archive::NoPolicy,
-            Detail::Unapproved => self.plan.message.push_str(planner::APPROVAL),
+            Detail::Unapproved => {
+                let lost = planner::RecordedMember { voter: true, node: planner::NodeState::Gone };
+                observed.record.members = [(9, lost)].into();
+                self.cluster.desired.quorum_loss = planner::QuorumLossPolicy::Manual;
+            }
             Detail::SilentStore => self.rebuild(RestoreSource::Unresolved(why)),
             Detail::SilentEtcd => {
                 self.current.copied = Some(Err(why));
                 self.rebuild(RestoreSource::None);
             }
             Detail::NoBackup => self.rebuild(RestoreSource::Missing(why)),
-            Detail::TwoHistories => self.plan.message.push_str(api::annotations::RECOVER_FROM),
+            Detail::TwoHistories => self.must_choose_history = true,
         }
     }
 
@@ -264,7 +270,9 @@ impl Operator {
                 "message": Backups(reason).message(), "lastTransitionTime": now});
             after.conditions.push(from_value(condition).unwrap());
         }
-        let causes = Situation { cluster, current, plan }.causes(&after.conditions, now);
+        let causes =
+            Situation { cluster, current, plan, must_choose_history: found.must_choose_history }
+                .causes(&after.conditions, now);
         self.status = with_ready(after, before, 0, &causes, &mut self.waits, now);
         find(&self.status, STALLED).is_some()
     }
