@@ -235,6 +235,27 @@ async fn charts_with_any_values_make_what_kubernetes_accepts() -> Result<()> {
     .await
 }
 
+#[tokio::test]
+async fn the_operators_chart_keeps_each_toleration_that_the_user_has_not_named() -> Result<()> {
+    let (helm, chart) = (Helm::new("default").await?, chart("etcd-operator")?);
+    let named = json!({"key": "node.kubernetes.io/unreachable", "tolerationSeconds": 600});
+    for (users, expected) in [
+        (json!([]), json!([5, 30])),
+        (json!([{"operator": "Exists"}]), json!([5, 30, null])),
+        (json!([named]), json!([30, 600])),
+    ] {
+        let values = json!({"tolerations": users, "crds": {"enabled": false}});
+        let objects: Vec<Value> =
+            serde_saphyr::from_multiple(&helm.run(&["template", "kv", &chart], &values).await?)?;
+        let all =
+            objects.iter().find_map(|it| it.pointer("/spec/template/spec/tolerations")?.as_array());
+        let seconds: Vec<_> =
+            all.into_iter().flatten().map(|it| it.get("tolerationSeconds")).collect();
+        ensure!(json!(seconds) == expected, "{all:?}");
+    }
+    Ok(())
+}
+
 /// The members' init container has the image that the overlay names.
 #[tokio::test]
 #[ignore = "runs with --all"]

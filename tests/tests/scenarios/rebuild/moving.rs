@@ -93,6 +93,8 @@ async fn without_a_network_path_a_hibernated_cluster_moves_through_its_bucket() 
     Sandbox::run("move-offline", async |sandbox| {
         let mut site = Site::small(sandbox).await?;
         site.change(&json!({"backup": {"encryption": {"includeSecrets": null}}}));
+        // One of the manual's commands applies only to a cluster with a copy.
+        tests::scenario::production::use_volume_with_copy(&mut site.spec);
         let source = site.create().await?;
         keys::fill(&source.client().await?, "fill/").await?;
         let old = Clients::of(sandbox, &source).await?;
