@@ -102,7 +102,7 @@ jobs:
             grep --quiet "$name" "$file"
             sed --in-place "s|$name|$IMAGE|" "$file"
           done
-          cp deploy/install.yaml dist/
+          cp deploy/install.yaml deploy/deletion-protection.yaml dist/
           for chart in etcd-operator etcd etcd-backup; do
             helm package "deploy/charts/$chart" --destination dist
             helm push "dist/$chart-$VERSION.tgz" "oci://$CHARTS"
