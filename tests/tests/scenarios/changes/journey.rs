@@ -20,64 +20,72 @@ use tests::watcher::Watcher;
 use super::auto_tls;
 use super::checks::{serves_only_tls, settled};
 use crate::connection::switch_on;
-use crate::data::{all_keys, fill, is_logged, unaided_in_a_bucket};
+use crate::data::{all_keys, fill, in_a_bucket, is_logged};
 
 const PASSWORD: &str = "plum";
 
 #[tokio::test]
 async fn a_bare_cluster_gets_volumes_tls_and_backups_and_returns_from_the_same_files() -> Result<()>
 {
-    unaided_in_a_bucket("journey", async |sandbox, store| {
+    in_a_bucket("journey", async |sandbox, store| {
         let class = second_class(&sandbox.client).await?;
         let mut spec = json!({"size": 3});
-        let cluster = apply(sandbox, &spec).await?;
-        settled(sandbox, &cluster, TlsMode::Plain, None).await?;
-        fill(sandbox, &cluster).await?;
-        let first_keys = all_keys(&cluster).await?;
-        let watcher = Box::pin(Watcher::start(cluster.clone())).await?;
-        let writer = StrictWriter::start(&cluster);
-
-        for (field, value, mode, class) in [
-            ("storage", storage_of(STORAGE_CLASS), TlsMode::Plain, STORAGE_CLASS),
-            ("storage", storage_of(class), TlsMode::Plain, class),
-            ("TLS", auto_tls("Allow"), TlsMode::Both, class),
-            ("TLS", auto_tls("Refuse"), TlsMode::Secure, class),
-        ] {
-            writer.wait_for_puts(5).await?;
-            spec[field] = value;
-            apply(sandbox, &spec).await?;
-            settled(sandbox, &cluster, mode, Some(class)).await?;
-        }
-        serves_only_tls(&cluster).await?;
-
         let key = age("age-keygen", &[]).await?;
-        Box::pin(supply_secrets(sandbox, store, &key)).await?;
-        spec["auth"] = json!({"enabled": true, "rootSecret": "kv-password"});
-        spec["backup"] =
-            store.policy(&json!({"changeLog": {}, "encryption": {"keySecret": "kv-key"}}));
-        spec["restore"] =
-            json!({"backupClusterName": "kv", "storageType": "S3", "ifNoBackup": "StartEmpty"});
-        apply(sandbox, &spec).await?;
-        switch_on(&cluster).await?;
-        cluster.until("any revision can be restored", TIMEOUT, is_logged).await?;
-        writer.wait_for_puts(20).await?;
-        writer.finish().await?;
-        Box::pin(watcher.finish(&cluster, TIMEOUT)).await?;
-        Box::pin(store_last_write(sandbox, store, &cluster)).await?;
-        let last_keys = all_keys(&cluster).await?;
-        keys::unchanged(&first_keys, &last_keys)?;
-        Box::pin(keys::have_leases(&cluster.client().await?, &last_keys)).await?;
+        let mut last_keys = Vec::new();
+        let changes = Box::pin(async {
+            let cluster = apply(sandbox, &spec).await?;
+            settled(sandbox, &cluster, TlsMode::Plain, None).await?;
+            fill(sandbox, &cluster).await?;
+            let first_keys = all_keys(&cluster).await?;
+            let watcher = Box::pin(Watcher::start(cluster.clone())).await?;
+            let writer = StrictWriter::start(&cluster);
 
+            for (field, value, mode, class) in [
+                ("storage", storage_of(STORAGE_CLASS), TlsMode::Plain, STORAGE_CLASS),
+                ("storage", storage_of(class), TlsMode::Plain, class),
+                ("TLS", auto_tls("Allow"), TlsMode::Both, class),
+                ("TLS", auto_tls("Refuse"), TlsMode::Secure, class),
+            ] {
+                writer.wait_for_puts(5).await?;
+                spec[field] = value;
+                apply(sandbox, &spec).await?;
+                settled(sandbox, &cluster, mode, Some(class)).await?;
+            }
+            serves_only_tls(&cluster).await?;
+
+            Box::pin(supply_secrets(sandbox, store, &key)).await?;
+            spec["auth"] = json!({"enabled": true, "rootSecret": "kv-password"});
+            spec["backup"] =
+                store.policy(&json!({"changeLog": {}, "encryption": {"keySecret": "kv-key"}}));
+            spec["restore"] =
+                json!({"backupClusterName": "kv", "storageType": "S3", "ifNoBackup": "StartEmpty"});
+            apply(sandbox, &spec).await?;
+            switch_on(&cluster).await?;
+            cluster.until("any revision can be restored", TIMEOUT, is_logged).await?;
+            writer.wait_for_puts(20).await?;
+            writer.finish().await?;
+            Box::pin(watcher.finish(&cluster, TIMEOUT)).await?;
+            Box::pin(store_last_write(sandbox, store, &cluster)).await?;
+            last_keys = all_keys(&cluster).await?;
+            keys::unchanged(&first_keys, &last_keys)?;
+            Box::pin(keys::have_leases(&cluster.client().await?, &last_keys)).await
+        });
+        sandbox.never_stalled(changes).await?;
+
+        // This is the disaster, not a change. Kubernetes may delete the PVCs before the Cluster, which stalls it.
         Box::pin(delete_namespace(sandbox)).await?;
         sandbox.say("the namespace is gone");
         sandbox.kubectl(&["create", "namespace", sandbox.namespace()], "").await?;
         Box::pin(supply_secrets(sandbox, store, &key)).await?;
-        let rebuilt = apply(sandbox, &spec).await?;
-        // Without a final backup, the restore waits until the change log has been silent for three minutes.
-        rebuilt.until("it serves", TIMEOUT * 2, |status| status.served).await?;
-        settled(sandbox, &rebuilt, TlsMode::Secure, Some(class)).await?;
-        keys::same(&last_keys, &all_keys(&rebuilt).await?)?;
-        accepts_the_password(&rebuilt).await
+        let rebuild = Box::pin(async {
+            let rebuilt = apply(sandbox, &spec).await?;
+            // Without a final backup, the restore waits until the change log has been silent for three minutes.
+            rebuilt.until("it serves", TIMEOUT * 2, |status| status.served).await?;
+            settled(sandbox, &rebuilt, TlsMode::Secure, Some(class)).await?;
+            keys::same(&last_keys, &all_keys(&rebuilt).await?)?;
+            accepts_the_password(&rebuilt).await
+        });
+        sandbox.never_stalled(rebuild).await
     })
     .await
 }
