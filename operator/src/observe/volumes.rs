@@ -181,7 +181,7 @@ fn hosts_among(mut nodes: Vec<Arc<Node>>, volume: &PersistentVolume) -> Option<V
     Some(nodes)
 }
 
-/// Since when all of these nodes are away. A node that does not exist records no time, so
+/// Since when none of these nodes has been ready. A node that does not exist records no time, so
 /// [`crate::observe::lost_volume_nodes`] adds it.
 fn away(hosts: &[Arc<Node>], nodes: &Nodes) -> Option<Timestamp> {
     let since = |node: &Arc<Node>| match nodes.state(&node.name_any()) {
