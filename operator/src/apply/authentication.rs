@@ -303,6 +303,39 @@ mod tests {
         assert_eq!(writes("new-client", Some("kv-client")).await, [true, false], "an earlier name");
     }
 
+    /// The user gets the rights of a new cluster only if the data has no role for it.
+    #[tokio::test]
+    #[ignore = "needs etcd"]
+    async fn a_backup_without_authentication_keeps_the_limits_that_it_has_on_real_etcd() {
+        let version = Version::V3_6;
+        let etcd = Cluster::start(version, 1).await;
+        let url = etcd.members[0].place.client_url.clone();
+        let users = EtcdUsers {
+            root: User::new(etcd::ROOT, "quince"),
+            clients: User::new("kv-client", "plum"),
+        };
+        let endpoint = Endpoint { url: url.clone(), server_name: None };
+        let writes_after_restore = async || {
+            switch_on(&etcd.client(0).await, &users, Some("kv-client")).await.unwrap();
+            let client =
+                MemberClient::connect_as(&endpoint, None, &users.clients, &Timeouts::default())
+                    .await
+                    .unwrap();
+            [client.put(b"/app/a", b"1").await.is_ok(), client.put(b"/other", b"1").await.is_ok()]
+        };
+        assert_eq!(writes_after_restore().await, [true, true]);
+        for words in [
+            "--user=root:quince auth disable",
+            "role add app",
+            "role grant-permission app readwrite --prefix /app/",
+            "user grant-role kv-client app",
+            "user revoke-role kv-client kv-client",
+        ] {
+            version.etcdctl(&url, &words.split(' ').collect::<Vec<_>>());
+        }
+        assert_eq!(writes_after_restore().await, [true, false]);
+    }
+
     #[test]
     fn the_sidecar_has_a_secret_once_all_its_pods_were_created_with_it() {
         let sidecar = |secret: &str, seen: i64, updated: i32| -> Deployment {
