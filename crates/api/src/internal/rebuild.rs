@@ -3,14 +3,18 @@
 //! A rebuild, a running cluster and the kubectl plugin all ask [`compare`].
 
 mod backup;
+mod doubt;
 mod finding;
+mod site;
 #[cfg(test)]
 mod tests;
 
 use planner::version::Version;
 
 pub use self::backup::{BackupFacts, ClientSettings};
+pub use self::doubt::{is_copied, needs_copy, rebuild_doubt, restore_doubt};
 pub use self::finding::{Finding, NeededSecret, SecretSource};
+pub use self::site::{Address, Site, lost_with_kubernetes};
 use crate::cluster::ClusterSpec;
 use crate::saved::SavedSecret;
 use crate::v1beta1::EtcdPolicy;

@@ -45,7 +45,7 @@ pub(super) fn command(cluster: &Cluster) -> Option<String> {
 }
 
 /// This cluster's command must not replace the noted one, which may have the only trusted ID of the earlier key.
-pub(super) fn has_later_data(cluster: &Cluster) -> bool {
+fn has_later_data(cluster: &Cluster) -> bool {
     let mut conditions = cluster.status.iter().flat_map(|it| &it.conditions);
     conditions.any(|it| it.type_ == LATER_DATA && it.status == status::TRUE)
 }

@@ -1,17 +1,19 @@
 //! What the backups bring back once no member is left.
 
 use api::cluster::{Cluster, ClusterSpec, IfNoBackup, PlainClients};
-use api::condition::{BACKUP_HEALTHY, REBUILDABLE, RESTORE_PROVEN, reason, status};
+use api::condition::{AVAILABLE, REBUILDABLE, status};
 use api::current::ClusterStatus;
-use api::internal::rebuild::{BackupFacts, Finding, SecretSource, compare};
+use api::internal::rebuild::{
+    BackupFacts, Finding, SecretSource, Site, compare, is_copied, lost_with_kubernetes, needs_copy,
+    rebuild_doubt, restore_doubt,
+};
 use api::v1beta1::{BackupPolicy, QuorumLossPolicy};
 use jiff::Timestamp;
 use kube::ResourceExt;
 
 use super::answer::{Forecast, Outcome, listed};
 use crate::status::freshness::overdue;
-use crate::status::placement::{Placement, Site};
-use crate::status::rebuild::has_later_data;
+use crate::status::placement::Placement;
 use crate::status::text;
 
 /// The default of `changeLog.maxLoss`.
@@ -29,7 +31,7 @@ impl Backups<'_> {
     pub fn without_members(&self, placement: &Placement) -> Forecast {
         let spec = &self.cluster.spec;
         let Some(policy) = &spec.backup else { return no_backups() };
-        if let Some(why) = self.missing_evidence() {
+        if let Some(why) = self.outdated().or_else(|| restore_doubt(self.status)) {
             return Forecast::new(Outcome::Unproven, why);
         }
         let reads_nodes = self.status.records().reads_nodes;
@@ -67,18 +69,13 @@ impl Backups<'_> {
         let sites = [placement.first_bucket, placement.copy];
         let mut forecast = if sites.contains(&Some(Site::Outside)) {
             self.rebuild(policy, placement)
-        } else if sites.contains(&Some(Site::Unknown)) {
+        } else if let Some(why) = lost_with_kubernetes(sites) {
+            Forecast::new(Outcome::NothingBack, why)
+        } else {
             Forecast::new(
                 Outcome::Unknown,
                 "cannot tell whether the bucket is outside this Kubernetes",
             )
-        } else if sites.contains(&Some(Site::Inside)) {
-            Forecast::new(
-                Outcome::NothingBack,
-                "the bucket is behind a Service of this Kubernetes; add one outside",
-            )
-        } else {
-            Forecast::new(Outcome::NothingBack, "backups go only to a volume; add a bucket")
         };
         let findings = findings(self.cluster);
         let unsaved =
@@ -93,14 +90,8 @@ impl Backups<'_> {
 
     /// At least one bucket is outside this Kubernetes.
     fn rebuild(&self, policy: &BackupPolicy, placement: &Placement) -> Forecast {
-        let needs_copy = placement.first_bucket != Some(Site::Outside);
-        let copy = self.status.backup_service_status.as_ref().and_then(|it| it.copy.as_ref());
-        let is_copied = copy.is_some_and(|copy| copy.backups > 0 && copy.behind_since.is_none());
-        let doubts = applicable([
-            (needs_copy && !is_copied, "the copy is not up to date"),
-            (has_later_data(self.cluster), "an earlier cluster of this name has left later data"),
-        ]);
-        if let Some(why) = self.missing_evidence().or(doubts.first().copied()) {
+        let sites = [placement.first_bucket, placement.copy];
+        if let Some(why) = self.outdated().or_else(|| rebuild_doubt(self.status, sites)) {
             return Forecast::new(Outcome::Unproven, why);
         }
         let is_from_manifest = if_no_backup(&self.cluster.spec).is_some();
@@ -117,7 +108,7 @@ impl Backups<'_> {
             (false, _) => "once you have created it with spec.restore",
         };
         // The Rebuild command reads the copy if there is one.
-        let reads_copy = needs_copy || !is_from_manifest && placement.copy.is_some();
+        let reads_copy = needs_copy(sites) || !is_from_manifest && placement.copy.is_some();
         let lost = self.lost_writes(policy, if reads_copy { COPY_SECONDS } else { 0.0 });
         let mut forecast =
             Forecast::new(Outcome::Rebuild, &format!("a rebuild that loses {lost}, {step}"));
@@ -125,7 +116,7 @@ impl Backups<'_> {
         if is_from_manifest {
             forecast.notes.push("this checks the live spec, not the one in Git".to_owned());
         }
-        if [placement.first_bucket, placement.copy].contains(&Some(Site::Inside)) {
+        if sites.contains(&Some(Site::Inside)) {
             forecast.needs_user = true;
             forecast
                 .notes
@@ -135,7 +126,9 @@ impl Backups<'_> {
             let note = "if the Cluster is deleted first, so are its backups (cleanupBackupsOnClusterDelete)";
             forecast.notes.push(note.to_owned());
         }
-        if placement.copy.is_some() && (placement.copy != Some(Site::Outside) || !is_copied) {
+        if placement.copy.is_some()
+            && (placement.copy != Some(Site::Outside) || !is_copied(self.status))
+        {
             forecast.notes.push(
                 "rebuild from the first store, because the copy may be behind or lost too"
                     .to_owned(),
@@ -152,25 +145,14 @@ impl Backups<'_> {
         }
     }
 
-    /// Why the status does not show that a restore would work now.
-    fn missing_evidence(&self) -> Option<&'static str> {
-        let condition = |type_| self.status.conditions.iter().find(|it| it.type_ == type_);
-        let is_outdated = self.status.observed_generation != self.cluster.metadata.generation
+    /// An operator that cannot read the cluster reports `Stalled` for a new spec, and leaves the other conditions as they are.
+    fn outdated(&self) -> Option<&'static str> {
+        let generation = self.cluster.metadata.generation;
+        let available = self.status.conditions.iter().find(|it| it.type_ == AVAILABLE);
+        let observed = available.and_then(|it| it.observed_generation);
+        let is_outdated = observed.or(self.status.observed_generation) != generation
             || overdue(self.status, self.now).is_some();
-        let service = self.status.backup_service_status.as_ref();
-        let reasons = applicable([
-            (is_outdated, "the status is out of date"),
-            (
-                condition(BACKUP_HEALTHY).is_none_or(|it| it.status != status::TRUE),
-                "BackupHealthy is not true",
-            ),
-            (service.is_none_or(|it| it.recent_backup.is_none()), "no backup is stored yet"),
-            (
-                condition(RESTORE_PROVEN).is_some_and(|it| it.reason == reason::DRILL_FAILED),
-                "the last drill has failed",
-            ),
-        ]);
-        reasons.first().copied()
+        is_outdated.then_some("the status is out of date")
     }
 
     /// The writes that a store lacks if it is `delay` seconds behind the first one.

@@ -1,10 +1,10 @@
+use api::internal::rebuild::Site;
 use serde_json::{Value, json};
 
 use super::answer::Outcome::{
     self, Downtime, NothingBack, Rebuild, Recovery, Unaffected, Unknown, Unproven,
 };
 use super::*;
-use crate::status::placement::Site;
 
 const NOW: &str = "2026-11-24T03:00:00Z";
 
@@ -185,4 +185,12 @@ fn a_rebuild_from_git_is_not_promised_if_the_spec_does_not_fit_the_backups() {
         .with("/status/conditions/1/status", "False")
         .with("/status/conditions/1/message", "too small")
         .says("NOT PROVEN: too small");
+}
+
+#[test]
+fn conditions_of_an_earlier_spec_prove_nothing() {
+    production()
+        .with("/status/conditions/1/type", "Available")
+        .with("/status/conditions/1/observedGeneration", 0)
+        .says("the status is out of date");
 }
