@@ -34,6 +34,7 @@ pub(crate) use crate::rollout::next::being_replaced;
 pub(crate) use crate::rollout::prepare::image_to_pull;
 pub(crate) use crate::rollout::problem::failed_template;
 pub use crate::rollout::problem::{rollout_needs_user, rollout_problem};
+pub use crate::rollout::refusal::refusal_needs_user;
 pub(crate) use crate::rollout::rollback::{
     fail_template, fail_template_without_quorum, roll_back, roll_back_without_quorum,
 };

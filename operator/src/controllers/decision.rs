@@ -21,6 +21,7 @@ use crate::error::Error;
 use crate::k8s::watches::{GuardedCluster, ReadFrom};
 use crate::observe::backups::archive;
 use crate::observe::history::History;
+use crate::observe::refused_pods::member_key;
 use crate::observe::state::ClusterState;
 use crate::observe::{
     adoption, divergence, earlier_cluster, in_place, name_clash, replaced_stateful_set,
@@ -86,8 +87,8 @@ pub async fn decide(
 
     // Each of the following may depend on those before it.
     let refused = &history.refused_pods;
-    current.observed.pod_refusal =
-        refused.recent(&cluster.desired.template, now()).map(str::to_owned);
+    let member = member_key(&cluster.desired.template, current.cluster.metadata.generation);
+    current.observed.pod_refusal = refused.recent(&member, now()).map(str::to_owned);
     current.observed.pull_refusal = refused.pull(&current.observed.record);
     current.observed.pods = current.with_outdated_pods(&cluster, &ctx.init_image);
     current.observed.archive = Box::pin(archive(&current, &ctx.backup.watches, from)).await;

@@ -17,6 +17,11 @@ struct LastRefusal {
     at: Timestamp,
 }
 
+/// What the refusal of a member is remembered under. Any new spec may be the remedy, also one with the same template.
+pub fn member_key(template: &str, generation: Option<i64>) -> String {
+    format!("{template}/{}", generation.unwrap_or_default())
+}
+
 impl RefusedPods {
     /// Why Kubernetes refused a pod with this template or image a short time ago. The operator does not try again yet.
     pub fn recent(&self, refused: &str, now: Timestamp) -> Option<&str> {
@@ -55,6 +60,14 @@ mod tests {
         assert_eq!(refused.recent("other", at(1)), None);
         refused.note("other", "why".into(), at(120));
         assert_eq!(refused.0.len(), 1, "old refusals are forgotten");
+    }
+
+    #[test]
+    fn a_corrected_spec_does_not_inherit_a_refusal() {
+        let mut refused = RefusedPods::default();
+        refused.note(&member_key("same", Some(1)), "the PVC is too large".into(), at(0));
+        assert!(refused.recent(&member_key("same", Some(1)), at(1)).is_some());
+        assert_eq!(refused.recent(&member_key("same", Some(2)), at(1)), None);
     }
 
     #[test]

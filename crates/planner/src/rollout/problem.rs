@@ -7,7 +7,7 @@ use crate::desired::Desired;
 use crate::observed::Observed;
 use crate::rollout::failure::blocked_by;
 use crate::rollout::prepare::pull_problem;
-use crate::rollout::refusal::Refused;
+use crate::rollout::refusal::{Refused, refusal_needs_user};
 use crate::rollout::target::target;
 
 /// Why the members do not get the spec's image or template.
@@ -25,7 +25,7 @@ pub fn rollout_needs_user(desired: &Desired, observed: &Observed, now: Timestamp
             && target(desired, observed).to.is_none_or(|to| to == rollout.to)
             && rollout.template.as_ref().is_none_or(|it| *it == desired.template)
     });
-    let is_refused = observed.pod_refusal.as_deref().map(Refused::of) == Some(Refused::Pod)
+    let is_refused = observed.pod_refusal.as_deref().is_some_and(refusal_needs_user)
         && blocked_by(desired, observed, now).is_some();
     has_stopped || is_refused || failed_template(desired, observed).is_some()
 }

@@ -385,7 +385,8 @@ fn each_refusal_of_a_new_member_has_its_own_remedy() {
     let (claim, pod) = ("persistentvolumeclaims", "pods");
     for (kind, why, remedy, needs_user) in [
         (claim, "exceeded quota: all", "raise the quota", false),
-        (claim, "maximum storage usage is 1Gi", "correct spec.storage", false),
+        (claim, "maximum storage usage is 1Gi", "correct spec.storage", true),
+        (claim, "not yet ready to handle request", "correct spec.storage", false),
         (pod, "exceeded quota: all", "raise the quota", false),
         (pod, "no PriorityClass with name high was found", "create what is missing", false),
         (pod, "violates PodSecurity", "correct spec.pod", true),

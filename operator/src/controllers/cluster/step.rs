@@ -19,6 +19,7 @@ use crate::k8s::is_namespace_ending;
 use crate::k8s::watches::{GuardedCluster, ReadFrom};
 use crate::metrics::{StepResult, step_name};
 use crate::observe::history::History;
+use crate::observe::refused_pods::member_key;
 use crate::status::outcome::StepOutcome;
 
 /// Takes the planned step, if a fresh read confirms it.
@@ -85,7 +86,9 @@ pub async fn take(
     }
     match attempt {
         Ok(StepOutcome::Refused(why)) if !was_refused => {
-            history.refused_pods.note(&decided.cluster.desired.template, why.clone(), now());
+            let generation = decided.current.cluster.metadata.generation;
+            let member = member_key(&decided.cluster.desired.template, generation);
+            history.refused_pods.note(&member, why.clone(), now());
             // The status gets the message of the next reconcile now, so that it does not change while
             // the operator tries again.
             Ok((decided.after_refusal(why), Ok(None)))
