@@ -122,9 +122,7 @@ async fn one_step(
         Ok(Some(decided)) => decided,
         Ok(None) => return Ok(Action::await_change()),
         Err(error) => {
-            if let Some(problem) = history.refused_writes.note(Some(&error), now()) {
-                Box::pin(report_undecided(key, problem, ctx)).await?;
-            }
+            Box::pin(report_undecided(key, &error, ctx, history)).await?;
             return Err(error);
         }
     };

@@ -6,22 +6,21 @@ use crate::controllers::decision::Decision;
 use crate::controllers::deletion::namespace;
 use crate::error::Error;
 use crate::k8s::watches::GuardedCluster;
-use crate::k8s::{cluster_status, is_unacceptable};
+use crate::k8s::{cluster_status, is_ruled_out, is_unacceptable};
 use crate::observe::history::History;
 use crate::observe::later_data::LaterData;
 use crate::observe::state::ClusterState;
 use crate::sidecar::state::BackupState;
-use crate::spec::SpecProblem;
 use crate::status;
 use crate::status::backups::with_backups;
-use crate::status::causes::Situation;
+use crate::status::causes::{Cause, Situation};
 use crate::status::drills::{self, DrillState, with_drills};
 use crate::status::ending_quorum::with_ending_quorum;
 use crate::status::later_data::{self, with_later_data};
 use crate::status::outcome::StepOutcome;
 use crate::status::plain_clients::with_plain_clients;
 use crate::status::pod_readiness::until_pods_are_ready;
-use crate::status::ready::with_ready;
+use crate::status::ready::{with_only_cause, with_ready};
 use crate::status::rebuildable::with_rebuildable;
 use crate::status::sidecar_wait::with_sidecar_cause;
 use crate::status::{backups, events, recovery};
@@ -56,8 +55,13 @@ pub async fn report(
     let answers = current.etcd.statuses().map(|member| (member.cluster_id, member.revision));
     after.records_mut().seen_revision = history.highest_seen.update(&before, answers, now());
     let after = with_backups(after, &before, backups, now());
-    let situation =
-        Situation { cluster, current, plan, must_choose_history: decided.must_choose_history };
+    let situation = Situation {
+        cluster,
+        current,
+        plan,
+        must_choose_history: decided.must_choose_history,
+        is_ruled_out: attempt.as_ref().is_err_and(is_ruled_out),
+    };
     let causes = situation.causes(&after.conditions, now());
     let after =
         with_ready(after, &before, current.cluster.spec.size, &causes, &mut history.waits, now());
@@ -65,7 +69,9 @@ pub async fn report(
     let has_served = current.observed.has_served();
     let agreed = current.members().and(revision(current));
     let after = with_later_data(after, &current.cluster, has_served, agreed, later, now());
-    let after = with_rebuildable(after, current, &backups.seen, now());
+    let sites =
+        Box::pin(history.bucket_sites.find(&ctx.client, &current.cluster, &after, now())).await;
+    let after = with_rebuildable(after, current, backups, sites, now());
     let (namespace, name) = (&current.name.namespace, &current.name.name);
     ctx.metrics.drills.set(namespace, name, &after.drills);
     let ended: Vec<_> = drills::new_rows(&before, &after).cloned().collect();
@@ -110,18 +116,18 @@ pub async fn report(
 /// of the status stays as it is.
 pub async fn report_undecided(
     key: &ObjectRef<GuardedCluster>,
-    problem: SpecProblem,
+    error: &Error,
     ctx: &Context,
+    history: &mut History,
 ) -> Result<(), Error> {
+    let Some(problem) = history.refused_writes.note(Some(error), now()) else { return Ok(()) };
     let Some(guarded) = ctx.caches.clusters.get(key) else { return Ok(()) };
     let Ok(cluster) = &guarded.0 else { return Ok(()) };
     let before = cluster.status.clone().unwrap_or_default();
-    let after = status::conditions::with_problem(
-        before.clone(),
-        problem,
-        cluster.metadata.generation,
-        now(),
-    );
+    let generation = cluster.metadata.generation;
+    let cause = Cause::of_undecided(&problem, is_ruled_out(error));
+    let after = status::conditions::with_problem(before.clone(), problem, generation, now());
+    let after = with_only_cause(after, &cause, generation, &mut history.waits, now());
     let (namespace, name) = (key.namespace.as_deref().unwrap_or_default(), &key.name);
     ctx.metrics.conditions(namespace, name, &after.conditions);
     if after != before {

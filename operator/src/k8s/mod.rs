@@ -77,6 +77,16 @@ pub fn is_unacceptable(error: &Error) -> bool {
     (matches!(status.code, 403 | 422) || is_denial(status)) && !is_namespace_ending(error)
 }
 
+/// Whether a policy or a validation rule refuses this write until a person acts. An update that is merely invalid does not
+/// count, because it may have lost a race.
+pub fn is_ruled_out(error: &Error) -> bool {
+    let Error::Kubernetes { what, source } = error else { return false };
+    let kube::Error::Api(status) = source.as_ref() else { return false };
+    is_unacceptable(error)
+        && (is_denial(status) || what.starts_with("creating"))
+        && planner::internal::refusal_needs_user(&status.message)
+}
+
 /// Whether the API server refuses a change of an immutable field, such as the UID: another object has the name now.
 pub fn is_another(error: &Error) -> bool {
     let Error::Kubernetes { source, .. } = error else { return false };

@@ -5,6 +5,7 @@
 
 use jiff::Timestamp;
 
+use crate::observe::bucket_sites::BucketSites;
 use crate::observe::client_access::ClientAccess;
 use crate::observe::copy_source::CopyAccess;
 use crate::observe::crash_loops::CrashLoops;
@@ -69,6 +70,8 @@ pub struct History {
     pub old_etcd: OldEtcd,
     /// Services that select both the members and other pods.
     pub foreign_services: ForeignServices,
+    /// Whether the buckets are in this Kubernetes.
+    pub bucket_sites: BucketSites,
     /// Whether etcd accepts the user in the Secret for clients.
     pub client_access: ClientAccess,
     /// Whether the server certificate names an etcd user.

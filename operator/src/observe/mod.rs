@@ -6,6 +6,7 @@
 
 pub mod adoption;
 pub mod backups;
+pub mod bucket_sites;
 pub mod client_access;
 pub mod containers;
 pub mod copy_source;

@@ -50,6 +50,25 @@ mod tests {
     }
 
     #[test]
+    fn only_a_policy_or_an_invalid_new_object_needs_the_user() {
+        let (create, apply) = ("creating a claim", "applying an object");
+        for (what, code, words, expected) in [
+            (create, 403, "maximum storage usage per PersistentVolumeClaim is 1Gi", true),
+            (create, 422, "spec.accessModes: Unsupported value", true),
+            (apply, 400, "admission webhook \"labels\" denied the request", true),
+            (create, 403, "exceeded quota: all", false),
+            (create, 403, "serviceaccount \"default\" not found", false),
+            (create, 403, "User \"operator\" cannot create resource", false),
+            (create, 500, "failed calling webhook", false),
+            (apply, 422, "metadata.uid: field is immutable", false),
+        ] {
+            let status = Status::failure(words, "Reason").with_code(code).boxed();
+            let error = Error::Kubernetes { what, source: Box::new(kube::Error::Api(status)) };
+            assert_eq!(crate::k8s::is_ruled_out(&error), expected, "{words}");
+        }
+    }
+
+    #[test]
     fn a_refusal_is_reported_at_once_and_a_failure_when_it_lasts() {
         let (mut writes, start) = (RefusedWrites::default(), Timestamp::UNIX_EPOCH);
         let later = start + REPORTED_AFTER;

@@ -29,10 +29,20 @@ impl Waits {
         generation: Option<i64>,
         now: Timestamp,
     ) {
+        self.follow(generation);
+        self.since = reasons.map(|it| (it.to_owned(), self.since(it).unwrap_or(now))).collect();
+    }
+
+    /// Notes one wait while it is not known whether the others go on.
+    pub fn add(&mut self, reason: &str, generation: Option<i64>, now: Timestamp) {
+        self.follow(generation);
+        self.since.entry(reason.to_owned()).or_insert(now);
+    }
+
+    fn follow(&mut self, generation: Option<i64>) {
         if std::mem::replace(&mut self.generation, generation) != generation {
             self.since.clear();
         }
-        self.since = reasons.map(|it| (it.to_owned(), self.since(it).unwrap_or(now))).collect();
     }
 
     /// When this wait began.

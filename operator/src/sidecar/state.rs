@@ -12,6 +12,8 @@ pub struct BackupState {
     pub wanted: DesiredBackup,
     /// What the sidecar reported last.
     pub seen: SidecarReport,
+    /// Whether that report is from a sidecar with the settings of the present spec.
+    pub follows_spec: bool,
     /// The first error.
     pub error: Option<Error>,
     /// What the sidecar or its volume lacks, and what was lost with an earlier volume.

@@ -51,6 +51,8 @@ pub struct SidecarReport {
     pub unlisted: Option<String>,
     /// Since when the sidecar cannot be reached, and why.
     pub unreachable: Option<Unreachable>,
+    /// The hash of the configuration of the sidecar that has answered, if that is certain.
+    pub config: Option<String>,
 }
 
 /// A sidecar that cannot be reached.
@@ -62,9 +64,17 @@ pub struct Unreachable {
     pub why: String,
 }
 
-/// The client, and whether Kubernetes reports the sidecar as available. After a change of either the task calls the
-/// sidecar at once.
-type WatchTarget = Option<(Arc<SidecarClient>, bool)>;
+/// What Kubernetes reports about a sidecar's pods.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SidecarPods {
+    /// Whether one of them is ready.
+    pub is_available: bool,
+    /// The hash of their configuration; `None` while they are being replaced.
+    pub config: Option<String>,
+}
+
+/// After a change of the client or the pods, the task calls the sidecar at once.
+type WatchTarget = Option<(Arc<SidecarClient>, SidecarPods)>;
 
 struct SidecarWatch {
     target: watch::Sender<WatchTarget>,
@@ -91,15 +101,15 @@ impl SidecarWatches {
         key: &ClusterKey,
         uid: &str,
         client: &Arc<SidecarClient>,
-        available: bool,
+        pods: SidecarPods,
     ) -> SidecarReport {
         let mut watches = self.watches.lock().unwrap_or_else(PoisonError::into_inner);
         let watch = watches.entry(uid.to_owned()).or_insert_with(|| self.start(key));
         watch.target.send_if_modified(|target| {
-            let is_same = target.as_ref().is_some_and(|(known, was_available)| {
-                Arc::ptr_eq(known, client) && *was_available == available
+            let is_same = target.as_ref().is_some_and(|(known, known_pods)| {
+                Arc::ptr_eq(known, client) && *known_pods == pods
             });
-            *target = Some((Arc::clone(client), available));
+            *target = Some((Arc::clone(client), pods));
             !is_same
         });
         watch.report()
@@ -186,7 +196,7 @@ impl WatchTask {
     async fn run(mut self, mut targets: watch::Receiver<WatchTarget>) {
         let (mut pause, mut poll) = (FIRST_PAUSE, StatusPoll::default());
         loop {
-            let Some((client, _)) = targets.borrow_and_update().clone() else {
+            let Some((client, pods)) = targets.borrow_and_update().clone() else {
                 // The sender is dropped with the watch.
                 if targets.changed().await.is_err() {
                     return;
@@ -200,7 +210,7 @@ impl WatchTask {
                     }
                     (pause, poll) = (FIRST_PAUSE, StatusPoll::default());
                 }
-                is_well = self.ask(&client, &mut poll) => if is_well {
+                is_well = self.ask(&client, pods.config, &mut poll) => if is_well {
                     pause = FIRST_PAUSE;
                 } else {
                     poll = StatusPoll::default();
@@ -216,20 +226,25 @@ impl WatchTask {
     }
 
     /// Waits for one new status; `false` if the next call needs a pause.
-    async fn ask(&mut self, client: &SidecarClient, poll: &mut StatusPoll) -> bool {
+    async fn ask(
+        &mut self,
+        client: &SidecarClient,
+        config: Option<String>,
+        poll: &mut StatusPoll,
+    ) -> bool {
         let before = self.report();
         let waits = before.status.as_ref().is_some_and(|status| status.unlisted);
         // A sidecar that was unreachable may have restarted, and then its numbers begin again.
         let is_well = before.unreachable.is_none() && (waits || before.unlisted.is_none());
         let after = before.status.as_ref().map(|status| status.sequence);
-        let status = match after.filter(|_| is_well) {
+        let status = match after.filter(|_| is_well && before.config == config) {
             Some(after) => {
                 poll.next(client, after, Pace::now().stretch(RECONNECT).unsigned_abs()).await
             }
             None => Box::pin(client.status(None)).await,
         };
         match status {
-            Ok(status) => Box::pin(self.update(client, &before, Arc::new(status))).await,
+            Ok(status) => Box::pin(self.update(client, &before, Arc::new(status), config)).await,
             Err(error) => {
                 self.fail(&error);
                 false
@@ -243,15 +258,19 @@ impl WatchTask {
         client: &SidecarClient,
         before: &SidecarReport,
         status: Arc<SidecarStatus>,
+        config: Option<String>,
     ) -> bool {
         let previous = self.last_answer.replace(Arc::clone(&status));
-        let known = previous.as_ref().filter(|_| before.unlisted.is_none());
+        let is_replaced = before.config != config;
+        let known = previous.as_ref().filter(|_| before.unlisted.is_none() && !is_replaced);
         let is_same = known.is_some_and(|known| is_same_list(known, &status));
         let mut report = SidecarReport {
             status: Some(Arc::new(Report::from(SidecarStatus::clone(&status)))),
             backups: before.backups.clone(),
             unlisted: before.unlisted.clone(),
             unreachable: None,
+            // Until the list is replaced too.
+            config: before.config.clone(),
         };
         if status.unlisted {
             // The sidecar is listing the store, and its status changes when it has finished.
@@ -269,10 +288,11 @@ impl WatchTask {
             }
         }
         let is_listed = report.unlisted.is_none();
-        let has_changed = before.unreachable.is_some()
+        let has_changed = is_replaced
+            || before.unreachable.is_some()
             || !previous.as_ref().is_some_and(|previous| tells_the_same(previous, &status))
             || before.unlisted.is_none() != is_listed;
-        self.set(report);
+        self.set(SidecarReport { config, ..report });
         if has_changed {
             trigger(&self.triggers, &self.key);
         }

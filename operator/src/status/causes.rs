@@ -42,6 +42,16 @@ impl Cause {
         Self { need, reason: reason.to_owned(), message: message.to_owned() }
     }
 
+    /// The cause for a failure that keeps the operator from reading the cluster.
+    pub fn of_undecided(problem: &SpecProblem, is_ruled_out: bool) -> Self {
+        let needs_user = is_ruled_out || problem.reason == reason::NAME_CLASH;
+        Self::new(
+            if needs_user { Need::User } else { Need::Arrival },
+            problem.reason,
+            &problem.message,
+        )
+    }
+
     /// A cluster with an invalid backup policy still serves as its spec says.
     pub fn concerns_members(&self) -> bool {
         self.reason != reason::INVALID_POLICY
@@ -58,6 +68,8 @@ pub struct Situation<'a> {
     pub plan: &'a Plan,
     /// Whether a recovery waits until the user has chosen one of two histories.
     pub must_choose_history: bool,
+    /// Whether a policy or a validation rule has refused a write.
+    pub is_ruled_out: bool,
 }
 
 impl Situation<'_> {
@@ -73,7 +85,11 @@ impl Situation<'_> {
         let problems = self.cluster.problems.iter();
         let problems = problems
             .filter_map(|it| Some(Cause::new(self.of_problem(it)?, it.reason, &it.message)));
-        reported.chain(problems).chain(failed_rollout).chain(self.missing_source()).collect()
+        let mut all: Vec<_> =
+            reported.chain(problems).chain(failed_rollout).chain(self.missing_source()).collect();
+        // Another cause may say why the members do not answer.
+        all.sort_by_key(|cause| cause.reason == reason::NO_QUORUM);
+        all
     }
 
     /// For the causes that are no [`SpecProblem`].
@@ -82,8 +98,8 @@ impl Situation<'_> {
             (PROGRESSING, status::TRUE, _) if self.is_held_up() => Some(Need::Arrival),
             (PROGRESSING, status::TRUE, _) => Some(Need::Work),
             (PROGRESSING, _, why) => self.of_standstill(why, all),
-            (DEGRADED, status::TRUE, reason::FAILED_CREATE)
-            | (AUTH_READY, status::FALSE, reason::AUTH_REQUIRED) => Some(Need::Arrival),
+            (DEGRADED, status::TRUE, reason::FAILED_CREATE) => Some(self.of_refusal()),
+            (AUTH_READY, status::FALSE, reason::AUTH_REQUIRED) => Some(Need::Arrival),
             (DEGRADED, status::TRUE, reason::CORRUPT) => Some(self.unless_members_change()),
             (BACKUP_HEALTHY, status::FALSE, reason::INVALID_POLICY) => Some(Need::User),
             _ => None,
@@ -97,7 +113,7 @@ impl Situation<'_> {
             .any(|it| [TLS_READY, AUTH_READY].contains(&&*it.type_) && it.status == status::FALSE);
         let is_new = !self.current.observed.has_served();
         match why {
-            reason::AS_SPECIFIED | reason::HIBERNATED | reason::PAUSED | reason::NO_QUORUM => None,
+            reason::AS_SPECIFIED | reason::HIBERNATED | reason::PAUSED => None,
             reason::AUTH_REQUIRED if lacks_credentials => None,
             reason::WAITING if is_new && self.cluster.blocked().is_some() => None,
             reason::WAITING if is_new && self.awaits_running_etcd() => Some(Need::Arrival),
@@ -108,9 +124,10 @@ impl Situation<'_> {
                 Some(Need::Work)
             }
             // `failed_rollout` adds the stops that need the user.
-            reason::UPGRADE_STOPPED | reason::RESTORE_STORE_FAILS | reason::RESTORE_FAILS => {
-                Some(Need::Arrival)
-            }
+            reason::UPGRADE_STOPPED
+            | reason::NO_QUORUM
+            | reason::RESTORE_STORE_FAILS
+            | reason::RESTORE_FAILS => Some(Need::Arrival),
             _ => Some(Need::User),
         }
     }
@@ -131,7 +148,8 @@ impl Situation<'_> {
             },
             (TLS_READY, WAITING) if problem.blocks => Some(Need::User),
             (TLS_READY | AUTH_READY, why) if why != APPROVAL_REQUIRED => Some(Need::Arrival),
-            (_, VOLUME_PENDING | KUBERNETES_REFUSED | SECRET_MISSING) => Some(Need::Arrival),
+            (_, KUBERNETES_REFUSED) => Some(self.of_refusal()),
+            (_, VOLUME_PENDING | SECRET_MISSING) => Some(Need::Arrival),
             (_, VOLUME_GROWING | VOLUME_NOT_KEPT | VOLUMES_CHANGING) => Some(Need::Work),
             (_, VOLUME_GOING) => Some(self.unless_members_change()),
             (_, VERSION_CHANGE) if self.version_may_change() => Some(Need::Work),
@@ -139,6 +157,12 @@ impl Situation<'_> {
             | (_, NAME_CLASH | NO_BACKUP_POLICY | LAST_BACKUP_MISSING) => Some(Need::User),
             _ => problem.blocks.then_some(Need::User),
         }
+    }
+
+    /// A restore in place may still go back by itself.
+    fn of_refusal(&self) -> Need {
+        let is_final = self.is_ruled_out && in_place::running(&self.current.cluster).is_none();
+        if is_final { Need::User } else { Need::Arrival }
     }
 
     /// `Progressing` does not show it while a member is healed.

@@ -42,17 +42,56 @@ pub fn with_ready(
     let of_members = highest(causes.iter().filter(|it| it.concerns_members()), waits);
     let progress = highest(causes.iter(), waits).map(|cause| progress(cause, waits, now));
     let derived = ready(&after, before, size, of_members).into_iter().chain(progress);
-    let new = derived.map(|(type_, status, reason, message)| Condition {
+    let new: Vec<_> = derived.map(|it| dated(it, before, generation, now)).collect();
+    after.conditions.extend(new);
+    after
+}
+
+/// Updates `Reconciling` and `Stalled` in the last status, for a cause that keeps the operator from looking for others.
+#[must_use]
+pub fn with_only_cause(
+    mut last: ClusterStatus,
+    cause: &Cause,
+    generation: Option<i64>,
+    waits: &mut Waits,
+    now: Timestamp,
+) -> ClusterStatus {
+    let stalled = find(&last, condition::STALLED).filter(|it| it.observed_generation == generation);
+    if let Some(stalled) = stalled {
+        waits.resume_overdue(&stalled.reason, generation);
+    }
+    if cause.need == Need::Arrival {
+        waits.add(&cause.reason, generation, now);
+        // Nothing shows that the earlier cause has ended.
+        if stalled.is_some_and(|it| it.reason != cause.reason) {
+            return last;
+        }
+    }
+    let new = dated(progress(cause, waits, now), &last, generation, now);
+    if new.type_ == condition::STALLED {
+        // Helm and Flux ignore the status of an earlier generation.
+        last.observed_generation = generation;
+    }
+    last.conditions
+        .retain(|it| ![condition::RECONCILING, condition::STALLED].contains(&&*it.type_));
+    last.conditions.push(new);
+    last
+}
+
+fn dated(
+    (type_, status, reason, message): DerivedCondition<'_>,
+    before: &ClusterStatus,
+    generation: Option<i64>,
+    now: Timestamp,
+) -> Condition {
+    Condition {
         type_: type_.to_owned(),
         status: status.to_owned(),
         reason: reason.to_owned(),
         message: message.to_owned(),
         observed_generation: generation,
         last_transition_time: since(type_, status, &before.conditions, now),
-    });
-    let new: Vec<Condition> = new.collect();
-    after.conditions.extend(new);
-    after
+    }
 }
 
 /// The only ranking of causes: by their need, then the longest wait, then the first in the list.

@@ -3,16 +3,20 @@
 #[cfg(test)]
 mod tests;
 
-use api::condition::{BACKUP_HEALTHY, LATER_DATA, REBUILDABLE, reason, status};
+use api::condition::{REBUILDABLE, reason, status};
 use api::current::ClusterStatus;
-use api::internal::rebuild::{BackupFacts, Finding, SecretSource, compare};
+use api::internal::rebuild::{
+    BackupFacts, Finding, SecretSource, Site, compare, lost_with_kubernetes, needs_copy,
+    rebuild_doubt,
+};
+use api::internal::{Check, CheckResults, Report, StoreState};
 use api::sidecar::StoredBackup;
-use api::v1beta1::StorageType;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
+use crate::observe::bucket_sites::Sites;
 use crate::observe::state::ClusterState;
-use crate::sidecar::watch::SidecarReport;
+use crate::sidecar::state::BackupState;
 use crate::spec::if_no_backup;
 use crate::spec::modes::TlsProgress;
 use crate::status::conditions::since;
@@ -22,7 +26,8 @@ use crate::status::conditions::since;
 pub fn with_rebuildable(
     mut after: ClusterStatus,
     current: &ClusterState,
-    seen: &SidecarReport,
+    backups: &BackupState,
+    sites: Option<Sites>,
     now: Timestamp,
 ) -> ClusterStatus {
     let cluster = &current.cluster;
@@ -31,39 +36,34 @@ pub fn with_rebuildable(
     }
     let before = cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
     let generation = cluster.metadata.generation;
-    let listed = seen.backups.as_ref().map(|list| list.backups.as_slice());
-    let doubt = doubt(&after.conditions, seen);
     let known =
         before.iter().find(|it| it.type_ == REBUILDABLE && it.observed_generation == generation);
+    let was_true = known.is_some_and(|it| it.status == status::TRUE);
+    let listed = backups.seen.backups.as_ref().map(|list| list.backups.as_slice());
+    let doubt = rebuild_doubt(&after, sites.unwrap_or_default());
     // A restart of the operator must not change the status.
-    if let Some(known) =
-        known.filter(|it| listed.is_none() && (doubt.is_none() || it.status != status::TRUE))
-    {
+    if let Some(known) = known.filter(|_| listed.is_none() && (doubt.is_none() || !was_true)) {
         after.conditions.push(known.clone());
         return after;
     }
-    let newest = listed.unwrap_or_default().iter().find(|backup| backup.damaged.is_none());
+    let is_own =
+        |backup: &&StoredBackup| Some(&backup.cluster_uid) == cluster.metadata.uid.as_ref();
+    let newest = listed.unwrap_or_default().iter().filter(is_own).find(|it| it.damaged.is_none());
+    let doubt = doubt.or_else(|| missing_evidence(backups, newest, sites, was_true));
     let findings = compare(&current.name.name, &cluster.spec, &facts(current, newest));
     let mut faults: Vec<_> = findings.iter().filter(|it| it.is_fault()).map(with_remedy).collect();
-    let policy = cluster.spec.backup.as_ref();
-    if policy
-        .is_some_and(|it| it.storage_type == StorageType::PersistentVolume && it.copy.is_none())
-    {
-        faults.push(
-            "backups go only to a volume, which is lost with the namespace: add a bucket".into(),
-        );
-    }
+    faults.extend(sites.and_then(lost_with_kubernetes).map(str::to_owned));
     let (status, reason, message) = if !faults.is_empty() {
         let message = format!("a rebuild would fail or differ: {}", faults.join("; "));
         (status::FALSE, reason::REBUILD_AT_RISK, message)
-    } else if let Some(why) = doubt.or(newest.is_none().then_some("no backup is listed yet")) {
+    } else if let Some(why) = doubt {
         (
             status::UNKNOWN,
             reason::NO_HEALTHY_BACKUP,
             format!("a rebuild is not proven, because {why}"),
         )
     } else {
-        (status::TRUE, reason::SPEC_FITS_BACKUP, steps(&findings))
+        (status::TRUE, reason::SPEC_FITS_BACKUP, steps(&findings, sites.unwrap_or_default()))
     };
     after.conditions.push(Condition {
         type_: REBUILDABLE.into(),
@@ -76,23 +76,38 @@ pub fn with_rebuildable(
     after
 }
 
-/// Why the newest backup cannot be relied on.
-fn doubt(conditions: &[Condition], seen: &SidecarReport) -> Option<&'static str> {
-    let holds = |type_| conditions.iter().any(|it| it.type_ == type_ && it.status == status::TRUE);
-    let lacks_secrets = seen.status.as_ref().is_some_and(|it| it.files_changed.is_some());
+/// The doubts that the Cluster's status does not show. The plugin learns of them through the condition.
+fn missing_evidence(
+    backups: &BackupState,
+    newest: Option<&StoredBackup>,
+    sites: Option<Sites>,
+    was_true: bool,
+) -> Option<&'static str> {
+    let Some(sites) = sites else { return Some("it is not known yet where the bucket is") };
+    let Some(report) = backups.seen.status.as_deref().filter(|_| backups.follows_spec) else {
+        return Some("no sidecar with the present settings has answered yet");
+    };
+    let Some(newest) = newest.filter(|_| backups.seen.unlisted.is_none()) else {
+        return Some("no backup is listed yet");
+    };
+    let is_copied = report.copied_backups().is_some_and(|ids| ids.contains(&newest.id));
     let doubts = [
-        (!holds(BACKUP_HEALTHY), "BackupHealthy is not true"),
-        (
-            conditions.iter().any(|it| it.reason == reason::DRILL_FAILED),
-            "the last drill has failed",
-        ),
-        (holds(LATER_DATA), "an earlier cluster of this name has left later data"),
-        (lacks_secrets, "no backup has the present Secrets yet"),
+        (report.files_changed.is_some(), "no backup has the present Secrets yet"),
+        // Checks and copies follow every backup. Only the first for a spec is waited for, or the condition would flap.
+        (!was_true && is_checking(report), "the sidecar has not checked the backups yet"),
+        (!was_true && needs_copy(sites) && !is_copied, "the copy lacks the newest backup"),
     ];
     doubts.into_iter().find_map(|(applies, why)| applies.then_some(why))
 }
 
-/// The list does not show a backup's key and Secrets. Unless there is a [`doubt`], they follow the spec.
+/// Checks that need etcd do not count, since a hibernated cluster never has their results.
+fn is_checking(report: &Report) -> bool {
+    let is_open = |it: &Check| !it.needs_etcd && it.finding != api::internal::Finding::Holds;
+    report.store == StoreState::NotCheckedYet
+        || matches!(&report.checks, CheckResults::Known(checks) if checks.all.iter().any(is_open))
+}
+
+/// The list does not show a backup's key and Secrets. Unless there is a doubt, they follow the spec.
 fn facts(current: &ClusterState, newest: Option<&StoredBackup>) -> BackupFacts {
     let mut facts = BackupFacts::expected(&current.cluster.spec);
     if let Some(clients) = &mut facts.clients {
@@ -115,7 +130,7 @@ fn with_remedy(fault: &Finding) -> String {
     }
 }
 
-fn steps(findings: &[Finding]) -> String {
+fn steps(findings: &[Finding], sites: Sites) -> String {
     let mut parts = vec!["the newest backup would rebuild this cluster".to_owned()];
     for (source, step) in [
         (SecretSource::User, "you must supply these Secrets again"),
@@ -128,5 +143,14 @@ fn steps(findings: &[Finding]) -> String {
         }
     }
     parts.extend(findings.iter().filter(|it| it.secret().is_none()).map(ToString::to_string));
+    if !sites.contains(&Some(Site::Outside)) {
+        parts.push(
+            "check that the bucket is outside this Kubernetes, since the operator cannot tell"
+                .into(),
+        );
+    }
+    if sites.contains(&Some(Site::Inside)) {
+        parts.push("one bucket is in this Kubernetes, so you must recreate it first".into());
+    }
     parts.join("; ")
 }

@@ -49,6 +49,7 @@ mod tests {
             error: Some(missing),
             shortage: None,
             volume_lost: false,
+            follows_spec: true,
             refusal: None,
             stranded: None,
             spread: jiff::SignedDuration::ZERO,

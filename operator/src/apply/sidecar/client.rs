@@ -3,8 +3,9 @@
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use api::{objects, ports};
+use api::{annotations, objects, ports};
 use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::api::apps::v1::Deployment;
 use kube::runtime::reflector::ObjectRef;
 
 use crate::apply::sidecar::BackupContext;
@@ -17,7 +18,7 @@ use crate::k8s::cache::{Cache, Cached};
 use crate::k8s::owner::is_owned;
 use crate::pace::Pace;
 use crate::sidecar::client::{self, SidecarClient};
-use crate::sidecar::watch::SidecarReport;
+use crate::sidecar::watch::{SidecarPods, SidecarReport};
 use crate::spec::backup::ValidatedBackup;
 
 /// How long the content of the Secrets is cached, since no watch sees them.
@@ -100,7 +101,9 @@ impl BackupContext<'_> {
     pub async fn watch(&self) -> Result<SidecarReport, Error> {
         let Some(client) = self.sidecar().await? else { return Ok(SidecarReport::default()) };
         let uid = &self.cluster.uid;
-        Ok(self.memory.watches.watch(&self.key(), uid, &client, self.is_available()))
+        let name = objects::backup_sidecar(&self.cluster.name.name);
+        let pods = self.cached(&self.caches.deployments, &name).and_then(|it| pods_of(&it));
+        Ok(self.memory.watches.watch(&self.key(), uid, &client, pods.unwrap_or_default()))
     }
 
     /// The client of the cluster's own sidecar; `None` while it has no address or no certificate.
@@ -164,13 +167,6 @@ impl BackupContext<'_> {
         Some(SocketAddr::new(ip, ports::SIDECAR))
     }
 
-    fn is_available(&self) -> bool {
-        let name = objects::backup_sidecar(&self.cluster.name.name);
-        let deployment = self.cached(&self.caches.deployments, &name);
-        let status = deployment.as_ref().and_then(|deployment| deployment.status.as_ref());
-        status.and_then(|status| status.available_replicas).unwrap_or_default() > 0
-    }
-
     /// The object of this name, if the cluster owns it.
     pub fn cached<K>(&self, cache: &Cache<K>, name: &str) -> Option<Arc<K>>
     where
@@ -178,5 +174,39 @@ impl BackupContext<'_> {
     {
         let there = cache.get(&ObjectRef::new(name).within(&self.cluster.name.namespace))?;
         is_owned(there.meta(), &self.cluster.uid).then_some(there)
+    }
+}
+
+fn pods_of(deployment: &Deployment) -> Option<SidecarPods> {
+    let status = deployment.status.as_ref()?;
+    let is_available = status.available_replicas.unwrap_or_default() > 0;
+    let is_rolled_out = is_available
+        && status.observed_generation == deployment.metadata.generation
+        && status.replicas == status.updated_replicas;
+    let template = deployment.spec.as_ref().and_then(|spec| spec.template.metadata.as_ref());
+    let config = template.and_then(|it| it.annotations.as_ref()?.get(annotations::CONFIG_HASH));
+    Some(SidecarPods { is_available, config: config.filter(|_| is_rolled_out).cloned() })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn the_configuration_is_known_only_when_no_old_pod_can_answer() {
+        for (observed, replicas, available, expected) in
+            [(1, 1, 1, None), (2, 2, 1, None), (2, 1, 0, None), (2, 1, 1, Some("new"))]
+        {
+            let deployment = json!({
+                "metadata": {"generation": 2},
+                "spec": {"selector": {}, "template": {"metadata": {"annotations": {annotations::CONFIG_HASH: "new"}}}},
+                "status": {"observedGeneration": observed, "replicas": replicas, "updatedReplicas": 1,
+                           "availableReplicas": available},
+            });
+            let pods = pods_of(&from_value(deployment).unwrap()).unwrap();
+            assert_eq!(pods.config.as_deref(), expected);
+        }
     }
 }

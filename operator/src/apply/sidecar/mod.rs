@@ -88,11 +88,12 @@ impl BackupContext<'_> {
             }
             (_, done) => done,
         };
-        (Box::pin(self.state(wanted, done, refusals)).await, object)
+        (Box::pin(self.state(&object, wanted, done, refusals)).await, object)
     }
 
     async fn state(
         &self,
+        object: &Cluster,
         wanted: DesiredBackup,
         done: Result<(), Error>,
         refusals: &RefusedSizes,
@@ -117,9 +118,11 @@ impl BackupContext<'_> {
         let answers = seen.unreachable.is_none() && seen.status.is_some();
         let refusal = self.refusal().filter(|_| !answers);
         let spread = self.memory.defaults.spread.unwrap_or_default();
+        let follows_spec = self.follows_spec(object, &seen);
         BackupState {
             wanted,
             seen,
+            follows_spec,
             error: done.and(watched).err(),
             shortage,
             volume_lost,
@@ -127,6 +130,14 @@ impl BackupContext<'_> {
             stranded,
             spread,
         }
+    }
+
+    /// Also false while a change of the encryption is held back.
+    fn follows_spec(&self, object: &Cluster, seen: &SidecarReport) -> bool {
+        let Some(Ok(backup)) = backup::validate(object, &self.memory.defaults) else {
+            return false;
+        };
+        seen.config == Some(config::config_map(object, self.cluster, &backup).1)
     }
 
     fn volume_shortage(&self, volume: &BackupVolume, refusals: &RefusedSizes) -> Option<String> {

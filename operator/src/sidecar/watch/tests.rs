@@ -48,9 +48,9 @@ async fn a_new_status_triggers_a_reconcile_and_can_be_read() {
     let (address, _server) = sidecar(&authorities, unchanged()).await;
     let client = Arc::new(client(address, &authorities));
     let (watches, mut triggers) = SidecarWatches::new();
-    assert!(watches.watch(&key(), "u-1", &client, true).status.is_none());
+    assert!(watches.watch(&key(), "u-1", &client, SidecarPods::default()).status.is_none());
     assert_eq!(trigger(&mut triggers).await, key());
-    let report = watches.watch(&key(), "u-1", &client, true);
+    let report = watches.watch(&key(), "u-1", &client, SidecarPods::default());
     assert_eq!(report.status.unwrap().sequence, 7);
     assert!(report.backups.is_some());
     assert!(watches.client("u-1").is_some());
@@ -65,16 +65,17 @@ async fn a_sidecar_that_cannot_be_reached_triggers_one_reconcile_and_its_next_an
     drop(server);
     let down = Arc::new(client(address, &authorities));
     let (watches, mut triggers) = SidecarWatches::new();
-    watches.watch(&key(), "u-1", &down, true);
+    watches.watch(&key(), "u-1", &down, SidecarPods::default());
     trigger(&mut triggers).await;
-    let unreachable = watches.watch(&key(), "u-1", &down, true).unreachable.unwrap();
+    let unreachable =
+        watches.watch(&key(), "u-1", &down, SidecarPods::default()).unreachable.unwrap();
     assert!(unreachable.why.contains("cannot be reached"), "{}", unreachable.why);
 
     let (address, _server) = sidecar(&authorities, unchanged()).await;
     let up = Arc::new(client(address, &authorities));
-    watches.watch(&key(), "u-1", &up, true);
+    watches.watch(&key(), "u-1", &up, SidecarPods::default());
     trigger(&mut triggers).await;
-    assert_eq!(watches.watch(&key(), "u-1", &up, true).unreachable, None);
+    assert_eq!(watches.watch(&key(), "u-1", &up, SidecarPods::default()).unreachable, None);
 }
 
 /// A sidecar whose store fails after the first list. With each call an attempt begins or fails.
@@ -108,7 +109,7 @@ async fn while_the_store_fails_the_condition_stays_false() {
     let (address, _server) = sidecar(&authorities, with_a_failing_store()).await;
     let client = Arc::new(client(address, &authorities));
     let (watches, mut triggers) = SidecarWatches::new();
-    watches.watch(&key(), "u-1", &client, true);
+    watches.watch(&key(), "u-1", &client, SidecarPods::default());
     let (mut before, mut conditions) = (ClusterStatus::default(), Vec::new());
     for _ in 0..12 {
         trigger(&mut triggers).await;
@@ -136,7 +137,7 @@ async fn a_sidecar_whose_store_cannot_be_listed_is_reachable_and_lists_it_later(
     let (address, _server) = sidecar(&authorities, routes).await;
     let client = Arc::new(client(address, &authorities));
     let (watches, mut triggers) = SidecarWatches::new();
-    watches.watch(&key(), "u-1", &client, true);
+    watches.watch(&key(), "u-1", &client, SidecarPods::default());
     trigger(&mut triggers).await;
     let report = watches.report("u-1");
     assert_eq!((report.unreachable, report.unlisted.as_deref()), (None, Some("it is down")));
@@ -170,4 +171,24 @@ fn a_longer_log_causes_neither_a_reconcile_nor_a_listing() {
     assert!(tells_the_same(&status(1, 40), &status(1, 50)));
     assert!(is_same_list(&status(1, 40), &status(1, 50)));
     assert!(!tells_the_same(&status(1, 40), &status(2, 30)));
+}
+
+#[tokio::test]
+async fn a_report_counts_for_a_new_configuration_only_once_the_sidecar_was_asked_again() {
+    let authorities = authorities();
+    let (address, _server) = sidecar(&authorities, unchanged()).await;
+    let client = Arc::new(client(address, &authorities));
+    let (watches, mut triggers) = SidecarWatches::new();
+    let report = |config: &str| {
+        let pods = SidecarPods { is_available: true, config: Some(config.into()) };
+        watches.watch(&key(), "u-1", &client, pods)
+    };
+    report("old");
+    trigger(&mut triggers).await;
+    let old = report("new");
+    assert_eq!(old.config.as_deref(), Some("old"));
+    trigger(&mut triggers).await;
+    let new = report("new");
+    assert_eq!(new.config.as_deref(), Some("new"));
+    assert!(!Arc::ptr_eq(&old.backups.unwrap(), &new.backups.unwrap()), "the list is read again");
 }

@@ -57,6 +57,7 @@ pub fn reported(seen: SidecarReport) -> BackupState {
         error: None,
         shortage: None,
         volume_lost: false,
+        follows_spec: true,
         refusal: None,
         stranded: None,
         spread: SignedDuration::ZERO,

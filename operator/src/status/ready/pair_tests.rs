@@ -15,14 +15,14 @@ use planner::{
 use serde_json::{from_value, json};
 
 use self::Fact::{Backups, Blocker, Planned, Problem, RolledBack};
-use super::{find, with_ready};
+use super::{find, with_only_cause, with_ready};
 use crate::observe::state::ClusterState;
 use crate::observe::waits::Waits;
 use crate::spec::{SpecProblem, ValidatedCluster, validate};
 use crate::status::alarms::tests::current;
 use crate::status::causes::Need::{self, Arrival, User, Work};
-use crate::status::causes::Situation;
-use crate::status::conditions::conditions;
+use crate::status::causes::{Cause, Situation};
+use crate::status::conditions::{conditions, with_problem};
 
 #[derive(Clone, Copy, Debug)]
 enum Fact {
@@ -43,6 +43,8 @@ enum Detail {
     NoNode,
     NoNodeForSuccessor,
     FullQuota,
+    Policy,
+    PolicyForSuccessor,
     SilentSidecar,
     NoPolicy,
     Unapproved,
@@ -73,6 +75,10 @@ const CAUSES: &[(Fact, Need)] = &[
     (Planned(Phase::QuorumLost, Detail::NoPolicy), User),
     (Planned(Phase::QuorumLost, Detail::Unapproved), User),
     (Planned(Phase::QuorumLost, Detail::TwoHistories), User),
+    (Planned(Phase::Creating, Detail::Policy), User),
+    (Planned(Phase::Scaling, Detail::Policy), User),
+    (Planned(Phase::Upgrading, Detail::PolicyForSuccessor), User),
+    (Planned(Phase::NoQuorum, Detail::Nothing), Arrival),
     (Blocker(TLS_READY, "CertificateMissing"), Arrival),
     (Blocker(TLS_READY, "CertificateUnusable"), Arrival),
     (Blocker(AUTH_READY, "TokenKeyUnusable"), Arrival),
@@ -134,6 +140,7 @@ struct Found {
     current: ClusterState,
     plan: Plan,
     is_refused: bool,
+    is_ruled_out: bool,
     must_choose_history: bool,
     backups: Option<&'static str>,
 }
@@ -147,6 +154,7 @@ impl Found {
             current,
             plan: Plan { phase, message: String::new(), step: None, image_to_pull: None, requeue },
             is_refused: false,
+            is_ruled_out: false,
             must_choose_history: false,
             backups: None,
         };
@@ -196,6 +204,12 @@ impl Found {
                 self.add_unschedulable_pod(why);
             }
             Detail::FullQuota => self.is_refused = true,
+            Detail::Policy => (self.is_refused, self.is_ruled_out) = (true, true),
+            Detail::PolicyForSuccessor => {
+                observed.record.rollout = Some(rollout("3.5.35"));
+                observed.pod_refusal =
+                    Some(format!("persistentvolumeclaims \"new\" is forbidden: {why}"));
+            }
             Detail::NoPolicy => observed.archive = Archive::NoPolicy,
             Detail::Unapproved => {
                 let lost = planner::RecordedMember { voter: true, node: planner::NodeState::Gone };
@@ -270,11 +284,29 @@ impl Operator {
                 "message": Backups(reason).message(), "lastTransitionTime": now});
             after.conditions.push(from_value(condition).unwrap());
         }
-        let causes =
-            Situation { cluster, current, plan, must_choose_history: found.must_choose_history }
-                .causes(&after.conditions, now);
+        let causes = Situation {
+            cluster,
+            current,
+            plan,
+            must_choose_history: found.must_choose_history,
+            is_ruled_out: found.is_ruled_out,
+        }
+        .causes(&after.conditions, now);
         self.status = with_ready(after, before, 0, &causes, &mut self.waits, now);
         find(&self.status, STALLED).is_some()
+    }
+
+    /// The same for a reconcile that fails for this reason before it has read the cluster.
+    fn stalls_undecided(&mut self, reason: &'static str, is_ruled_out: bool, minute: i64) -> bool {
+        let message = Problem(DEGRADED, reason).message();
+        let problem = SpecProblem { condition: DEGRADED, reason, message, blocks: false };
+        let cause = Cause::of_undecided(&problem, is_ruled_out);
+        let (generation, now) = (Some(self.generation), at(minute));
+        let last = with_problem(self.status.clone(), problem, generation, now);
+        self.status = with_only_cause(last, &cause, generation, &mut self.waits, now);
+        let is_stalled = find(&self.status, STALLED).is_some();
+        assert_ne!(is_stalled, find(&self.status, RECONCILING).is_some());
+        is_stalled
     }
 
     fn names(&self, type_: &str, fact: Fact) -> bool {
@@ -384,4 +416,53 @@ fn an_invalid_backup_policy_stalls_a_cluster_that_is_ready() {
     let mut operator = Operator::default();
     assert!(operator.stalls(&Found::new(&[Backups("InvalidPolicy")]), 0));
     assert_eq!(find(&operator.status, READY).unwrap().status, "True");
+}
+
+#[test]
+fn a_cluster_that_cannot_be_read_is_ranked_against_every_cause_from_before() {
+    for (reason, is_ruled_out, own) in [
+        ("NameClash", false, User),
+        ("KubernetesRefused", true, User),
+        ("KubernetesRefused", false, Arrival),
+    ] {
+        for &(cause, need) in CAUSES {
+            let mut operator = Operator::default();
+            operator.stalls(&Found::new(&[cause]), 0);
+            for minute in [0, 9, 10] {
+                let expected = own == User || need == User || minute == 10;
+                assert_eq!(
+                    operator.stalls_undecided(reason, is_ruled_out, minute),
+                    expected,
+                    "{cause:?}"
+                );
+            }
+            let winner = if need < own { cause } else { Problem(DEGRADED, reason) };
+            assert!(operator.names(STALLED, winner), "{reason} after {cause:?}");
+
+            let written = operator.status.clone();
+            operator.waits = Waits::default();
+            operator.stalls_undecided(reason, is_ruled_out, 11);
+            assert_eq!(operator.status, written, "a restart changes nothing");
+
+            operator.generation += 1;
+            assert_eq!(operator.stalls_undecided(reason, is_ruled_out, 12), own == User);
+            assert_eq!(operator.status.observed_generation == Some(1), own == User);
+        }
+    }
+}
+
+#[test]
+fn a_failed_read_restarts_no_wait() {
+    let mut operator = Operator::default();
+    let no_quorum = Found::new(&[Planned(Phase::NoQuorum, Detail::Nothing)]);
+    assert!(!operator.stalls(&no_quorum, 0));
+    assert!(!operator.stalls_undecided("KubernetesRefused", false, 5));
+    assert!(operator.stalls(&no_quorum, 10));
+}
+
+#[test]
+fn a_missing_quorum_does_not_hide_its_cause() {
+    let cause = Blocker(TLS_READY, "CertificateUnusable");
+    let facts = [Planned(Phase::NoQuorum, Detail::Nothing), cause];
+    check(&mut Operator::default(), &facts, &[cause], Arrival, 0);
 }

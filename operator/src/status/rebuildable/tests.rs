@@ -1,11 +1,12 @@
 use std::sync::Arc;
 
-use api::internal::Report;
-use api::sidecar::BackupList;
+use api::sidecar::{BackupList, SidecarStatus};
 use serde_json::{Value, from_value, json};
 
 use super::*;
 use crate::observe::state::fixture::state;
+use crate::sidecar::watch::SidecarReport;
+use crate::status::backups::tests::reported;
 
 const TIME: &str = "2026-11-24T03:00:00Z";
 
@@ -24,17 +25,68 @@ fn from_git(mut spec: Value, status: &Value) -> ClusterState {
     state(&spec, status)
 }
 
+/// What a reconcile has found besides the spec.
+struct Found {
+    status: Value,
+    report: Report,
+    listed: Option<Vec<StoredBackup>>,
+    follows_spec: bool,
+    sites: Option<Sites>,
+}
+
+impl Found {
+    fn healthy() -> Self {
+        let recent = json!({"creationTime": TIME, "size": 1, "version": "3.6.16", "timeTookInSecond": 1, "id": "b", "revision": 9});
+        let service = json!({"backups": 1, "backupSize": 1, "recentBackup": recent});
+        let mut found = Self {
+            status: json!({"served": true, "conditions": [], "backupServiceStatus": service}),
+            report: Report::from(SidecarStatus::default()),
+            listed: Some(backups(false).to_vec()),
+            follows_spec: true,
+            sites: Some([Some(Site::Outside), None]),
+        };
+        found.add("BackupHealthy", "True", "BackedUp");
+        found
+    }
+
+    fn add(&mut self, type_: &str, status: &str, reason: &str) {
+        let new = json!({"type": type_, "status": status, "reason": reason, "message": "", "lastTransitionTime": TIME});
+        self.status["conditions"].as_array_mut().unwrap().push(new);
+    }
+
+    fn copy(&mut self, ids: &[&str]) {
+        self.status["backupServiceStatus"]["copy"] = json!({"backups": ids.len()});
+        self.report.copy = from_value(json!({"backups": ids})).unwrap();
+    }
+
+    fn condition(&self, current: &ClusterState) -> Option<Condition> {
+        let backups = self
+            .listed
+            .clone()
+            .map(|backups| Arc::new(BackupList { backups, ..BackupList::default() }));
+        let status = Some(Arc::new(self.report.clone()));
+        let mut state = reported(SidecarReport { status, backups, ..SidecarReport::default() });
+        state.follows_spec = self.follows_spec;
+        let after = from_value(self.status.clone()).unwrap();
+        let after = with_rebuildable(after, current, &state, self.sites, TIME.parse().unwrap());
+        after.conditions.into_iter().find(|it| it.type_ == REBUILDABLE)
+    }
+
+    #[track_caller]
+    fn says(&self, status: &str, words: &str) {
+        let found = self.condition(&from_git(json!({}), &json!({}))).unwrap();
+        assert!(found.status == status && found.message.contains(words), "{found:?}");
+    }
+}
+
 fn condition(
     current: &ClusterState,
     health: &str,
     listed: Option<&[StoredBackup]>,
 ) -> Option<Condition> {
-    let health = json!({"type": BACKUP_HEALTHY, "status": health, "reason": "", "message": "", "lastTransitionTime": TIME});
-    let after = from_value(json!({"served": true, "conditions": [health]})).unwrap();
-    let backups =
-        listed.map(|it| Arc::new(BackupList { backups: it.to_vec(), ..BackupList::default() }));
-    let seen = SidecarReport { backups, ..SidecarReport::default() };
-    with_rebuildable(after, current, &seen, TIME.parse().unwrap()).conditions.get(1).cloned()
+    let mut found = Found { listed: listed.map(<[_]>::to_vec), ..Found::healthy() };
+    found.status["conditions"][0]["status"] = json!(health);
+    found.condition(current)
 }
 
 #[test]
@@ -48,7 +100,6 @@ fn faults_make_the_condition_false_and_steps_are_named() {
     }}});
     for (spec, has_authentication, status, words) in [
         (json!({}), false, "True", "not the one in Git"),
-        (json!({"backup": {}}), false, "False", "add a bucket"),
         (json!({"auth": auth}), true, "False", "kv-root"),
         (json!({"auth": auth, "backup": escrow}), true, "True", "command: kv-backup-key, kv-root,"),
         (json!({"auth": auth, "backup": escrow}), false, "False", "take a backup"),
@@ -75,20 +126,60 @@ fn nothing_is_promised_without_a_healthy_backup_and_a_restart_changes_nothing() 
 }
 
 #[test]
-fn a_failed_drill_later_data_and_unsaved_secrets_are_doubts() {
-    let condition = |type_: &str, status: &str, reason: &str| -> Condition {
-        let all = json!({"type": type_, "status": status, "reason": reason, "message": "", "lastTransitionTime": TIME});
-        from_value(all).unwrap()
+fn each_doubt_alone_withholds_the_promise() {
+    let doubts = |words: &str, change: fn(&mut Found)| {
+        let mut found = Found::healthy();
+        change(&mut found);
+        found.says("Unknown", words);
     };
-    let (healthy, mut seen) = (condition(BACKUP_HEALTHY, "True", ""), SidecarReport::default());
-    for other in
-        [condition("RestoreProven", "False", "DrillFailed"), condition(LATER_DATA, "True", "")]
-    {
-        assert!(doubt(&[healthy.clone(), other], &seen).is_some());
+    doubts("drill", |it| it.add("RestoreProven", "False", "DrillFailed"));
+    doubts("LaterData", |it| it.add("LaterData", "True", "LaterBackups"));
+    doubts("present Secrets", |it| it.report.files_changed = TIME.parse().ok());
+    doubts("present settings", |it| it.follows_spec = false);
+    doubts("where the bucket is", |it| it.sites = None);
+    doubts("no backup is listed", |it| it.listed.as_mut().unwrap()[0].cluster_uid = "u-2".into());
+    doubts("not checked", |it| it.report.store = StoreState::NotCheckedYet);
+    doubts("not checked", |it| {
+        let check =
+            json!({"claim": "", "needsEtcd": false, "finding": {"unknown": {"since": TIME}}});
+        let checks = json!({"all": [check], "started": TIME});
+        it.report.checks = CheckResults::Known(from_value(checks).unwrap());
+    });
+}
+
+#[test]
+fn later_data_ends_a_promise_also_before_the_sidecar_has_answered() {
+    let good = Found::healthy().condition(&from_git(json!({}), &json!({})));
+    let mut found = Found { listed: None, ..Found::healthy() };
+    found.add("LaterData", "True", "LaterBackups");
+    let current = from_git(json!({}), &json!({"conditions": [good]}));
+    assert_eq!(found.condition(&current).unwrap().status, "Unknown");
+}
+
+#[test]
+fn a_backup_must_be_outside_this_kubernetes() {
+    let [inside, outside, unknown] = [Site::Inside, Site::Outside, Site::Unknown].map(Some);
+    for (sites, copied, status, words) in [
+        ([None, None], &[][..], "False", "add a bucket"),
+        ([inside, None], &[], "False", "add one outside"),
+        ([None, inside], &["b"], "False", "add one outside"),
+        ([None, outside], &[], "Unknown", "the copy is not up to date"),
+        ([inside, outside], &["a"], "Unknown", "the copy lacks the newest backup"),
+        ([inside, outside], &["b"], "True", "recreate it first"),
+        ([outside, outside], &[], "True", "would rebuild"),
+        ([unknown, None], &[], "True", "the operator cannot tell"),
+    ] {
+        let mut found = Found { sites: Some(sites), ..Found::healthy() };
+        found.copy(copied);
+        found.says(status, words);
     }
-    seen.status = Some(Arc::new(Report {
-        files_changed: TIME.parse().ok(),
-        ..Report::before_first_answer()
-    }));
-    assert!(doubt(&[healthy], &seen).is_some());
+}
+
+#[test]
+fn the_condition_stays_true_while_a_routine_backup_is_copied() {
+    let mut found = Found { sites: Some([None, Some(Site::Outside)]), ..Found::healthy() };
+    found.copy(&["b"]);
+    let good = found.condition(&from_git(json!({}), &json!({})));
+    found.listed.as_mut().unwrap()[0].id = "c".into();
+    assert_eq!(found.condition(&from_git(json!({}), &json!({"conditions": [good]}))), good);
 }

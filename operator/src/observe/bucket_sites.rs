@@ -1,0 +1,126 @@
+//! Whether the buckets of a cluster with `ifNoBackup` are behind Services of this Kubernetes.
+
+use api::cluster::Cluster;
+use api::current::ClusterStatus;
+use api::internal::rebuild::{Address, Site, is_copied, restore_doubt};
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::api::core::v1::Service;
+use kube::api::ListParams;
+use kube::{Api, Client};
+
+use crate::error::Error;
+use crate::k8s::{is_refused, with_timeout};
+use crate::pace::Pace;
+use crate::spec::if_no_backup;
+
+/// No watch sees the Services of other owners.
+const CACHED_FOR: SignedDuration = SignedDuration::from_mins(10);
+
+/// The sites of the first store and the copy, if they are buckets.
+pub type Sites = [Option<Site>; 2];
+
+/// The last lookup.
+#[derive(Default)]
+pub struct BucketSites(Option<Lookup>);
+
+struct Lookup {
+    addresses: [Option<Address>; 2],
+    sites: Sites,
+    at: Timestamp,
+    /// Whether each store was working. Before that, its Service may not have existed yet.
+    in_use: [bool; 2],
+}
+
+impl BucketSites {
+    /// `None` until Kubernetes has answered.
+    pub async fn find(
+        &mut self,
+        client: &Client,
+        cluster: &Cluster,
+        status: &ClusterStatus,
+        now: Timestamp,
+    ) -> Option<Sites> {
+        if_no_backup::policy(cluster)?;
+        let addresses = Address::of_stores(cluster.spec.backup.as_ref()?);
+        let namespace = cluster.metadata.namespace.as_deref()?;
+        let in_use = [restore_doubt(status).is_none(), is_copied(status)];
+        self.0.take_if(|last| last.addresses != addresses);
+        let is_old = |last: &Lookup| {
+            last.in_use != in_use || now.duration_since(last.at) >= Pace::now().stretch(CACHED_FOR)
+        };
+        let [first, copy] = addresses.each_ref().map(Option::as_ref);
+        if self.0.as_ref().is_none_or(is_old)
+            && let Ok(first) = Box::pin(site(client, namespace, first)).await
+            && let Ok(copy) = Box::pin(site(client, namespace, copy)).await
+        {
+            self.0 = Some(Lookup { addresses, sites: [first, copy], at: now, in_use });
+        }
+        self.0.as_ref().map(|last| last.sites)
+    }
+}
+
+async fn site(
+    client: &Client,
+    namespace: &str,
+    address: Option<&Address>,
+) -> Result<Option<Site>, Error> {
+    let params = match address {
+        None => return Ok(None),
+        Some(Address::Known(site)) => return Ok(Some(*site)),
+        Some(Address::MaybeService(fields)) => ListParams::default().fields(fields).limit(1),
+    };
+    // The operator's role may cover only one namespace, and an older Kubernetes cannot select by IP address.
+    for (services, if_missing) in [
+        (Api::<Service>::all(client.clone()), Site::Outside),
+        (Api::namespaced(client.clone(), namespace), Site::Unknown),
+    ] {
+        match Box::pin(with_timeout("looking for a bucket's Service", services.list(&params))).await
+        {
+            Ok(found) if found.items.is_empty() => return Ok(Some(if_missing)),
+            Ok(_) => return Ok(Some(Site::Inside)),
+            Err(error) if is_refused(&error) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(Some(Site::Unknown))
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::http::StatusCode;
+    use serde_json::json;
+
+    use super::*;
+    use crate::k8s::fake_api_server::FakeApiServer;
+    use crate::observe::state::fixture::state;
+
+    #[tokio::test]
+    async fn a_bucket_is_outside_only_if_no_namespace_has_its_service() {
+        let backup =
+            json!({"storageType": "S3", "s3": {"bucket": "b", "endpoint": "http://minio.shop"}});
+        let spec = json!({"size": 1, "backup": backup, "restore": {"ifNoBackup": "Wait"}});
+        let cluster = state(&spec, &json!({})).cluster;
+        let server = FakeApiServer::default();
+        let (client, _task) = server.serve();
+        let first = async |sites: &mut BucketSites, days: i64| {
+            let now = Timestamp::UNIX_EPOCH + SignedDuration::from_hours(24 * days);
+            Box::pin(sites.find(&client, &cluster, &ClusterStatus::default(), now))
+                .await
+                .and_then(|[first, _]| first)
+        };
+        let mut sites = BucketSites::default();
+        assert_eq!(first(&mut sites, 0).await, Some(Site::Outside));
+
+        server.refuse("GET /api/v1/services", StatusCode::FORBIDDEN, "no right");
+        assert_eq!(first(&mut sites, 0).await, Some(Site::Outside), "it is cached");
+        assert_eq!(first(&mut sites, 1).await, Some(Site::Unknown));
+
+        let service = json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "minio"}});
+        server.put("/api/v1/namespaces/shop/services/minio", service);
+        assert_eq!(first(&mut sites, 2).await, Some(Site::Inside));
+
+        server.refuse("GET /api/v1/services", StatusCode::INTERNAL_SERVER_ERROR, "down");
+        assert_eq!(first(&mut sites, 3).await, Some(Site::Inside));
+        assert_eq!(first(&mut BucketSites::default(), 3).await, None);
+    }
+}
