@@ -8,6 +8,7 @@
 //! One call is one attempt. It ends with every byte stored and the manifest committed, or with a backup that no list
 //! shows. What a crash leaves in the store is removed after a day.
 
+pub(crate) mod ancestry;
 pub(crate) mod attachments;
 pub(crate) mod compare;
 pub(crate) mod continuity;

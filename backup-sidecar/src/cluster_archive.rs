@@ -3,6 +3,7 @@
 pub(crate) mod both;
 #[cfg(test)]
 mod both_tests;
+pub(crate) mod branches;
 mod delete;
 mod drills;
 pub(crate) mod later;
@@ -41,6 +42,8 @@ use pins::Pins;
 
 /// The first listing of thousands of backups takes seconds.
 const LIST_TIMEOUT: Duration = Duration::from_mins(2);
+/// The operator waits 90 seconds for an answer that needs an overview.
+const OVERVIEW_TIMEOUT: Duration = Duration::from_mins(1);
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// S3 refuses a lock that has already ended, and tolerates a clock that is off by 15 minutes.
 const CHECK_LOCK: SignedDuration = SignedDuration::from_mins(16);
@@ -148,6 +151,15 @@ impl ClusterArchive {
     /// Everything in the archives of all clusters with this name.
     pub(crate) async fn inventory_of_name(&self) -> Result<Inventory> {
         with_timeout(LIST_TIMEOUT, "listing the archives", self.reader.inventory()).await
+    }
+
+    /// The same with only the newest backups. A bucket that no longer exists holds nothing.
+    pub(crate) async fn overview(&self) -> Result<Inventory> {
+        let listing = Box::pin(self.reader.overview());
+        match with_timeout(OVERVIEW_TIMEOUT, "listing the archives", listing).await {
+            Err(Error::NoBucket(_)) => Ok(Inventory::default()),
+            listed => listed,
+        }
     }
 
     pub(crate) fn reader_of(&self, uid: &str) -> Reader {
@@ -303,7 +315,7 @@ pub(crate) fn is_withheld(backup: &Backup) -> bool {
     matches!(backup.usability(), Usability::Unreadable(Obstacle::Inaccessible | Obstacle::Denied))
 }
 
-async fn with_timeout<T>(
+pub(crate) async fn with_timeout<T>(
     limit: Duration,
     what: &str,
     call: impl Future<Output = Result<T>>,

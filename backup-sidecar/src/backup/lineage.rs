@@ -11,7 +11,7 @@ use archive::{
     lineage::{Lineage, Verdict},
 };
 use archive_reader::{Backup, Inventory, last_taken};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::continuity::NewBackup;
 use super::earlier;
@@ -19,9 +19,6 @@ use super::earlier;
 /// How long a finished upload waits for a slow store. Without a quorum, clients wait too.
 const TIMEOUT: Duration = Duration::from_secs(20);
 const TIMEOUT_WITHOUT_QUORUM: Duration = Duration::from_secs(5);
-/// The copy is opened while the first backup runs.
-const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
-const OPEN_INTERVAL: Duration = Duration::from_millis(20);
 
 impl NewBackup<'_> {
     /// `before` is what was stored under the cluster's name, if that was listed during the upload. The backup is stored
@@ -66,13 +63,7 @@ impl NewBackup<'_> {
         let Some(copy) = self.copy.filter(|_| !self.is_managed()) else {
             return Ok(Lineage::first(self.manifest.id));
         };
-        let opening = async {
-            while copy.open().is_err() {
-                sleep(OPEN_INTERVAL).await;
-            }
-        };
-        timeout(OPEN_TIMEOUT, opening).await.ok();
-        let in_copy = NewBackup { store: copy.open()?.store(), ..*self };
+        let in_copy = NewBackup { store: copy.opened().await?.store(), ..*self };
         let mut lineage = in_copy.find_before_provisional().await?;
         for earlier in &mut lineage.earlier {
             earlier.is_in_copy = true;

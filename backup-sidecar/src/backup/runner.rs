@@ -95,8 +95,9 @@ impl BackupRunner for EtcdBackup {
         };
         let is_unchanged = match Box::pin(comparison.history()).await? {
             History::Continues { newest } if job.reason == Reason::Scheduled => {
-                let spec = self.cluster_info.read().await.spec;
-                Box::pin(comparison.is_unchanged(&newest, &files, spec.as_ref())).await
+                let info = self.cluster_info.read().await;
+                super::ancestry::has_choices(&newest, info.provenance.as_deref())
+                    && Box::pin(comparison.is_unchanged(&newest, &files, info.spec.as_ref())).await
             }
             History::Continues { .. } | History::Unknown => false,
             History::LowerRevision(why) => {
@@ -274,7 +275,13 @@ impl EtcdBackup {
             }
             None => Field::Absent,
         };
-        Extensions { follows, lineage: Field::Valid(lineage), ..Extensions::default() }
+        let ancestry = match self.cluster_info.read().await.provenance {
+            Some(provenance) => {
+                Field::Valid(Box::pin(new.ancestry(&provenance, before.as_ref())).await)
+            }
+            None => Field::Absent,
+        };
+        Extensions { ancestry, follows, lineage: Field::Valid(lineage), ..Extensions::default() }
             .add_to(&mut manifest);
         let spec = self.cluster_info.read().await.spec;
         let attached_spec = spec.filter(|_| attachments::include_spec(&*store));

@@ -24,6 +24,9 @@ use super::{ClusterArchive, with_timeout};
 
 /// How long a request waits for the copy's list. The operator waits 20 seconds for the whole answer.
 const LIST_TIMEOUT: Duration = Duration::from_secs(8);
+/// The copy is opened while the first backup runs.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
+const OPEN_INTERVAL: Duration = Duration::from_millis(20);
 /// After a failure, requests use the last list for this long.
 const PAUSE: Duration = Duration::from_secs(20);
 
@@ -50,6 +53,17 @@ impl CopyArchive {
         self.archive
             .get()
             .ok_or_else(|| Error::Unavailable("the copy could not be opened yet".into()))
+    }
+
+    /// Like [`Self::open`], but gives a sidecar that has just started a moment to open the store.
+    pub(crate) async fn opened(&self) -> Result<&Arc<ClusterArchive>> {
+        let opening = async {
+            while self.open().is_err() {
+                tokio::time::sleep(OPEN_INTERVAL).await;
+            }
+        };
+        timeout(OPEN_TIMEOUT, opening).await.ok();
+        self.open()
     }
 
     /// Lists the backups of all clusters with this name, and remembers the result.

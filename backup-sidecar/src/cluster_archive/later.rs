@@ -7,7 +7,6 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::slice;
 use std::sync::Arc;
-use std::time::Duration;
 
 use api::drill::{COPY, FIRST};
 use api::later::{Comparison, LaterArchive, Origin};
@@ -17,11 +16,9 @@ use archive::{Result, layout::ArchivePath, layout::BackupId};
 use archive_reader::{Backup, Held, Inventory, LaterKind, State};
 use jiff::Timestamp;
 
-use super::both::{Stores, empty_if_gone};
-use super::{ClusterArchive, with_timeout};
+use super::ClusterArchive;
+use super::both::Stores;
 
-/// For each store. The operator waits 90 seconds for the whole answer.
-const LIST_TIMEOUT: Duration = Duration::from_mins(1);
 /// The revision of an etcd that has no keys yet.
 const NEVER_WRITTEN: u64 = 1;
 
@@ -86,8 +83,8 @@ fn held(own: &ClusterArchive, origin: &Origin, all: &[Listed<'_>]) -> Result<Hel
         // Volumes are ordered among other archives like their cluster's newest backup.
         let bases = backups.filter(|backup| restored.is_none_or(|id| id == backup.id));
         let base = bases.max_by_key(|backup| backup.id);
+        held = base.map_or(held, |backup| Held::of_backup(backup));
         held.backup = restored.or(base.map(|backup| backup.id));
-        held.follows = base.and_then(|backup| backup.follows.clone());
         held.time = held.backup.as_ref().map(BackupId::start);
         held.revision = origin.revision.unsigned_abs();
     }
@@ -122,9 +119,7 @@ fn rows(mut found: Vec<Found<'_>>) -> Vec<LaterArchive> {
 
 impl<'a> Listed<'a> {
     async fn read(name: &'static str, store: &'a ClusterArchive) -> Result<Self> {
-        let overview = Box::pin(store.reader.overview());
-        let listed = with_timeout(LIST_TIMEOUT, "listing the archives", overview).await;
-        Ok(Self { name, store, inventory: empty_if_gone(listed)? })
+        Ok(Self { name, store, inventory: store.overview().await? })
     }
 
     /// Leaves out this cluster, clusters that never had a key, and uploads that were not finished.

@@ -9,11 +9,11 @@ use std::time::Duration;
 use api::internal::survey::{Holding, Namesake, SHUTDOWN, Survey};
 use api::selection::{Purpose, Selection};
 use archive::{Error, Result, inventory, key::Key, layout::ArchivePath, store::Store};
-use archive_reader::{Catalog, Target};
+use archive_reader::{Catalog, Inventory, Target};
 use futures::TryStreamExt;
 use jiff::Timestamp;
 
-use super::{ClusterArchive, both::Stores, stored_spec, with_timeout};
+use super::{ClusterArchive, both::Stores, branches, stored_spec, with_timeout};
 use crate::clock;
 
 /// The operator waits 90 seconds for the answer, and should learn which store hangs.
@@ -22,7 +22,8 @@ const TIMEOUT: Duration = Duration::from_secs(75);
 /// The objects under the name in one store.
 pub(crate) struct Listed {
     holding: Holding,
-    listing: inventory::Listing,
+    /// Has the archives, but no catalog.
+    inventory: Inventory,
     /// By the clock of the store.
     now: Timestamp,
 }
@@ -48,8 +49,10 @@ impl Listed {
         } else {
             Holding::Nothing
         };
+        let mut inventory = Inventory::default();
+        inventory.archives = listing.archives;
         // The error of a listing says more than that of the clock, so it comes first.
-        Ok(Self { holding, listing, now: now? })
+        Ok(Self { holding, inventory, now: now? })
     }
 }
 
@@ -74,15 +77,14 @@ pub(crate) async fn survey(
         copy.refresh(TIMEOUT).await?;
     }
     let catalog = stores.catalog().await?;
-    let plan = |uid: String| async move { stores.plan(target, Some(&uid)).await };
-    let mut selection = Box::pin(catalog.select(target, uid, Purpose::NewCluster, plan)).await?;
+    let mut selection = Box::pin(select(stores, listed, &catalog, target, uid)).await?;
     let spec_error = stored_spec::add_client_settings(stores, &mut selection).await.err();
     let selected = match &selection {
         Selection::Found(found) => catalog.backups.iter().find(|one| one.stored == found.backup),
         _ => None,
     };
     let attached = selected.and_then(|one| one.attachments.as_ref());
-    let archives: BTreeSet<_> = listed.iter().flat_map(|it| it.listing.archives.keys()).collect();
+    let archives: BTreeSet<_> = listed.iter().flat_map(|it| it.inventory.archives.keys()).collect();
     Ok(Survey {
         stores: listed.iter().map(|store| store.holding).collect(),
         clusters: archives.into_iter().map(|it| namesake(it, listed, &catalog)).collect(),
@@ -93,10 +95,39 @@ pub(crate) async fn survey(
     })
 }
 
+/// Selects by ancestry, unless the user has chosen a cluster.
+async fn select(
+    stores: Stores<'_>,
+    listed: &[Listed],
+    catalog: &Catalog,
+    target: Target,
+    uid: Option<&str>,
+) -> Result<Selection> {
+    let plan = |uid: String| async move { stores.plan(target, Some(&uid)).await };
+    let logs: Vec<_> = listed.iter().map(|store| &store.inventory).collect();
+    let candidates = if uid.is_none() && target.is_latest() {
+        match branches::candidates(catalog, &logs) {
+            Ok(candidates) => candidates,
+            Err(why) => return Ok(Selection::Ambiguous { why }),
+        }
+    } else {
+        catalog.clone()
+    };
+    let mut selection = Box::pin(candidates.select(target, uid, Purpose::NewCluster, plan)).await?;
+    if let Selection::Found(selected) = &mut selection {
+        // Clients may know the revisions of a superseded cluster too.
+        let revisions = catalog.backups.iter().map(|backup| backup.stored.revision);
+        selected.highest_revision = revisions.max().unwrap_or_default();
+        let uids = catalog.archives().into_iter().map(|archive| archive.uid().to_owned());
+        selected.other_uids = uids.filter(|uid| *uid != selected.backup.cluster_uid).collect();
+    }
+    Ok(selection)
+}
+
 fn namesake(archive: &ArchivePath, listed: &[Listed], catalog: &Catalog) -> Namesake {
     let (mut ages, mut last_piece, mut last_data) = (Vec::new(), None, None);
     for store in listed {
-        let Some(contents) = store.listing.archives.get(archive) else { continue };
+        let Some(contents) = store.inventory.archives.get(archive) else { continue };
         let pieces = || contents.runs.iter().flat_map(|stored| &stored.run.pieces);
         let written = pieces().map(|piece| piece.modified).max();
         ages.extend(written.map(|time| store.now.duration_since(time).as_secs().max(0)));

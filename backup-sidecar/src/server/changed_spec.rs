@@ -1,4 +1,5 @@
-//! Makes a backup due when the newest one has other TLS settings or volumes in its spec.
+//! Makes a backup due when the newest one has other TLS settings or volumes in its spec, or lacks one of the user's
+//! choices about the data of other clusters.
 //!
 //! The operator cannot order that backup: it does not know when the kubelet has updated the configuration file.
 
@@ -8,6 +9,7 @@ use archive::catalogue;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
+use crate::backup::ancestry::has_choices;
 use crate::backup::saved_spec::MemberSettings;
 use crate::members::cluster_info::ClusterInfoSource;
 use crate::scheduler::{Command, SharedState};
@@ -25,10 +27,11 @@ pub(super) async fn watch(
     let mut handled = None;
     loop {
         sleep(INTERVAL).await;
-        let Some(spec) = cluster_info.read().await.spec else { continue };
-        let settings = MemberSettings::of(&spec);
+        let info = cluster_info.read().await;
+        let Some(spec) = info.spec else { continue };
+        let live = (MemberSettings::of(&spec), info.provenance);
         // A running backup may have read either spec.
-        if handled.as_ref() == Some(&settings) || shared.status.current().running.is_some() {
+        if handled.as_ref() == Some(&live) || shared.status.current().running.is_some() {
             continue;
         }
         let Some((newest, archive)) = shared.newest_good().zip(shared.archive.get()) else {
@@ -37,14 +40,20 @@ pub(super) async fn watch(
         let store = archive.store();
         let comparing = async {
             let backup = catalogue::read(store.as_ref(), &newest.archive, newest.id).await?;
+            let (settings, provenance) = &live;
+            if !has_choices(&backup.manifest, provenance.as_deref()) {
+                return Ok(true);
+            }
             settings.differ_from(store.as_ref(), &backup.manifest).await
         };
         match Box::pin(comparing).await {
-            Ok(false) => handled = Some(settings),
+            Ok(false) => handled = Some(live),
             Ok(true) => {
-                tracing::info!("spec.TLS or spec.storage has changed, so a backup is due");
+                tracing::info!(
+                    "spec.TLS, spec.storage or the choice of data has changed, so a backup is due"
+                );
                 drop(commands.send(Command::BackupDue).await);
-                handled = Some(settings);
+                handled = Some(live);
             }
             Err(error) => {
                 tracing::warn!("cannot read the spec in backup {}: {error}", newest.id);

@@ -22,6 +22,10 @@ pub const TAKE_OVER: &str = "etcd.coreos.com/take-over";
 /// therefore silences no other cluster.
 pub const IGNORE_LATER_DATA: &str = "etcd.coreos.com/ignore-later-data";
 
+/// On a `Cluster`, set by users: `UID:REVISION` of other clusters of its name, separated by commas. A rebuild then does
+/// without their data up to these revisions.
+pub const DECLINE_DATA: &str = "etcd.coreos.com/decline-data";
+
 /// On a `Cluster`, set by users: its own UID, to let `spec.TLS.plainClients: Allow` open a cluster whose members are all
 /// secure. The operator removes it afterwards.
 pub const ALLOW_PLAIN_CLIENTS: &str = "etcd.coreos.com/allow-plain-clients";

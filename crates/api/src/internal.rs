@@ -5,6 +5,7 @@ pub(crate) mod checks;
 mod judge;
 mod limits;
 mod progress;
+pub mod provenance;
 pub mod rebuild;
 pub(crate) mod report;
 pub mod survey;

@@ -3,6 +3,7 @@
 //! An [`Inventory`] is read once. Pure functions then answer what must be kept, what can be restored and which data is
 //! later, so that no two callers can disagree. Nothing here does I/O.
 
+pub(crate) mod ancestry;
 pub(crate) mod backup;
 pub(crate) mod backup_order;
 pub(crate) mod catalog;

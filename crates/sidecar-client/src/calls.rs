@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use api::corruption::{NamedMember, SuspectBackup};
 use api::drill::Verdict;
+use api::internal::provenance::Data;
 use api::internal::survey::Survey;
 use api::later::{Comparison, Origin};
 use api::selection::{Purpose, Selection};
@@ -97,6 +98,16 @@ impl SidecarClient {
         let body = serde_json::to_vec(origin)
             .map_err(|error| SidecarError::Unreadable(error.to_string()))?;
         self.read(Method::POST, "/v1/later", Some(body), LOG).await
+    }
+
+    /// The data of other clusters of the name that this one does not supersede. A sidecar of an earlier release names
+    /// none, and does not choose by ancestry either.
+    #[doc(hidden)]
+    pub async fn other_data(&self) -> Result<Vec<Data>, SidecarError> {
+        match self.read(Method::GET, "/v1/other-data", None, LOG).await {
+            Err(SidecarError::Refused { reason, .. }) if reason == "NoRoute" => Ok(Vec::new()),
+            answer => answer,
+        }
     }
 
     /// The manifest of a stored backup of the cluster with this UID, byte for byte. After this call the backup is not

@@ -1,5 +1,8 @@
 //! Looks for later data than a new cluster has started with: in its stores, and on volumes of an earlier cluster.
+//! Afterwards, a cluster with `ifNoBackup` keeps looking for data that others store under its name.
 
+use api::cluster::Cluster;
+use api::internal::provenance::Data;
 use api::later::{Comparison, Origin};
 
 use crate::clock::now;
@@ -7,8 +10,8 @@ use crate::k8s::watches::Caches;
 use crate::observe::earlier_cluster::EarlierCluster;
 use crate::observe::state::ClusterState;
 use crate::sidecar::comparison::{Answer, Comparisons};
-use crate::sidecar::pins::uid_in;
 use crate::sidecar::watch::SidecarWatches;
+use crate::spec::if_no_backup;
 use crate::spec::origin::{self, Start};
 
 /// What was found.
@@ -21,9 +24,11 @@ pub struct LaterData {
     pub stores: Option<Answer>,
     /// The UID of the earlier cluster whose volumes were left beside a restored one, and their names.
     pub volumes: Option<(String, String)>,
+    /// What the backups of the running cluster do not supersede; `None` without an answer.
+    pub other_data: Option<Vec<Data>>,
 }
 
-/// Finds nothing unless the condition `LaterData` is open.
+/// Compares the cluster's start while the condition `LaterData` is open, and otherwise its newest backup.
 pub async fn find(
     current: &ClusterState,
     caches: &Caches,
@@ -32,10 +37,10 @@ pub async fn find(
 ) -> LaterData {
     let cluster = &current.cluster;
     if origin::open_condition(cluster).is_none() {
-        *comparisons = Comparisons::default();
-        return LaterData::default();
+        let other_data = other_data(cluster, watches, comparisons).await;
+        return LaterData { other_data, ..LaterData::default() };
     }
-    let origin = match origin::start(cluster, uid_in) {
+    let origin = match origin::start(cluster) {
         Start::NotYet => return LaterData::default(),
         Start::With(origin) => Some(*origin),
         Start::Forgotten => None,
@@ -46,11 +51,31 @@ pub async fn find(
     let stores = match watches.client(uid) {
         _ if cluster.spec.backup.is_none() => Some(Ok(Comparison::default())),
         Some(sidecar) if has_listed => {
-            comparisons.answer(&origin.clone().unwrap_or_default(), sidecar, now()).await
+            comparisons.later_data(origin.clone().unwrap_or_default(), sidecar, now()).await
         }
         _ => None,
     };
     let is_restored = origin.as_ref().is_some_and(|origin| origin.backup.is_some());
     let earlier = is_restored.then(|| EarlierCluster::find(caches, cluster)).flatten();
-    LaterData { origin, stores, volumes: earlier.map(|it| (it.uid.clone(), it.names())) }
+    LaterData {
+        origin,
+        stores,
+        volumes: earlier.map(|it| (it.uid.clone(), it.names())),
+        other_data: None,
+    }
+}
+
+async fn other_data(
+    cluster: &Cluster,
+    watches: &SidecarWatches,
+    comparisons: &mut Comparisons,
+) -> Option<Vec<Data>> {
+    if if_no_backup::policy(cluster).is_none() {
+        return Some(Vec::new());
+    }
+    let uid = cluster.metadata.uid.as_deref()?;
+    let report = watches.report(uid);
+    let status = report.status.filter(|_| report.unreachable.is_none())?;
+    let newest = status.recent_backup.as_ref()?.id.clone();
+    comparisons.other_data(newest, watches.client(uid)?, now()).await?.ok()
 }

@@ -8,8 +8,8 @@ use planner::{Archive, RestoreCause, RestoreStage, is_all_lost};
 
 use crate::observe::state::ClusterState;
 use crate::record::restore::backup;
-use crate::sidecar::pins::uid_in;
 use crate::spec::backup::KeySecret;
+use crate::spec::origin::uid_in;
 use crate::spec::{self, ValidatedCluster, in_place};
 
 /// Why a first member gets its data from a backup. Match on it without a wildcard.

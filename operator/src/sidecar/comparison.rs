@@ -3,11 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::internal::provenance::Data;
 use api::later::{Comparison, Origin};
 use jiff::{SignedDuration, Timestamp};
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::error::SidecarError;
+use crate::pace::Pace;
 use crate::sidecar::client::SidecarClient;
 
 /// Most answers come within this time, and are then reported by the reconcile that has asked.
@@ -15,34 +18,79 @@ const WAIT: Duration = Duration::from_secs(1);
 /// Each call keeps the later data from being pruned for a day.
 const AGAIN: SignedDuration = SignedDuration::from_hours(1);
 const AGAIN_AFTER_FAILURE: SignedDuration = SignedDuration::from_secs(30);
+/// How often a running cluster looks for the data of others.
+const OTHER_DATA_INTERVAL: SignedDuration = SignedDuration::from_mins(2);
 
 /// An answer of the sidecar, or why there is none.
-pub type Answer = Result<Comparison, String>;
+pub type Answer<T = Comparison> = Result<T, String>;
 
-/// The last call for one cluster.
+/// The last calls for one cluster.
 #[derive(Default)]
 pub struct Comparisons {
-    origin: Option<Origin>,
-    running: Option<AbortOnDropHandle<Answer>>,
-    last: Option<(Timestamp, Answer)>,
+    later_data: Call<Origin, Comparison>,
+    other_data: Call<String, Vec<Data>>,
+    /// Stands while the question about a new backup is under way, so that the conditions do not flap.
+    last_other_data: Option<Answer<Vec<Data>>>,
+}
+
+/// A call that is repeated after an interval, and at once if its subject changes.
+#[derive(Default)]
+struct Call<Subject, T> {
+    subject: Subject,
+    running: Option<AbortOnDropHandle<Answer<T>>>,
+    last: Option<(Timestamp, Answer<T>)>,
 }
 
 impl Comparisons {
-    /// The last answer about this data. Asks again when that is due.
-    pub async fn answer(
+    /// The last answer about what is later than the data that the cluster has started with.
+    pub async fn later_data(
         &mut self,
-        origin: &Origin,
+        origin: Origin,
         sidecar: Arc<SidecarClient>,
         now: Timestamp,
     ) -> Option<Answer> {
-        if self.origin.as_ref() != Some(origin) {
-            *self = Self { origin: Some(origin.clone()), ..Self::default() };
+        let interval =
+            |it: &Comparison| if it.unlisted.is_none() { AGAIN } else { AGAIN_AFTER_FAILURE };
+        let subject = origin.clone();
+        let call = Box::pin(async move { sidecar.later(&origin).await });
+        self.later_data.answer(subject, call, interval, now).await
+    }
+
+    /// The last answer about what the cluster's newest backup does not supersede.
+    pub async fn other_data(
+        &mut self,
+        newest_backup: String,
+        sidecar: Arc<SidecarClient>,
+        now: Timestamp,
+    ) -> Option<Answer<Vec<Data>>> {
+        let call = Box::pin(async move { sidecar.other_data().await });
+        let answer = self
+            .other_data
+            .answer(newest_backup, call, |_| Pace::now().stretch(OTHER_DATA_INTERVAL), now)
+            .await;
+        self.last_other_data = answer.or(self.last_other_data.take());
+        self.last_other_data.clone()
+    }
+}
+
+impl<Subject: PartialEq, T: Clone + Send + 'static> Call<Subject, T> {
+    async fn answer(
+        &mut self,
+        subject: Subject,
+        call: impl Future<Output = Result<T, SidecarError>> + Send + 'static,
+        interval: fn(&T) -> SignedDuration,
+        now: Timestamp,
+    ) -> Option<Answer<T>> {
+        if self.subject != subject {
+            *self = Self { subject, running: None, last: None };
         }
+        let is_due = self.last.as_ref().is_none_or(|(time, answer)| {
+            now.duration_since(*time) >= answer.as_ref().map_or(AGAIN_AFTER_FAILURE, interval)
+        });
         let mut wait = Duration::ZERO;
-        if self.running.is_none() && self.is_due(now) {
-            let origin = origin.clone();
-            let call = async move { sidecar.later(&origin).await.map_err(|it| it.to_string()) };
-            self.running = Some(AbortOnDropHandle::new(tokio::spawn(call)));
+        if self.running.is_none() && is_due {
+            let task = tokio::spawn(async move { call.await.map_err(|error| error.to_string()) });
+            self.running = Some(AbortOnDropHandle::new(task));
             wait = WAIT;
         }
         if let Some(running) = &mut self.running
@@ -52,12 +100,5 @@ impl Comparisons {
             self.running = None;
         }
         self.last.as_ref().map(|(_, answer)| answer.clone())
-    }
-
-    fn is_due(&self, now: Timestamp) -> bool {
-        self.last.as_ref().is_none_or(|(time, answer)| {
-            let is_whole = answer.as_ref().is_ok_and(|it| it.unlisted.is_none());
-            now.duration_since(*time) >= if is_whole { AGAIN } else { AGAIN_AFTER_FAILURE }
-        })
     }
 }

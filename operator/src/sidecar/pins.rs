@@ -9,6 +9,7 @@ use planner::BackupRef;
 use sha2::{Digest, Sha256};
 
 use crate::sidecar::client::SidecarClient;
+use crate::spec::origin::uid_in;
 
 /// Much less than the day for which a backup is kept.
 const AGAIN: SignedDuration = SignedDuration::from_hours(1);
@@ -84,14 +85,7 @@ fn sha256(bytes: &[u8]) -> String {
     format!("{high:032x}{low:032x}")
 }
 
-/// The UID of the cluster that a backup is of, from its location:
-/// `…/v1/NAMESPACE/CLUSTER/UID/snapshots/…`.
-pub fn uid_in(location: &str) -> Option<String> {
-    let (archive, _) = location.rsplit_once("/snapshots/")?;
-    archive.rsplit('/').next().filter(|uid| !uid.is_empty()).map(str::to_owned)
-}
-
-/// The name of that cluster.
+/// The name of the cluster in the location of a backup.
 pub fn cluster_in(location: &str) -> Option<&str> {
     location.rsplit_once("/snapshots/")?.0.rsplit('/').nth(1)
 }

@@ -15,6 +15,7 @@ pub mod modes;
 pub mod origin;
 pub mod pitfalls;
 pub mod pod_template;
+pub mod provenance;
 pub mod restore;
 pub mod store_access;
 pub mod store_url;

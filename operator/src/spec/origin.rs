@@ -9,11 +9,11 @@ use kube::ResourceExt;
 
 use crate::spec::confirmation::is_confirmed;
 
-/// The condition `LaterData`, unless the user has acknowledged it.
+/// The condition `LaterData` about the cluster's start, unless the user has acknowledged it.
 pub fn open_condition(cluster: &Cluster) -> Option<&Condition> {
     let mut conditions = cluster.status.as_ref()?.conditions.iter();
     let found = conditions.find(|it| it.type_ == condition::LATER_DATA)?;
-    (!is_acknowledged(cluster)).then_some(found)
+    (found.reason != condition::reason::OTHER_DATA && !is_acknowledged(cluster)).then_some(found)
 }
 
 /// Whether the user has decided to do without later data.
@@ -38,8 +38,15 @@ pub enum Start {
     Forgotten,
 }
 
-/// `uid_in` finds the UID in the location of a backup.
-pub fn start(cluster: &Cluster, uid_in: impl Fn(&str) -> Option<String>) -> Start {
+/// The UID of the cluster that a backup is of, from its location:
+/// `…/v1/NAMESPACE/CLUSTER/UID/snapshots/…`.
+pub fn uid_in(location: &str) -> Option<String> {
+    let (archive, _) = location.rsplit_once("/snapshots/")?;
+    archive.rsplit('/').next().filter(|uid| !uid.is_empty()).map(str::to_owned)
+}
+
+/// The data that the cluster has started with.
+pub fn start(cluster: &Cluster) -> Start {
     let Some(status) = cluster.status.as_ref().filter(|status| status.served) else {
         return Start::NotYet;
     };
@@ -65,13 +72,13 @@ pub fn start(cluster: &Cluster, uid_in: impl Fn(&str) -> Option<String>) -> Star
 }
 
 /// Whether the user has asked for particular data, and not for the newest.
-fn is_chosen(restore: &RestorePolicy) -> bool {
+pub(super) fn is_chosen(restore: &RestorePolicy) -> bool {
     let has_uid = restore.location.as_ref().is_some_and(|location| location.uid.is_some());
     has_uid || restore.target.is_some() || restore.backup.is_some()
 }
 
 /// Whether `export` has chosen the target, and not the user.
-fn wants_latest(cluster: &Cluster) -> bool {
+pub(super) fn wants_latest(cluster: &Cluster) -> bool {
     let target = cluster.spec.restore.as_ref().and_then(|it| it.target.as_ref()?.revision);
     let latest = cluster.annotations().get(annotations::LATEST_REVISION);
     target.is_some() && target == latest.and_then(|revision| revision.parse().ok())

@@ -2,7 +2,10 @@
 //!
 //! A cluster gets it as Unknown before it first serves, so a cluster from an earlier release never has it. It is removed
 //! if nothing is later. Once True, it stays until the user restores that data or decides to do without it.
+//!
+//! A running cluster can get it again, with the reason `OtherData`.
 
+mod other_data;
 #[cfg(test)]
 mod tests;
 
@@ -20,8 +23,8 @@ use serde_json::json;
 
 use crate::k8s::events::ClusterEvent;
 use crate::observe::later_data::LaterData;
-use crate::sidecar::pins::uid_in;
-use crate::spec::{in_place, origin};
+use crate::spec::origin::uid_in;
+use crate::spec::{if_no_backup, in_place, origin};
 use crate::status::conditions::since;
 
 const NOT_COMPARED: &str =
@@ -56,6 +59,12 @@ pub fn with_later_data(
     let Some(open) = origin::open_condition(cluster) else {
         if !has_served && !after.served {
             after.conditions.extend(of_new_cluster(cluster, now));
+        } else if let Some(message) = other_data::message(cluster, found.other_data.as_deref()) {
+            after.conditions.push(condition(
+                cluster,
+                (status::TRUE, reason::OTHER_DATA, message),
+                now,
+            ));
         }
         return after;
     };
@@ -73,7 +82,10 @@ pub fn with_later_data(
         Some(_) if is_reported && found.origin.is_none() => Some(unchanged),
         Some(stores) => match finding(cluster, found, stores.as_ref()) {
             Some(finding) if finding.0 == status::TRUE => {
-                named = stores.as_ref().ok().and_then(|stores| stores.later.first()).map(record);
+                named = stores
+                    .as_ref()
+                    .ok()
+                    .and_then(|stores| undeclined(cluster, stores).first().map(record));
                 Some(condition(cluster, finding, now))
             }
             _ if is_reported => Some(unchanged),
@@ -117,7 +129,7 @@ fn finding(
         Ok(stores) => stores,
         Err(why) => return Some(not_compared(Some(why))),
     };
-    if let Some(message) = in_stores(cluster, found, &stores.later) {
+    if let Some(message) = in_stores(cluster, found, &undeclined(cluster, stores)) {
         return Some((status::TRUE, reason::LATER_BACKUPS, message));
     }
     if let Some(why) = &stores.unlisted {
@@ -136,6 +148,13 @@ fn finding(
         how_to_ignore(cluster)
     );
     Some((status::TRUE, reason::LATER_VOLUMES, message))
+}
+
+/// With `restore-from`, the user has already chosen against the other clusters.
+fn undeclined(cluster: &Cluster, stores: &Comparison) -> Vec<LaterArchive> {
+    let chosen = if_no_backup::choice(cluster).and_then(|choice| choice.split('/').next());
+    let is_open = |later: &&LaterArchive| chosen.is_none_or(|uid| uid == later.cluster_uid);
+    stores.later.iter().filter(is_open).cloned().collect()
 }
 
 fn in_stores(cluster: &Cluster, found: &LaterData, later: &[LaterArchive]) -> Option<String> {

@@ -1,5 +1,6 @@
 //! `spec.restore.ifNoBackup`: one manifest creates a cluster, and brings its data back after each loss.
 
+mod rehearsal;
 mod same_cluster;
 mod site;
 

@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 
 use super::{answers::json, failure::Failure, parameters::Parameters, requests, state::Api};
-use crate::cluster_archive::later::compare;
+use crate::cluster_archive::{branches, later::compare};
 
 pub(super) async fn post(
     State(api): State<Api>,
@@ -17,4 +17,12 @@ pub(super) async fn post(
     let origin: Origin = requests::read(&api, body, r#"{"revision": 0}"#).await?;
     let stores = api.stores(&Parameters::of(query.as_deref()))?;
     json(StatusCode::OK, &Box::pin(compare(stores, &origin)).await?)
+}
+
+pub(super) async fn other_data(
+    State(api): State<Api>,
+    RawQuery(query): RawQuery,
+) -> Result<Response, Failure> {
+    let stores = api.stores(&Parameters::of(query.as_deref()))?;
+    json(StatusCode::OK, &Box::pin(branches::other_data(stores)).await?)
 }

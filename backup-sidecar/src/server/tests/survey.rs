@@ -71,3 +71,34 @@ async fn there_is_no_answer_while_either_store_fails() {
     let site = restore_server(with_unopened_copy).await;
     assert_eq!(site.get(PATH).await.error().0, 503);
 }
+
+#[tokio::test]
+async fn a_rehearsal_is_selected_only_if_it_has_all_writes_of_production() {
+    for (production, rehearsal, expected) in
+        [(5, 1001, Some("rehearsal")), (9, 1000, Some("production")), (9, 1001, None)]
+    {
+        let site = restore_server(World::new()).await;
+        let restored = serde_json::json!({"firstRevision": 1000, "ancestors": {"production": 5}});
+        for (uid, revision, time, ancestry) in [
+            ("production", production, "2026-11-22T03:00:00Z", serde_json::json!({})),
+            ("rehearsal", rehearsal, "2026-11-23T03:00:00Z", restored),
+        ] {
+            let (archive, time) =
+                (ArchivePath::new("shop", "kv", uid).unwrap(), time.parse().unwrap());
+            let mut backup = manifest(&archive, revision, time, time);
+            backup.unknown.insert("ancestry".into(), ancestry);
+            put(&*site.world.store, &archive, &backup, GZIPPED.into()).await;
+        }
+        let survey: Survey = site.get(PATH).await.json();
+        match (survey.selection, expected) {
+            (Selection::Found(selected), Some(uid)) => {
+                assert_eq!(selected.backup.cluster_uid, uid);
+                assert_eq!(selected.highest_revision.unsigned_abs(), rehearsal);
+            }
+            (Selection::Ambiguous { why }, None) => {
+                assert!(why.contains("revision 5 of production"), "{why}");
+            }
+            other => panic!("{other:?}"),
+        }
+    }
+}

@@ -4,6 +4,7 @@
 //! higher revision is reason enough for doubt. Nothing here does I/O.
 
 mod backups;
+mod branches;
 mod finding;
 mod held;
 mod logs;
@@ -29,6 +30,9 @@ pub fn later(held: &Held, inventories: &[Inventory]) -> Vec<Later> {
 }
 
 fn later_in(place: &Place<'_>) -> [Option<Later>; 4] {
+    if branches::is_irrelevant(place) {
+        return [None, None, logs::unsigned(place), backups::incomplete(place)];
+    }
     let backup = backups::newest(place);
     // A later backup stands for its whole archive. A cluster that may be running says nothing about which data is later.
     let is_settled =
@@ -36,7 +40,9 @@ fn later_in(place: &Place<'_>) -> [Option<Later>; 4] {
     let changes = if is_settled {
         None
     } else {
-        logs::trusted(place).or_else(|| lower_revisions::find(place))
+        logs::trusted(place)
+            .or_else(|| lower_revisions::find(place))
+            .or_else(|| branches::unsuperseded(place))
     };
     [changes, backup, logs::unsigned(place), backups::incomplete(place)]
 }

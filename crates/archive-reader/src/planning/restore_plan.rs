@@ -173,6 +173,7 @@ impl Held {
             time: plan.time.or(Some(plan.manifest.id.start())),
             follows: plan.extensions.follows.valid().cloned(),
             lineage: plan.extensions.lineage.valid().cloned(),
+            ancestry: plan.extensions.ancestry.valid().cloned(),
         }
     }
 }

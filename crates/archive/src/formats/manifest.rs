@@ -21,6 +21,7 @@ use crate::{
     error::{Error, Result},
 };
 
+pub(crate) mod ancestry;
 pub(crate) mod extensions;
 pub(crate) mod follows;
 mod parse;

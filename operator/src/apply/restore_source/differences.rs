@@ -7,6 +7,9 @@ use api::saved::SavedSecret;
 use api::selection::{Selected, Selection};
 use kube::ResourceExt;
 
+use crate::k8s::watches::Caches;
+use crate::observe::earlier_cluster::EarlierCluster;
+
 /// Compares the spec with the backup that `ifNoBackup` would restore.
 pub(super) fn of_survey(cluster: &Cluster, survey: &Survey) -> Vec<Finding> {
     let Selection::Found(selected) = &survey.selection else { return Vec::new() };
@@ -42,4 +45,15 @@ pub(super) fn with_warnings(message: String, warnings: &[String]) -> String {
 fn facts(selected: &Selected) -> BackupFacts {
     BackupFacts { clients: selected.clients, ..BackupFacts::default() }
         .with_listed(&selected.backup)
+}
+
+/// Warns of the source's kept volumes. Members accept writes until they stop, which is after their final backup.
+pub(super) fn unused_volumes(
+    cluster: &Cluster,
+    selected: &Selected,
+    caches: &Caches,
+) -> Option<String> {
+    let earlier = EarlierCluster::find(caches, cluster)?;
+    (earlier.uid == selected.backup.cluster_uid)
+        .then(|| format!("{} may hold later writes, which are not restored", earlier.names()))
 }

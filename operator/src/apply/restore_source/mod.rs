@@ -22,7 +22,7 @@ use std::sync::Arc;
 
 use api::cluster::Cluster;
 use api::labels;
-use api::selection::{Purpose, Selected};
+use api::selection::Purpose;
 use api::v1beta1::{LastRestoreStatus, PinnedBackup, RestoreCause, RestoreLocation};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::runtime::reflector::ObjectRef;
@@ -37,7 +37,6 @@ use crate::clock;
 use crate::error::{Error, SidecarError};
 use crate::k8s::with_timeout;
 use crate::observe::backups::reference;
-use crate::observe::earlier_cluster::EarlierCluster;
 use crate::observe::history::History;
 use crate::observe::restore_kind::{Origin, RestoreKind, Server};
 use crate::observe::start::StartCheck;
@@ -190,7 +189,9 @@ async fn select(
             selection::message(&query, &selected)
         };
         let mut warnings = differences::warnings(&current.cluster, &selected, is_from_git);
-        warnings.extend(unused_volumes(current, &selected, at).filter(|_| revision.is_none()));
+        if revision.is_none() {
+            warnings.extend(differences::unused_volumes(&current.cluster, &selected, at.caches));
+        }
         let message = differences::with_warnings(message, &warnings);
         history.start.warnings = warnings;
         (selected, revision, message)
@@ -201,17 +202,6 @@ async fn select(
     let message = copy::message(current, &backup).unwrap_or(message);
     let asked = restore::asked(&current.cluster, &at.memory.defaults);
     Ok((backup, SelectedBackup { message, highest: selected.highest_revision, asked, revision }))
-}
-
-/// Members accept writes until they stop, which is after their final backup.
-fn unused_volumes(
-    current: &ClusterState,
-    selected: &Selected,
-    at: &BackupContext<'_>,
-) -> Option<String> {
-    let earlier = EarlierCluster::find(at.caches, &current.cluster)?;
-    (earlier.uid == selected.backup.cluster_uid)
-        .then(|| format!("{} may hold later writes, which are not restored", earlier.names()))
 }
 
 /// Pins the recorded backup again and again until it is read.

@@ -5,7 +5,7 @@ use api::v1beta1::LastRestoreStatus;
 
 use crate::apply::restore_source::selection::{self, Unselected};
 use crate::sidecar::client::SidecarClient;
-use crate::sidecar::pins::uid_in;
+use crate::spec::origin::uid_in;
 use crate::spec::restore::{BackupQuery, BackupTarget};
 
 /// The data, its last revision, and the same in words. What the change log had of it may be deleted by now; then the

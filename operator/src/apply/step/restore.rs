@@ -20,8 +20,8 @@ use crate::observe::restore_kind::{RestoreKind, Server};
 use crate::observe::state::ClusterState;
 use crate::record::restore;
 use crate::resources::member_start::{MemberStart, RestoreOrigin};
-use crate::sidecar::pins;
 use crate::spec;
+use crate::spec::origin::uid_in;
 use crate::status::loss::Loss;
 use crate::status::members;
 use crate::status::outcome::StepOutcome;
@@ -80,7 +80,7 @@ impl StepRunner<'_> {
                 (objects::backup_sidecar_host(name, namespace), None)
             }
             Server::ForSpec | Server::ForRequest => {
-                (objects::restore_reader_host(name, namespace), pins::uid_in(&backup.location))
+                (objects::restore_reader_host(name, namespace), uid_in(&backup.location))
             }
         };
         let origin = RestoreOrigin {

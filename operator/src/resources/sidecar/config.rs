@@ -1,10 +1,12 @@
 //! The configuration file of a sidecar.
 
 use api::cluster::{Cluster, ClusterSpec};
+use api::internal::provenance::ConfigFile;
 use api::sidecar::{ClusterIdentity, SidecarConfig};
 use api::v1beta1::{BackupPolicy, RestoreCause};
 use api::{objects, ports};
 use k8s_openapi::api::core::v1::ConfigMap;
+use serde::Serialize;
 
 use crate::resources::metadata;
 use crate::resources::sidecar::CONFIG_KEY;
@@ -14,10 +16,11 @@ use crate::spec::backup::ValidatedBackup;
 use crate::spec::certificate_names::of_any;
 use crate::spec::modes::recorded;
 use crate::spec::pod_template::hash;
+use crate::spec::provenance;
 
 /// The `ConfigMap` of the cluster's own sidecar, and the hash by which a change restarts the sidecar.
 ///
-/// The hash leaves out the cluster's spec, which goes into the manifests of backups: a resize must not restart the
+/// The hash leaves out the cluster's spec and provenance, which go into the manifests: a resize must not restart the
 /// sidecar. It also leaves out etcd's cluster ID and the endpoint for the time after a recovery, because the operator
 /// announces a recovered cluster to the running sidecar.
 pub fn config_map(
@@ -48,7 +51,8 @@ pub fn config_map(
     config.endpoints = endpoints(cluster, is_another);
     // The spec names Secrets and contains none.
     config.spec = serde_json::to_value(saved_spec(object, cluster)).unwrap_or_default();
-    (map(cluster, &SidecarMode::backup(cluster), &config), hash)
+    let file = ConfigFile { config, provenance: Some(provenance::of(object)) };
+    (map(cluster, &SidecarMode::backup(cluster), &file), hash)
 }
 
 /// The spec for a rebuild, without changes that have not taken effect. With untried certificates or volumes the rebuilt
@@ -86,7 +90,7 @@ pub fn restore_config_map(
     (map(cluster, mode, &config), hash)
 }
 
-fn map(cluster: &ValidatedCluster, mode: &SidecarMode, config: &SidecarConfig) -> ConfigMap {
+fn map(cluster: &ValidatedCluster, mode: &SidecarMode, config: &impl Serialize) -> ConfigMap {
     ConfigMap {
         metadata: metadata(cluster, mode.name.clone()),
         data: Some([(CONFIG_KEY.to_owned(), text(config))].into()),
@@ -112,6 +116,6 @@ fn etcd_cluster_id(object: &Cluster) -> (Option<String>, bool) {
     (status.cluster_id.clone(), is_another)
 }
 
-fn text(config: &SidecarConfig) -> String {
+fn text(config: &impl Serialize) -> String {
     serde_json::to_string_pretty(config).unwrap_or_default()
 }

@@ -55,7 +55,7 @@ fn restored(cluster: &mut Cluster, cause: &str) {
 }
 
 fn origin_of(cluster: &Cluster) -> Option<Origin> {
-    match start(cluster, uid_in) {
+    match start(cluster) {
         Start::With(origin) => Some(*origin),
         Start::NotYet | Start::Forgotten => None,
     }
@@ -63,7 +63,7 @@ fn origin_of(cluster: &Cluster) -> Option<Origin> {
 
 fn answer(cluster: &Cluster, comparison: Value) -> LaterData {
     let stores = Some(Ok(serde_json::from_value(comparison).unwrap()));
-    LaterData { origin: origin_of(cluster), stores, volumes: None }
+    LaterData { origin: origin_of(cluster), stores, ..LaterData::default() }
 }
 
 fn later_in(store: &str) -> Value {
@@ -150,7 +150,7 @@ fn only_a_restore_of_the_later_data_ends_the_condition() {
 fn volumes_are_compared_by_their_first_revision() {
     let mut cluster = started(&json!({}));
     cluster.annotations_mut().insert(annotations::TAKE_OVER.into(), "old".into());
-    assert_eq!(start(&cluster, uid_in), Start::NotYet);
+    assert_eq!(start(&cluster), Start::NotYet);
     for revision in [None, Some(2), Some(40)] {
         reconcile_at(&mut cluster, revision, &LaterData::default());
     }
@@ -245,4 +245,24 @@ fn a_revision_that_export_found_as_the_latest_is_no_request_for_the_past() {
         cluster.annotations_mut().insert(annotations::LATEST_REVISION.into(), annotation.into());
         assert_eq!(origin_of(&cluster).unwrap().wants_latest, expected);
     }
+}
+
+#[test]
+fn other_data_is_reported_until_a_backup_supersedes_it_even_after_an_earlier_acknowledgement() {
+    let mut cluster = started(&json!({}));
+    cluster.annotations_mut().insert(annotations::IGNORE_LATER_DATA.into(), "new".into());
+    let found = |data| LaterData {
+        other_data: serde_json::from_value(data).unwrap(),
+        ..LaterData::default()
+    };
+    let rehearsal = found(json!([{"uid": "trial", "revision": 7}]));
+    assert!(reconcile(&mut cluster, &rehearsal));
+    assert!(!reconcile(&mut cluster, &found(Value::Null)));
+    assert!(status_of(&mut cluster).conditions[0].message.contains("decline-data=trial:7`"));
+
+    cluster.annotations_mut().insert(annotations::DECLINE_DATA.into(), "typo, trial:7".into());
+    reconcile(&mut cluster, &rehearsal);
+    assert!(status_of(&mut cluster).conditions[0].message.contains("you have declined it"));
+    reconcile(&mut cluster, &found(json!([])));
+    assert_eq!(status_of(&mut cluster).conditions, []);
 }

@@ -42,6 +42,8 @@ pub enum LaterKind {
     UnsignedLog(Option<BackupId>),
     /// The data of a backup that has no manifest, with its start.
     Incomplete(Timestamp),
+    /// Data of a Cluster that is neither an ancestor of the held one, nor was declined.
+    OtherBranch,
 }
 
 impl fmt::Display for Later {
@@ -108,6 +110,11 @@ impl fmt::Display for Later {
                     ". If you trust them, omit the key and pass --uid {uid} --backup {id} --at latest"
                 )
             }
+            LaterKind::OtherBranch => write!(
+                f,
+                "{archive} has data that this cluster did not begin from, up to revision {revision}, as after a \
+                 rehearsed rebuild; select it with --uid {uid}"
+            ),
             LaterKind::Incomplete(start) => write!(
                 f,
                 "{archive} has a later backup from {start} without a manifest; it is still being written or copied, or \

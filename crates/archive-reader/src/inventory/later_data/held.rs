@@ -1,6 +1,7 @@
 //! The data that other data is compared with.
 
 use archive::{
+    internal::Ancestry,
     layout::{ArchivePath, BackupId},
     lineage::Lineage,
     manifest::Follows,
@@ -25,6 +26,7 @@ pub struct Held {
     pub follows: Option<Follows>,
     /// The history of its backup.
     pub lineage: Option<Lineage>,
+    pub(crate) ancestry: Option<Ancestry>,
 }
 
 impl Held {
@@ -37,6 +39,7 @@ impl Held {
             time: None,
             follows: None,
             lineage: None,
+            ancestry: None,
         }
     }
 
@@ -49,6 +52,7 @@ impl Held {
             time: Some(backup.id.start()),
             follows: backup.follows.clone(),
             lineage: backup.lineage.clone(),
+            ancestry: backup.ancestry.clone(),
         }
     }
 }

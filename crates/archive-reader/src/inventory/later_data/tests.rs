@@ -402,3 +402,29 @@ fn keep_last_1_keeps_the_last_backup_of_both_histories_of_a_reverted_volume() {
         assert_eq!(kept, [abandoned.id, present.id], "from revision {revision}");
     }
 }
+
+#[test]
+fn writes_that_a_rehearsal_has_only_seen_are_reported_and_kept() {
+    for (restored, expected) in [(5, vec![LaterKind::OtherBranch]), (9, vec![])] {
+        let production = backup("a", 9, 100, Some(&[]));
+        let mut rehearsal = backup("b", 1000, 200, Some(&[&production]));
+        rehearsal.ancestry.get_or_insert_default().ancestors.raise("a", restored);
+        let both = [store(&[&production, &rehearsal])];
+        assert_eq!(kinds(&rehearsal, &both), expected);
+        let policy = Policy { keep_last: Some(1), ..Policy::default() };
+        assert_eq!(
+            both[0].decide(&Rules::new(policy, at(1_000_000))).verdicts[1].1.fate,
+            Fate::Keep
+        );
+    }
+}
+
+#[test]
+fn a_later_backup_of_declined_data_is_not_reported() {
+    let mut production = backup("a", 9, 100, Some(&[]));
+    production.ancestry.get_or_insert_default().declined.raise("b", 1000);
+    for (revision, findings) in [(1000, 0), (1001, 1)] {
+        let rehearsal = backup("b", revision, 200, Some(&[&production]));
+        assert_eq!(kinds(&production, &[store(&[&production, &rehearsal])]).len(), findings);
+    }
+}

@@ -7,9 +7,10 @@
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
-use super::{ENCRYPTED_FORMAT, Encryption, Follows, ImportedFile, Manifest};
+use super::{ENCRYPTED_FORMAT, Encryption, Follows, ImportedFile, Manifest, ancestry::Ancestry};
 use crate::formats::{attachments::Attached, lineage::Lineage};
 
+const ANCESTRY: &str = "ancestry";
 const ATTACHMENTS: &str = "attachments";
 const AUTH_REVISION: &str = "authRevision";
 pub(super) const ENCRYPTION: &str = "encryption";
@@ -20,6 +21,8 @@ const LINEAGE: &str = "lineage";
 /// The fields of a manifest that [`Manifest`] has only as JSON.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Extensions {
+    /// Absent unless the sidecar of a Cluster wrote the backup, and in those of earlier releases.
+    pub ancestry: Field<Ancestry>,
     /// Absent if no file was to be attached to the backup.
     pub attachments: Field<Attached>,
     /// The revision of the users and roles. Absent without authentication, for an import, or from an earlier release.
@@ -81,6 +84,7 @@ impl Extensions {
             field => field,
         };
         Self {
+            ancestry: parse(manifest, ANCESTRY),
             attachments: parse(manifest, ATTACHMENTS),
             auth_revision: parse(manifest, AUTH_REVISION),
             encryption,
@@ -92,8 +96,10 @@ impl Extensions {
 
     /// Writes the valid fields into a manifest, and leaves its other fields as they are.
     pub fn add_to(&self, manifest: &mut Manifest) {
-        let Self { attachments, auth_revision, encryption, file, follows, lineage } = self;
+        let Self { ancestry, attachments, auth_revision, encryption, file, follows, lineage } =
+            self;
         let values = [
+            (ANCESTRY, ancestry.valid().map(|value| json!(value))),
             (ATTACHMENTS, attachments.valid().map(|value| json!(value))),
             (AUTH_REVISION, auth_revision.valid().map(|value| json!(value))),
             (ENCRYPTION, encryption.valid().map(|value| json!(value))),
@@ -120,8 +126,10 @@ impl Extensions {
 
     /// A warning for each invalid field. `what` is the backup's name.
     pub fn warnings(&self, what: &str) -> Vec<String> {
-        let Self { attachments, auth_revision, encryption, file, follows, lineage } = self;
+        let Self { ancestry, attachments, auth_revision, encryption, file, follows, lineage } =
+            self;
         let problems = [
+            (ANCESTRY, ancestry.problem()),
             (ATTACHMENTS, attachments.problem()),
             (AUTH_REVISION, auth_revision.problem()),
             (ENCRYPTION, encryption.problem()),

@@ -1,0 +1,271 @@
+//! Explores what can happen under one name, and keeps the truth beside it: each write is one bit.
+
+use std::collections::HashSet;
+
+use api::internal::provenance::{Data, Others, Provenance, Start};
+
+use super::branch::{Branch, BranchChoice};
+use super::record::{AncestryWriter, is_recorded};
+
+const STEPS: usize = 8;
+const PRODUCTION: usize = 0;
+const ELSEWHERE: usize = 1;
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Running {
+    uid: String,
+    revision: u64,
+    provenance: Provenance,
+    writes: u16,
+    /// By this cluster's user, or by that of an ancestor.
+    given_up: u16,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Stored {
+    branch: Branch,
+    writes: u16,
+    given_up: u16,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+struct World {
+    sites: [Option<Running>; 2],
+    /// Newest backup first.
+    store: Vec<Stored>,
+    write_count: u8,
+    has_log: bool,
+    records_ancestry: bool,
+    /// Whether anything but plain losses has happened since the user's last choice.
+    may_wait: bool,
+}
+
+impl World {
+    fn backed_up(has_log: bool, records_ancestry: bool) -> Self {
+        let world = Self { has_log, records_ancestry, ..Self::default() };
+        let world = world.start(PRODUCTION, None, Others::Declined);
+        world.write(PRODUCTION).back_up(PRODUCTION)
+    }
+
+    fn branches(&self) -> Vec<Branch> {
+        self.store.iter().map(|stored| stored.branch.clone()).collect()
+    }
+
+    fn stored_writes(&self) -> u16 {
+        self.store.iter().fold(0, |all, stored| all | stored.writes)
+    }
+
+    /// `None` if a rebuild waits.
+    fn choice(&self) -> Option<&Stored> {
+        match Branch::choose(&self.branches()) {
+            BranchChoice::Complete(branch) => self.store.iter().find(|it| it.branch == *branch),
+            BranchChoice::Conflict(_) => None,
+            BranchChoice::Unrecorded => self.store.first().filter(|newest| {
+                self.store.iter().all(|it| it.branch.revision <= newest.branch.revision)
+            }),
+        }
+    }
+
+    fn write(&self, site: usize) -> Self {
+        let mut next = self.clone();
+        let cluster = next.sites[site].as_mut().unwrap();
+        cluster.revision += 1;
+        cluster.writes |= 1 << self.write_count;
+        next.write_count += 1;
+        let stored = next.store.iter_mut().find(|it| it.branch.uid == cluster.uid);
+        if let Some(stored) = stored.filter(|_| self.has_log) {
+            (stored.branch.revision, stored.writes) = (cluster.revision, cluster.writes);
+        }
+        next
+    }
+
+    fn back_up(&self, site: usize) -> Self {
+        let Running { uid, revision, provenance, writes, given_up } =
+            self.sites[site].clone().unwrap();
+        let stored = self.branches();
+        let previous = stored.iter().find(|it| it.uid == uid).and_then(|it| it.ancestry.clone());
+        let writer =
+            AncestryWriter { uid: &uid, revision, provenance: &provenance, stored: &stored };
+        let ancestry = writer.record(previous);
+        assert!(is_recorded(&provenance, &ancestry));
+        let mut next = self.clone();
+        next.store.retain(|it| it.branch.uid != uid);
+        let branch = Branch::new(&uid, revision, self.records_ancestry.then_some(ancestry));
+        next.store.insert(0, Stored { branch, writes, given_up });
+        next
+    }
+
+    fn lose(&self, site: usize) -> Self {
+        let mut next = self.clone();
+        next.sites[site] = None;
+        next
+    }
+
+    /// A cluster takes its first backup at once.
+    fn start(&self, site: usize, source: Option<&Stored>, others: Others) -> Self {
+        let highest = self.store.iter().map(|it| it.branch.revision).max().unwrap_or_default();
+        let revision = source.map_or(1, |_| highest + 1000);
+        let start = source.map_or(Start::Empty, |it| Start::Restored {
+            source: data(&it.branch.uid, it.branch.revision),
+            first_revision: revision,
+            is_rollback: false,
+        });
+        let (writes, mut given_up) = source.map_or((0, 0), |it| (it.writes, it.given_up));
+        let mut next = self.clone();
+        if others == Others::Declined {
+            given_up |= self.stored_writes() & !writes;
+            next.may_wait = false;
+        } else {
+            next.may_wait |= source.is_none();
+        }
+        let provenance = Provenance { start, others, ..Provenance::default() };
+        let uid = self.store.len().to_string();
+        next.sites[site] = Some(Running { uid, revision, provenance, writes, given_up });
+        next.may_wait |= next.sites.iter().all(Option::is_some);
+        next.back_up(site)
+    }
+
+    fn successors(&self) -> Vec<Self> {
+        let mut all = Vec::new();
+        for site in [PRODUCTION, ELSEWHERE] {
+            if self.sites[site].is_some() {
+                let deleted = self.back_up(site).lose(site);
+                all.extend([self.write(site), self.back_up(site), self.lose(site), deleted]);
+                continue;
+            }
+            match self.choice() {
+                Some(source) => all.push(self.start(site, Some(source), Others::Undecided)),
+                None => all.extend(
+                    self.store.iter().map(|it| self.start(site, Some(it), Others::Declined)),
+                ),
+            }
+            if site == PRODUCTION {
+                all.extend(
+                    [Others::Undecided, Others::Declined].map(|it| self.start(site, None, it)),
+                );
+            }
+        }
+        all
+    }
+
+    fn fault(&self) -> Option<&'static str> {
+        let Some(chosen) = self.choice() else {
+            return (!self.may_wait).then_some("waits after plain losses");
+        };
+        let lost = self.stored_writes() & !chosen.writes & !chosen.given_up;
+        (lost != 0).then_some("loses a stored write")
+    }
+}
+
+fn data(uid: &str, revision: u64) -> Data {
+    Data { uid: uid.to_owned(), revision }
+}
+
+fn explore(records_ancestry: bool, steps: usize) -> HashSet<World> {
+    let mut frontier = [false, true].map(|log| World::backed_up(log, records_ancestry)).to_vec();
+    let mut seen = HashSet::new();
+    for _ in 0..steps {
+        let next = frontier.iter().flat_map(World::successors);
+        frontier = next.filter(|world| seen.insert(world.clone())).collect();
+    }
+    seen
+}
+
+#[test]
+fn a_rebuild_has_every_stored_write_that_was_not_given_up_or_it_waits() {
+    let states = explore(true, STEPS);
+    let faulty = states.iter().filter(|it| it.fault().is_some());
+    let smallest = faulty.min_by_key(|it| (it.store.len(), it.write_count));
+    assert_eq!(smallest.and_then(World::fault), None, "{smallest:#?}");
+    assert!(states.iter().any(|world| world.choice().is_none()));
+}
+
+#[test]
+fn the_exploration_finds_that_the_higher_revision_loses_writes() {
+    assert!(explore(false, 3).iter().any(|it| it.fault() == Some("loses a stored write")));
+}
+
+fn begin(uid: &str, revision: u64, start: Start, others: Others, stored: &[Branch]) -> Branch {
+    let provenance = &Provenance { start, others, ..Provenance::default() };
+    let ancestry = Some(AncestryWriter { uid, revision, provenance, stored }.record(None));
+    Branch::new(uid, revision, ancestry)
+}
+
+fn original(uid: &str, revision: u64) -> Branch {
+    begin(uid, revision, Start::Empty, Others::Undecided, &[])
+}
+
+fn rollback() -> Start {
+    Start::Restored { source: data("old", 5), first_revision: 1000, is_rollback: true }
+}
+
+#[test]
+fn a_move_and_a_rollback_outlast_the_final_backup_of_the_old_cluster() {
+    for (start, stored) in [(Start::Moved { revision: 9 }, 7), (rollback(), 9)] {
+        let new = begin("new", 1000, start, Others::Undecided, &[original("old", stored)]);
+        assert_eq!(
+            Branch::choose(&[original("old", 9), new.clone()]),
+            BranchChoice::Complete(&new)
+        );
+        assert!(matches!(Branch::choose(&[original("old", 10), new]), BranchChoice::Conflict(_)));
+    }
+}
+
+#[test]
+fn a_rollback_that_stays_in_git_does_not_decline_what_was_written_after_it() {
+    let mut stored = vec![original("old", 9), original("other", 3)];
+    let first = begin("first", 1005, rollback(), Others::DeclinedBySpec, &stored);
+    assert!(stored.iter().all(|it| first.supersedes(it)));
+    stored.push(first.clone());
+    assert!(begin("again", 2000, rollback(), Others::DeclinedBySpec, &stored).lacks(&first));
+}
+
+#[test]
+fn a_choice_of_a_running_cluster_covers_only_what_was_stored_then() {
+    for provenance in &[
+        Provenance { ignores_later_data: true, ..Provenance::default() },
+        Provenance { declined: vec![data("other", 7)], ..Provenance::default() },
+        Provenance { restored_in_place: vec![data("other", 6)], ..Provenance::default() },
+    ] {
+        let mut own = original("own", 3);
+        assert!(!is_recorded(provenance, own.ancestry.as_ref().unwrap()));
+        for revision in [7, 8] {
+            let stored = &[original("other", revision)];
+            let writer = AncestryWriter { uid: "own", revision: 3, provenance, stored };
+            own.ancestry = Some(writer.record(own.ancestry.take()));
+            assert_eq!(own.lacks(&stored[0]), revision == 8, "{provenance:?}");
+        }
+    }
+}
+
+#[test]
+fn an_archive_of_an_earlier_release_counts_only_if_a_record_names_it() {
+    let old = Branch { ancestry: None, ..original("old", 9) };
+    assert!(!original("new", 3).lacks(&old));
+    assert_eq!(Branch::choose(&[old.clone(), original("new", 3)]), BranchChoice::Unrecorded);
+    let start =
+        Start::Restored { source: data("old", 5), first_revision: 1000, is_rollback: false };
+    assert!(begin("new", 1000, start, Others::Undecided, &[]).lacks(&old));
+}
+
+fn rebuilt_from(stored: &[Branch]) -> Branch {
+    let source = data(&stored[0].uid, stored[0].revision);
+    let start = Start::Restored { source, first_revision: 5000, is_rollback: false };
+    begin("new", 5000, start, Others::Undecided, stored)
+}
+
+#[test]
+fn an_idle_rehearsal_does_not_undo_a_change_of_users() {
+    let rehearsal = rebuilt_from(&[original("old", 9)]);
+    let production = Branch { auth_revision: 4, ..original("old", 9) };
+    assert_eq!(
+        Branch::choose(&[rehearsal, production.clone()]),
+        BranchChoice::Complete(&production)
+    );
+}
+
+#[test]
+fn a_rebuild_under_an_earlier_release_does_not_break_the_chain() {
+    let stored = [Branch::new("downgraded", 1009, None), original("old", 9)];
+    assert!(!rebuilt_from(&stored).lacks(&stored[1]));
+}
