@@ -4,10 +4,11 @@
 //! several can run at once.
 //!
 //! Every third seed starts from `production.yaml`. A third of those write to a volume instead, with the bucket as a copy.
+//! The other seeds draw each option of the spec independently, so some have a manifest that cannot rebuild its cluster.
 //!
-//! A seed has seven operations and faults besides its writes, and ends
-//! healthy. A third of the operations are held at a fault point while the next one starts, and some are killed there.
-//! `kubernetes/plan.rs` lists them.
+//! A seed has seven operations and faults besides its writes. A third of them are held at a fault point while the next
+//! one starts, and some are killed there. `kubernetes/plan.rs` lists them. Every seed ends by losing all members, and
+//! then the namespace, which it rebuilds from the same manifest. A third of the seeds rehearse that rebuild first.
 //!
 //! | Rule | What must hold |
 //! |---|---|
@@ -27,6 +28,9 @@
 //! cargo run --bin random-tester -- --kubernetes --jobs 2 \
 //!   --replay tests/random/kubernetes/volumes-and-git.json --replay tests/random/kubernetes/tls-on-and-off.json
 //! ```
+//!
+//! `rebuildable.rs`, `rehearsal.rs` and `protection.rs` have the rules for what comes before that rebuild. The fixed
+//! plan `rehearsal.json` has two rehearsals: it chooses its source after the first, and declines the data of the second.
 //!
 //! `loss_report.rs` has the rule for what a recovery reports as lost, and `forecast.rs` that for what the plugin promises.
 //! The fixed plan `copy-becomes-first-store.json` loses all members after the edit in `promotion.rs`.
@@ -60,7 +64,10 @@ mod modes;
 mod objects;
 mod plan;
 mod promotion;
+mod protection;
 mod rebuild;
+mod rebuildable;
+mod rehearsal;
 mod requests;
 mod revert;
 mod settle;
@@ -77,7 +84,6 @@ use std::{
 };
 
 use anyhow::{Result, ensure};
-use serde_json::json;
 use tests::{
     localkube::{
         self, LocalKube,
@@ -89,7 +95,7 @@ use tests::{
 };
 
 use self::{
-    objects::{CLUSTER, NAME, Objects},
+    objects::Objects,
     plan::Plan,
     site::{Site, tag},
     world::World,
@@ -106,12 +112,14 @@ fn runtime() -> Result<tokio::runtime::Runtime> {
     Ok(tokio::runtime::Builder::new_current_thread().enable_all().build()?)
 }
 
-/// Installs the CRDs, and gives the nodes an image with these binaries.
+/// Installs the CRDs and the policy for deletion protection, and gives the nodes an image with these binaries.
 pub fn prepare(binaries: Option<&Path>) -> Result<()> {
     runtime()?.block_on(async {
         let kubectl = LocalKube::attach()?.kubectl();
         let crds = workspace().join("deploy/crds").display().to_string();
         kubectl.run(&["apply", "--server-side", "--force-conflicts", "-k", &crds]).await?;
+        let policy = workspace().join("deploy/deletion-protection.yaml").display().to_string();
+        kubectl.run(&["apply", "--server-side", "--force-conflicts", "-f", &policy]).await?;
         if let Some(folder) = binaries {
             let recipe = Recipe::of_programs(PROGRAMS[0], &tag(binaries), folder, &PROGRAMS);
             recipe.pack(&project_folder(), &Progress::Silent).await?;
@@ -159,16 +167,10 @@ pub fn run_inside(binaries: Option<&Path>, folder: &Path) -> Result<()> {
     let runtime = runtime()?;
     let ran = runtime.block_on(Sandbox::run_without_operator("random", in_sandbox));
     if let Some(objects) = namespace {
-        runtime.block_on(let_go(&objects))?;
+        runtime.block_on(objects.let_go())?;
     }
     if outcome.violations.is_empty() {
         ran?;
     }
     Ok(fs::write(folder.join(OUTCOME), serde_json::to_vec(&outcome)?)?)
-}
-
-/// The operator is deleted with its namespace, and may leave the Cluster's finalizer behind.
-async fn let_go(objects: &Objects) -> Result<()> {
-    objects.delete(CLUSTER, NAME).await?;
-    objects.merge(CLUSTER, NAME, json!({"metadata": {"finalizers": null}})).await
 }

@@ -40,7 +40,7 @@ pub struct Time {
     pub shown: i64,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Clone, Debug, Serialize)]
 pub struct State {
     pub revision: i64,
     pub data: Data,
@@ -59,7 +59,7 @@ pub enum Origin {
     Continued(StateId),
 }
 
-#[derive(Debug, Default, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub struct Ledger {
     states: Vec<State>,
 }

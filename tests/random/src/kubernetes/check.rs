@@ -89,8 +89,9 @@ impl World<'_> {
         loop {
             let view = self.look().await?;
             let has_noticed = self.last_fault.is_none_or(|it| it.elapsed() > NOTICE);
-            // A recreated cluster may report later data. The tester has read that, and does not want the data.
-            if view.is_healthy() && (self.born > 0 || !view.names_later_data()) {
+            // A recreated or rehearsed cluster may report later data. The tester has read that, and does not want it.
+            let has_namesake = self.born > 0 || self.is_rehearsed();
+            if view.is_healthy() && (has_namesake || !view.names_later_data()) {
                 let (since, first) = healthy.take().unwrap_or((Instant::now(), view));
                 if has_noticed && since.elapsed() >= window {
                     return Ok(Some(first));

@@ -24,7 +24,7 @@ use super::{
 };
 use crate::rules::Rule;
 
-const APPROVAL: &str = "etcd.coreos.com/allow-plain-clients";
+pub const APPROVAL: &str = "etcd.coreos.com/allow-plain-clients";
 
 impl World<'_> {
     pub async fn add_volumes(&mut self) -> Result<bool> {
@@ -113,7 +113,7 @@ impl World<'_> {
         let must_refuse =
             is_settled && is_forbidden(&self.spec, &spec) || is_closed && tls == Tls::Plain;
 
-        let stored = match self.objects.apply(CLUSTER, NAME, json!({"spec": spec})).await {
+        let stored = match self.objects.apply(CLUSTER, NAME, self.manifest(&spec)).await {
             Ok(stored) => stored,
             Err(error) if is_refusal(&error) => {
                 self.sandbox.say(&format!("    refused: {error:#}"));

@@ -19,6 +19,28 @@ type Kind = (usize, fn(&mut Rng) -> Operation);
 
 const ALWAYS: [Kind; 3] = [(1, |_| Operation::BackUp), (1, lose), (1, |_| Operation::Repair)];
 
+/// What `production.yaml` has already decided.
+const BASIC_OPTIONS: [Feature; 10] = [
+    Feature::ThreeMembers,
+    Feature::Volumes,
+    Feature::KeptVolumes,
+    Feature::Bucket,
+    Feature::ChangeLog,
+    Feature::Copy,
+    Feature::Encryption,
+    Feature::SavedSecrets,
+    Feature::Tls,
+    Feature::Drills,
+];
+
+const FURTHER_OPTIONS: [Feature; 5] = [
+    Feature::Passwords,
+    Feature::DeletionProtection,
+    Feature::NoVersion,
+    Feature::NamedPassword,
+    Feature::NamedKey,
+];
+
 const APPROVAL: [Kind; 1] = [(1, |_| Operation::ApprovePlainClients)];
 
 const GROUPS: [&[Kind]; 15] = [
@@ -83,6 +105,7 @@ pub fn plan(seed: u64) -> Plan {
         add(&mut operations, &kinds, &config, &mut rng);
     }
     operations.extend(ending(&config, &operations, &mut rng));
+    operations.extend(final_rebuild(&config, &operations, &mut rng));
     Plan { config, operations }
 }
 
@@ -93,6 +116,9 @@ pub fn rebuild_plan(seed: u64) -> Plan {
     if !config.features.contains(&Feature::Production) {
         let store = pick(&mut rng, &[Feature::Bucket, Feature::Bucket, Feature::Copy]);
         config.features.extend([Feature::Encryption, store]);
+    }
+    if is_locked_out(&config) || rng.bool() {
+        config.features.insert(Feature::SavedSecrets);
     }
     let mut operations = vec![Operation::Write { count: 3 }];
     for _ in 0..2 {
@@ -143,26 +169,20 @@ fn add(operations: &mut Vec<Operation>, kinds: &[Kind], config: &Config, rng: &m
 }
 
 fn config(seed: u64, rng: &mut Rng) -> Config {
-    use Feature::{
-        Bucket, ChangeLog, Copy, Drills, Encryption, Passwords, Production, ThreeMembers, Tls,
-        Volumes,
-    };
     let is_production = seed.is_multiple_of(3);
-    let choices: &[Feature] = if is_production {
-        &[Passwords]
-    } else {
-        &[ThreeMembers, Volumes, Bucket, ChangeLog, Copy, Encryption, Tls, Passwords, Drills]
-    };
-    let mut features: BTreeSet<_> = choices.iter().copied().filter(|_| rng.bool()).collect();
-    features.extend(is_production.then_some(Production));
-    features.extend((is_production && !seed.is_multiple_of(9)).then_some(Bucket));
-    // Without TLS, the operator of a rebuilt cluster needs root's password.
-    let needs_secrets = features.contains(&Passwords) && !features.contains(&Tls);
-    if needs_secrets || rng.u8(..4) > 0 {
-        features.insert(Feature::SavedSecrets);
-    }
+    let choices = BASIC_OPTIONS.into_iter().filter(|_| !is_production).chain(FURTHER_OPTIONS);
+    let mut features: BTreeSet<_> = choices.filter(|_| rng.bool()).collect();
+    features.extend(is_production.then_some(Feature::Production));
+    features.extend((is_production && !seed.is_multiple_of(9)).then_some(Feature::Bucket));
     // The image of the default version needs the least CPU time.
     Config { minor: pick(rng, &[5, 6, 6, 6, 6, 7]), features }
+}
+
+/// Without TLS, the operator of a rebuilt cluster needs root's password.
+fn is_locked_out(config: &Config) -> bool {
+    let is_on = |feature| config.features.contains(&feature);
+    let ways_in = [Feature::Production, Feature::Tls, Feature::SavedSecrets];
+    is_on(Feature::Passwords) && !ways_in.into_iter().any(is_on)
 }
 
 /// Whether an operation can have something to work on. Seeds are too slow to spend them on skipped operations.
@@ -200,7 +220,8 @@ fn applies(operation: Operation, config: &Config, before: &[Operation]) -> bool 
         Operation::RevertEdit => !is_repeated && last_edit.is_some(),
         Operation::RebuildFromGit { obstacle, .. } => {
             (has_key || obstacle != Obstacle::LateSecrets)
-                && (has_bucket || has_copy)
+                && (has_had_tls || obstacle != Obstacle::UncommittedTls)
+                && (has_bucket || has_copy || before.contains(&Operation::Commit))
                 && !has_faults
         }
         Operation::Reimport { .. } => before.contains(&Operation::BackUp),
@@ -214,7 +235,9 @@ fn applies(operation: Operation, config: &Config, before: &[Operation]) -> bool 
         Operation::Pause | Operation::Hibernate => since_resume.all(|it| *it != operation),
         Operation::Resume => since_resume.any(is_stop),
         Operation::Repair => has_faults,
-        Operation::LoseNamespace { .. } => has_key && (has_bucket || has_copy) && !has_faults,
+        Operation::LoseNamespace { .. } => {
+            has_key && (has_bucket || has_copy) && !has_faults && !is_locked_out(config)
+        }
         Operation::Empty { store: Store::Copy }
         | Operation::Remove { store: Store::Copy }
         | Operation::BreakCredentials { store: Store::Copy, .. } => has_copy,
@@ -267,8 +290,20 @@ fn ending(config: &Config, operations: &[Operation], rng: &mut Rng) -> Vec<Opera
     let change = pick(rng, &changes);
     // The first check gives the status the time to report the faults, which no restart may then hide.
     let before = first.map(|it| [it, Operation::KillSidecar, Operation::KillOperator]);
-    let after = [Some(Operation::Repair), change, Some(check(rng))];
+    let after = [Some(Operation::Repair), Some(Operation::Commit), change, Some(check(rng))];
     before.into_iter().flatten().chain(after.into_iter().flatten()).collect()
+}
+
+fn final_rebuild(config: &Config, before: &[Operation], rng: &mut Rng) -> Vec<Operation> {
+    let mut operations = match rng.u8(..9) {
+        0 => vec![Operation::Rehearse, Operation::BackUp],
+        1 => vec![Operation::Rehearse, Operation::Decline],
+        2 => vec![Operation::Rehearse],
+        _ => Vec::new(),
+    };
+    let candidates = std::iter::repeat_with(|| rebuild_from_git(rng));
+    operations.extend(candidates.filter(|&it| applies(it, config, before)).take(1));
+    operations
 }
 
 fn interruption(rng: &mut Rng) -> Option<Operation> {
@@ -318,8 +353,8 @@ fn lose_namespace(rng: &mut Rng) -> Operation {
 }
 
 fn rebuild_from_git(rng: &mut Rng) -> Operation {
-    let obstacle =
-        pick(rng, &[Obstacle::Nothing, Obstacle::WrongCredentials, Obstacle::LateSecrets]);
+    use Obstacle::{LateSecrets, Nothing, UncommittedTls, WrongCredentials};
+    let obstacle = pick(rng, &[Nothing, Nothing, WrongCredentials, LateSecrets, UncommittedTls]);
     Operation::RebuildFromGit { obstacle, confirms: rng.u8(..3) > 0 }
 }
 
@@ -342,13 +377,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_plan_ends_with_the_central_rule_and_can_be_read_back() {
+    fn any_three_options_are_drawn_in_every_combination() {
+        let seeds = (0..300_u64).filter(|seed| !seed.is_multiple_of(3));
+        let drawn: Vec<_> = seeds.map(|seed| plan(seed).config.features).collect();
+        let options = [&BASIC_OPTIONS[..], &FURTHER_OPTIONS].concat();
+        for first in &options {
+            for second in options.iter().filter(|&it| it > first) {
+                for third in options.iter().filter(|&it| it > second) {
+                    let three = [first, second, third];
+                    let combinations: BTreeSet<_> =
+                        drawn.iter().map(|on| three.map(|it| on.contains(it))).collect();
+                    assert_eq!(combinations.len(), 8, "{three:?}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn every_plan_ends_with_the_central_rule_and_a_rebuild_and_can_be_read_back() {
         for plan in (0..200).map(plan) {
-            assert!(matches!(
-                plan.operations[..],
-                [.., Operation::Repair, Operation::Check { .. }]
-                    | [.., Operation::Repair, _, Operation::Check { .. }]
-            ));
+            let ending = plan.operations.rsplit(|it| *it == Operation::Repair).next().unwrap();
+            assert!(matches!(ending, [Operation::Commit, .., Operation::RebuildFromGit { .. }]));
+            assert!(ending.iter().any(|it| matches!(it, Operation::Check { .. })));
             assert_eq!(serde_json::from_str::<Plan>(&plan.to_json().unwrap()).unwrap(), plan);
         }
     }
@@ -359,6 +409,7 @@ mod tests {
             include_str!("../../kubernetes/volumes-and-git.json"),
             include_str!("../../kubernetes/tls-on-and-off.json"),
             include_str!("../../kubernetes/copy-becomes-first-store.json"),
+            include_str!("../../kubernetes/rehearsal.json"),
         ];
         let fixed: Vec<Plan> = files.iter().map(|it| serde_json::from_str(it).unwrap()).collect();
         for plans in [fixed, (0..200).map(plan).collect()] {
@@ -375,6 +426,9 @@ mod tests {
                 "Midway",
                 "RebuildFromGit",
                 "PromoteCopy",
+                "Commit",
+                "Rehearse",
+                "Decline",
             ] {
                 assert!(names.contains(name), "{name}");
             }

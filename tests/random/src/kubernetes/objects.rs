@@ -14,6 +14,7 @@ use tests::scenario::{MANAGER, MEMBERS, Sandbox, request};
 
 /// The name of the cluster.
 pub const NAME: &str = "kv";
+pub const PROTECTION: &str = "etcd.coreos.com/deletion-protection";
 
 /// The API version, the kind and its plural.
 #[derive(Clone, Copy)]
@@ -77,6 +78,13 @@ impl Objects {
     pub async fn delete(&self, kind: Kind, name: &str) -> Result<bool> {
         let delete = self.path(kind).delete(name, &DeleteParams::background().grace_period(0))?;
         Ok(!request(or_null(self.client.request(delete))).await?.is_null())
+    }
+
+    /// The operator is deleted with its namespace, and may leave the Cluster's finalizer behind.
+    pub async fn let_go(&self) -> Result<()> {
+        self.merge(CLUSTER, NAME, json!({"metadata": {"annotations": {PROTECTION: null}}})).await?;
+        self.delete(CLUSTER, NAME).await?;
+        self.merge(CLUSTER, NAME, json!({"metadata": {"finalizers": null}})).await
     }
 
     /// Empty if there is no such Secret.

@@ -22,6 +22,15 @@ pub enum Feature {
     Drills,
     /// Encryption comes with `includeSecrets`.
     SavedSecrets,
+    /// `Volumes` come with `storage.keep`.
+    KeptVolumes,
+    DeletionProtection,
+    /// `Commit` removes `version`.
+    NoVersion,
+    /// `Commit` sets `auth.rootSecret`, if there are passwords.
+    NamedPassword,
+    /// `Commit` sets `encryption.keySecret`, if there is a key.
+    NamedKey,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -79,6 +88,12 @@ pub enum Operation {
         from: Store,
         twist: Twist,
     },
+    /// Gives the manifest the form that it has in Git.
+    Commit,
+    /// Rebuilds the running cluster elsewhere from the same manifest, writes to both, and deletes the new one.
+    Rehearse,
+    /// Declines the rehearsal's data, as the condition `LaterData` advises.
+    Decline,
     /// Waits for a healthy status, deletes the namespace, and applies the same manifest with `ifNoBackup`.
     RebuildFromGit {
         obstacle: Obstacle,
@@ -174,6 +189,8 @@ pub enum Obstacle {
     WrongCredentials,
     /// The backup key and the cluster's other Secrets come after the Cluster.
     LateSecrets,
+    /// The cluster is secure, but the manifest in Git has no `TLS`.
+    UncommittedTls,
 }
 
 /// What else happens around the loss of the namespace.
@@ -261,6 +278,7 @@ impl Operation {
                 | Self::Upgrade
                 | Self::Change { .. }
                 | Self::PromoteCopy
+                | Self::Commit
                 | Self::Pause
                 | Self::Hibernate
                 | Self::Resume

@@ -104,6 +104,7 @@ impl World<'_> {
 
     /// Leaves an empty namespace with a new operator.
     pub async fn destroy_namespace(&mut self) -> Result<()> {
+        self.judge_protection().await?;
         // A sidecar that is stopped gracefully would store the last write.
         self.sandbox.kill_process(SIDECARS).await?;
         let members = self.objects.members(&self.uid).await?;
@@ -164,7 +165,7 @@ impl World<'_> {
     /// Git applies the old manifest before anybody has run `export`. The user then follows the runbook.
     async fn create_and_remove_empty_cluster(&mut self) -> Result<()> {
         self.rivals += 1;
-        let empty = self.objects.apply(CLUSTER, NAME, json!({"spec": self.spec})).await?;
+        let empty = self.objects.apply(CLUSTER, NAME, self.manifest(&self.spec)).await?;
         let reporting = until("the report of earlier data", LIMIT, async || {
             let cluster = self.objects.get(CLUSTER, NAME).await?;
             let view = View { cluster, members: Vec::new() };

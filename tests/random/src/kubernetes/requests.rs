@@ -219,6 +219,7 @@ impl World<'_> {
 
     /// Also deletes the volumes that `storage.keep` leaves, for which the next Cluster would wait.
     pub async fn delete_cluster(&mut self, uid: &Value) -> Result<()> {
+        self.lift_protection().await?;
         self.delete_and_wait(CLUSTER, NAME, uid).await?;
         if self.spec["storage"]["keep"] == true {
             let uid = text(uid);

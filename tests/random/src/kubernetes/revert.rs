@@ -114,7 +114,7 @@ impl World<'_> {
         self.objects.merge(CLUSTER, NAME, json!({"metadata": {"annotations": annotations}})).await
     }
 
-    async fn await_view(
+    pub async fn await_view(
         &mut self,
         limit: Duration,
         fits: impl Fn(&View) -> bool,

@@ -80,7 +80,13 @@ impl World<'_> {
         spec["pod"]["nodeSelector"] = json!({QUIET.0: QUIET.1});
         for feature in &config.features {
             match feature {
-                Feature::Production | Feature::SavedSecrets => {}
+                Feature::Production
+                | Feature::SavedSecrets
+                | Feature::KeptVolumes
+                | Feature::DeletionProtection
+                | Feature::NoVersion
+                | Feature::NamedPassword
+                | Feature::NamedKey => {}
                 Feature::ThreeMembers => spec["size"] = json!(3),
                 Feature::Volumes => spec["storage"] = storage(),
                 Feature::Bucket => {
@@ -96,6 +102,9 @@ impl World<'_> {
                 Feature::Drills => spec["backup"]["drill"] = json!({}),
             }
         }
+        if let Some(storage) = spec.get_mut("storage").filter(|_| has(Feature::KeptVolumes)) {
+            storage["keep"] = json!(true);
+        }
         if let Some(copy) = spec["backup"].get_mut("copy") {
             copy["s3"] = self.bucket(Store::Copy).await?;
         }
@@ -105,6 +114,7 @@ impl World<'_> {
             *field = self.encryption()?;
         }
         self.spec = spec;
+        self.features.clone_from(&config.features);
         // A recovery refuses the first backup, which is from before the passwords.
         self.is_exposed = has(Feature::Passwords);
         self.apply().await

@@ -144,6 +144,9 @@ async fn begin(world: &mut World<'_>, plan: &Plan, operation: Operation) -> Resu
         Operation::Recreate { from } => world.recreate(from).await,
         Operation::Lose { members, with_volumes } => world.lose(members, with_volumes).await,
         Operation::LoseNamespace { from, twist } => world.lose_namespace(from, twist).await,
+        Operation::Commit => Box::pin(world.commit()).await,
+        Operation::Rehearse => Box::pin(world.rehearse()).await,
+        Operation::Decline => world.decline().await,
         Operation::RebuildFromGit { obstacle, confirms } => {
             Box::pin(world.rebuild_from_git(obstacle, confirms)).await
         }

@@ -15,8 +15,8 @@ use tests::scenario::Sandbox;
 use super::{
     client,
     known_modes::Modes,
-    objects::{CLUSTER, NAME, Objects, text},
-    plan::Store,
+    objects::{CLUSTER, NAME, Objects, PROTECTION, text},
+    plan::{Feature, Store},
     site::Site,
     view::View,
 };
@@ -33,6 +33,7 @@ pub struct World<'a> {
     pub escrow: PathBuf,
     /// The binary with the command `export`, if the tested release has it.
     pub exporter: Option<PathBuf>,
+    pub features: BTreeSet<Feature>,
     /// Whether encryption comes with `includeSecrets`.
     pub saves_secrets: bool,
     /// Started when the first bucket is needed.
@@ -45,8 +46,11 @@ pub struct World<'a> {
     pub settled_policy: Value,
     pub uid: String,
     pub modes: Modes,
-    /// How many Clusters of this name the tester has created other than by a rebuild, after the first.
+    /// How many Clusters of this name the tester has created other than by a rebuild, since the first or the last
+    /// rebuild from Git.
     pub rivals: usize,
+    /// The UID of the last Cluster whose rebuild was rehearsed.
+    pub rehearsed: Option<String>,
 
     pub ledger: Ledger,
     /// The first state of the present Cluster.
@@ -145,6 +149,7 @@ impl<'a> World<'a> {
             objects: Objects::of(site.sandbox),
             escrow,
             exporter,
+            features: BTreeSet::new(),
             saves_secrets: false,
             s3: None,
             far: "far".to_owned(),
@@ -153,6 +158,7 @@ impl<'a> World<'a> {
             uid: String::new(),
             modes: Modes::default(),
             rivals: 0,
+            rehearsed: None,
             ledger: Ledger::default(),
             born: 0,
             doubts: BTreeMap::new(),
@@ -172,6 +178,21 @@ impl<'a> World<'a> {
         };
         world.record(1, Data::new(), Origin::Empty);
         world
+    }
+
+    /// A world in another namespace, with the same manifest and the same past.
+    pub fn fork<'b>(&self, site: &'b Site<'b>) -> World<'b> {
+        World {
+            features: self.features.clone(),
+            spec: self.spec.clone(),
+            settled_policy: self.settled_policy.clone(),
+            rivals: self.rivals,
+            ledger: self.ledger.clone(),
+            step: self.step,
+            // The two worlds must never write the same value.
+            names: self.names + 1000,
+            ..World::new(site, self.escrow.clone(), None)
+        }
     }
 
     /// Ends the run, because the ledger cannot follow a cluster that has broken a rule.
@@ -204,9 +225,18 @@ impl<'a> World<'a> {
         self.spec.pointer(field).is_some()
     }
 
+    /// The user's file with this spec.
+    pub fn manifest(&self, spec: &Value) -> Value {
+        let mut manifest = json!({"spec": spec});
+        if self.features.contains(&Feature::DeletionProtection) {
+            manifest["metadata"]["annotations"][PROTECTION] = json!("true");
+        }
+        manifest
+    }
+
     /// Applies the spec, which creates the Cluster if there is none.
     pub async fn apply(&mut self) -> Result<()> {
-        let cluster = self.objects.apply(CLUSTER, NAME, json!({"spec": self.spec})).await?;
+        let cluster = self.objects.apply(CLUSTER, NAME, self.manifest(&self.spec)).await?;
         text(&cluster["metadata"]["uid"]).clone_into(&mut self.uid);
         self.judged.has_had_log |= self.has("/backup/changeLog");
         Ok(())
