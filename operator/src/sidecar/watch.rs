@@ -22,6 +22,7 @@ use jiff::{SignedDuration, Timestamp};
 use kube::runtime::reflector::ObjectRef;
 use sidecar_client::StatusPoll;
 use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::clock;
@@ -37,6 +38,8 @@ pub type ClusterKey = ObjectRef<GuardedCluster>;
 const TRIGGERS: usize = 1024;
 /// A new connection also shows that the Service and the certificates still work. With few clusters, each wait gets one.
 const RECONNECT: SignedDuration = SignedDuration::from_secs(30);
+/// For a moment after a rollout, the Service still leads to the terminating pod.
+const ROUTING_DELAY: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 10 });
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const LONGEST_PAUSE: Duration = Duration::from_secs(15);
 
@@ -195,6 +198,7 @@ struct WatchTask {
 impl WatchTask {
     async fn run(mut self, mut targets: watch::Receiver<WatchTarget>) {
         let (mut pause, mut poll) = (FIRST_PAUSE, StatusPoll::default());
+        let (mut newest, mut routed_at) = (None, Instant::now());
         loop {
             let Some((client, pods)) = targets.borrow_and_update().clone() else {
                 // The sender is dropped with the watch.
@@ -203,14 +207,23 @@ impl WatchTask {
                 }
                 continue;
             };
+            if pods.config.is_some() && pods.config != newest {
+                newest.clone_from(&pods.config);
+                if self.last_answer.is_some() {
+                    routed_at = Instant::now() + ROUTING_DELAY;
+                }
+            }
+            let is_routed = routed_at <= Instant::now();
+            let config = pods.config.filter(|_| is_routed);
             tokio::select! {
+                () = sleep_until(routed_at), if !is_routed => {}
                 changed = targets.changed() => {
                     if changed.is_err() {
                         return;
                     }
                     (pause, poll) = (FIRST_PAUSE, StatusPoll::default());
                 }
-                is_well = self.ask(&client, pods.config, &mut poll) => if is_well {
+                is_well = self.ask(&client, config, &mut poll) => if is_well {
                     pause = FIRST_PAUSE;
                 } else {
                     poll = StatusPoll::default();
@@ -236,6 +249,10 @@ impl WatchTask {
         let waits = before.status.as_ref().is_some_and(|status| status.unlisted);
         // A sidecar that was unreachable may have restarted, and then its numbers begin again.
         let is_well = before.unreachable.is_none() && (waits || before.unlisted.is_none());
+        if before.config != config {
+            // The kept connection may lead to the old pod.
+            *poll = StatusPoll::default();
+        }
         let after = before.status.as_ref().map(|status| status.sequence);
         let status = match after.filter(|_| is_well && before.config == config) {
             Some(after) => {

@@ -185,10 +185,12 @@ async fn a_report_counts_for_a_new_configuration_only_once_the_sidecar_was_asked
     };
     report("old");
     trigger(&mut triggers).await;
-    let old = report("new");
+    let (rolled_out, old) = (Instant::now(), report("new"));
     assert_eq!(old.config.as_deref(), Some("old"));
-    trigger(&mut triggers).await;
+    while report("new").config.as_deref() != Some("new") {
+        trigger(&mut triggers).await;
+    }
+    assert!(rolled_out.elapsed() >= ROUTING_DELAY, "the old pod may have answered");
     let new = report("new");
-    assert_eq!(new.config.as_deref(), Some("new"));
     assert!(!Arc::ptr_eq(&old.backups.unwrap(), &new.backups.unwrap()), "the list is read again");
 }
