@@ -121,6 +121,11 @@ impl EtcdState {
         self.all_answers().filter_map(|answer| answer.status.as_ref().ok())
     }
 
+    /// Whether one of these members has not given its status.
+    pub fn misses_one_of(&self, list: &MemberList) -> bool {
+        list.members.iter().any(|member| self.statuses().all(|it| it.member_id != member.id))
+    }
+
     /// Whether any voter names a leader. It does so for a while after the loss of the quorum, too.
     pub fn is_led(&self) -> bool {
         self.statuses().any(|status| !status.is_learner && status.leader.is_some())

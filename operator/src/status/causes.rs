@@ -201,10 +201,12 @@ impl Situation<'_> {
                 || awaits_store)
     }
 
-    /// Whether the etcd of `spec.adopt` has not answered, perhaps for want of its Secret.
+    /// Whether a member of the etcd of `spec.adopt` has not answered, perhaps for want of its Secret.
     fn awaits_running_etcd(&self) -> bool {
+        let etcd = &self.current.etcd;
+        let is_silent = etcd.list.as_ref().is_none_or(|(list, _)| etcd.misses_one_of(list));
         matches!(self.current.copied, Some(Err(_)))
-            || self.cluster.desired.adopts.is_some() && self.current.etcd.list.is_none()
+            || self.cluster.desired.adopts.is_some() && is_silent
     }
 
     /// Otherwise the recovery waits for the sidecar or for survivors, as most do for a moment.

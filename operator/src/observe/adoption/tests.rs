@@ -5,6 +5,7 @@ use etcd::{ClusterId, Member, MemberId, MemberList, MemberStatus};
 use serde_json::json;
 
 use super::*;
+use crate::observe::etcd::EtcdState;
 use crate::observe::member_answer::{MemberAnswer, OldMemberAnswer, leader_status};
 use crate::spec::validate;
 
@@ -157,4 +158,11 @@ fn members_that_new_ones_cannot_talk_to_are_refused() {
         let why = check(url, spec).unwrap_err();
         assert!(why.contains(words), "{why}");
     }
+}
+
+#[test]
+fn a_silent_member_is_told_from_an_endpoint_that_is_no_member() {
+    let old = vec![answer(Ok(status(0))), answer(Err(etcd::Error::NoLeader))];
+    let etcd = EtcdState { old, ..EtcdState::default() };
+    assert!(etcd.misses_one_of(&list(2)) && !etcd.misses_one_of(&list(1)));
 }
