@@ -16,6 +16,7 @@ use std::sync::Arc;
 
 use api::cluster::Cluster;
 use api::sidecar::store_identity;
+use api::v1beta1::RestoreCause;
 use api::{finalizers, objects};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{ConfigMap, Service};
@@ -64,6 +65,9 @@ impl BackupContext<'_> {
         may_change: bool,
         refusals: &mut RefusedSizes,
     ) -> (BackupState, Arc<Cluster>) {
+        // The sidecar records where the data came from, which the status says only once the first restore has ended.
+        let restore = object.status.as_ref().and_then(|status| status.restore.as_ref());
+        let may_change = may_change && restore.is_none_or(|it| it.cause != RestoreCause::Manual);
         let policy = backup::validate(
             &self.cluster.held_encryption.applied_to(object),
             &self.memory.defaults,

@@ -305,3 +305,14 @@ async fn a_running_sidecar_gets_the_members_priority_class_only_if_its_quota_has
         }
     }
 }
+
+#[tokio::test]
+async fn no_sidecar_is_created_during_the_first_restore_but_a_recovery_gets_one() {
+    for (cause, has_sidecar) in [("Manual", false), ("Recovery", true)] {
+        let (table, mut object) = (FakeApiServer::default(), cluster(&on_volume(), &[]));
+        object["status"]["restore"] =
+            json!({"cause": cause, "firstMember": 0, "stage": "Restoring"});
+        apply(object, true, &table).await;
+        assert_eq!(table.get(DEPLOYMENT).is_some(), has_sidecar, "{cause}");
+    }
+}
