@@ -71,7 +71,7 @@ pub async fn report(
     let after = with_later_data(after, &current.cluster, has_served, agreed, later, now());
     let sites =
         Box::pin(history.bucket_sites.find(&ctx.client, &current.cluster, &after, now())).await;
-    let after = with_rebuildable(after, current, backups, sites, now());
+    let after = with_rebuildable(after, current, backups, sites, later, now());
     let (namespace, name) = (&current.name.namespace, &current.name.name);
     ctx.metrics.drills.set(namespace, name, &after.drills);
     let ended: Vec<_> = drills::new_rows(&before, &after).cloned().collect();

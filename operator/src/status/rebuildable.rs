@@ -15,6 +15,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::observe::bucket_sites::Sites;
+use crate::observe::later_data::LaterData;
 use crate::observe::state::ClusterState;
 use crate::sidecar::state::BackupState;
 use crate::spec::if_no_backup;
@@ -28,6 +29,7 @@ pub fn with_rebuildable(
     current: &ClusterState,
     backups: &BackupState,
     sites: Option<Sites>,
+    later: &LaterData,
     now: Timestamp,
 ) -> ClusterStatus {
     let cluster = &current.cluster;
@@ -50,6 +52,8 @@ pub fn with_rebuildable(
         |backup: &&StoredBackup| Some(&backup.cluster_uid) == cluster.metadata.uid.as_ref();
     let newest = listed.unwrap_or_default().iter().filter(is_own).find(|it| it.damaged.is_none());
     let doubt = doubt.or_else(|| missing_evidence(backups, newest, sites, was_true));
+    let uncompared = "the sidecar has not said whether another cluster has written under this name";
+    let doubt = doubt.or(later.other_data.is_none().then_some(uncompared));
     let findings = compare(&current.name.name, &cluster.spec, &facts(current, newest));
     let mut faults: Vec<_> = findings.iter().filter(|it| it.is_fault()).map(with_remedy).collect();
     faults.extend(sites.and_then(lost_with_kubernetes).map(str::to_owned));

@@ -32,6 +32,7 @@ struct Found {
     listed: Option<Vec<StoredBackup>>,
     follows_spec: bool,
     sites: Option<Sites>,
+    later: LaterData,
 }
 
 impl Found {
@@ -43,6 +44,7 @@ impl Found {
             report: Report::from(SidecarStatus::default()),
             listed: Some(backups(false).to_vec()),
             follows_spec: true,
+            later: LaterData { other_data: Some(Vec::new()), ..LaterData::default() },
             sites: Some([Some(Site::Outside), None]),
         };
         found.add("BackupHealthy", "True", "BackedUp");
@@ -68,7 +70,14 @@ impl Found {
         let mut state = reported(SidecarReport { status, backups, ..SidecarReport::default() });
         state.follows_spec = self.follows_spec;
         let after = from_value(self.status.clone()).unwrap();
-        let after = with_rebuildable(after, current, &state, self.sites, TIME.parse().unwrap());
+        let after = with_rebuildable(
+            after,
+            current,
+            &state,
+            self.sites,
+            &self.later,
+            TIME.parse().unwrap(),
+        );
         after.conditions.into_iter().find(|it| it.type_ == REBUILDABLE)
     }
 
@@ -134,6 +143,7 @@ fn each_doubt_alone_withholds_the_promise() {
     };
     doubts("drill", |it| it.add("RestoreProven", "False", "DrillFailed"));
     doubts("LaterData", |it| it.add("LaterData", "True", "LaterBackups"));
+    doubts("under this name", |it| it.later.other_data = None);
     doubts("present Secrets", |it| it.report.files_changed = TIME.parse().ok());
     doubts("present settings", |it| it.follows_spec = false);
     doubts("where the bucket is", |it| it.sites = None);
