@@ -21,7 +21,8 @@ use crate::{arm64_image, first_release, previous_release};
 const THOROUGH: &str = "THOROUGH_TESTS";
 /// Overrides the fixed seed of the properties in `.cargo/config.toml`.
 const SEED: &str = "PROPTEST_RNG_SEED";
-const FIXED_PLANS: [&str; 3] = ["volumes-and-git", "tls-on-and-off", "copy-becomes-first-store"];
+const FIXED_PLANS: [&str; 4] =
+    ["volumes-and-git", "tls-on-and-off", "copy-becomes-first-store", "rehearsal"];
 const CLEAN_LIMIT: Duration = Duration::from_mins(10);
 
 /// Runs the parts that `options` ask for. Fails at the end if the last run of any of them has failed.
