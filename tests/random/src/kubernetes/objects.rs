@@ -96,7 +96,9 @@ impl Objects {
 
     /// The pods of the members of the cluster with this UID.
     pub async fn members(&self, uid: &str) -> Result<Vec<Pod>> {
-        let mut pods: Vec<Pod> = serde_json::from_value(self.list(POD, MEMBERS).await?.into())?;
+        // The pod that pulls a new image has a member's labels, but runs no member.
+        let labels = format!("{MEMBERS},app.kubernetes.io/component!=image-trial");
+        let mut pods: Vec<Pod> = serde_json::from_value(self.list(POD, &labels).await?.into())?;
         pods.retain(|pod| pod.owner_references().iter().any(|owner| owner.uid == uid));
         Ok(pods)
     }

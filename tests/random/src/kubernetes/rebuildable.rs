@@ -69,7 +69,9 @@ impl World<'_> {
             self.begin_work();
             self.settle().await?;
         }
-        self.set_if_no_backup("StartEmpty").await.map(|()| true)
+        // Admission refuses `StartEmpty` without a bucket.
+        let value = if self.buckets().is_empty() { "Wait" } else { "StartEmpty" };
+        self.set_if_no_backup(value).await.map(|()| true)
     }
 
     pub async fn set_if_no_backup(&mut self, value: &str) -> Result<()> {
