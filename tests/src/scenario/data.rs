@@ -32,6 +32,15 @@ pub async fn on_a_volume(
     Sandbox::run(name, run).await
 }
 
+/// As [`on_a_volume`], for changes that succeed without a person: no Cluster may ever be `Stalled`.
+pub async fn unaided_on_a_volume(
+    name: &str,
+    scenario: impl AsyncFnOnce(&Sandbox, &BackupStore) -> Result<()>,
+) -> Result<()> {
+    on_a_volume(name, async |sandbox, store| sandbox.never_stalled(scenario(sandbox, store)).await)
+        .await
+}
+
 /// As [`in_a_bucket`], for changes that succeed without a person: no Cluster may ever be `Stalled`.
 pub async fn unaided_in_a_bucket(
     name: &str,

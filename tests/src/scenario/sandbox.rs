@@ -52,10 +52,10 @@ impl Sandbox {
     }
 
     /// Runs `steps`, and fails if a Cluster of this namespace is `Stalled` at any moment meanwhile.
-    pub fn never_stalled<'a>(
+    pub fn never_stalled<'a, T: 'a>(
         &self,
-        steps: impl Future<Output = Result<()>> + 'a,
-    ) -> LocalBoxFuture<'a, Result<()>> {
+        steps: impl Future<Output = Result<T>> + 'a,
+    ) -> LocalBoxFuture<'a, Result<T>> {
         Box::pin(stalls::forbid(self.api(), Box::pin(steps)))
     }
 

@@ -19,21 +19,22 @@ use kube::{Api, ResourceExt};
 use super::wait::{TIMEOUT, request, within};
 
 /// Runs `steps`, and fails as soon as one of these Clusters is `Stalled`.
-pub(super) async fn forbid(
+pub(super) async fn forbid<T>(
     clusters: Api<Cluster>,
-    mut steps: LocalBoxFuture<'_, Result<()>>,
-) -> Result<()> {
+    mut steps: LocalBoxFuture<'_, Result<T>>,
+) -> Result<T> {
     let events = watcher(clusters.clone(), watcher::Config::default()).default_backoff().boxed();
     let mut watch = StatusWatch { events, has_started: false, checked: BTreeMap::new() };
     within("the watch of the Clusters starts", TIMEOUT, watch.check_until(|it| it.has_started))
         .await??;
-    tokio::select! {
+    let outcome = tokio::select! {
         outcome = &mut steps => outcome?,
-        stalled = watch.check_until(|_| false) => stalled?,
-    }
+        Err(stalled) = watch.check_until(|_| false) => return Err(stalled),
+    };
     let last = Box::pin(request(clusters.list(&ListParams::default()))).await?.items;
     let catching_up = watch.check_until(|it| last.iter().all(|cluster| it.has_checked(cluster)));
-    within("the watch has delivered the last status", TIMEOUT, catching_up).await?
+    within("the watch has delivered the last status", TIMEOUT, catching_up).await??;
+    Ok(outcome)
 }
 
 struct StatusWatch {

@@ -37,7 +37,7 @@ async fn loses_finalizers(cluster: &TestCluster) -> Result<()> {
 /// After the adoption the cluster heals and can be upgraded like any other, so the old etcd has an older version.
 #[tokio::test]
 async fn a_running_etcd_becomes_a_cluster_while_clients_write() -> Result<()> {
-    Sandbox::run("adopt", async |sandbox| {
+    Sandbox::run_unaided("adopt", async |sandbox| {
         let old = OldEtcd::start(sandbox, "3.5.35", None).await?;
         let before = old.fill(sandbox).await?;
         let watcher = Watcher::start(old.clone()).await?;
@@ -89,11 +89,14 @@ async fn a_running_etcd_with_tls_and_authentication_becomes_a_cluster() -> Resul
         by_certificate["TLS"]["static"]["operatorSecret"] = json!("roots");
         by_certificate["auth"] = json!({});
         refused(sandbox, "kv", by_certificate, "simple tokens or JWT").await?;
-        let cluster = sandbox.cluster("kv", spec("members")).await?;
         let joined = |status: &ClusterStatus| {
             status.phase == Some(Phase::Running) && status.ready.as_deref() == Some("3/3")
         };
-        cluster.until("only new members", TIMEOUT, joined).await?;
+        let joining = async {
+            let cluster = sandbox.cluster("kv", spec("members")).await?;
+            cluster.until("only new members", TIMEOUT, joined).await
+        };
+        sandbox.never_stalled(joining).await?;
 
         writer.wait_for_puts(1, TIMEOUT).await?;
         Box::pin(writer::check(&old, writer.stop().await?.acknowledged)).await?;
@@ -122,11 +125,15 @@ async fn a_frozen_etcd_is_copied_with_its_last_write() -> Result<()> {
         writer.wait_for_puts(20, TIMEOUT).await?;
         let watcher = Watcher::start(old.clone()).await?;
 
-        let cluster = sandbox.cluster("kv", json!({"size": 3, "adopt": adopt})).await?;
-        cluster.until("the old etcd is frozen", TIMEOUT, is_frozen).await?;
-        // The writer stops here, because it would otherwise continue on the members of the new cluster.
-        let written = writer.stop().await?;
-        let status = cluster.ready(3).await?.status;
+        let copying = async {
+            let cluster = sandbox.cluster("kv", json!({"size": 3, "adopt": adopt})).await?;
+            cluster.until("the old etcd is frozen", TIMEOUT, is_frozen).await?;
+            // The writer stops here, because it would otherwise continue on the members of the new cluster.
+            let written = writer.stop().await?;
+            let status = cluster.ready(3).await?.status;
+            Ok((cluster, written, status))
+        };
+        let (cluster, written, status) = sandbox.never_stalled(copying).await?;
 
         let (source, copy) = (old.old_client().await?, cluster.client().await?);
         ensure!(source.put(b"late", b"write").await.is_err(), "the old etcd takes writes");
@@ -169,12 +176,12 @@ async fn an_etcd_with_tls_and_authentication_is_copied() -> Result<()> {
         refused(sandbox, "locked", locked_out, "would lock the operator out").await?;
         let made = json!({"size": 1, "adopt": old.copy(), "auth": {"enabled": true}});
         refused(sandbox, "other-password", made, "would lock the operator out").await?;
-        Box::pin(copied("trial", 1, false)).await?;
+        sandbox.never_stalled(copied("trial", 1, false)).await?;
 
         // The writer does not trust the new cluster's certificates, so all its writes go to the old etcd.
         let writer = writer::Writer::start(old.clone());
         writer.wait_for_puts(20, TIMEOUT).await?;
-        Box::pin(copied("kv", 3, true)).await
+        sandbox.never_stalled(copied("kv", 3, true)).await
     })
     .await
 }
@@ -236,7 +243,7 @@ async fn a_freeze_ends_with_its_cluster_although_the_secrets_went_first() -> Res
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn an_adoption_that_keeps_old_members_can_be_cancelled() -> Result<()> {
-    Sandbox::run("adopt-back", async |sandbox| {
+    Sandbox::run_unaided("adopt-back", async |sandbox| {
         let old = OldEtcd::start(sandbox, DEFAULT_VERSION, None).await?;
         let before = old.fill(sandbox).await?;
         let mut adopt = old.endpoints(3);

@@ -98,7 +98,7 @@ async fn a_member_that_is_not_ready_is_taken_out_of_the_client_service() -> Resu
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn a_pod_creates_reads_grows_and_deletes_a_cluster() -> Result<()> {
-    Sandbox::run("in-pod", async |sandbox| {
+    Sandbox::run_unaided("in-pod", async |sandbox| {
         let account = json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "user"}});
         let binding = json!({
             "apiVersion": "rbac.authorization.k8s.io/v1", "kind": "RoleBinding",

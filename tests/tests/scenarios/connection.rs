@@ -73,7 +73,7 @@ async fn applications_write_with_their_secret_also_while_authentication_is_switc
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn without_tls_operator_and_sidecar_use_the_generated_root_password() -> Result<()> {
-    Sandbox::run("password", async |sandbox| {
+    Sandbox::run_unaided("password", async |sandbox| {
         let cluster = filled(sandbox, 3).await?;
         let (before, lost) = (keys(&cluster).await?, cluster.ready(3).await?.follower()?.clone());
         switch_on(&cluster).await?;

@@ -19,7 +19,7 @@ const START: Duration = Duration::from_mins(1);
 
 #[tokio::test]
 async fn a_first_member_killed_in_its_first_start_is_recreated() -> Result<()> {
-    Sandbox::run("wedge", async |sandbox| {
+    Sandbox::run_unaided("wedge", async |sandbox| {
         for attempt in 1..=TRIES {
             let cluster = sandbox.cluster(&format!("wedge-{attempt}"), json!({"size": 1})).await?;
             kill_in_first_start(sandbox, &cluster).await?;

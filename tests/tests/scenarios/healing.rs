@@ -13,7 +13,7 @@ use tests::scenario::{
 
 #[tokio::test]
 async fn a_member_whose_pod_is_gone_is_replaced_under_a_new_number() -> Result<()> {
-    Sandbox::run("heal", async |sandbox| {
+    Sandbox::run_unaided("heal", async |sandbox| {
         let cluster = sandbox.cluster("heal", json!({"size": 3})).await?;
         let before = cluster.ready(3).await?;
         let writer = cluster.writer();
@@ -36,7 +36,7 @@ async fn a_member_whose_pod_is_gone_is_replaced_under_a_new_number() -> Result<(
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn a_member_whose_process_hangs_is_named_restarted_and_kept() -> Result<()> {
-    Sandbox::run("hang", async |sandbox| {
+    Sandbox::run_unaided("hang", async |sandbox| {
         let cluster = sandbox.cluster("hang", json!({"size": 3})).await?;
         let before = cluster.ready(3).await?;
         let hung = before.follower()?;
@@ -74,7 +74,7 @@ async fn restarted(cluster: &TestCluster, pod: &str, limit: Duration) -> Result<
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn a_member_whose_process_dies_goes_on_with_its_data() -> Result<()> {
-    Sandbox::run("crash", async |sandbox| {
+    Sandbox::run_unaided("crash", async |sandbox| {
         let cluster = sandbox.cluster("crash", json!({"size": 3})).await?;
         let before = cluster.ready(3).await?;
         let writer = cluster.writer();
@@ -168,7 +168,7 @@ async fn members_whose_labels_are_taken_off_are_named_and_never_counted_as_lost(
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn a_crash_looping_member_is_replaced_after_replace_after_and_not_before() -> Result<()> {
-    Sandbox::run("loops", async |sandbox| {
+    Sandbox::run_unaided("loops", async |sandbox| {
         let spec = json!({"size": 3, "recovery": {"replaceAfter": "30s"}});
         let cluster = sandbox.cluster("loops", spec).await?;
         let before = cluster.ready(3).await?;

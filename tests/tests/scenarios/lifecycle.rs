@@ -17,7 +17,7 @@ use tests::scenario::{Poll, Sandbox, TIMEOUT, TestCluster, in_url, request, uids
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn a_cluster_of_three_is_created() -> Result<()> {
-    Sandbox::run("create", async |sandbox| {
+    Sandbox::run_unaided("create", async |sandbox| {
         let cluster = sandbox.cluster("orchard", json!({"size": 3})).await?;
         let ready = cluster.ready(3).await?;
         sandbox.say("three members serve");
@@ -63,7 +63,7 @@ async fn the_status_names_the_ready_members() -> Result<()> {
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn a_client_of_the_api_creates_reads_updates_and_deletes() -> Result<()> {
-    Sandbox::run("client", async |sandbox| {
+    Sandbox::run_unaided("client", async |sandbox| {
         let api: Api<Cluster> = sandbox.api();
         let spec = serde_json::from_value(json!({"size": 1}))?;
         let made = Cluster::new("by-api", spec);

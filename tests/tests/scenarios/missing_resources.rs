@@ -20,7 +20,7 @@ async fn with_reason(cluster: &TestCluster, type_: &str, reason: &str) -> Result
 
 #[tokio::test]
 async fn pods_refused_by_a_quota_are_reported_and_created_once_the_quota_is_gone() -> Result<()> {
-    Sandbox::run("refused", async |sandbox| {
+    Sandbox::run_unaided("refused", async |sandbox| {
         let quota = json!({"metadata": {"name": "one"}, "spec": {"hard": {"count/pods": "1"}}});
         let quota: ResourceQuota = serde_json::from_value(quota)?;
         request(sandbox.api().create(&PostParams::default(), &quota)).await?;

@@ -9,7 +9,10 @@ use tests::keys::{same, until_revision};
 use tests::scenario::{BackupStore, Poll, SIDECARS, Sandbox, TIMEOUT, TestCluster, until};
 use tests::writer::{Writer, read_back};
 
-use crate::data::{all_keys, backup_now, fill, in_a_bucket, is_logged, lose, on_a_volume};
+use crate::data::{
+    all_keys, backup_now, fill, in_a_bucket, is_logged, lose, on_a_volume, unaided_in_a_bucket,
+    unaided_on_a_volume,
+};
 use crate::name_clash::wait_for_event;
 use crate::recovery::recovered;
 use crate::restore::now;
@@ -39,13 +42,13 @@ async fn logged(
 
 #[tokio::test]
 async fn when_all_members_are_lost_two_seconds_are_missing_at_most() -> Result<()> {
-    in_a_bucket("log-lost", all_lost).await
+    unaided_in_a_bucket("log-lost", all_lost).await
 }
 
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn two_seconds_are_missing_at_most_on_a_volume() -> Result<()> {
-    on_a_volume("log-lost-pv", all_lost).await
+    unaided_on_a_volume("log-lost-pv", all_lost).await
 }
 
 /// A client writes until members and sidecar are killed, at a random moment between two uploads of the change log.
@@ -75,7 +78,7 @@ async fn all_lost(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn what_a_running_sidecar_has_received_is_stored_before_a_recovery() -> Result<()> {
-    Sandbox::run("log-flush", async |sandbox| {
+    Sandbox::run_unaided("log-flush", async |sandbox| {
         let cluster = logged(sandbox, 1, &BackupStore::Volume, "5m").await?;
         let writer = Writer::start(cluster.clone());
         writer.wait_for_puts(50, TIMEOUT).await?;

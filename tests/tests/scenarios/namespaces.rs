@@ -20,7 +20,7 @@ const LEAST_CPU: &str = "---\n{apiVersion: v1, kind: LimitRange, metadata: {name
 /// server.
 #[tokio::test]
 async fn all_pods_follow_the_rules_of_a_namespace_for_labels_users_and_cpu() -> Result<()> {
-    Sandbox::run("demands", async |sandbox| {
+    Sandbox::run_unaided("demands", async |sandbox| {
         sandbox.kubectl(&["create", "-f", "-"], LEAST_CPU).await?;
         for account in ["etcd", "backups"] {
             sandbox.kubectl(&["create", "serviceaccount", account], "").await?;
@@ -145,7 +145,7 @@ async fn create_policies(sandbox: &Sandbox) -> Result<()> {
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn under_a_limit_request_ratio_all_pods_have_the_resources_of_the_spec() -> Result<()> {
-    Sandbox::run("ratio", async |sandbox| {
+    Sandbox::run_unaided("ratio", async |sandbox| {
         let ratio = "---\n{apiVersion: v1, kind: LimitRange, metadata: {name: ratio}, \
                      spec: {limits: [{type: Container, maxLimitRequestRatio: {cpu: '10'}}]}}";
         sandbox.kubectl(&["create", "-f", "-"], ratio).await?;

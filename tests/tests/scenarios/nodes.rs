@@ -21,7 +21,7 @@ use crate::rolling::with_other_cpu;
 
 #[tokio::test]
 async fn a_node_that_is_cut_off_costs_a_member_only_after_replace_after() -> Result<()> {
-    Sandbox::run("cut", async |sandbox| {
+    Sandbox::run_unaided("cut", async |sandbox| {
         restore_nodes(sandbox).await?;
         let (slow, fast) = tokio::try_join!(
             one_on_each_node(sandbox, "slow"),
@@ -119,7 +119,7 @@ async fn members_of_a_node_that_reboots_return_on_their_data() -> Result<()> {
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn members_that_find_their_data_gone_stay_down_and_are_replaced() -> Result<()> {
-    Sandbox::run("wiped", async |sandbox| {
+    Sandbox::run_unaided("wiped", async |sandbox| {
         restore_nodes(sandbox).await?;
         let (later, first) = tokio::try_join!(
             one_on_each_node(sandbox, "later"),
@@ -159,7 +159,7 @@ async fn members_that_find_their_data_gone_stay_down_and_are_replaced() -> Resul
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn members_get_new_pods_on_no_fewer_nodes_although_no_node_is_free() -> Result<()> {
-    Sandbox::run("apart", async |sandbox| {
+    Sandbox::run_unaided("apart", async |sandbox| {
         restore_nodes(sandbox).await?;
         let (always, preferably) = tokio::try_join!(
             one_on_each_node(sandbox, "always"),

@@ -22,7 +22,7 @@ use crate::name_clash::wait_for_event;
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn while_the_operator_is_away_nothing_changes_and_afterwards_all_is_healed() -> Result<()> {
-    Sandbox::run("away", async |sandbox| {
+    Sandbox::run_unaided("away", async |sandbox| {
         let cluster = sandbox.cluster("away", json!({"size": 3})).await?;
         let ready = cluster.ready(3).await?;
         let writer = cluster.writer();
@@ -56,7 +56,7 @@ async fn two_pods(cluster: &TestCluster) -> Result<()> {
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn clusters_created_while_the_operator_is_away_are_reconciled_when_it_starts() -> Result<()> {
-    Sandbox::run("before", async |sandbox| {
+    Sandbox::run_unaided("before", async |sandbox| {
         // Several clusters, since all of them wait for the same caches when the operator starts.
         let made = operator::without(&sandbox.client, async || {
             tokio::try_join!(

@@ -25,23 +25,26 @@ use tests::scenario::{
 };
 
 use crate::data::{
-    all_keys, backup_now, filled_in, in_a_bucket, is_logged, keys, kill_all, lose, on_a_volume,
-    same_keys,
+    all_keys, backup_now, filled_in, in_a_bucket, is_logged, keys, kill_all, lose, same_keys,
+    unaided_in_a_bucket, unaided_on_a_volume,
 };
 use crate::recovery::recovered;
 
 /// Corresponds to the upgrade tests `TestBackupForOldCluster` and `TestDisasterRecovery` of the 2017 operator.
 #[tokio::test]
 async fn a_newer_operator_replaces_the_sidecar_and_recovers_from_the_volume() -> Result<()> {
-    on_a_volume("newer", async |sandbox, store| Box::pin(upgraded(sandbox, store, 3)).await).await
+    unaided_on_a_volume("newer", async |sandbox, store| Box::pin(upgraded(sandbox, store, 3)).await)
+        .await
 }
 
 /// The same with a bucket.
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn a_newer_operator_replaces_the_sidecar_and_recovers_from_the_bucket() -> Result<()> {
-    in_a_bucket("newer-s3", async |sandbox, store| Box::pin(upgraded(sandbox, store, 1)).await)
-        .await
+    unaided_in_a_bucket("newer-s3", async |sandbox, store| {
+        Box::pin(upgraded(sandbox, store, 1)).await
+    })
+    .await
 }
 
 /// The previous release writes with TLS, passwords, a change log, encryption and a second store. The upgrade restarts
@@ -100,8 +103,10 @@ async fn stores_in_use(sandbox: &Sandbox) -> Result<String> {
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn restores_work_with_the_images_of_the_previous_release() -> Result<()> {
-    in_a_bucket("pinned", async |sandbox, store| Box::pin(with_pinned_images(sandbox, store)).await)
-        .await
+    unaided_in_a_bucket("pinned", async |sandbox, store| {
+        Box::pin(with_pinned_images(sandbox, store)).await
+    })
+    .await
 }
 
 async fn with_pinned_images(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {

@@ -19,7 +19,7 @@ const BEFORE_GRACE_PERIOD: Duration = Duration::from_secs(90);
 
 #[tokio::test]
 async fn pods_deleted_one_after_the_other_lose_nothing() -> Result<()> {
-    Sandbox::run("one-by-one", async |sandbox| {
+    Sandbox::run_unaided("one-by-one", async |sandbox| {
         let (three, one) = tokio::try_join!(
             sandbox.cluster("three", json!({"size": 3})),
             sandbox.cluster("one", json!({"size": 1})),
@@ -46,7 +46,7 @@ async fn pods_deleted_one_after_the_other_lose_nothing() -> Result<()> {
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn the_only_member_moves_within_a_short_grace_period() -> Result<()> {
-    Sandbox::run("short-grace", async |sandbox| {
+    Sandbox::run_unaided("short-grace", async |sandbox| {
         let cluster = sandbox.cluster("kv", json!({"size": 1})).await?;
         let before = cluster.ready(1).await?;
         let writer = cluster.writer();
@@ -62,7 +62,7 @@ async fn the_only_member_moves_within_a_short_grace_period() -> Result<()> {
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn all_pods_deleted_at_once_end_one_after_the_other() -> Result<()> {
-    Sandbox::run("at-once", async |sandbox| {
+    Sandbox::run_unaided("at-once", async |sandbox| {
         let (in_pods, on_volumes) = tokio::try_join!(
             sandbox.cluster("in-pods", json!({"size": 3})),
             sandbox.cluster("on-volumes", json!({"size": 3, "storage": storage("64Mi")})),

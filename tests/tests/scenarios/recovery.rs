@@ -23,6 +23,7 @@ use tests::scenario::{
 use crate::clients::served_by;
 use crate::data::{
     all_keys, backup_now, filled_in, in_a_bucket, keys, kill_all, on_a_volume, same_keys,
+    unaided_in_a_bucket, unaided_on_a_volume,
 };
 
 /// Revisions after a restore are higher than this.
@@ -59,14 +60,14 @@ pub async fn sidecar_template(sandbox: &Sandbox) -> Result<String> {
 /// All members and their data are lost, as in `TestFailureRecovery` of the 2017 operator.
 #[tokio::test]
 async fn all_members_lost_every_key_of_the_newest_backup_is_back() -> Result<()> {
-    on_a_volume("all-lost", all_lost).await
+    unaided_on_a_volume("all-lost", all_lost).await
 }
 
 /// The same with a bucket, as in `TestS3DisasterRecovery` of the 2017 operator.
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn all_members_lost_every_key_is_back_from_the_bucket() -> Result<()> {
-    in_a_bucket("all-lost-s3", all_lost).await
+    unaided_in_a_bucket("all-lost-s3", all_lost).await
 }
 
 /// A client writes all the time. The keys of the backup are restored, and later ones are not.
@@ -117,13 +118,13 @@ async fn has_all_endpoints(sandbox: &Sandbox, size: usize) -> Result<()> {
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn a_survivor_is_saved_first_and_its_last_write_is_back() -> Result<()> {
-    on_a_volume("survivor", survivor).await
+    unaided_on_a_volume("survivor", survivor).await
 }
 
 /// The same with a bucket, as in `TestS3DisasterRecovery` of the 2017 operator.
 #[tokio::test]
 async fn a_survivor_is_saved_into_the_bucket_first_and_its_last_write_is_back() -> Result<()> {
-    in_a_bucket("survivor-s3", survivor).await
+    unaided_in_a_bucket("survivor-s3", survivor).await
 }
 
 async fn survivor(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {

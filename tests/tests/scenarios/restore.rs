@@ -80,14 +80,14 @@ fn only_protected(before: &BTreeSet<(String, u64)>, after: &BTreeSet<(String, u6
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn under_the_same_name_every_key_is_back_from_the_volume() -> Result<()> {
-    data::on_a_volume("restore-same", under_the_same_name).await
+    data::unaided_on_a_volume("restore-same", under_the_same_name).await
 }
 
 /// The same from a bucket.
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn under_the_same_name_every_key_is_back_from_the_bucket() -> Result<()> {
-    data::in_a_bucket("restore-same-s3", under_the_same_name).await
+    data::unaided_in_a_bucket("restore-same-s3", under_the_same_name).await
 }
 
 /// A client writes until the members end. The final backup has all keys that existed when the deletion began.
@@ -112,7 +112,7 @@ async fn under_the_same_name(sandbox: &Sandbox, store: &BackupStore) -> Result<(
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn under_another_name_while_the_source_runs_its_archive_is_not_touched() -> Result<()> {
-    Sandbox::run("restore-other", async |sandbox| {
+    Sandbox::run_unaided("restore-other", async |sandbox| {
         let source = filled(sandbox, 1).await?;
         let writer = source.writer();
         writer.wait_for_puts(30).await?;

@@ -158,7 +158,7 @@ async fn a_placement_that_leaves_no_node_for_a_new_member_can_be_corrected() -> 
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn members_of_3_5_and_3_7_join_heal_and_leave_too() -> Result<()> {
-    Sandbox::run("versions", async |sandbox| {
+    Sandbox::run_unaided("versions", async |sandbox| {
         for version in ["3.5.35", "3.7.3"] {
             let name = format!("v{}", version.replace('.', "-"));
             let spec = json!({"size": 3, "version": version});

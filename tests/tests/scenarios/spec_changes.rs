@@ -1,7 +1,7 @@
-//! The spec changes, or a key is lost, while the data is only in backups.
+//! The spec changes, or a key is lost, while the data depends on backups.
 
 use anyhow::{Context, Result, ensure};
-use api::condition::reason;
+use api::condition::{REBUILDABLE, reason};
 use api::v1beta1::{ClusterStatus, Phase};
 use serde_json::{Value, json};
 use tests::scenario::protected::age;
@@ -103,6 +103,38 @@ async fn an_empty_cluster_is_not_restored_in_place_of_one_whose_key_is_lost() ->
         restored.change(json!({"restore": {"keySecret": "old-key"}})).await?;
         restored.ready(1).await?;
         same_keys(&restored, &before).await
+    })
+    .await
+}
+
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn no_rebuild_is_promised_until_a_backup_has_the_new_encryption() -> Result<()> {
+    Sandbox::run_unaided("new-encryption", async |sandbox| {
+        let store = BackupStore::bucket(sandbox).await?;
+        let restore =
+            json!({"backupClusterName": "kv", "storageType": "S3", "ifNoBackup": "StartEmpty"});
+        let spec = json!({"size": 1, "backup": store.policy(&json!({})), "restore": restore});
+        let cluster = sandbox.cluster("kv", spec).await?;
+        let message = cluster.condition(REBUILDABLE).await?.message;
+        sandbox.say(&message);
+        let newest = |status: ClusterStatus| Some(status.backup_service_status?.recent_backup?.id);
+
+        // The second change keeps the key, and replaces the escrow recipient.
+        for _ in 0..2 {
+            let before = newest(cluster.status().await?);
+            cluster.change(json!({"backup": {"encryption": encryption().await?}})).await?;
+            let generation = cluster.get().await?.metadata.generation;
+            let is_promised = |status: &ClusterStatus| {
+                let mut conditions = status.conditions.iter();
+                conditions.any(|it| {
+                    it.reason == reason::SPEC_FITS_BACKUP && it.observed_generation == generation
+                })
+            };
+            let after = newest(cluster.until("a rebuild is promised", TIMEOUT, is_promised).await?);
+            ensure!(after != before, "the promise rests on the old backup {before:?}");
+        }
+        Ok(())
     })
     .await
 }

@@ -18,7 +18,9 @@ use serde_json::{Value, json};
 use tests::scenario::{Poll, Sandbox, TIMEOUT, TestCluster, in_url, ip_of, request, until};
 use tokio::process::Command;
 
-use crate::data::{backup_now, etcdctl, filled_with, keys, kill_all, on_a_volume, same_keys};
+use crate::data::{
+    backup_now, etcdctl, filled_with, keys, kill_all, same_keys, unaided_on_a_volume,
+};
 use crate::recovery::recovered;
 
 /// The cluster that is restored from another one's backup.
@@ -29,7 +31,7 @@ const COPY: &str = "copy";
 #[tokio::test]
 async fn with_auto_a_cluster_heals_and_recovers_and_refuses_clients_without_a_certificate()
 -> Result<()> {
-    on_a_volume("tls", async |sandbox, store| {
+    unaided_on_a_volume("tls", async |sandbox, store| {
         let spec = json!({"size": 3, "TLS": {"auto": {}}});
         let cluster = filled_with(sandbox, "kv", spec, store).await?;
         let condition = cluster.condition(condition::TLS_READY).await?;

@@ -11,7 +11,7 @@ use tests::scenario::{Poll, Sandbox, TIMEOUT, TestCluster, holds_for, operator, 
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn a_listed_member_that_never_started_is_removed() -> Result<()> {
-    Sandbox::run("leftover", async |sandbox| {
+    Sandbox::run_unaided("leftover", async |sandbox| {
         let cluster = sandbox.cluster("leftover", json!({"size": 3})).await?;
         let before = cluster.ready(3).await?;
         // An operator leaves such a member if it dies after `MemberAdd` and the pod is deleted then.
@@ -36,7 +36,7 @@ async fn a_listed_member_that_never_started_is_removed() -> Result<()> {
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn a_member_that_was_added_just_before_the_operator_died_joins() -> Result<()> {
-    Sandbox::run("unfinished", async |sandbox| {
+    Sandbox::run_unaided("unfinished", async |sandbox| {
         let made = operator::without_after(
             &sandbox.client,
             async || {

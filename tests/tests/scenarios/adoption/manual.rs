@@ -29,7 +29,7 @@ const STOP_OLD_MEMBERS: &str = "kubectl scale statefulset etcd --replicas=0";
 /// The parent's value `etcd.enabled` both moves its client and deletes the old members.
 #[tokio::test]
 async fn a_subchart_moves_by_the_commands_of_the_manual_and_keeps_its_quorum() -> Result<()> {
-    Sandbox::run("move-set", async |sandbox| {
+    Sandbox::run_unaided("move-set", async |sandbox| {
         let (namespace, setup) = (sandbox.namespace(), OldEtcdSetup::default());
         let (helm, shell) = (Helm::new(namespace).await?, Shell::new(sandbox).await?);
         let gateway = helm.parent_of_old_etcd("gateway").await?;
@@ -107,7 +107,7 @@ async fn old_pods_are_gone(sandbox: &Sandbox) -> Result<()> {
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn three_machines_move_by_the_commands_of_the_manual() -> Result<()> {
-    Sandbox::run("move-machines", async |sandbox| {
+    Sandbox::run_unaided("move-machines", async |sandbox| {
         let (_etcd, url, before) = Box::pin(outside(Version::V3_6, 3)).await?;
         let commands = commands(PAGE, "From virtual machines")?;
         let example = "http://etcd-1.example.com:2379";
@@ -121,7 +121,7 @@ async fn three_machines_move_by_the_commands_of_the_manual() -> Result<()> {
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn three_machines_are_joined() -> Result<()> {
-    Sandbox::run("join-machines", async |sandbox| {
+    Sandbox::run_unaided("join-machines", async |sandbox| {
         let (_etcd, url, before) = Box::pin(outside(Version::V3_7, 3)).await?;
         let spec = json!({"size": 3, "adopt": {"endpoints": [url]}});
         sandbox.cluster("kv", spec).await?.ready(3).await?;
@@ -133,7 +133,7 @@ async fn three_machines_are_joined() -> Result<()> {
 /// Corresponds to "migrate boot member" in `TestSelfHosted` of the 2017 operator.
 #[tokio::test]
 async fn the_boot_member_of_a_manifest_of_2017_becomes_a_cluster_of_three() -> Result<()> {
-    Sandbox::run("boot-member", async |sandbox| {
+    Sandbox::run_unaided("boot-member", async |sandbox| {
         let (_etcd, url, before) = Box::pin(outside(Version::V3_6, 1)).await?;
         let spec = json!({"size": 3, "selfHosted": {"bootMemberClientEndpoint": url}});
         sandbox.cluster("kv", spec).await?.ready(3).await?;

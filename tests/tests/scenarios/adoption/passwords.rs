@@ -124,10 +124,14 @@ fn join(old: &OldEtcd, secret: &str) -> Value {
 
 /// Creates the cluster, and waits until it serves the key alone.
 async fn has_moved(sandbox: &Sandbox, name: &str, spec: Value) -> Result<TestCluster> {
-    let cluster = sandbox.cluster(name, spec).await?;
     let is_ready =
         |status: &ClusterStatus| status.phase == Some(Phase::Running) && status.adoption.is_none();
-    cluster.until("it serves alone", TIMEOUT, is_ready).await?;
+    let moving = async {
+        let cluster = sandbox.cluster(name, spec).await?;
+        cluster.until("it serves alone", TIMEOUT, is_ready).await?;
+        Ok(cluster)
+    };
+    let cluster = sandbox.never_stalled(moving).await?;
     let get = ["--user=root:plum", "get", "--prefix", ""];
     let keys = etcdctl(sandbox, &cluster, &format!("{name}-0000"), &get).await?;
     ensure!(keys.split_whitespace().eq(["fig", "leaf"]), "{name}: {keys}");

@@ -14,7 +14,9 @@ use tests::scenario::{
 };
 
 use super::{BACKUP_PVC, backup_now, backups, id_of, recorded};
-use crate::data::{delete_and_wait, in_a_bucket, on_a_volume};
+use crate::data::{
+    delete_and_wait, in_a_bucket, on_a_volume, unaided_in_a_bucket, unaided_on_a_volume,
+};
 
 #[tokio::test]
 async fn a_requested_backup_is_stored_on_the_volume_and_deleted_with_the_cluster() -> Result<()> {
@@ -71,13 +73,13 @@ async fn left_of_backups(
 
 #[tokio::test]
 async fn a_policy_with_a_volume_is_added_and_removed_while_the_members_run() -> Result<()> {
-    on_a_volume("policy-volume", added_and_removed).await
+    unaided_on_a_volume("policy-volume", added_and_removed).await
 }
 
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn a_policy_with_a_bucket_is_added_and_removed_while_the_members_run() -> Result<()> {
-    in_a_bucket("policy-bucket", added_and_removed).await
+    unaided_in_a_bucket("policy-bucket", added_and_removed).await
 }
 
 /// Corresponds to `TestDynamicAddBackupPolicy` and `TestDynamicRemoveBackupPolicy` of the 2017 operator. Unlike there,
@@ -171,7 +173,7 @@ async fn scheduled_backups(sandbox: &Sandbox, store: &BackupStore) -> Result<()>
 
 #[tokio::test]
 async fn a_suspended_schedule_takes_no_backup_and_a_kept_one_outlasts_retention() -> Result<()> {
-    Sandbox::run("keep", async |sandbox| {
+    Sandbox::run_unaided("keep", async |sandbox| {
         let policy = json!({"backupIntervalInSecond": 5, "maxBackups": 1, "suspend": true});
         let cluster = sandbox.cluster("kv", BackupStore::Volume.spec(&policy)).await?;
         cluster.ready(1).await?;

@@ -147,7 +147,7 @@ async fn runs(sandbox: &Sandbox) -> Result<bool> {
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn a_volume_that_cannot_grow_is_reported_while_backups_stay_healthy() -> Result<()> {
-    Sandbox::run("policy-grow", async |sandbox| {
+    Sandbox::run_unaided("policy-grow", async |sandbox| {
         let cluster = sandbox.cluster("kv", BackupStore::Volume.spec(&json!({}))).await?;
         cluster.ready(1).await?;
         backups(&cluster, "a first backup", |status| status.backups >= 1).await?;

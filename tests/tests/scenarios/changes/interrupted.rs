@@ -1,8 +1,9 @@
 //! In the middle of a change, the spec is reverted or all members are lost.
 
 use anyhow::Result;
+use api::condition::STALLED;
 use api::current::TlsMode::{Both, Plain, Secure};
-use api::v1beta1::Phase;
+use api::v1beta1::{ClusterStatus, Phase};
 use kube::ResourceExt;
 use serde_json::{Value, json};
 use tests::localkube::layout::STORAGE_CLASS;
@@ -58,10 +59,17 @@ async fn all_members_are_lost_in_the_middle_of_each_change_and_every_key_returns
         ] {
             backup_now(sandbox, backup).await?;
             let recoveries = cluster.status().await?.recoveries;
-            Box::pin(begin(&cluster, change)).await?;
+            sandbox.never_stalled(begin(&cluster, change)).await?;
+            // A PVC that is deleted under its pod does stall the cluster.
             Box::pin(lose_pods_and_volumes(sandbox, &cluster)).await?;
-            cluster.until("a recovery", TIMEOUT, |status| status.recoveries > recoveries).await?;
-            settled(sandbox, &cluster, mode, Some(STORAGE_CLASS)).await?;
+            let recovery = async {
+                cluster.change(json!({"paused": false})).await?;
+                cluster
+                    .until("a recovery", TIMEOUT, |status| status.recoveries > recoveries)
+                    .await?;
+                settled(sandbox, &cluster, mode, Some(STORAGE_CLASS)).await
+            };
+            sandbox.never_stalled(recovery).await?;
             same_keys(&cluster, &before).await?;
         }
         serves_only_tls(&cluster).await
@@ -84,7 +92,7 @@ async fn begin(cluster: &TestCluster, change: Value) -> Result<()> {
     .await
 }
 
-/// The cluster is paused meanwhile, so that no new member escapes.
+/// Leaves the cluster paused, so that no new member escapes.
 async fn lose_pods_and_volumes(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()> {
     cluster.change(json!({"paused": true})).await?;
     cluster.phase(Phase::Paused).await?;
@@ -98,5 +106,11 @@ async fn lose_pods_and_volumes(sandbox: &Sandbox, cluster: &TestCluster) -> Resu
         ["delete", "pod", "-l", MEMBERS, "--grace-period=0", "--force", "--ignore-not-found"];
     sandbox.kubectl(&delete, "").await?;
     sandbox.say("all members are lost");
-    cluster.change(json!({"paused": false})).await
+    let is_calm = |status: &ClusterStatus| status.conditions.iter().all(|it| it.type_ != STALLED);
+    cluster
+        .until("the operator has seen the loss", TIMEOUT, |it| {
+            it.ready.as_deref().is_some_and(|ready| ready.starts_with("0/")) && is_calm(it)
+        })
+        .await
+        .map(drop)
 }

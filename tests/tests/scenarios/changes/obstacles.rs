@@ -99,3 +99,32 @@ async fn a_change_of_class_waits_for_a_quota_and_a_late_volume_without_stalling(
     })
     .await
 }
+
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn a_claim_that_a_policy_refuses_stalls_at_once_and_its_correction_does_not() -> Result<()> {
+    Sandbox::run("change-policy", async |sandbox| {
+        let limit = json!({
+            "apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "small"},
+            "spec": {"limits": [{"type": "PersistentVolumeClaim", "max": {"storage": "1Gi"}}]},
+        });
+        sandbox.kubectl(&["create", "-f", "-"], &limit.to_string()).await?;
+        let new = sandbox.cluster("new", json!({"size": 1, "storage": storage("2Gi")})).await?;
+        reports(&new, STALLED, reason::FAILED_CREATE, "maximum storage").await?;
+        new.delete().await?;
+
+        let cluster = sandbox.cluster("kv", json!({"size": 1})).await?;
+        settled(sandbox, &cluster, Plain, None).await?;
+        cluster.change(json!({"storage": storage("2Gi")})).await?;
+        reports(&cluster, STALLED, reason::UPGRADE_STOPPED, "correct spec.storage").await?;
+
+        cluster.change(json!({"storage": storage("1Gi")})).await?;
+        let generation = cluster.get().await?.metadata.generation;
+        cluster.condition_that("the new spec", |it| it.observed_generation == generation).await?;
+        sandbox
+            .never_stalled(settled(sandbox, &cluster, Plain, Some(STORAGE_CLASS)))
+            .await
+            .map(drop)
+    })
+    .await
+}

@@ -50,12 +50,18 @@ async fn its_operator_allows_no_change_and_the_upgrade_restarts_no_member() -> R
         let (was, is) = (fingerprints(&plain_pods), fingerprints(&plain.ready(1).await?.pods));
         ensure!(was == is, "the members were {was:?} and are {is:?}");
 
-        let other = second_class(&sandbox.client).await?;
-        plain.change(json!({"storage": storage_of(other)})).await?;
-        settled(sandbox, &plain, Plain, Some(other)).await?;
-        writer.finish().await?;
         keeps_members(&secure, &secure_pods).await?;
-        serves_only_tls(&secure).await
+        serves_only_tls(&secure).await?;
+        // It stays stalled for want of an approval, and the watch covers the whole namespace.
+        sandbox.kubectl(&["delete", "etcd", &secure.name], "").await?;
+
+        let other = second_class(&sandbox.client).await?;
+        let moving = async {
+            plain.change(json!({"storage": storage_of(other)})).await?;
+            settled(sandbox, &plain, Plain, Some(other)).await
+        };
+        sandbox.never_stalled(moving).await?;
+        writer.finish().await.map(drop)
     })
     .await
 }

@@ -15,7 +15,7 @@ use crate::data::{backup_now, filled, keys, same_keys};
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn plain_members_are_healed_and_backed_up_until_the_certificates_are_usable() -> Result<()> {
-    Sandbox::run("change-static", async |sandbox| {
+    Sandbox::run_unaided("change-static", async |sandbox| {
         let cluster = Box::pin(filled(sandbox, 3)).await?;
         let before = keys(&cluster).await?;
         sandbox.put_user("kv-password", "root", "plum").await?;

@@ -13,7 +13,7 @@ async fn field(sandbox: &Sandbox, path: &str) -> Result<String> {
 
 #[tokio::test]
 async fn an_upgrade_that_waits_hibernates_the_cluster() -> Result<()> {
-    Sandbox::run("helm-hibernate", async |sandbox| {
+    Sandbox::run_unaided("helm-hibernate", async |sandbox| {
         let (helm, etcd) = (Helm::new(sandbox.namespace()).await?, chart("etcd")?);
         let values = json!({
             "replicaCount": 1, "persistence": {"size": "256Mi", "keep": false},

@@ -17,7 +17,7 @@ use crate::storage::storage;
 /// Drains only n3, which other scenarios avoid, so it can run beside them.
 #[tokio::test]
 async fn a_drain_evicts_one_member_and_no_second_one_and_no_write_fails() -> Result<()> {
-    Sandbox::run("drain-one", async |sandbox| {
+    Sandbox::run_unaided("drain-one", async |sandbox| {
         restore_nodes(sandbox).await?;
         let cluster = one_on_each_node(sandbox, "drained").await?;
         cluster.ready(3).await?;
@@ -38,7 +38,7 @@ async fn a_drain_evicts_one_member_and_no_second_one_and_no_write_fails() -> Res
 #[ignore = "runs with --all"]
 async fn each_node_is_drained_in_turn_while_all_serve_and_then_each_has_a_member_again()
 -> Result<()> {
-    Sandbox::run("drain", async |sandbox| {
+    Sandbox::run_unaided("drain", async |sandbox| {
         restore_nodes(sandbox).await?;
         let apart = json!({"antiAffinity": true});
         let spec = json!({"size": 3, "pod": apart, "storage": storage("64Mi")});

@@ -11,7 +11,7 @@ use super::{n3, restore_nodes};
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn new_volumes_leave_one_member_in_each_zone() -> Result<()> {
-    Sandbox::run("spread", async |sandbox| {
+    Sandbox::run_unaided("spread", async |sandbox| {
         restore_nodes(sandbox).await?;
         // Without the spread, this would draw a second member to n3.
         let spread = json!({"size": 3, "pod": {"affinity": preferring("n3"), "topologySpreadConstraints": [
@@ -50,7 +50,7 @@ async fn move_to_zonal_volumes(sandbox: &Sandbox, name: &str, spec: Value) -> Re
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn the_only_member_leaves_a_node_that_karpenter_has_tainted() -> Result<()> {
-    Sandbox::run("disrupted", async |sandbox| {
+    Sandbox::run_unaided("disrupted", async |sandbox| {
         restore_nodes(sandbox).await?;
         let cluster = sandbox
             .cluster("kv", json!({"size": 1, "pod": {"affinity": preferring("n3")}}))

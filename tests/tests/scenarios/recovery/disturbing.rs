@@ -24,7 +24,7 @@ use crate::nodes::n3;
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn killed_at_every_stage_the_recovery_goes_on() -> Result<()> {
-    Sandbox::run("recovery-killed", async |sandbox| {
+    Sandbox::run_unaided("recovery-killed", async |sandbox| {
         let bucket = BackupStore::bucket(sandbox).await?;
         let (left, gone) = tokio::try_join!(
             Box::pin(filled_in(sandbox, "left", 3, &BackupStore::Volume)),

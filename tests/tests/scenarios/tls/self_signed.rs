@@ -26,7 +26,7 @@ fn members(cluster: &str, sandbox: &Sandbox) -> Vec<String> {
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn members_encrypt_with_one_self_signed_certificate_and_clients_stay_plain() -> Result<()> {
-    Sandbox::run("tls-peer", async |sandbox| {
+    Sandbox::run_unaided("tls-peer", async |sandbox| {
         let [own, key] = self_signed("peers", members("kv", sandbox))?;
         put(sandbox, "peers", PEER, [own.clone(), own, key]).await?;
         let tls = json!({"static": {"member": {"peerSecret": "peers"}}});
@@ -47,7 +47,7 @@ async fn members_encrypt_with_one_self_signed_certificate_and_clients_stay_plain
 /// TLS for clients too, as in `TestTLS` of the 2017 operator. Each side trusts the other's certificate as an authority.
 #[tokio::test]
 async fn everything_is_encrypted_with_self_signed_certificates() -> Result<()> {
-    Sandbox::run("tls-pinned", async |sandbox| {
+    Sandbox::run_unaided("tls-pinned", async |sandbox| {
         let [peer, peer_key] = self_signed("peers", members("kv", sandbox))?;
         let [server, server_key] = self_signed("servers", members("kv", sandbox))?;
         let [client, client_key] = self_signed("root", Vec::new())?;
