@@ -30,7 +30,7 @@ pub struct Comparisons {
     later_data: Call<Origin, Comparison>,
     other_data: Call<String, Vec<Data>>,
     /// Stands while the question about a new backup is under way, so that the conditions do not flap.
-    last_other_data: Option<Answer<Vec<Data>>>,
+    last_other_answer: Option<Answer<Vec<Data>>>,
 }
 
 /// A call that is repeated after an interval, and at once if its subject changes.
@@ -68,8 +68,8 @@ impl Comparisons {
             .other_data
             .answer(newest_backup, call, |_| Pace::now().stretch(OTHER_DATA_INTERVAL), now)
             .await;
-        self.last_other_data = answer.or(self.last_other_data.take());
-        self.last_other_data.clone()
+        self.last_other_answer = answer.or(self.last_other_answer.take());
+        self.last_other_answer.clone()
     }
 }
 

@@ -10,7 +10,8 @@ use api::{annotations, quantity};
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 
-use crate::spec::{SpecProblem, if_no_backup, origin, restore};
+use crate::spec::confirmation::is_confirmed;
+use crate::spec::{SpecProblem, if_no_backup, origin, provenance, restore};
 
 /// Below this size the unit is missing or mistyped, as in `8` or `512m`.
 const SMALLEST_VOLUME: u128 = 1 << 20;
@@ -99,14 +100,21 @@ fn ignored_source(cluster: &Cluster, status: &ClusterStatus) -> Option<SpecProbl
 
 fn started_empty(cluster: &Cluster, status: &ClusterStatus, now: Timestamp) -> Option<SpecProblem> {
     let earlier = status.backup_service_status.as_ref()?.earlier_backups;
+    // `ifNoBackup` has found the stores empty, so the other backups are of a later cluster, such as a rehearsal.
+    if if_no_backup::record(cluster).empty_generation.is_some()
+        && !is_confirmed(cluster, annotations::START_EMPTY)
+    {
+        return None;
+    }
     let has_source = status
         .last_restore
         .as_ref()
         .is_some_and(|it| it.asked.is_some() || it.cause == RestoreCause::Manual)
         || cluster.spec.adoption().is_some()
         || cluster.annotations().contains_key(annotations::TAKE_OVER);
-    // These are the two answers to the condition `LaterData`.
+    // These are the answers to the condition `LaterData`.
     let has_decided = origin::is_acknowledged(cluster)
+        || !provenance::declined(cluster).is_empty()
         || status.in_place_restores.iter().any(|row| row.has_succeeded() && row.selected.external);
     let is_young = now.duration_since(cluster.creation_timestamp()?.0) < EMPTY_WARNING;
     let name = cluster.name_any();
@@ -258,5 +266,13 @@ mod tests {
         own_data.metadata.uid = Some("u-1".into());
         own_data.annotations_mut().insert(annotations::IGNORE_LATER_DATA.into(), "u-1".into());
         assert!(reasons_after(1, &own_data).is_empty());
+    }
+
+    #[test]
+    fn a_rehearsal_is_not_an_earlier_cluster() {
+        let service = json!({"backups": 1, "backupSize": 0.1, "earlierBackups": 2});
+        let records = json!({"start": {"emptyGeneration": 1}});
+        let status = json!({"served": true, "records": records, "backupServiceStatus": service});
+        assert!(reasons_after(1, &cluster(json!({}), &status)).is_empty());
     }
 }
