@@ -90,7 +90,9 @@ impl World<'_> {
                     self.rehearsed = None;
                     return Ok(true);
                 }
-                None if self.rivals > 1 && view.names_later_data() => return Ok(false),
+                None if declined.is_none() && self.rivals > 1 && view.names_later_data() => {
+                    return Ok(false);
+                }
                 _ => {}
             }
             tokio::time::sleep(POLL).await;
