@@ -13,6 +13,11 @@ const RETRIEVING: &str = "retrieving ";
 /// A kind of `Error::Denied`.
 const LISTING_FOLDER: &str = "listing the folder ";
 
+pub(crate) const NO_HARD_LINKS: &str = "the file system does not support hard links";
+pub(crate) const HARD_LINK_ADVICE: &str =
+    "they keep writers from replacing each other's backups, so use a local disk, NFS or a bucket";
+pub(crate) const CLOCK_ADVICE: &str = "the clocks of this machine and the store differ too much, so synchronize them, for example with NTP";
+
 /// Why a call to a store has failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
@@ -29,16 +34,16 @@ pub enum Error {
     NoBucket(String),
     /// The credentials are missing, wrong or expired.
     #[error(
-        "the store does not accept the credentials ({0}); check the access key, the secret key and the region"
+        "the store does not accept the credentials ({0}); {advice}", advice = credentials_advice(.0)
     )]
     Credentials(String),
     /// No credentials are configured, or they cannot be read. No call was made.
     #[error(
-        "there are no usable credentials for the store ({0}); check the access key, the secret key and the region"
+        "there are no usable credentials for the store ({0}); {advice}", advice = credentials_advice(.0)
     )]
     NoCredentials(String),
     /// The credentials are valid but lack a permission.
-    #[error("the store refuses {what} ({detail}); grant the permission to these credentials")]
+    #[error("the store refuses {what} ({detail}); {}", denial_advice(.detail))]
     Denied {
         /// The call and its object.
         what: String,
@@ -187,8 +192,7 @@ impl Error {
 
     /// This user may not list a folder of a file system.
     pub(crate) fn folder_denied(folder: &str, error: &std::io::Error) -> Self {
-        let user = rustix::process::geteuid();
-        let detail = format!("{error}; run `chown -R {user}` on it to give this user access");
+        let detail = format!("{error}; {}", owner_advice());
         Self::Denied { what: format!("{LISTING_FOLDER}{folder}"), detail }
     }
 
@@ -215,6 +219,53 @@ impl Error {
     #[expect(clippy::needless_pass_by_value, reason = "as map_err and format! give them")]
     pub fn damaged(what: impl ToString, problem: impl ToString) -> Self {
         Self::Damaged { what: what.to_string(), problem: problem.to_string() }
+    }
+}
+
+/// Whether a server has refused the time of a request.
+pub(crate) fn is_about_clock(answer: &str) -> bool {
+    [
+        "RequestTimeTooSkewed",      // S3 and GCS
+        "Signature expired",         // AWS STS
+        "Signature not yet current", // AWS STS
+        "Request date header too",   // Azure
+        "Check your iat and exp",    // Google's token service
+    ]
+    .iter()
+    .any(|hit| answer.contains(hit))
+}
+
+// One variant covers several causes, because scripts depend on its reason. So the advice follows from the detail.
+fn credentials_advice(detail: &str) -> &'static str {
+    if is_about_clock(detail) {
+        CLOCK_ADVICE
+    } else {
+        "check the access key, the secret key and the region"
+    }
+}
+
+fn denial_advice(detail: &str) -> &'static str {
+    if is_about_clock(detail) {
+        CLOCK_ADVICE
+    } else if detail.contains(NO_HARD_LINKS) {
+        HARD_LINK_ADVICE
+    } else if detail.contains("Read-only file system") {
+        "the disk is read-only, so mount it for writing, or look for disk errors in the kernel's log"
+    } else if detail.contains("(os error ") {
+        "check the folder's owner, mode and mount options"
+    } else {
+        "grant the permission to these credentials"
+    }
+}
+
+/// What to do about a folder that this user may not use.
+pub(crate) fn owner_advice() -> String {
+    let user = rustix::process::geteuid();
+    if user.is_root() {
+        "root has no special rights there, as with NFS's root_squash or without capabilities"
+            .to_owned()
+    } else {
+        format!("run `chown -R {user}` on the folder to give this user access")
     }
 }
 

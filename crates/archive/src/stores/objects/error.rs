@@ -7,9 +7,12 @@ use std::error::Error as StdError;
 use std::io;
 
 use object_store::Error as Foreign;
+use rustix::io::Errno;
 
 use crate::{
-    error::{Error, chain},
+    error::{
+        CLOCK_ADVICE, Error, HARD_LINK_ADVICE, NO_HARD_LINKS, chain, is_about_clock, owner_advice,
+    },
     stores::ca_bundle,
 };
 
@@ -76,17 +79,24 @@ fn io_error<'a>(error: &'a (dyn StdError + 'static)) -> Option<&'a io::Error> {
 fn from_io(what: &str, error: &Foreign) -> Error {
     let detail = chain(error);
     let kind = io_error(error).map_or(io::ErrorKind::Other, io::Error::kind);
+    let errno = io_error(error).and_then(Errno::from_io_error);
+    if let Some(errno) = errno.filter(|errno| lacks_hard_links(*errno, &detail)) {
+        let (what, detail) = (what.to_owned(), format!("{NO_HARD_LINKS}: {errno}"));
+        return match kind {
+            io::ErrorKind::PermissionDenied => Error::Denied { what, detail },
+            _ => Error::Other { what, detail: format!("{detail}; {HARD_LINK_ADVICE}") },
+        };
+    }
     match kind {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Error::Full(detail),
         io::ErrorKind::AlreadyExists => Error::AlreadyExists(what.to_owned()),
         // Another user has written the folder, on a volume that does not support `fsGroup`.
-        io::ErrorKind::PermissionDenied => {
-            let user = rustix::process::geteuid();
-            let detail =
-                format!("{detail}; run `chown -R {user}` on its folder to give this user access");
+        io::ErrorKind::PermissionDenied if errno != Some(Errno::PERM) => {
+            Error::Denied { what: what.to_owned(), detail: format!("{detail}; {}", owner_advice()) }
+        }
+        io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem => {
             Error::Denied { what: what.to_owned(), detail }
         }
-        io::ErrorKind::ReadOnlyFilesystem => Error::Denied { what: what.to_owned(), detail },
         io::ErrorKind::TimedOut => Error::Timeout(what.to_owned()),
         io::ErrorKind::ConnectionRefused
         | io::ErrorKind::ConnectionReset
@@ -98,6 +108,13 @@ fn from_io(what: &str, error: &Foreign) -> Error {
         | io::ErrorKind::StaleNetworkFileHandle => Error::Unavailable(detail),
         _ => Error::Other { what: what.to_owned(), detail },
     }
+}
+
+/// `object_store` reports a failed link as a rename or a copy. A real rename is no substitute: on a share, it may replace
+/// a file that another machine has just written.
+fn lacks_hard_links(errno: Errno, detail: &str) -> bool {
+    [Errno::PERM, Errno::OPNOTSUPP, Errno::NOSYS].contains(&errno)
+        && ["Unable to rename file", "Unable to copy file"].iter().any(|hit| detail.contains(hit))
 }
 
 /// GCS: `The specified bucket does not exist.`; Azure: `ContainerNotFound`.
@@ -130,6 +147,9 @@ fn without_xml(text: &str) -> String {
     let before = text.split_once("<?xml").or_else(|| text.split_once("<Error>"));
     match (before, element("Code"), element("Message")) {
         (Some((before, _)), Some(code), Some(message)) => {
+            // Azure's other details quote the signature.
+            let clock = element("AuthenticationErrorDetail").filter(|it| is_about_clock(it));
+            let message = clock.unwrap_or(message);
             format!("{}{code}: {message}", before.trim_end_matches('\u{feff}'))
         }
         _ => text.to_owned(),
@@ -151,6 +171,8 @@ fn from_text(store: &str, what: &str, detail: String) -> Error {
         Error::Unavailable(detail)
     } else if says(&["operation timed out", "request or response body error"]) {
         Error::Timeout(what.to_owned())
+    } else if is_about_clock(&detail) {
+        Error::Other { what: what.to_owned(), detail: format!("{detail}; {CLOCK_ADVICE}") }
     } else {
         Error::Other { what: what.to_owned(), detail }
     }
@@ -178,6 +200,7 @@ mod tests {
         for (number, expected) in [
             (28, "Full"),         // ENOSPC
             (122, "Full"),        // EDQUOT
+            (1, "Denied"),        // EPERM
             (13, "Denied"),       // EACCES
             (30, "Denied"),       // EROFS
             (5, "Other"),         // EIO
@@ -188,7 +211,10 @@ mod tests {
             let error = Foreign::Generic { store: "LocalFileSystem", source };
             let error = translate("the folder b", "reading x", error);
             assert_eq!(error.reason(), expected, "error number {number}");
-            assert_eq!(error.to_string().contains("chown"), number == 13, "{error}");
+            let (text, is_root) = (error.to_string(), rustix::process::geteuid().is_root());
+            assert_eq!(text.contains("chown"), number == 13 && !is_root, "{text}");
+            assert_eq!(text.contains("the disk is read-only"), number == 30, "{text}");
+            assert!(!text.contains("credentials") && !text.contains("hard links"), "{text}");
         }
     }
 
@@ -238,5 +264,40 @@ mod tests {
         let missing = |text: &str| Foreign::NotFound { path: "x".into(), source: text.into() };
         assert_eq!(reason(missing("<Error><Code>BlobNotFound</Code></Error>")), "NotFound");
         assert_eq!(reason(missing("<Error><Code>ContainerNotFound</Code></Error>")), "NoBucket");
+    }
+
+    #[test]
+    fn a_file_system_without_hard_links_is_named_as_the_cause() {
+        #[derive(Debug, thiserror::Error)]
+        #[error("{0}: {1}")]
+        struct Local(&'static str, #[source] io::Error);
+
+        for call in ["Unable to rename file", "Unable to copy file from a to b"] {
+            for (errno, expected) in
+                [(Errno::PERM, "Denied"), (Errno::OPNOTSUPP, "Other"), (Errno::NOSYS, "Other")]
+            {
+                let source = Box::new(Local(call, errno.into()));
+                let error = Foreign::Generic { store: "LocalFileSystem", source };
+                let error = translate("the folder b", "writing x", error);
+                assert_eq!(error.reason(), expected);
+                let text = error.to_string();
+                assert!(text.contains(NO_HARD_LINKS) && text.ends_with(HARD_LINK_ADVICE), "{text}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_wrong_clock_is_named_as_the_cause() {
+        let azure = "<Error><Code>AuthenticationFailed</Code><Message>No.</Message><AuthenticationErrorDetail>Request \
+                     date header too old</AuthenticationErrorDetail></Error>";
+        for (status, body, expected) in [
+            ("403 Forbidden", azure, "Credentials"),
+            ("403 Forbidden", "<Error><Code>RequestTimeTooSkewed</Code></Error>", "Denied"),
+            ("400 Bad Request", "Invalid JWT: Check your iat and exp values", "Other"),
+        ] {
+            let error = translate("the bucket b", "listing x", answered(status, body));
+            assert_eq!(error.reason(), expected);
+            assert!(error.to_string().ends_with(CLOCK_ADVICE), "{error}");
+        }
     }
 }

@@ -202,3 +202,11 @@ fn only_what_may_be_about_a_header_is_tried_without_it() {
         assert!(!may_lack_feature(status, code), "{status} {code}");
     }
 }
+
+#[test]
+fn a_wrong_clock_is_not_blamed_on_the_keys() {
+    let said = Response { status: 403, code: "RequestTimeTooSkewed", ..Response::default() };
+    let error = to_error(&said, Call::WRITE);
+    assert_eq!(error.reason(), "Credentials");
+    assert!(error.to_string().ends_with(crate::error::CLOCK_ADVICE), "{error}");
+}
