@@ -66,6 +66,17 @@ impl AwsFile {
     }
 
     fn take(&mut self, place: String, indent: usize, text: &str) -> Result<(), Unusable> {
+        if self.sections.is_empty() && text.starts_with('{') {
+            let hint = "write aws_access_key_id = … and aws_secret_access_key = … under [default]";
+            return Err(Unusable(format!(
+                "{place} is JSON, but this file needs the INI format; {hint}"
+            )));
+        }
+        if self.sections.is_empty() && (text.starts_with("//") || text.starts_with("/*")) {
+            return Err(Unusable(format!(
+                "{place} is an invalid comment; this file needs the INI format, so use #"
+            )));
+        }
         if let Some(rest) = text.strip_prefix('[') {
             let unclosed = || Unusable(format!("{place}: the profile name has no closing ]"));
             let (name, _) = rest.split_once(']').ok_or_else(unclosed)?;

@@ -6,8 +6,17 @@ use crate::error::Unusable;
 const QUOTES: [(char, char); 4] = [('"', '"'), ('\'', '\''), ('“', '”'), ('‘', '’')];
 
 /// Decodes a file in UTF-8 or UTF-16, with or without a byte-order mark. Invalid bytes become U+FFFD: [`line`]
-/// refuses that character in a value, and in a comment it does no harm.
+/// refuses that character in a value, and in a comment it does no harm. A CR that ends a line by itself becomes LF.
 pub fn decode(bytes: &[u8]) -> String {
+    let text = characters(bytes);
+    let with_line_feeds = |line: &str| {
+        let content = line.strip_suffix('\n').map_or(line, |it| it.trim_end_matches('\r'));
+        line.replacen('\r', "\n", content.matches('\r').count())
+    };
+    text.split_inclusive('\n').map(with_line_feeds).collect()
+}
+
+fn characters(bytes: &[u8]) -> String {
     let wide = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
         let pairs = bytes.chunks(2).map(|pair| match *pair {
             [first, second] => unit([first, second]),
@@ -115,5 +124,10 @@ mod tests {
         }
         assert_eq!(decode(b"# \xFCber"), "# \u{FFFD}ber");
         assert_eq!(decode(b""), "");
+    }
+
+    #[test]
+    fn a_carriage_return_alone_ends_a_line() {
+        assert_eq!(decode(b"# a\rb\r\rc\r\nd\r\r\ne\r"), "# a\nb\n\nc\r\nd\r\r\ne\n");
     }
 }

@@ -119,3 +119,10 @@ fn bad_input_gets_one_sentence_that_contains_no_key() {
     assert!(!error.contains(&key[20..40]), "{error}");
     assert!(!format!("{:?}", keys(&key)).contains(&key[20..40]));
 }
+
+#[test]
+fn no_key_is_lost_in_a_comment_that_ends_with_a_carriage_return() {
+    let old = format!("# created: today\n{}", Keys::generate()).replace('\n', "\r");
+    assert_eq!(keys(&old).ids().count(), 1);
+    assert_eq!(keys(&format!("{old}\n{}", Keys::generate())).ids().count(), 2);
+}

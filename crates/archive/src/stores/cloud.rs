@@ -35,6 +35,7 @@ use crate::{
 
 /// The most deletions that Azure accepts in one batch.
 const AZURE_BATCH: usize = 256;
+const GCS_KEY: &str = "GOOGLE_SERVICE_ACCOUNT_KEY";
 
 /// A bucket of Google Cloud Storage. Without a key file the credentials come from `GOOGLE_…` variables or from the
 /// identity of the pod.
@@ -68,14 +69,22 @@ pub(crate) fn gcs_in(
         .with_bucket_name(bucket)
         .with_retry(retries(timeouts))
         .with_http_connector(connector.clone());
-    if let Some(file) = key_file.filter(is_named).or(named_file.as_deref().map(Path::new)) {
+    let variable = env.name(GCS_KEY);
+    let file = key_file.filter(is_named).or(named_file.as_deref().map(Path::new));
+    if let Some(file) = file {
         if builder.get_config_value(&GoogleConfigKey::ServiceAccountKey).is_some() {
-            let variable = env.name("GOOGLE_SERVICE_ACCOUNT_KEY");
             return Err(unusable(file, format!("{variable} also has a key; set only one of them")));
         }
         builder = builder.with_service_account_key(read_key(file)?);
     }
-    let built = builder.build().map_err(|error| translate(&name, "opening", error))?;
+    let key = builder.get_config_value(&GoogleConfigKey::ServiceAccountKey);
+    let built = builder.build().map_err(|error| {
+        let source = file.map_or(variable, |file| file.display().to_string());
+        match key.and_then(|key| json_problem(&source, &key)) {
+            Some(detail) => Error::Other { what: format!("opening {name}"), detail },
+            None => translate(&name, "opening", error),
+        }
+    })?;
     Ok(objects(name, prefix, Arc::new(built), connector.date, timeouts))
 }
 
@@ -128,6 +137,22 @@ fn read_key(file: &Path) -> Result<String> {
     TextFile::read(file).map(TextFile::into_text_lossy).map_err(|error| unusable(file, error))
 }
 
+/// Why a key is not JSON, without quoting it. `source` is its file or variable.
+fn json_problem(source: &str, key: &str) -> Option<String> {
+    let error = serde_json::from_str::<serde::de::IgnoredAny>(key).err()?;
+    let line = key.lines().nth(error.line().saturating_sub(1));
+    let rest =
+        line.and_then(|line| line.get(error.column().saturating_sub(1)..)).unwrap_or_default();
+    Some(if ["#", "//", "/*"].iter().any(|start| rest.starts_with(start)) {
+        format!(
+            "{source} has a comment in line {}, which JSON does not allow; remove it",
+            error.line()
+        )
+    } else {
+        format!("{source} is invalid JSON ({error}); use the service account's key unchanged")
+    })
+}
+
 fn unusable(key_file: &Path, problem: impl std::fmt::Display) -> Error {
     Error::NoCredentials(format!("{}: {problem}", key_file.display()))
 }
@@ -144,9 +169,13 @@ fn options<K: FromStr>(env: &Environment, prefix: &str) -> Result<Vec<(K, String
         // A JSON key or a PEM certificate spans several lines.
         if value.trim_start().starts_with('{') || value.trim_start().starts_with("-----BEGIN") {
             options.push((key, value.into_owned()));
-        } else if let Some(value) = variable(env, &name)? {
-            options.push((key, value));
+            continue;
         }
+        let line = variable(env, &name).map_err(|error| {
+            let problem = json_problem(&env.name(&name), &value).filter(|_| name == GCS_KEY);
+            problem.map_or(error, Error::NoCredentials)
+        })?;
+        options.extend(line.map(|line| (key, line)));
     }
     Ok(options)
 }
@@ -246,6 +275,28 @@ impl HttpService for RetryThrottled {
             if !is_busy || !backoff.wait().await {
                 return Ok(answer);
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_that_is_not_json_is_refused_with_the_cause_and_not_shown() {
+        for (key, cause) in [
+            ("# ours\n{\"private_key\": \"plum\"}", "has a comment in line 1"),
+            ("{\n\"private_key\": \"plum\", // ours\n}", "has a comment in line 2"),
+            ("{\"private_key\": \"plum\"}\n\n/* ours */", "has a comment in line 3"),
+            ("{\"private_key\": \"https://plum\"", "is invalid JSON"),
+        ] {
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(&file, key).unwrap();
+            let error = gcs("b", None, Some(file.path()), Timeouts::default()).unwrap_err();
+            assert_eq!(error.reason(), "Other");
+            let text = error.to_string();
+            assert!(text.contains(cause) && !text.contains("plum"), "{text}");
         }
     }
 }

@@ -68,7 +68,7 @@ fn a_profile_without_credentials_is_reported_with_the_line_that_was_meant_to_hav
 fn what_cannot_be_used_is_reported_with_its_line_and_without_its_value() {
     for (text, said) in [
         ("aws_access_key_id = plum", "credentials, line 1 is outside any profile; put [default]"),
-        ("{\"accessKeyId\": \"plum\"}", "credentials, line 1 is outside any profile"),
+        ("{\"accessKeyId\": \"plum\"}", "credentials, line 1 is JSON"),
         ("\n[default\n", "credentials, line 2: the profile name has no closing ]"),
         ("[default]\nplum", "credentials, line 2 is not a setting; use the form NAME = VALUE"),
         ("[default]\n= plum", "credentials, line 2 is not a setting"),
@@ -137,5 +137,16 @@ proptest! {
             let again = AwsFile::read("x", file.to_text().as_bytes()).unwrap();
             prop_assert_eq!(file.to_text(), again.to_text());
         }
+    }
+}
+
+#[test]
+fn json_and_its_comments_are_named_as_the_cause() {
+    for (text, cause) in [
+        ("# keys\n{\"a\": \"plum\"}", "line 2 is JSON"),
+        ("// keys\n{}", "line 1 is an invalid comment"),
+    ] {
+        let refused = AwsFile::read("credentials", text.as_bytes()).unwrap_err().to_string();
+        assert!(refused.contains(cause) && !refused.contains("plum"), "{refused}");
     }
 }
