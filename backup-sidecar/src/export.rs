@@ -100,7 +100,7 @@ fn build(
     }
     if let Some(saved) = saved {
         saved.secrets(cluster)?.into_iter().for_each(|secret| manifests.add(secret));
-        notes.extend(saved.caveats(plan));
+        notes.extend(saved.caveats(plan.archive.cluster(), plan.manifest.auth_enabled));
     }
     let mut key_secret = None;
     if !chosen.keys.is_empty() {

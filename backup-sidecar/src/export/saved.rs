@@ -9,7 +9,7 @@ use archive::{
     Error, attachments, catalogue::Listed, inventory::Usability, layout::BackupId,
     manifest::Manifest,
 };
-use archive_reader::{Backup, RestorePlan};
+use archive_reader::Backup;
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::Value;
@@ -76,7 +76,7 @@ impl Saved {
     }
 
     /// What the backups lack, and what that means for clients.
-    pub(super) fn caveats(&self, plan: &RestorePlan) -> Vec<String> {
+    pub(super) fn caveats(&self, cluster: &str, is_auth_enabled: bool) -> Vec<String> {
         let has = |files: &Files, secret: SavedSecret, entry: &str| {
             secret.attachments().iter().any(|it| it.ends_with(entry) && files.contains_key(it))
         };
@@ -90,15 +90,18 @@ impl Saved {
                     .to_owned(),
             );
         }
-        let has_auth = self.typed.auth.is_some() && plan.manifest.auth_enabled;
+        let has_auth = self.typed.auth.is_some() && is_auth_enabled;
         if has_auth && !is_auto && !has(&self.restored, SavedSecret::Root, "/password") {
-            let cluster = plan.archive.cluster();
             let name = SavedSecret::Root.name(cluster, &self.typed).unwrap_or_default();
             caveats.push(format!(
                 "the backup has no password of root, which the operator needs; create the Secret {name} with the old one"
             ));
         }
-        if has_auth && !has(&self.restored, SavedSecret::Connection, "/password") {
+        // Otherwise the operator has created no user for clients. They have their own, as after a migration.
+        let has_client_user =
+            self.typed.auth.as_ref().is_some_and(|auth| auth.enabled == Some(true));
+        if has_auth && has_client_user && !has(&self.restored, SavedSecret::Connection, "/password")
+        {
             caveats
                 .push("the backup has no password for clients, so they may need a new one".into());
         }
@@ -168,4 +171,22 @@ async fn files(chosen: &Chosen, manifest: &Manifest) -> anyhow::Result<Files> {
         "the attached files of backup {id} {problem}; pass {}--key-only to get only the backup key",
         other.unwrap_or_default()
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_a_password_that_the_operator_has_created_can_be_missing() {
+        for (enabled, warnings) in [(None, 0), (Some(false), 0), (Some(true), 1)] {
+            let spec = json!({"size": 3, "auth": {"rootSecret": "old", "enabled": enabled}});
+            let typed = ClusterSpec::deserialize(&spec).unwrap();
+            let restored = Files::from([("secrets/root/password".to_owned(), Bytes::new())]);
+            let saved = Saved { spec, typed, restored, newest: Files::new(), substitute: None };
+            assert_eq!(saved.caveats("kv", true).len(), warnings, "{enabled:?}");
+        }
+    }
 }
