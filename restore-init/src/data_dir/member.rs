@@ -49,7 +49,7 @@ pub(crate) struct MemberArgs {
     #[arg(long, value_name = "URLS")]
     pub initial_advertise_peer_urls: Option<String>,
 
-    /// All members of the new cluster, as `NAME=URL`; by default only this one
+    /// All members of the new cluster, as `NAME=URL`; by default only this one, with a warning if the backup had more
     #[arg(long, value_name = "MEMBERS")]
     pub initial_cluster: Option<String>,
 
@@ -101,6 +101,10 @@ impl TryFrom<&MemberArgs> for MemberFlags {
 }
 
 impl MemberFlags {
+    pub(crate) fn has_initial_cluster(&self) -> bool {
+        self.cluster.is_some()
+    }
+
     /// `before` are the members in the backup, `host` is the name of this machine.
     pub(crate) fn member(&self, before: &[manifest::Member], host: &str) -> Member {
         let given = self.cluster.iter().flat_map(|cluster| entries(cluster)).collect::<Vec<_>>();

@@ -9,7 +9,6 @@ use super::config::{Config, From};
 use crate::data_dir::{Raise, member::Member};
 use crate::output::print;
 
-/// Prints nothing for a cluster of one.
 pub(super) fn announce(
     config: &Config,
     plan: &RestorePlan,
@@ -19,6 +18,7 @@ pub(super) fn announce(
 ) {
     let others = member.others();
     if others.is_empty() {
+        warn_of_separate_clusters(config, plan, member);
         return;
     }
     let flags = flags(config, plan, member, raise).join(" ");
@@ -34,6 +34,23 @@ pub(super) fn announce(
             "etcdutl by itself needs the same data, and --bump-revision={by} --mark-compacted"
         )),
         None => print("etcdutl by itself needs the same data, and no --bump-revision"),
+    }
+}
+
+/// Members that are each restored alone all look healthy. The operator, which reads from a sidecar, adds the others itself.
+fn warn_of_separate_clusters(config: &Config, plan: &RestorePlan, member: &Member) {
+    let count = plan.manifest.members.len();
+    if count > 1
+        && !config.member.has_initial_cluster()
+        && !matches!(config.from, From::Sidecar { .. })
+    {
+        eprintln!(
+            "warning: the backup had {count} members, but without --initial-cluster, {} becomes a separate cluster of \
+             one; add the others with `etcdctl member add`, or remove {} and restore again with all members in \
+             --initial-cluster",
+            member.name,
+            config.data_dir.display()
+        );
     }
 }
 

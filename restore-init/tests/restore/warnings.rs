@@ -125,3 +125,25 @@ async fn a_backup_with_an_invalid_lineage_is_restored_with_one_warning() {
     assert_eq!(ended.stderr.matches(warning).count(), 1, "{ended:?}");
     assert_eq!(ended.restored().revision, Some(backup.manifest.revision));
 }
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn one_of_several_members_gets_a_warning_without_the_initial_cluster() {
+    let snapshot = Original::start(V).await.snapshot();
+    for (members, flag, is_due) in
+        [(3, None, true), (3, Some("--initial-cluster=a=http://a:1"), false), (1, None, false)]
+    {
+        let backup = Stored::of_bytes(&snapshot, "3.6.0", |it| {
+            it.members = vec![it.members[0].clone(); members];
+        })
+        .await;
+        let target = Target::new();
+        let program = Program::for_anybody(&backup.url(), &target, V).args(flag);
+        let ended = program
+            .args(["--namespace=orchard", "--cluster=quince", "--name=a", "--strict"])
+            .run()
+            .await;
+        assert_eq!(ended.stderr.contains("without --initial-cluster"), is_due, "{ended:?}");
+        ended.restored();
+    }
+}
