@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 
 use api::drill::{Blame, COPY, DrillReport, DrillResult};
 use archive::manifest::Manifest;
-use archive_reader::RestorePlan;
+use archive_reader::{RestorePlan, internal::ScratchFolder};
 use etcd::MemberClient;
 use jiff::{SignedDuration, Timestamp};
 
@@ -165,7 +165,13 @@ async fn plan(config: &Config, stored: Option<u64>) -> Result<RestorePlan, Failu
 
 fn config(args: &DrillArgs, data_dir: &Path, peer_url: &str) -> Result<Config, RestoreError> {
     let (name, urls) = (Some(server::MEMBER.to_owned()), Some(peer_url.to_owned()));
-    let member = MemberArgs { name, initial_advertise_peer_urls: urls, ..MemberArgs::default() };
+    let initial_cluster = Some(format!("{}={peer_url}", server::MEMBER));
+    let member = MemberArgs {
+        name,
+        initial_advertise_peer_urls: urls,
+        initial_cluster,
+        ..MemberArgs::default()
+    };
     Config::of_drill(&args.common, data_dir, &member)
 }
 
@@ -179,8 +185,7 @@ struct Trial<'a> {
 impl Trial<'_> {
     async fn run(&self, with_log: bool, report: &mut DrillReport) -> Result<String, Failure> {
         let within = self.args.work_dir.clone().unwrap_or_else(std::env::temp_dir);
-        let folder = tempfile::Builder::new().prefix("etcd-drill-").tempdir_in(within);
-        let folder = folder
+        let folder = ScratchFolder::new(&within, "etcd-drill-")
             .map_err(Failure::undecided("cannot create a temporary folder; check --work-dir"))?;
         let ports = Ports::reserve().map_err(Failure::undecided("cannot reserve two ports"))?;
         let mut config = config(self.args, &folder.path().join("data"), &ports.peer_url)?;

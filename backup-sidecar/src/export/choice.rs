@@ -9,6 +9,7 @@ use api::selection::{Purpose, Selection};
 use archive::{
     inventory::Listing, layout::ArchivePath, location::StoreUrl, store::Store, timeline::Moment,
 };
+use archive_reader::internal::with_directions;
 use archive_reader::{ArchiveSource, Reader, RestorePlan, Scope, StoreSource, Target, Warning};
 use encryption::Keys;
 
@@ -52,7 +53,7 @@ pub(super) async fn choose(args: &ExportArgs, url: &StoreUrl) -> anyhow::Result<
     let archives = listing.backups.iter().map(|one| &one.archive);
     let archives: BTreeSet<_> = archives.filter(|archive| unkeyed.selects(archive)).collect();
     let Some(first) = archives.first() else {
-        let why = unkeyed.why_empty().await;
+        let why = with_directions(unkeyed).why_empty().await;
         bail!("{why}; to see which clusters it holds, run `list` with only --store");
     };
     let mut ring = KeyRing::new(&flags, &args.key_id, &*search.store, &listing).await?;

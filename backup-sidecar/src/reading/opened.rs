@@ -1,7 +1,5 @@
 //! Opens a store or a snapshot file for reading.
 
-use std::ffi::OsStr;
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -11,9 +9,9 @@ use archive::{
     location::StoreUrl,
     store::{Keyed, Store},
 };
+use archive_reader::internal::{ScratchFolder, with_directions};
 use archive_reader::{Backup, FileOptions, FileSource, Reader, Scope, StoreSource};
 use encryption::Keys;
-use tempfile::TempDir;
 
 use super::with_copy::add_copy;
 use crate::flags::args::{ScopeArgs, SourceArgs, StoreArgs};
@@ -62,6 +60,7 @@ impl OpenStore {
         let scope =
             Scope::new(scope.namespace.as_deref(), scope.cluster.as_deref(), scope.uid.as_deref());
         let source = StoreSource::new(store.clone(), &location.to_string(), scope.clone());
+        let source = with_directions(source);
         Self {
             location,
             store,
@@ -166,27 +165,7 @@ pub(crate) async fn open_file(
 }
 
 /// A folder in `TMPDIR` for a database or a change log.
-pub(crate) fn temporary_folder() -> anyhow::Result<TempDir> {
-    private_folder(&std::env::temp_dir(), "etcd-backup".as_ref())
+pub(crate) fn temporary_folder() -> anyhow::Result<ScratchFolder> {
+    ScratchFolder::in_tmpdir()
         .context("cannot create a temporary folder; set TMPDIR to a writable folder")
-}
-
-/// A new folder that only this user can read, whatever the umask. `purpose` identifies it after a crash.
-pub(crate) fn private_folder(within: &Path, purpose: &OsStr) -> std::io::Result<TempDir> {
-    let prefix = format!(".{:.40}.", purpose.to_string_lossy());
-    tempfile::Builder::new()
-        .prefix(&prefix)
-        .permissions(PermissionsExt::from_mode(0o700))
-        .tempdir_in(within)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_this_user_can_enter_a_temporary_folder() {
-        let folder = temporary_folder().unwrap();
-        assert_eq!(folder.path().metadata().unwrap().permissions().mode() & 0o777, 0o700);
-    }
 }

@@ -120,3 +120,46 @@ async fn an_endless_configuration_file_is_refused_with_the_limit() {
         assert!(run.stderr.contains("more than 16 MiB"), "{line} {variable:?}: {run:?}");
     }
 }
+
+/// `right` is the place of a store with the golden archive, and `query` the rest of its URL.
+async fn check_directions(archive: &Archive, right: &str, query: &str) {
+    let golden = concat!("--from=", env!("CARGO_MANIFEST_DIR"), "/tests/golden/archive");
+    archive.json(&["copy", golden, "--to", &format!("{right}{query}")]).await;
+    let to_store = format!("try `{right}{}", if query.is_empty() { "`" } else { "?endpoint=" });
+    for (place, flag, advice) in [
+        (right.rsplit_once('/').unwrap().0, "--cluster=kv", to_store.as_str()),
+        (&format!("{right}/v1"), "--cluster=kv", &to_store),
+        (&format!("{right}/v1/shop/kv"), "--cluster=kv", &to_store),
+        (right, "--cluster=vk", "pass `--namespace shop --cluster kv`"),
+        (right, "--uid=other", "pass `--namespace shop --cluster kv --uid 0e1f-77`"),
+    ] {
+        let store = format!("--store={place}{query}");
+        for command in [["show", "latest"], ["verify", "--all"]] {
+            let run = archive.run(&[command, [store.as_str(), flag]].concat()).await;
+            assert!(run.fails(1).contains(advice), "{command:?} {store}: {run:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_folder_without_backups_gives_directions() {
+    let archive = Archive::in_a_folder();
+    let right = archive.scratch("backups");
+    std::fs::create_dir(&right).unwrap();
+    check_directions(&archive, right.to_str().unwrap(), "").await;
+    let shown = archive.on_a_terminal("list", "").await;
+    assert!(shown.contains(&format!("try `{}`", right.display())), "{shown}");
+}
+
+#[tokio::test]
+#[ignore = "needs SeaweedFS"]
+async fn a_bucket_without_backups_gives_directions() {
+    let server = testbed::s3::Server::start().await;
+    let archive = Archive::on(&server, "directions").await;
+    check_directions(
+        &archive,
+        "s3://directions/backups",
+        &format!("?endpoint={}", server.endpoint()),
+    )
+    .await;
+}

@@ -5,4 +5,5 @@ pub(crate) mod error;
 pub(crate) mod external_sort;
 pub(crate) mod key;
 pub(crate) mod revision_jump;
+pub(crate) mod scratch_folder;
 pub(crate) mod time;

@@ -1,6 +1,9 @@
 //! What only the crates of this workspace use. It may change in any release.
 
+pub use crate::base::scratch_folder::ScratchFolder;
 pub use crate::inventory::ancestry::branch::{Branch, BranchChoice};
 pub use crate::inventory::ancestry::record::{AncestryWriter, is_recorded};
-pub use crate::inventory::succession::succession_of_settled;
+pub use crate::inventory::origin::verdict_by_origin;
+pub use crate::inventory::succession::{Likeness, Thresholds};
 pub use crate::queries::value_hasher::ValueHasher;
+pub use crate::sources::store::{directions, with_directions};

@@ -1,5 +1,6 @@
 //! Where stored bytes come from. A store, a sidecar and a snapshot file each implement [`ArchiveSource`].
 
+pub(crate) mod elsewhere;
 pub(crate) mod file;
 pub(crate) mod log_listing;
 pub(crate) mod sidecar;

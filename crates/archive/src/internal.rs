@@ -2,3 +2,5 @@
 
 pub use crate::formats::manifest::ancestry::{Ancestry, Revisions};
 pub use crate::formats::manifest::extensions::{Extensions, Field};
+pub use crate::formats::manifest::fingerprints::{Fingerprints, LiveKey};
+pub use crate::stores::whole_bucket::list_whole_bucket;

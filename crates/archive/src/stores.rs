@@ -20,6 +20,7 @@ mod parts;
 mod reading;
 pub mod s3;
 mod scattered;
+pub(crate) mod whole_bucket;
 
 pub use interface::{
     Entry, Hidden, PART, PARTS_IN_FLIGHT, Put, Span, Store, Timeouts, Unfinished, Upload, Uploaded,

@@ -16,7 +16,8 @@ pub(crate) struct DrillArgs {
     #[arg(long, value_name = "TIME", value_parser = input::duration)]
     pub rto: Option<SignedDuration>,
 
-    /// The folder for the temporary data, which needs the size of the database and 256 MiB. Default: TMPDIR
+    /// The folder for the temporary data, which needs the size of the database and 256 MiB. If a drill is killed, the
+    /// next one removes its data. Default: TMPDIR
     #[arg(long, value_name = "DIR")]
     pub work_dir: Option<PathBuf>,
 

@@ -5,7 +5,7 @@ use std::{path::Path, sync::Arc};
 use archive::{store::Keyed, timeline::Moment};
 use archive_reader::{
     Code, FileOptions, FileSource, Reader, RestorePlan, Scope, SidecarSource, StoreSource, Warning,
-    input,
+    input, internal::with_directions,
 };
 use encryption::Keys;
 use sidecar_client::{SidecarClient, SidecarError};
@@ -83,7 +83,8 @@ pub(crate) async fn open(config: &Config) -> Result<Reader, RestoreError> {
             let store = Keyed::new(location.open(input::store_timeouts()?).await?, keys);
             let store = store.skipping_unreadable(|warning| eprintln!("warning: {warning}"));
             let scope = Scope::new(Some(namespace), Some(cluster), uid);
-            Ok(Reader::new(StoreSource::new(Arc::new(store), &location.to_string(), scope)))
+            let source = StoreSource::new(Arc::new(store), &location.to_string(), scope);
+            Ok(Reader::new(with_directions(source)))
         }
         From::File(path) => {
             let mut options = FileOptions::new(None, config.target.or_earlier);

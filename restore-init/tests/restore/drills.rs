@@ -207,3 +207,17 @@ async fn the_report_names_an_invalid_field_of_the_manifest() {
 
     assert!(report.message.contains("ignoring the invalid field lineage"), "{report:?}");
 }
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn the_next_drill_removes_what_a_killed_one_has_left() {
+    let original = Original::start(Version::V3_6).await;
+    let (backup, folder) = (Stored::of(&original).await, tempfile::tempdir().unwrap());
+    let [mut killed, mut next] = [(); 2].map(|()| command(&backup, &original));
+    killed.arg("--work-dir").arg(folder.path()).env("ETCD_FAULT_POINT", "workspace");
+    within("the drill dies", killed.output()).await.unwrap();
+    assert_eq!(std::fs::read_dir(&folder).unwrap().count(), 1);
+
+    run(next.arg("--work-dir").arg(folder.path()), DrillResult::Proven).await;
+    assert_eq!(std::fs::read_dir(&folder).unwrap().count(), 0);
+}

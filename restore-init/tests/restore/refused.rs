@@ -256,3 +256,12 @@ async fn a_command_line_that_cannot_be_used_has_a_code_of_its_own() {
     assert_eq!(ended.code, Some(2));
     assert_eq!(ended.report.unwrap().fault, Some(Fault::Usage));
 }
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_missing_namespace_is_named() {
+    let (backup, target) = (stored().await, Target::new());
+    let program = Program::from(&backup.url(), &target, V).args(["--cluster=quince"]);
+    let message = program.run().await.failed(3, "NoBackup").message;
+    assert!(message.contains("pass `--namespace orchard --cluster quince`"), "{message}");
+}

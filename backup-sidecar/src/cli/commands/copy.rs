@@ -11,6 +11,7 @@ use archive::{
     retention::Policy,
     store::Keyed,
 };
+use archive_reader::internal::with_directions;
 use archive_reader::{ArchiveSource, LaterKind, Reader, Scope, StoreSource, input};
 use jiff::SignedDuration;
 
@@ -65,12 +66,12 @@ pub(super) async fn run(args: CopyArgs) -> anyhow::Result<()> {
     let (first, second) = tokio::try_join!(open_store(&from, keys.clone()), open_store(&to, keys))?;
     let ScopeArgs { namespace, cluster, uid } = &args.scope;
     let scope = Scope::new(namespace.as_deref(), cluster.as_deref(), uid.as_deref());
-    let source = StoreSource::new(Arc::new(first.clone()), "", scope.clone());
+    let source = StoreSource::new(Arc::new(first.clone()), &from.to_string(), scope.clone());
     let (bar, mut done) = (Bar::new("copying", args.json), Summary::default());
     let is_selected = |archive: &ArchivePath| scope.contains(archive);
     let listing = inventory::list_names(&first, &scope.folder()?, &is_selected).await?;
     if listing.archives.is_empty() {
-        bail!("{}; nothing was copied", source.why_empty().await);
+        bail!("{}; nothing was copied", with_directions(source).why_empty().await);
     }
     let skipped = source.skipped_folders();
     done.skipped.extend(skipped.iter().map(|folder| format!("the folder {folder} was not copied")));

@@ -10,14 +10,14 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 use archive::timeline::{Moment, OtherUsers};
+use archive_reader::internal::ScratchFolder;
 use archive_reader::{Code, DatabaseFile, Leased, RestorePlan, Target, input};
 use serde_json::json;
-use tempfile::TempDir;
 
 use crate::error::Usage;
 use crate::flags::args::{ScopeArgs, SourceArgs};
 use crate::reading::moment::{self, ChoiceArgs, announce, blocking};
-use crate::reading::opened::{Opened, private_folder};
+use crate::reading::opened::Opened;
 use crate::terminal::output;
 use crate::terminal::progress::Bar;
 use bump::Bump;
@@ -99,8 +99,8 @@ pub(super) async fn run(args: FetchArgs) -> anyhow::Result<()> {
     let Some(path) = &args.output else {
         return files.map_or(Ok(()), |files| write_files_alone(&args, &plan, &files));
     };
-    let name = path.file_name().unwrap_or_default();
-    let new_folder = || private_folder(&beside(path), name).with_context(|| unwritten(path));
+    let prefix = format!(".{:.40}.", path.file_name().unwrap_or_default().to_string_lossy());
+    let new_folder = || ScratchFolder::new(&beside(path), &prefix).with_context(|| unwritten(path));
     let (mut written, _folder) =
         Box::pin(database(&args, &mut opened, &mut plan, new_folder)).await?;
     check(&args, &opened, &plan)?;
@@ -264,8 +264,8 @@ async fn database(
     args: &FetchArgs,
     opened: &mut Opened,
     plan: &mut RestorePlan,
-    new_folder: impl Fn() -> anyhow::Result<TempDir>,
-) -> anyhow::Result<(DatabaseFile, TempDir)> {
+    new_folder: impl Fn() -> anyhow::Result<ScratchFolder>,
+) -> anyhow::Result<(DatabaseFile, ScratchFolder)> {
     let target = plan.target;
     let may_skip = args.at_or_last_backup.is_some()
         && target.backup.is_none()

@@ -1,6 +1,6 @@
 //! `list`: prints the backups.
 
-use archive_reader::{Backup, Range};
+use archive_reader::{Backup, Range, internal::directions};
 
 use crate::flags::args::{ScopeArgs, StoreArgs};
 use crate::reading::opened::OpenStore;
@@ -37,7 +37,14 @@ pub(super) async fn run(args: ListArgs) -> anyhow::Result<()> {
     let ranges = inventory.restorable();
     drop(bar);
     if catalog.backups.is_empty() {
-        output::remark(format!("no backups in {}", opened.store.name()));
+        // Scripts do not get the remark, so they need not wait for the search.
+        let advice = if output::is_terminal() { directions(&opened.source).await } else { None };
+        let advice = advice.map(|it| format!("; {it}"));
+        output::remark(format!(
+            "no backups in {}{}",
+            opened.store.name(),
+            advice.unwrap_or_default()
+        ));
         return Ok(());
     }
     print_ranges(&ranges)?;

@@ -18,9 +18,11 @@ use archive::{
 use async_trait::async_trait;
 use jiff::Timestamp;
 
-use super::{ArchiveSource, Row};
+use super::{ArchiveSource, Row, elsewhere};
 use crate::base::cluster_name::{is_namesake, one_cluster};
 use crate::base::time::now;
+
+const MAX_DIRECTIONS: usize = 5;
 
 /// Selects archives. `None` matches every value.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -77,12 +79,13 @@ pub struct StoreSource {
     store: Arc<dyn Store>,
     url: String,
     scope: Scope,
+    gives_directions: bool,
 }
 
 impl StoreSource {
     /// `url` is the URL of `store`.
     pub fn new(store: Arc<dyn Store>, url: &str, scope: Scope) -> Self {
-        Self { store, url: url.to_owned(), scope }
+        Self { store, url: url.to_owned(), scope, gives_directions: false }
     }
 
     /// A sentence about the backups that delete markers hide, if there are any.
@@ -116,6 +119,39 @@ impl StoreSource {
         };
         Ok(archives.first().map(|one| scope(one).folder()).transpose()?)
     }
+}
+
+/// Makes a source without backups give [`directions`]. This is only for commands: a sidecar must not name the other
+/// clusters of a shared store to its clients.
+pub fn with_directions(source: StoreSource) -> StoreSource {
+    StoreSource { gives_directions: true, ..source }
+}
+
+/// For a source without backups: the flags or the store with which there are some.
+pub async fn directions(source: &StoreSource) -> Option<String> {
+    let StoreSource { store, url, scope, .. } = source;
+    let mut archives = elsewhere::archives(&**store).await;
+    archives.retain(|archive| !scope.contains(archive));
+    let has_name = |archive: &ArchivePath| scope.cluster.as_deref() == Some(archive.cluster());
+    if archives.iter().any(has_name) {
+        archives.retain(has_name);
+    }
+    let flags = |archive: &ArchivePath| {
+        let uid =
+            scope.uid.as_ref().map(|_| format!(" --uid {}", archive.uid())).unwrap_or_default();
+        format!("--namespace {} --cluster {}{uid}", archive.namespace(), archive.cluster())
+    };
+    if let Some(flags) = alternatives(&archives.iter().map(flags).collect()) {
+        return Some(format!("to select what it does hold, pass {flags}"));
+    }
+    let stores = alternatives(&elsewhere::stores(&**store, url).await)?;
+    Some(format!("the store is the folder that contains {VERSION}, so try {stores}"))
+}
+
+fn alternatives(all: &BTreeSet<String>) -> Option<String> {
+    let shown: Vec<_> = all.iter().take(MAX_DIRECTIONS).map(|it| format!("`{it}`")).collect();
+    let more = if all.len() > shown.len() { ", among others" } else { "" };
+    (!all.is_empty()).then(|| format!("{}{more}", shown.join(" or ")))
 }
 
 #[async_trait]
@@ -190,7 +226,11 @@ impl ArchiveSource for StoreSource {
             );
         }
         let check = || "check the store's URL, --namespace, --cluster and --uid".to_owned();
-        let advice = self.hidden().await.unwrap_or_else(check);
+        let advice = match self.hidden().await {
+            None if self.gives_directions => directions(self).await,
+            hidden => hidden,
+        };
+        let advice = advice.unwrap_or_else(check);
         format!("{} holds no backup{of}{uid}; {advice}", self.name())
     }
 

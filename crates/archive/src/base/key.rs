@@ -18,6 +18,11 @@ const LONGEST_KEY: usize = 700;
 pub struct Key(String);
 
 impl Key {
+    /// The top folder of a bucket's store. It is valid only for listing.
+    pub(crate) fn top() -> Self {
+        Self(String::new())
+    }
+
     /// The key as a text.
     pub fn as_str(&self) -> &str {
         &self.0

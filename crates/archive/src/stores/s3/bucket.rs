@@ -77,6 +77,12 @@ impl S3 {
         }
     }
 
+    /// What the paths of all objects in a folder begin with.
+    pub(super) fn folder_path(&self, folder: &Key) -> String {
+        let path = self.path(folder);
+        if *folder == Key::top() { path } else { format!("{path}/") }
+    }
+
     pub(super) fn key_of(&self, path: &str) -> Option<Key> {
         let key = match &self.prefix {
             Some(prefix) => path.strip_prefix(prefix.as_str())?.strip_prefix('/')?,

@@ -29,8 +29,7 @@ impl S3 {
     async fn page(&self, folder: &Key, token: &str) -> Result<(Vec<Entry>, Option<String>)> {
         let token_or_none = Some(token.to_owned()).filter(|token| !token.is_empty());
         let list = self.client()?.list_objects_v2().bucket(&*self.bucket);
-        let list =
-            list.prefix(format!("{}/", self.path(folder))).set_continuation_token(token_or_none);
+        let list = list.prefix(self.folder_path(folder)).set_continuation_token(token_or_none);
         let page = self.call(Call::LIST, folder, || list.clone().send()).await?;
         let entry = |object: &aws_sdk_s3::types::Object| {
             let size = u64::try_from(object.size().unwrap_or_default()).ok()?;
@@ -172,7 +171,7 @@ impl Store for S3 {
         let (mut found, mut after) = (Vec::new(), (None, None));
         loop {
             let list = self.client()?.list_multipart_uploads().bucket(&*self.bucket);
-            let list = list.prefix(format!("{}/", self.path(folder)));
+            let list = list.prefix(self.folder_path(folder));
             let list = list.set_key_marker(after.0).set_upload_id_marker(after.1);
             let page = self.call(Call::LIST_UPLOADS, folder, || list.clone().send()).await?;
             found.extend(page.uploads().iter().filter_map(|upload| {
