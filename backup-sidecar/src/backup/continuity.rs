@@ -7,7 +7,7 @@ use anyhow::Result;
 use api::internal::Progress;
 use archive::{
     digest::Digest,
-    internal::Extensions,
+    internal::{Extensions, Field, Fingerprints, LiveKey},
     layout::{ArchivePath, OUTSIDE_KUBERNETES},
     log::RunInfo,
     manifest::{Manifest, Reason},
@@ -18,6 +18,7 @@ use encryption::KeyId;
 use etcd::{Error, Fingerprint, MemberId};
 
 use super::compare::readable;
+use super::fingerprints::{SampledKeys, contradict};
 use crate::cluster_archive::both::CopyArchive;
 use crate::members::source::ReachableMember;
 
@@ -30,6 +31,7 @@ pub(super) struct NewBackup<'a> {
     pub(super) archive: &'a ArchivePath,
     pub(super) manifest: &'a Manifest,
     pub(super) source: &'a ReachableMember,
+    pub(super) sampled_keys: &'a SampledKeys,
     /// The second store.
     pub(super) copy: Option<&'a CopyArchive>,
     pub(super) has_operator: bool,
@@ -56,7 +58,8 @@ impl NewBackup<'_> {
         let has_broken = !self.has_id_of(previous)
             || !self.is_managed() && has_lost_majority(&voters(previous), &voters(self.manifest))
             || self.is_behind(previous).await?
-            || self.is_sampled() && has_other_keys(&**self.store, self.source, previous).await?;
+            || self.is_sampled() && has_other_keys(&**self.store, self.source, previous).await?
+            || self.contradicts(previous).await?;
         Ok(!has_broken && !self.has_log_restarted_since(previous, &extensions, stored).await?)
     }
 
@@ -100,6 +103,36 @@ impl NewBackup<'_> {
 
     fn is_sampled(&self) -> bool {
         !self.is_managed() && !self.may_lack_quorum()
+    }
+
+    /// `None` if the backup is not sampled, or if etcd refuses the reads.
+    pub(super) async fn live_keys(&self) -> Result<Option<&[LiveKey]>> {
+        if !self.is_sampled() {
+            return Ok(None);
+        }
+        Ok(answer(self.sampled_keys.live(&self.source.client, self.manifest.revision).await)?)
+    }
+
+    async fn contradicts(&self, previous: &Manifest) -> Result<bool> {
+        // Another process has taken it during this backup, so it may lack keys that this one has.
+        if previous.revision > self.manifest.revision {
+            return Ok(false);
+        }
+        let Some(live) = self.live_keys().await? else { return Ok(false) };
+        let mut keys = live.to_vec();
+        if self.manifest.compact_revision <= previous.revision {
+            let replaced =
+                self.sampled_keys.replaced_since(&self.source.client, live, previous.revision);
+            let replaced = answer(replaced.await)?;
+            keys.extend(replaced.unwrap_or_default());
+        }
+        Ok(contradict(&**self.store, previous, &keys))
+    }
+
+    /// The fingerprints for this backup's manifest. If etcd has not answered, its lineage is provisional.
+    pub(super) async fn fingerprints(&self) -> Field<Fingerprints> {
+        let Ok(Some(live)) = self.live_keys().await else { return Field::Absent };
+        self.sampled_keys.fingerprints(&**self.store, live).map_or(Field::Absent, Field::Valid)
     }
 
     /// The [`sample`] for this backup's manifest.

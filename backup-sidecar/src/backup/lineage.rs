@@ -26,9 +26,10 @@ impl NewBackup<'_> {
     pub(super) async fn lineage(&self, before: Option<&Listing>) -> Lineage {
         let limit = if self.may_lack_quorum() { TIMEOUT_WITHOUT_QUORUM } else { TIMEOUT };
         let mut lineage = Lineage::first(self.manifest.id);
-        let searched = timeout(limit, Box::pin(self.search(before, &mut lineage))).await;
+        let searching = timeout(limit, Box::pin(self.search(before, &mut lineage)));
+        let (live_keys, searched) = tokio::join!(self.live_keys(), searching);
         let searched = searched.context("timed out reading the earlier backups").flatten();
-        let sample = self.sample().await;
+        let sample = live_keys.and(self.sample().await);
         if sample.is_err() && !lineage.is_provisional && lineage.began != self.manifest.id {
             // The next backup appends the record that this one has copied, which would list each history twice.
             lineage = Lineage::first(self.manifest.id);

@@ -5,23 +5,23 @@
 
 mod probe;
 
-use std::os::unix::fs::PermissionsExt;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::Context;
+use anyhow::{Context, anyhow};
 use api::standalone::UNRELATED_ETCD;
 use archive::{
     catalogue,
     internal::Extensions,
     layout::{ArchivePath, OUTSIDE_KUBERNETES},
-    lineage::{Marker, Verdict},
+    lineage::{Lineage, Marker, Verdict},
     manifest::Manifest,
     store::Store,
     timeline::Moment,
 };
-use archive_reader::internal::succession_of_settled;
-use archive_reader::{Backup, Inventory, Reader, Sample, Target, last_taken, succession};
+use archive_reader::internal::{Likeness, ScratchFolder, Thresholds, verdict_by_origin};
+use archive_reader::{Backup, Inventory, Reader, Sample, Target, last_taken};
 use tokio::time::timeout;
 
 use super::earlier;
@@ -67,7 +67,7 @@ impl Review<'_> {
         let oldest = inventory.unsettled(&newcomer).pop()?;
         let failure = failure.map(|error| format!(" (comparing them has failed: {error:#})"));
         let message = format!(
-            "this etcd {oldest}{}, and `latest` now means its data. To get the earlier data, run \
+            "this etcd {oldest}{}, and `latest` now selects the new etcd. To get the earlier data, run \
              `etcd-backup-sidecar fetch --cluster {} {} --strict -o earlier.db` on {}, with its --store and any \
              --key-file. If this etcd is the right one, pass --accept-uid {name} (in the chart, set acceptUid)",
             failure.unwrap_or_default(),
@@ -97,6 +97,7 @@ impl Review<'_> {
         is_accepted: bool,
     ) -> anyhow::Result<()> {
         let mut lineage = inventory.lineage(newcomer);
+        let mut comparisons = Comparisons::new(self, inventory, newcomer);
         let mut outcome = Ok(());
         for (index, earlier) in lineage.earlier.clone().into_iter().enumerate() {
             if inventory.unsettled(newcomer).is_empty() {
@@ -104,10 +105,8 @@ impl Review<'_> {
             }
             let verdict = match inventory.last_of(newcomer, &earlier.uid, earlier.backup) {
                 _ if is_accepted => Ok(Verdict::Accepted),
-                Some(last) if earlier.verdict.is_none() => {
-                    let comparing = Box::pin(self.compare(last, earlier.is_settled, newcomer));
-                    let compared = timeout(COMPARISON_TIMEOUT, comparing);
-                    compared.await.context("timed out reading the backups").flatten()
+                Some(_) if earlier.verdict.is_none() => {
+                    Box::pin(comparisons.verdict(&lineage, index)).await
                 }
                 _ => continue,
             };
@@ -131,15 +130,14 @@ impl Review<'_> {
         earlier: &Backup,
         is_settled: bool,
         newcomer: &Backup,
-    ) -> anyhow::Result<Verdict> {
+    ) -> anyhow::Result<Likeness> {
         let old = catalogue::read(&**self.store, &earlier.archive, earlier.id).await?.manifest;
         let new = catalogue::read(&**self.store, &newcomer.archive, newcomer.id).await?.manifest;
         // This comes first, so that a lasting refusal does not cost two downloads at each retry.
         let is_still_served = Box::pin(probe::is_still_served(self.members, &old, &new)).await?;
         let earlier = self.read(earlier, Some(Moment::Latest)).await?;
         let newcomer = self.read(newcomer, None).await?;
-        let decide = if is_settled { succession_of_settled } else { succession };
-        Ok(decide(&earlier, &newcomer, is_still_served))
+        Ok(Thresholds::default().compare(&earlier, &newcomer, is_still_served, is_settled))
     }
 
     async fn read(&self, backup: &Backup, moment: Option<Moment>) -> anyhow::Result<Sample> {
@@ -147,10 +145,71 @@ impl Review<'_> {
         let mut target = Target::new(Some(backup.id), moment);
         target.or_earlier = true;
         let mut plan = Box::pin(reader.plan(target)).await?;
-        let folder =
-            tempfile::Builder::new().permissions(PermissionsExt::from_mode(0o700)).tempdir();
-        let folder =
-            folder.context("cannot create a temporary folder; set TMPDIR to a writable folder")?;
+        let folder = ScratchFolder::in_tmpdir()
+            .context("cannot create a temporary folder; set TMPDIR to a writable folder")?;
         Ok(reader.sample(&mut plan, folder.path()).await?)
+    }
+}
+
+/// Compares a newcomer with each earlier history at most once. Histories are identified by their place in its lineage.
+struct Comparisons<'a> {
+    review: &'a Review<'a>,
+    newcomer: &'a Backup,
+    last_backups: BTreeMap<usize, Arc<Backup>>,
+    /// The histories that were reported as unrelated, unless the user has accepted a later one.
+    reported: BTreeSet<usize>,
+    results: BTreeMap<usize, Result<Likeness, String>>,
+}
+
+impl<'a> Comparisons<'a> {
+    fn new(review: &'a Review<'a>, inventory: &Inventory, newcomer: &'a Backup) -> Self {
+        let (mut last_backups, mut reported) = (BTreeMap::new(), BTreeSet::new());
+        let mut is_accepted = false;
+        for (index, earlier) in inventory.lineage(newcomer).earlier.iter().enumerate() {
+            let Some(last) = inventory.last_of(newcomer, &earlier.uid, earlier.backup) else {
+                continue;
+            };
+            let before = inventory.lineage(last).earlier;
+            is_accepted |= before.iter().any(|it| it.verdict == Some(Verdict::Accepted));
+            if !is_accepted && !inventory.unsettled(last).is_empty() {
+                reported.insert(index);
+            }
+            last_backups.insert(index, last.clone());
+        }
+        Self { review, newcomer, last_backups, reported, results: BTreeMap::new() }
+    }
+
+    async fn verdict(&mut self, lineage: &Lineage, index: usize) -> anyhow::Result<Verdict> {
+        let own = self.likeness(lineage, index).await?;
+        if own.verdict != Verdict::Restored || self.reported.is_empty() {
+            return Ok(own.verdict);
+        }
+        let is_open = lineage.earlier.get(index).is_some_and(|it| !it.is_settled);
+        let has_data_back = is_open && own.has_values;
+        let mut all = BTreeMap::new();
+        for other in 0..lineage.earlier.len() {
+            match self.likeness(lineage, other).await {
+                Ok(likeness) => all.extend([(other, likeness)]),
+                // The newcomer may have been restored from that one.
+                Err(error) if self.reported.contains(&other) && !has_data_back => {
+                    return Err(error);
+                }
+                Err(_) => {}
+            }
+        }
+        Ok(verdict_by_origin(lineage, index, &all, &self.reported))
+    }
+
+    async fn likeness(&mut self, lineage: &Lineage, index: usize) -> anyhow::Result<Likeness> {
+        if let Some(known) = self.results.get(&index) {
+            return known.clone().map_err(|error| anyhow!(error));
+        }
+        let last = self.last_backups.get(&index).context("its backups were deleted")?;
+        let is_settled = lineage.earlier.get(index).is_some_and(|it| it.is_settled);
+        let comparing = Box::pin(self.review.compare(last, is_settled, self.newcomer));
+        let result = timeout(COMPARISON_TIMEOUT, comparing).await;
+        let result = result.context("timed out reading the backups").flatten();
+        self.results.insert(index, result.as_ref().copied().map_err(|error| format!("{error:#}")));
+        result
     }
 }

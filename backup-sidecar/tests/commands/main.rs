@@ -18,6 +18,7 @@ mod brought_files;
 mod bumping;
 mod copies;
 mod damage;
+mod emptied;
 mod encrypted;
 mod errors;
 mod exact;

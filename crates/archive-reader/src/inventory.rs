@@ -12,6 +12,7 @@ mod histories;
 mod items;
 pub(crate) mod later_data;
 mod log_needs;
+pub(crate) mod origin;
 pub(crate) mod range;
 mod restorable;
 mod retention;

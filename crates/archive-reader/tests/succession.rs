@@ -3,7 +3,7 @@
 use archive::layout::BackupId;
 use archive::lineage::Lineage;
 use archive::lineage::Verdict::{self, Accepted, Concurrent, Empty, Restored, Unrelated};
-use archive_reader::internal::succession_of_settled;
+use archive_reader::internal::Thresholds;
 use archive_reader::{Sample, succession};
 use jiff::Timestamp;
 use proptest::prelude::*;
@@ -89,12 +89,20 @@ fn named_situations() {
             past().put(20..99, "b"),
             Unrelated,
         ),
-        ("a reverted volume", past().put(10..40, "new"), past().put([3], "x"), Restored),
+        ("seeded again, after edits", past().put(0..30, "new"), past(), Unrelated),
+        (
+            "edits beyond the sample",
+            past().put([0; 10_000], "a").put(0..20, "b"),
+            past(),
+            Unrelated,
+        ),
+        ("run on, and mostly overwritten", past(), past().put(1..20, "new").compacted(), Restored),
+        ("a reverted volume", past().put(15..30, "new"), past().put([3], "x"), Restored),
         ("reverted far, after a long history", long().put(20..250, "a"), long(), Restored),
         ("restored to the first start", past().put(20..250, "a"), past().raised(), Restored),
         ("a raised revision", present(), past().raised().put([3], "x"), Restored),
         ("a later snapshot than ours", past(), present().compacted(), Restored),
-        ("an older snapshot than ours", past().put(10..40, "new").compacted(), past(), Restored),
+        ("an older snapshot than ours", past().put(15..30, "new").compacted(), past(), Restored),
         ("all overwritten since", past().put(0..20, "new").compacted(), past().raised(), Restored),
         (
             "the same names anew",
@@ -120,7 +128,9 @@ fn a_settled_history_is_succeeded_only_with_a_sign_of_a_restore() {
         ("a reverted volume", long(), long(), Restored),
         ("nothing to lose", empty(), short(), Empty),
     ] {
-        let verdict = succession_of_settled(&settled.sample(), &newcomer.sample(), false);
+        let verdict = Thresholds::default()
+            .compare(&settled.sample(), &newcomer.sample(), false, true)
+            .verdict;
         assert_eq!(verdict, expected, "{name}");
     }
 }
@@ -164,11 +174,12 @@ fn maybe_compacted(etcd: Etcd, compacts: bool) -> Etcd {
 
 proptest! {
     #[test]
-    fn a_restore_succeeds_if_it_shows_or_keeps_half_of_the_keys(shared in keys(), undone in keys(), new in keys(), compacts: [bool; 2]) {
+    fn a_restore_succeeds_if_it_shows_or_keeps_half_of_the_values(shared in keys(), undone in keys(), new in keys(), compacts: [bool; 2]) {
         let point = empty().put(shared, "shared");
         let earlier = point.clone().put(undone, "undone");
         // Without a sign of the restore, it looks like a first start.
-        let reverted = if 2 * point.sample().keys < earlier.sample().keys { Unrelated } else { Restored };
+        let kept = earlier.clone().compacted().records.iter().filter(|it| it.value == b"shared").count();
+        let reverted = if 2 * (kept as u64) < earlier.sample().keys { Unrelated } else { Restored };
         prop_assert_eq!(verdict(&earlier, &point.clone().put(new.clone(), "new")), reverted);
         let raised = maybe_compacted(point.raised().put(new, "new"), compacts[0]);
         prop_assert_eq!(verdict(&maybe_compacted(earlier, compacts[1]), &raised), Restored);

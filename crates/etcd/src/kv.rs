@@ -82,6 +82,18 @@ impl MemberClient {
     }
 }
 
+/// Like [`MemberClient::get_at`], but the member does not ask the leader, and may leave out the value.
+pub async fn read_locally(
+    member: &MemberClient,
+    key: &[u8],
+    revision: i64,
+    with_value: bool,
+) -> Result<Option<KeyValue>, Error> {
+    let options = GetOptions::new().with_revision(revision).with_serializable();
+    let options = if with_value { options } else { options.with_keys_only() };
+    Ok(take_keys(&mut member.read_keys(key, options, MAX_ANSWER_SIZE).await?).pop())
+}
+
 pub(crate) fn take_keys(answer: &mut GetResponse) -> Vec<KeyValue> {
     let keys = answer.take_kvs().into_iter().map(|kv| {
         let (create_revision, mod_revision) = (kv.create_revision(), kv.mod_revision());

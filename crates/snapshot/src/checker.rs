@@ -21,7 +21,7 @@ mod spread;
 pub(crate) mod structure;
 mod tree;
 
-use crate::{contents::Details, error::Result, hasher::Hasher};
+use crate::{contents::Details, error::Result, hasher::Hasher, key_sample::KeySample};
 pub use structure::Checked;
 use structure::{DIGEST, Structure};
 
@@ -63,4 +63,16 @@ impl Checker {
     pub fn memory(&self) -> usize {
         self.structure.memory()
     }
+}
+
+/// A checker that also samples up to `capacity` keys.
+pub fn sampling_checker(capacity: usize) -> Checker {
+    let mut checker = Checker::new();
+    checker.structure.sample = KeySample::new(capacity);
+    checker
+}
+
+/// The sample of a [`sampling_checker`], after the last byte.
+pub fn take_key_sample(checker: &mut Checker) -> KeySample {
+    checker.structure.take_sample()
 }

@@ -32,6 +32,7 @@ mod file;
 mod hasher;
 #[doc(hidden)]
 pub mod internal;
+mod key_sample;
 mod layout;
 mod meta;
 mod revision;

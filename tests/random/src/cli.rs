@@ -16,6 +16,7 @@
 //! | `Advertised` | What `list` shows can be read, unless damage has not been verified yet |
 //! | `Available` | A command refuses only for a cause in the manual. An unreadable object stops nothing else, reading needs no write access, and deleting needs no space |
 //! | `Retained` | Retention keeps the newest state, kept backups and the change log within `--keep`, whichever keys it has |
+//! | `Protected` | After a backup of an etcd that was emptied and seeded again, or of a restore of that etcd, `fetch` warns |
 //! | `Unchanged` | A refused command changes no data, and only retention removes any |
 //! | `Whole` | After exit code 0 without a warning, a backup or copy is complete, `verify` has missed no damage, and a member's `CORRUPT` alarm is still raised |
 //! | `Access` | Users come from the backup, encrypted files contain no value, and encryption does not end silently |
@@ -111,6 +112,7 @@ mod reads;
 mod restores;
 mod retention;
 mod secrets;
+mod seeding;
 mod selection;
 pub mod service;
 mod snapshot_files;
@@ -221,6 +223,7 @@ async fn perform(world: &mut World, operation: &Operation) -> Result<bool> {
         Operation::Write { count, salt } => world.write(count, salt).await,
         Operation::EndLease { of, has_successor } => world.end_lease(of, has_successor).await,
         Operation::Compact => world.compact().await,
+        Operation::Seed => world.seed().await,
         Operation::AddUser => world.add_user().await,
         Operation::Upgrade => world.upgrade().await,
         Operation::Replace { same_id } => world.replace(same_id).await,

@@ -33,7 +33,7 @@ const ALWAYS: [Kind; 5] = [
 ];
 
 /// Each seed enables about a third of these groups, so that rare operations meet often.
-const GROUPS: [&[Kind]; 19] = [
+const GROUPS: [&[Kind]; 20] = [
     &[(3, |_| Operation::Compact), (1, |_| Operation::AddUser), (1, |_| Operation::Upgrade)],
     &[(2, |it| Operation::Replace { same_id: it.one_in(3) }), (3, |_| Operation::Resume)],
     &[(5, Generator::save_snapshot), (4, Generator::restore), (1, |_| Operation::Import)],
@@ -53,6 +53,7 @@ const GROUPS: [&[Kind]; 19] = [
     &[(4, Generator::get_secret), (1, Generator::create_objects), (2, Generator::usage)],
     &[(4, Generator::fetch_bumped), (2, Generator::roll_back)],
     &[(4, Generator::undo_end_of_lease)],
+    &[(2, Generator::seed_again)],
 ];
 
 const WITH_LOG: [Kind; 2] =
@@ -249,6 +250,27 @@ impl Generator {
         }
         let writes = self.pick(&[0, 0, 0, 1, 6]);
         Operation::RollBack { index: self.back(), same_id: !self.one_in(3), writes }
+    }
+
+    /// A seeded etcd is emptied and seeded again. It may pass the earlier revision and compact it, or be restored.
+    fn seed_again(&mut self) -> Operation {
+        for count in [1, self.pick(&[0, 6])] {
+            let write = Operation::Write { count, salt: self.rng.u16(..) };
+            self.operations.extend([Operation::Replace { same_id: true }, Operation::Seed, write]);
+            self.operations.extend(self.rng.bool().then_some(Operation::Compact));
+            let backup = self.back_up();
+            self.operations.push(backup);
+        }
+        if self.rng.bool() {
+            return self.prune();
+        }
+        self.operations.push(Operation::FetchBumped {
+            request: Request::default(),
+            bump: Bump::Auto,
+            takes_over: true,
+            same_id: self.rng.bool(),
+        });
+        self.back_up()
     }
 
     fn fetch_bumped(&mut self) -> Operation {

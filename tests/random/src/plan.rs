@@ -60,6 +60,8 @@ pub enum Operation {
         has_successor: bool,
     },
     Compact,
+    /// An application writes its first keys into a new etcd. One of them is the same each time.
+    Seed,
     AddUser,
     Upgrade,
     /// An empty etcd takes the place of the running one.
@@ -505,6 +507,7 @@ impl Operation {
             Self::Write { .. }
                 | Self::EndLease { .. }
                 | Self::Compact
+                | Self::Seed
                 | Self::AddUser
                 | Self::Upgrade
                 | Self::Replace { .. }

@@ -2,7 +2,10 @@
 
 use archive::digest::Digest;
 use bytes::Bytes;
-use snapshot::{Checker, Hasher};
+use snapshot::{
+    Hasher,
+    internal::{sampling_checker, take_key_sample},
+};
 use tokio::{
     sync::mpsc,
     task::{JoinHandle, spawn_blocking},
@@ -12,6 +15,8 @@ use super::streamed::Streamed;
 
 /// Each has at most 1 MiB.
 const MAX_WAITING: usize = 2;
+/// Each one costs a read from etcd and a line in the manifest.
+const SAMPLED_KEYS: usize = 48;
 
 /// Sends bytes to the thread.
 #[derive(Clone)]
@@ -43,7 +48,8 @@ impl Check {
 }
 
 fn run(mut arriving: mpsc::Receiver<Passing>) -> Result<Streamed, snapshot::Error> {
-    let (mut checker, mut stored_size, mut stored) = (Checker::new(), 0_u64, Hasher::new());
+    let (mut checker, mut stored_size, mut stored) =
+        (sampling_checker(SAMPLED_KEYS), 0_u64, Hasher::new());
     while let Some(passing) = arriving.blocking_recv() {
         match passing {
             Passing::Raw(bytes) => checker.push(&bytes)?,
@@ -54,10 +60,12 @@ fn run(mut arriving: mpsc::Receiver<Passing>) -> Result<Streamed, snapshot::Erro
             }
         }
     }
+    let key_sample = take_key_sample(&mut checker);
     let (found, details) = checker.finish_with_details()?;
     Ok(Streamed {
         checked: found,
         auth_revision: details.auth_revision,
+        key_sample,
         stored_size,
         stored_sha256: Digest::from(stored),
     })

@@ -1,13 +1,14 @@
 //! The result of the pipeline.
 
 use archive::{digest::Digest, encoding::Encoding, manifest::Manifest};
-use snapshot::Checked;
+use snapshot::{Checked, internal::KeySample};
 
 /// A complete snapshot that was checked and uploaded.
 #[derive(Debug)]
 pub(crate) struct Streamed {
     pub checked: Checked,
     pub auth_revision: Option<u64>,
+    pub key_sample: KeySample,
     pub stored_size: u64,
     pub stored_sha256: Digest,
 }

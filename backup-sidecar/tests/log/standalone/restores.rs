@@ -12,9 +12,16 @@ use crate::{
     scene::Scene,
 };
 
-/// A snapshot at revision 2, and an etcd at revision 5.
-async fn with_undone_writes() -> Scene {
+/// Without this key, a rollback of `/fig` would lose every value, and count as an unrelated etcd.
+async fn with_a_lasting_key() -> Scene {
     let scene = Scene::new().await;
+    scene.client.put(b"/lasting", b"unchanged").await.unwrap();
+    scene
+}
+
+/// A snapshot at revision 3, and an etcd at revision 6.
+async fn with_undone_writes() -> Scene {
+    let scene = with_a_lasting_key().await;
     scene.put("saved").await;
     save(&scene);
     for _ in 0..3 {
@@ -23,7 +30,7 @@ async fn with_undone_writes() -> Scene {
     scene
 }
 
-/// Restores revision 2 and writes revision 3, while the process sees nothing.
+/// Restores revision 3 and writes revision 4, while the process sees nothing.
 async fn restore(scene: &mut Scene, running: &Standalone, flags: &[&str]) {
     running.process.signal("STOP");
     restore_saved(scene, flags).await;
@@ -246,7 +253,7 @@ async fn after_the_first_store_is_lost_a_restore_is_still_the_latest_in_the_copy
 
 /// As when the machine is reverted to a snapshot. Returns the copy too, whose log alone shows the abandoned writes.
 async fn reverted_with_the_first_store(is_store_lost: bool) -> (Scene, Archive) {
-    let mut scene = Scene::new().await;
+    let mut scene = with_a_lasting_key().await;
     let (copy, reverted) = (Archive::in_a_folder(), Archive::in_a_folder());
     let flags = ["--copy-to", copy.url()];
     let running = Standalone::start(&scene, WITH_LOG, &flags).await;

@@ -23,6 +23,7 @@ use crate::{
 
 pub(crate) mod ancestry;
 pub(crate) mod extensions;
+pub(crate) mod fingerprints;
 pub(crate) mod follows;
 mod parse;
 

@@ -14,6 +14,7 @@ use crate::{
     alarm::alarm,
     error::Flaw,
     facts::NAMES,
+    key_sample::KeySample,
     layout::{Bucket, Slot, Slots, inline_slots},
     revision::Revision,
     varint::{put, put_size, put_text},
@@ -53,7 +54,13 @@ impl Content {
     }
 
     /// Takes a bucket, with its entries if the bucket is inline.
-    pub(super) fn bucket(&mut self, slot: Slot, name: &[u8], value: &[u8]) -> Result<(), Flaw> {
+    pub(super) fn bucket(
+        &mut self,
+        slot: Slot,
+        name: &[u8],
+        value: &[u8],
+        sample: &mut KeySample,
+    ) -> Result<(), Flaw> {
         let flawed = Flaw::Bucket(slot.index);
         match Bucket::of(value).ok_or(flawed)? {
             Bucket::Tree(root) => {
@@ -64,7 +71,7 @@ impl Content {
             Bucket::Inline(page) => {
                 let slots = inline_slots(page).ok_or(flawed)?;
                 let run = if name == b"key" && slots.clone().next().is_some() {
-                    Some(records(slots.clone(), page).ok().flatten().ok_or(flawed)?)
+                    Some(records(slots.clone(), page, sample).ok().flatten().ok_or(flawed)?)
                 } else {
                     None
                 };

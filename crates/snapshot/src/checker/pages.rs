@@ -15,6 +15,7 @@ use super::{
 };
 use crate::{
     error::{Error, Flaw, Result},
+    key_sample::KeySample,
     layout::{Header, Kind, Slots},
     revision::Revision,
 };
@@ -27,6 +28,7 @@ const BASE_MEMORY: usize = 4 << 20;
 pub(super) struct Pages {
     pub(super) notes: Notes,
     pub(super) shared: Shared,
+    pub(super) sample: KeySample,
     families: Families,
     spread: OverflowPages,
     content: Content,
@@ -39,8 +41,8 @@ pub(super) struct Pages {
 }
 
 impl Pages {
-    pub(super) fn new(page_size: usize, total: u32) -> Self {
-        Self { page_size, total, ..Self::default() }
+    pub(super) fn new(page_size: usize, total: u32, sample: KeySample) -> Self {
+        Self { sample, page_size, total, ..Self::default() }
     }
 
     pub(super) fn seen(&self) -> u32 {
@@ -57,7 +59,7 @@ impl Pages {
         }
         if !self.spread.is_empty() {
             let mut spread = std::mem::take(&mut self.spread);
-            for whole in spread.push(bytes) {
+            for whole in spread.push(bytes, &mut self.sample) {
                 self.note_whole(whole.page, whole.header, &whole.bytes)?;
             }
             for (page, overflow, result) in spread.records() {
@@ -136,7 +138,7 @@ impl Pages {
 
     fn leaf(&mut self, page: u32, header: Header, bytes: &[u8]) -> Result<Option<Flaw>> {
         let slots = Slots::new(bytes, Kind::Leaf, header.count, bytes.len());
-        match slots.and_then(|slots| records(slots, bytes)) {
+        match slots.and_then(|slots| records(slots, bytes, &mut self.sample)) {
             Ok(Some(run)) => {
                 return self.note_records(page, header.overflow, Ok(run)).map(|()| None);
             }
@@ -157,7 +159,8 @@ impl Pages {
     ) -> Result<Option<Flaw>> {
         self.content.clear();
         let mut leaf = Leaf { entries: header.count, ..Leaf::default() };
-        if let Err(flaw) = read_other(header, bytes, &mut self.content, &mut leaf) {
+        if let Err(flaw) = read_other(header, bytes, &mut self.content, &mut self.sample, &mut leaf)
+        {
             return Ok(Some(flaw));
         }
         leaf.flaw = record.or(leaf.flaw);
@@ -254,6 +257,7 @@ fn read_other(
     header: Header,
     bytes: &[u8],
     content: &mut Content,
+    sample: &mut KeySample,
     leaf: &mut Leaf,
 ) -> Result<(), Flaw> {
     let mut last: &[u8] = &[];
@@ -272,7 +276,7 @@ fn read_other(
             return Err(Flaw::Misfit(slot.index));
         }
         if slot.is_bucket {
-            content.bucket(slot, key, value)?;
+            content.bucket(slot, key, value, sample)?;
         } else {
             content.entry(key, value);
         }

@@ -6,12 +6,17 @@ use super::{
 };
 use crate::{
     error::Flaw,
+    key_sample::KeySample,
     layout::{Slot, Slots},
     revision::Revision,
 };
 
 /// The records of a leaf; `None` if its first key is no revision.
-pub(super) fn records(slots: Slots<'_>, bytes: &[u8]) -> Result<Option<Run>, Flaw> {
+pub(super) fn records(
+    slots: Slots<'_>,
+    bytes: &[u8],
+    sample: &mut KeySample,
+) -> Result<Option<Run>, Flaw> {
     let mut run = Run::new(bytes.len());
     for slot in slots {
         let slot = slot?;
@@ -25,6 +30,7 @@ pub(super) fn records(slots: Slots<'_>, bytes: &[u8]) -> Result<Option<Run>, Fla
         let mut scan = Scan::new(revision, is_deletion, value.len());
         let change = scan_whole(&mut scan, value).ok_or(Flaw::Record(slot.index))?;
         run.add(revision, change);
+        sample.add_record(value, value.len());
     }
     Ok((run.records > 0).then_some(run))
 }

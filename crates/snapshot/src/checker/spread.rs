@@ -9,6 +9,7 @@ use super::{
 };
 use crate::{
     error::Flaw,
+    key_sample::{KeySample, RECORD_HEAD},
     layout::{Header, Kind, Slot},
     revision::Revision,
 };
@@ -22,6 +23,8 @@ const MAX_PAGES: usize = 64;
 const MAX_SMALL_LEAF: usize = 64 << 10;
 /// The longest key of a record, in bytes.
 const KEY: usize = 18;
+/// No step of a streamed leaf wants more bytes.
+const TAIL: usize = KEY + RECORD_HEAD + LONGEST_STEP;
 
 #[derive(Debug)]
 pub(super) struct BufferedPage {
@@ -44,6 +47,8 @@ struct StreamedLeaf {
     seen: usize,
     /// The end of the previous page. A step may use less than it has waited for, so several can begin there.
     tail: Vec<u8>,
+    /// The first bytes and the size of each record that the sample has not seen yet.
+    heads: Vec<(Vec<u8>, usize)>,
     result: Option<Result<(), Flaw>>,
 }
 
@@ -97,9 +102,12 @@ impl OverflowPages {
     }
 
     /// Takes the next page. Returns the completely kept pages whose last part has now arrived.
-    pub(super) fn push(&mut self, bytes: &[u8]) -> Vec<BufferedPage> {
+    pub(super) fn push(&mut self, bytes: &[u8], sample: &mut KeySample) -> Vec<BufferedPage> {
         for passing in &mut self.passing {
             passing.take(bytes);
+            for (head, size) in passing.heads.drain(..) {
+                sample.add_record(&head, size);
+            }
         }
         for whole in &mut self.wholes {
             whole.bytes.extend_from_slice(bytes);
@@ -128,8 +136,8 @@ impl StreamedLeaf {
     fn new(page: u32, overflow: u32, slots: Vec<Slot>) -> Self {
         let mut slots = slots.into_iter();
         let slot = slots.next();
-        let (run, tail) = (Run::new(0), Vec::new());
-        Self { page, overflow, slots, slot, scan: None, run, seen: 0, tail, result: None }
+        let (run, tail, heads) = (Run::new(0), Vec::new(), Vec::new());
+        Self { page, overflow, slots, slot, scan: None, run, seen: 0, tail, heads, result: None }
     }
 
     fn take(&mut self, bytes: &[u8]) {
@@ -145,7 +153,7 @@ impl StreamedLeaf {
         }
         self.seen += bytes.len();
         self.tail.clear();
-        self.tail.extend(bytes.rchunks(LONGEST_STEP).next().unwrap_or_default());
+        self.tail.extend(bytes.rchunks(TAIL).next().unwrap_or_default());
     }
 
     /// `None` if this part of the leaf ends after `page`.
@@ -161,18 +169,20 @@ impl StreamedLeaf {
     fn wants(&self, slot: Slot) -> (usize, usize) {
         match self.scan.and_then(|scan| scan.wants()) {
             Some((at, length)) => (slot.at + slot.key + at, length),
-            None => (slot.at, slot.key.min(KEY + 1)),
+            None => (slot.at, slot.key.min(KEY + 1) + slot.value.min(RECORD_HEAD)),
         }
     }
 
     fn step(&mut self, slot: Slot, bytes: &[u8]) -> Result<(), Flaw> {
         let flaw = Flaw::Record(slot.index);
         let Some(mut scan) = self.scan else {
+            let (key, head) = bytes.split_at_checked(slot.key).ok_or(flaw)?;
             let (revision, is_deletion) =
-                Revision::of(bytes).filter(|_| !slot.is_bucket).ok_or(flaw)?;
+                Revision::of(key).filter(|_| !slot.is_bucket).ok_or(flaw)?;
             if self.run.records > 0 && revision <= self.run.last {
                 return Err(Flaw::Order(slot.index));
             }
+            self.heads.push((head.to_vec(), slot.value));
             self.scan = Some(Scan::new(revision, is_deletion, slot.value));
             return Ok(());
         };

@@ -5,6 +5,7 @@ use crate::{
     contents::{Contents, Details},
     error::{Error, MetaFlaw, Result},
     hasher::Hasher,
+    key_sample::KeySample,
     meta::{META_BYTES, Meta},
 };
 
@@ -32,6 +33,8 @@ pub struct Structure {
     pages: Option<Pages>,
     page_size: usize,
     metas: Vec<Meta>,
+    /// It moves into `pages`.
+    pub(super) sample: KeySample,
 }
 
 impl Structure {
@@ -81,7 +84,7 @@ impl Structure {
     fn begin(&mut self) -> Result<()> {
         let meta = Meta::of(&self.part, 0).map_err(|flaw| Error::Meta { page: 0, flaw })?;
         self.page_size = usize::try_from(meta.page_size).unwrap_or(0);
-        self.pages = Some(Pages::new(self.page_size, meta.pages));
+        self.pages = Some(Pages::new(self.page_size, meta.pages, std::mem::take(&mut self.sample)));
         Ok(())
     }
 
@@ -137,6 +140,10 @@ impl Structure {
         let shared = std::mem::take(&mut pages.shared).into_parts();
         let (contents, details) = Tree::new(&pages, &meta, &shared).contents()?;
         Ok((Checked { size: self.size, sha256: hasher.finish(), contents }, details))
+    }
+
+    pub(super) fn take_sample(&mut self) -> KeySample {
+        self.pages.as_mut().map(|pages| std::mem::take(&mut pages.sample)).unwrap_or_default()
     }
 
     pub(super) fn memory(&self) -> usize {

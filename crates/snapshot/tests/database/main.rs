@@ -12,6 +12,7 @@ mod alarms;
 mod append;
 mod build;
 mod damage;
+mod key_sample;
 mod memory;
 mod random;
 mod real_etcd;

@@ -91,6 +91,9 @@ impl World {
             let details = format!("an unencrypted backup follows an encrypted one, but {output}");
             self.violate(Rule::Access, "once", details);
         }
+        if alarm.is_none() {
+            self.check_seeded(&keys).await?;
+        }
         Ok(true)
     }
 

@@ -133,7 +133,7 @@ impl World {
     }
 
     /// The stores that give the program no excuse. The copy needs the first store.
-    fn sound_stores(&self, keys: &Held) -> Vec<Which> {
+    pub fn sound_stores(&self, keys: &Held) -> Vec<Which> {
         let is_sound = |which: &Which| {
             let store = self.store(*which);
             let is_used = *which == Which::First || self.config.has(Feature::Copy);
@@ -215,7 +215,7 @@ impl World {
     }
 
     /// The backup of an emptied etcd does not wait for the decision that it is unrelated.
-    async fn await_warning(&mut self, which: Which, keys: &Held) -> Result<()> {
+    pub async fn await_warning(&mut self, which: Which, keys: &Held) -> Result<()> {
         let call = keys.pass(self.on_store("fetch", which)).with("--at", "latest").flag("--json");
         let call = call.with("--output", "fetched.db").flag("--force");
         let start = Instant::now();

@@ -7,7 +7,10 @@
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
-use super::{ENCRYPTED_FORMAT, Encryption, Follows, ImportedFile, Manifest, ancestry::Ancestry};
+use super::{
+    ENCRYPTED_FORMAT, Encryption, Follows, ImportedFile, Manifest, ancestry::Ancestry,
+    fingerprints::Fingerprints,
+};
 use crate::formats::{attachments::Attached, lineage::Lineage};
 
 const ANCESTRY: &str = "ancestry";
@@ -15,6 +18,7 @@ const ATTACHMENTS: &str = "attachments";
 const AUTH_REVISION: &str = "authRevision";
 pub(super) const ENCRYPTION: &str = "encryption";
 const FILE: &str = "file";
+const FINGERPRINTS: &str = "fingerprints";
 const FOLLOWS: &str = "follows";
 const LINEAGE: &str = "lineage";
 
@@ -31,6 +35,8 @@ pub struct Extensions {
     pub encryption: Field<Encryption>,
     /// Absent if the backup was taken from a running etcd.
     pub file: Field<ImportedFile>,
+    /// Absent for a Cluster, an import, an etcd that refused the reads, and from an earlier release.
+    pub fingerprints: Field<Fingerprints>,
     /// Absent if an earlier release wrote the backup, or if its writer could not list the store.
     pub follows: Field<Follows>,
     /// Absent for an import, or if an earlier release wrote the backup.
@@ -89,6 +95,7 @@ impl Extensions {
             auth_revision: parse(manifest, AUTH_REVISION),
             encryption,
             file: parse(manifest, FILE),
+            fingerprints: parse(manifest, FINGERPRINTS),
             follows: parse(manifest, FOLLOWS),
             lineage: parse(manifest, LINEAGE),
         }
@@ -96,14 +103,23 @@ impl Extensions {
 
     /// Writes the valid fields into a manifest, and leaves its other fields as they are.
     pub fn add_to(&self, manifest: &mut Manifest) {
-        let Self { ancestry, attachments, auth_revision, encryption, file, follows, lineage } =
-            self;
+        let Self {
+            ancestry,
+            attachments,
+            auth_revision,
+            encryption,
+            file,
+            fingerprints,
+            follows,
+            lineage,
+        } = self;
         let values = [
             (ANCESTRY, ancestry.valid().map(|value| json!(value))),
             (ATTACHMENTS, attachments.valid().map(|value| json!(value))),
             (AUTH_REVISION, auth_revision.valid().map(|value| json!(value))),
             (ENCRYPTION, encryption.valid().map(|value| json!(value))),
             (FILE, file.valid().map(file_json)),
+            (FINGERPRINTS, fingerprints.valid().map(|value| json!(value))),
             (FOLLOWS, follows.valid().map(|value| json!(value))),
             (LINEAGE, lineage.valid().map(|value| json!(value))),
         ];
@@ -126,14 +142,23 @@ impl Extensions {
 
     /// A warning for each invalid field. `what` is the backup's name.
     pub fn warnings(&self, what: &str) -> Vec<String> {
-        let Self { ancestry, attachments, auth_revision, encryption, file, follows, lineage } =
-            self;
+        let Self {
+            ancestry,
+            attachments,
+            auth_revision,
+            encryption,
+            file,
+            fingerprints,
+            follows,
+            lineage,
+        } = self;
         let problems = [
             (ANCESTRY, ancestry.problem()),
             (ATTACHMENTS, attachments.problem()),
             (AUTH_REVISION, auth_revision.problem()),
             (ENCRYPTION, encryption.problem()),
             (FILE, file.problem()),
+            (FINGERPRINTS, fingerprints.problem()),
             (FOLLOWS, follows.problem()),
             (LINEAGE, lineage.problem()),
         ];
