@@ -22,9 +22,15 @@ pub struct Evidence {
     /// Since when an attached file or Secret has differed from the newest backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub files_changed: Option<Timestamp>,
-    /// The time of the last change of etcd's users or roles whose backup had to wait.
+    /// Since when etcd's users or roles have differed from the newest backup. A backup that starts later has them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub users_changed: Option<Timestamp>,
+    /// Since when the members' TLS settings or volumes have differed from the spec in the newest backup.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub settings_changed: Option<Timestamp>,
+    /// While the change log has a problem, the time of the oldest change that it may not have stored.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub log_behind_since: Option<Timestamp>,
     /// The Secrets that the spec needs, that do not exist, and that the newest backup lacks.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing_secrets: Vec<MissingSecret>,

@@ -16,6 +16,6 @@ pub use crate::proof::rules::{
 pub use case::{Case, Members, Writer};
 pub use checks::{Check, Checks, Finding};
 pub use judge::{Verdict, judge};
-pub use limits::{ATTEMPTS, LOG_DELAY, recent_loss, refuses_any_write};
+pub use limits::{ATTEMPTS, LOG_DELAY, SLOW_STORE, allowed_lag, recent_loss, refuses_any_write};
 pub use progress::{Progress, Setback};
 pub use report::{CheckResults, Report, StoreState};

@@ -77,9 +77,10 @@ pub fn with_backups(
             let health = (!verdict.is_undecided)
                 .then(|| health::of(verdict.problems, backup, seen, &after, now));
             let pending = report.and_then(proof::pending);
+            let queued = report.and_then(|it| change_log::queue_note(it.log.as_ref()?));
             let health = health.map(|health| {
                 let is_healthy = health.status == status::TRUE;
-                with_note(health, pending.as_deref().filter(|_| is_healthy))
+                with_note(health, if is_healthy { pending.as_deref() } else { queued })
             });
             let health = health.map(|health| with_note(health, loss.map(lost::note).as_deref()));
             health.map(|health| with_note(health, seen.shortage.as_deref()))
@@ -121,7 +122,10 @@ fn service(
         next: status.next.map(seconds),
         suspended: false,
         earlier_backups: count(status.earlier_backups),
-        change_log: status.log.as_ref().map(change_log::status),
+        change_log: status
+            .log
+            .as_ref()
+            .map(|log| change_log::status(log, before.and_then(|it| it.change_log.as_ref()))),
         keys: protection::keys(status, before),
         copy: protection::copy(status, before),
         final_backup: before.and_then(|before| before.final_backup.clone()),

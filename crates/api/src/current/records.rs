@@ -42,7 +42,7 @@ pub struct Records {
     /// Set if the last restore was a restore in place.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restored_in_place: Option<RestoredInPlace>,
-    /// A failure that is reported until a backup succeeds, even if the sidecar restarts.
+    /// The reported failure of backups, so that a restart of the sidecar neither ends it nor moves its start.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup_failure: Option<BackupFailure>,
     /// The TLS modes and the volumes that members may have. spec.TLS and spec.storage of a running cluster can be changed
@@ -106,7 +106,7 @@ pub struct BackupFailure {
     /// When the first one failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,
-    /// Identifies the sidecar process that reported them.
+    /// Identifies the sidecar process that reported them. Empty if any process can check the cause without a backup.
     pub process: String,
 }
 

@@ -15,6 +15,10 @@ pub const ATTEMPTS: u32 = 2;
 pub const LOG_DELAY: SignedDuration = SignedDuration::from_secs(30);
 /// A failure of the log is reported after this time even with a long `maxLoss`, so that the condition explains the alert.
 const LONGEST_LOG_FAILURE: SignedDuration = SignedDuration::from_secs(60);
+/// How old `until` can be in a log that keeps up: an idle one advances it once a minute, and the operator's copy of the
+/// status is up to 30 seconds old.
+const IDLE_LOG_AGE: SignedDuration = SignedDuration::from_secs(90);
+pub const SLOW_STORE: &str = "clients are writing faster than the store accepts changes";
 const COPY_DELAY: SignedDuration = SignedDuration::from_mins(15);
 /// The same while the copy fails and no backup is known to be in it. The sidecar has then tried twice.
 const EMPTY_COPY_DELAY: SignedDuration = SignedDuration::from_secs(45);
@@ -33,6 +37,11 @@ pub fn refuses_any_write(reason: &str) -> bool {
             | "Unavailable"
             | "Unsupported"
     )
+}
+
+/// How long a change may wait for the store.
+pub fn allowed_lag(max_loss: SignedDuration) -> SignedDuration {
+    max_loss.saturating_mul(10).max(LOG_DELAY)
 }
 
 pub fn recent_loss(report: &Report, now: Timestamp) -> Option<&LostBackups> {
@@ -98,21 +107,26 @@ pub(super) fn log_behind(case: &Case<'_>, now: Timestamp) -> Option<Gap> {
     if case.is_hibernated() || case.is_returning() && !is_stuck {
         return None;
     }
-    let allowed =
-        policy.max_loss.map(Duration::get).unwrap_or_default().saturating_mul(10).max(LOG_DELAY);
+    let allowed = allowed_lag(policy.max_loss.map(Duration::get).unwrap_or_default());
     let (problem, allowed) = match &log.problem {
         Some(problem) => (problem.as_str(), allowed.min(LONGEST_LOG_FAILURE)),
-        None if log.waiting > 0 && now.duration_since(log.until?) > allowed => {
-            ("clients are writing faster than the store accepts changes", allowed)
+        // Earlier sidecars do not measure how long a change has waited.
+        None if log.waiting > 0
+            && now.duration_since(log.until?) > allowed.saturating_add(IDLE_LOG_AGE) =>
+        {
+            (SLOW_STORE, allowed)
         }
         None => return None,
     };
     let gap =
         |what: &str| Gap::new(Rule::Current, reason::LOG_BEHIND, format!("{what}: {problem}"));
     Some(match log.until {
-        Some(until) => gap(&format!("changes made since {until:.0} are not in the store"))
-            .after(until, allowed, now),
-        None => gap("no change is in the store yet"),
+        Some(until) => gap(&format!("changes made since {until:.0} are not in the store")).after(
+            case.report.log_behind_since.unwrap_or(until),
+            allowed,
+            now,
+        ),
+        None => gap("the sidecar has stored no change since it started"),
     })
 }
 

@@ -39,6 +39,7 @@ pub struct Report {
     pub backup_size: f64,
     pub earlier_backups: u64,
     pub log: Option<ChangeLogReport>,
+    pub log_behind_since: Option<Timestamp>,
     pub store: StoreState,
     pub lost: Option<LostBackups>,
     pub diverged: Option<ApiError>,
@@ -58,6 +59,7 @@ pub struct Report {
     // What the newest backup lacks.
     pub files_changed: Option<Timestamp>,
     pub users_changed: Option<Timestamp>,
+    pub settings_changed: Option<Timestamp>,
     /// Which Secrets cannot be attached, and why.
     pub unsaved_secrets: Option<String>,
     pub missing_secrets: Vec<MissingSecret>,
@@ -153,6 +155,7 @@ impl From<SidecarStatus> for Report {
             backup_size: status.backup_size,
             earlier_backups: status.earlier_backups,
             log: status.log,
+            log_behind_since: evidence.log_behind_since,
             store,
             lost: protection.lost,
             diverged: protection.diverged,
@@ -165,6 +168,7 @@ impl From<SidecarStatus> for Report {
             added_keys: evidence.added_keys,
             files_changed: evidence.files_changed,
             users_changed: evidence.users_changed,
+            settings_changed: evidence.settings_changed,
             unsaved_secrets: protection.unsaved,
             missing_secrets: evidence.missing_secrets,
             has_v2_keys: evidence.has_v2_keys,

@@ -6,12 +6,14 @@ use super::facts::{Facts, Reported};
 use super::gap::{Gap, Rule};
 use crate::condition::reason::{self, NOT_RECOVERABLE};
 use crate::evidence::{MissingSecret, OnlyInCopy, StoreCheck};
-use crate::internal::report::Report;
+use crate::internal::report::{CheckResults, Report};
 
 /// The time that a repair gets before its gap is reported.
 pub(crate) const GRACE: SignedDuration = SignedDuration::from_mins(2);
 /// Changed attachments cause at most one backup in this time, and so do changed users.
 const CHANGE_DELAY: SignedDuration = SignedDuration::from_mins(5);
+/// A new process gets this long to start the backup for an old change.
+const STARTUP: SignedDuration = SignedDuration::from_mins(1);
 
 /// The message for an etcd with keys in its v2 store.
 pub fn v2_keys_message() -> &'static str {
@@ -84,10 +86,15 @@ fn broken(report: &Report, facts: &Facts) -> Vec<Gap> {
         gaps.push(Gap::new(Rule::Keys, NOT_RECOVERABLE, message));
     }
     gaps.extend(unsaved_users(report));
-    if let Some(since) = report.files_changed {
-        let why = "an attached file or Secret has changed since the newest backup";
-        gaps.push(repairable(Rule::Attachments, why, later(since, CHANGE_DELAY)));
-    }
+    let why = "an attached file or Secret has changed since the newest backup";
+    gaps.extend(unsaved_attachment(report, report.files_changed, why));
+    // Members get their new settings only once they run.
+    let why = "spec.TLS or spec.storage has changed since the newest backup";
+    gaps.extend(unsaved_attachment(
+        report,
+        report.settings_changed.filter(|_| !facts.is_down),
+        why,
+    ));
     gaps.extend(report.missing_secrets.iter().map(missing_secret));
     if report.has_v2_keys {
         gaps.push(Gap::new(Rule::Coverage, NOT_RECOVERABLE, v2_keys_message().to_owned()));
@@ -168,7 +175,26 @@ pub fn unsaved_users(report: &Report) -> Option<Gap> {
     let message = "users or roles have changed since the newest backup; take one, or wait up to five minutes for the next";
     let gap = Gap::new(Rule::Credentials, NOT_RECOVERABLE, message.to_owned());
     (changed.as_second() > plan.started.as_second())
-        .then(|| delayed(gap, later(changed, CHANGE_DELAY)))
+        .then(|| Gap { due: Some(change_due(report, changed)), ..gap })
+}
+
+/// The sidecar takes a few seconds to compare a new backup, which has what was changed before its start.
+fn unsaved_attachment(report: &Report, changed: Option<Timestamp>, why: &str) -> Option<Gap> {
+    let changed =
+        changed.filter(|time| report.store.plan().is_none_or(|plan| plan.started <= *time))?;
+    Some(Gap {
+        due: Some(change_due(report, changed)),
+        ..repairable(Rule::Attachments, why, changed)
+    })
+}
+
+/// When a change that only a backup can store becomes a problem.
+fn change_due(report: &Report, changed: Timestamp) -> Timestamp {
+    let due = later(later(changed, CHANGE_DELAY), GRACE);
+    match &report.checks {
+        CheckResults::Known(checks) => due.max(later(checks.started, STARTUP)),
+        CheckResults::NotReported | CheckResults::NotKnownYet => due,
+    }
 }
 
 /// Nothing shows that etcd still has this data, until a backup of at least its revision takes its place.

@@ -25,7 +25,7 @@ pub(super) fn verdict(
     let known = after.backup_service_status.as_ref();
     let mut report =
         state.seen.status.as_deref().cloned().unwrap_or_else(Report::before_first_answer);
-    report.failing = report.failing.or_else(|| failure::unrefuted(after));
+    report.failing = failure::across_restarts(after, report.failing);
     if let Some(copy) = &mut report.copy {
         copy.behind_since = known.and_then(|it| Some(it.copy.as_ref()?.behind_since.as_ref()?.0));
     }

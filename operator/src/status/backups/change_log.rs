@@ -9,11 +9,21 @@ use jiff::Timestamp;
 
 use crate::k8s::seconds;
 
-/// The report in the form of the status.
-pub(super) fn status(report: &ChangeLogReport) -> ChangeLogStatus {
+/// The report in the form of the status. A restarted sidecar does not know where the log ends until it stores a piece.
+pub(super) fn status(
+    report: &ChangeLogReport,
+    before: Option<&ChangeLogStatus>,
+) -> ChangeLogStatus {
     let since = report.since.map(seconds);
-    let until = report.until.filter(|_| report.problem.is_some()).map(seconds);
+    let until = report.until.map(seconds).or_else(|| before?.until.clone());
+    let until = until.filter(|_| report.problem.is_some());
     ChangeLogStatus { since, until, holes: report.holes.iter().map(hole).collect() }
+}
+
+/// A warning for a user who would restart the sidecar to repair it.
+pub(super) fn queue_note(report: &ChangeLogReport) -> Option<&'static str> {
+    let note = "do not delete the sidecar's pod, because its queue may have changes that etcd can no longer resend";
+    (report.waiting > 0 && report.problem.is_some()).then_some(note)
 }
 
 fn hole(hole: &LogHole) -> LogHoleStatus {

@@ -1,7 +1,7 @@
-//! Remembers a failure whose end only a backup can show, because a restarted sidecar has forgotten it. Pure.
+//! Remembers a failure and its start, because a restarted sidecar has forgotten both. Pure.
 
 use api::current::{BackupFailure, ClusterStatus};
-use api::internal::{ATTEMPTS, CheckResults, Report, Verdict};
+use api::internal::{ATTEMPTS, Check, CheckResults, Finding, Report, Verdict};
 use api::sidecar::Failing;
 
 use crate::k8s::seconds;
@@ -11,15 +11,22 @@ pub(super) fn remember(after: &mut ClusterStatus, report: &Report, verdict: &Ver
     let (Some(failing), CheckResults::Known(checks)) = (&report.failing, &report.checks) else {
         return;
     };
-    if checks.needs_backup
-        && verdict.problems.iter().any(|gap| gap.problem.reason == failing.reason)
-    {
-        let mut record = BackupFailure::default();
-        record.reason.clone_from(&failing.reason);
-        record.since = Some(seconds(failing.since));
-        record.process = checks.started.to_string();
-        after.records_mut().backup_failure = Some(record);
+    if verdict.problems.iter().all(|gap| gap.problem.reason != failing.reason) {
+        return;
     }
+    let record = after.records_mut().backup_failure.get_or_insert_default();
+    record.since.get_or_insert(seconds(failing.since));
+    if checks.needs_backup || !needs_backup(record) {
+        record.reason.clone_from(&failing.reason);
+    }
+    if checks.needs_backup {
+        record.process = checks.started.to_string();
+    }
+}
+
+/// Whether only a backup can show a new process that the failure has ended.
+fn needs_backup(record: &BackupFailure) -> bool {
+    !record.process.is_empty()
 }
 
 /// A success ends the failure, and so does the word of the process that had it.
@@ -29,6 +36,12 @@ pub fn forget_refuted(after: &mut ClusterStatus, report: &Report) {
     }
     after.records_mut().backup_failure.take_if(|record| {
         match &report.checks {
+            CheckResults::Known(checks) if !needs_backup(record) => {
+                let has_run = |check: &Check| {
+                    check.needs_etcd || !matches!(check.finding, Finding::Unknown { .. })
+                };
+                report.failing.is_none() && checks.all.iter().all(has_run)
+            }
             CheckResults::Known(checks) => {
                 report.failing.is_none() && checks.started.to_string() == record.process
                     || report.last_success > Some(checks.started)
@@ -40,9 +53,23 @@ pub fn forget_refuted(after: &mut ClusterStatus, report: &Report) {
     });
 }
 
-/// The recorded failure, as the sidecar would report it.
+/// What the sidecar would report if it had never restarted.
+pub(super) fn across_restarts(
+    status: &ClusterStatus,
+    reported: Option<Failing>,
+) -> Option<Failing> {
+    let Some(failing) = reported else { return unrefuted(status) };
+    let recorded = status.records().backup_failure.and_then(|record| record.since);
+    Some(Failing {
+        since: recorded.map_or(failing.since, |time| time.0.min(failing.since)),
+        ..failing
+    })
+}
+
+/// The recorded failure, if only a backup can end it.
 pub fn unrefuted(status: &ClusterStatus) -> Option<Failing> {
-    let BackupFailure { reason, since, .. } = status.records().backup_failure?;
+    let BackupFailure { reason, since, .. } =
+        status.records().backup_failure.filter(needs_backup)?;
     let message = "the sidecar has restarted, and no backup has succeeded since; `kubectl etcd backup` tries one";
     Some(Failing { since: since?.0, attempts: ATTEMPTS, reason, message: message.to_owned() })
 }

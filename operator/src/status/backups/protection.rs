@@ -25,6 +25,8 @@ pub(super) fn copy(status: &Report, before: Option<&BackupServiceStatus>) -> Opt
             (i64::try_from(ids.len()).unwrap_or(i64::MAX), ids.first().cloned());
     }
     copy.behind_since = match report.behind_since {
+        // This process has completed a round, so it knows how far the copy is.
+        Some(since) if report.backups.is_some() && report.problem.is_none() => Some(seconds(since)),
         Some(since) => copy.behind_since.or(Some(seconds(since))),
         None => copy.behind_since.filter(|_| report.backups.is_none()),
     };

@@ -102,6 +102,7 @@ fn causes(started: i64) -> Vec<(&'static str, BackupState)> {
         ("SecretsNotSaved", with(evidence(&json!({"missingSecrets": [{"since": since}]})))),
         ("NotRecoverable", with(evidence(&json!({"store": {"plan": null}})))),
         ("NotRecoverable", with(evidence(&json!({"filesChanged": since})))),
+        ("NotRecoverable", with(evidence(&json!({"settingsChanged": since})))),
         (
             "NotRecoverable",
             state(sidecar(started, &json!({"unknown": {"since": since, "error": "timed out"}}))),
@@ -117,8 +118,10 @@ fn causes(started: i64) -> Vec<(&'static str, BackupState)> {
 /// Returns the reason.
 fn reconcile(status: &mut ClusterStatus, state: &BackupState, now: i64) -> String {
     let mut after = status.clone();
-    after.conditions.clear();
+    let available = json!([{"type": "Available", "status": "True", "reason": "", "message": "", "lastTransitionTime": at(-999)}]);
+    after.conditions = from_value(available).unwrap();
     *status = with_backups(after, status, state, at(now));
+    status.conditions.remove(0);
     status.conditions[0].reason.clone()
 }
 
@@ -222,12 +225,13 @@ fn the_restorable_range_starts_after_a_gap_however_early_that_is() {
 }
 
 #[test]
-fn a_log_that_lags_is_reported_within_a_minute() {
+fn a_log_that_lags_is_reported_after_its_delay() {
     for (log, max_loss, reported_at) in [
         (json!({"problem": "no such bucket"}), "2s", Some(31)),
         (json!({"problem": "no such bucket"}), "5s", Some(51)),
         (json!({"problem": "no such bucket"}), "10m", Some(61)),
-        (json!({"waiting": 9}), "2s", Some(31)),
+        // After an idle minute, this is also the report of a single write.
+        (json!({"waiting": 9}), "2s", Some(121)),
         (json!({"waiting": 9, "until": null}), "2s", None),
         (json!({"problem": "it stalls", "until": null}), "2s", Some(0)),
         (json!({}), "2s", None),
@@ -238,9 +242,66 @@ fn a_log_that_lags_is_reported_within_a_minute() {
         }
         let mut status = healthy();
         assert_eq!(
-            (0..100).find(|now| reconcile(&mut status, &state, *now) == "LogBehind"),
+            (0..200).find(|now| reconcile(&mut status, &state, *now) == "LogBehind"),
             reported_at,
             "{log}"
         );
+    }
+}
+
+#[test]
+fn a_delay_counts_from_the_oldest_change_that_is_not_stored() {
+    let failing_log = merged(checked(0), &json!({"log": {"problem": "no leader"}}));
+    let mut cases = vec![(failing_log, "logBehindSince", 81)];
+    for field in ["usersChanged", "filesChanged", "settingsChanged"] {
+        cases.extend(
+            [(0, 470), (400, 470), (900, 960)].map(|(started, due)| (checked(started), field, due)),
+        );
+    }
+    for (report, field, due) in cases {
+        let state = state(merged(report, &evidence(&json!({field: at(50)}))));
+        assert_eq!(reconcile(&mut healthy(), &state, due - 1), "BackedUp", "{field}");
+        assert_ne!(reconcile(&mut healthy(), &state, due), "BackedUp", "{field}");
+    }
+}
+
+#[test]
+fn a_failure_keeps_its_start_through_restarts_but_not_beyond_its_end() {
+    for reason in ["Unavailable", "Full"] {
+        let assert_since = |status: &mut ClusterStatus, started, since| {
+            let (_, cause) = causes(started).into_iter().find(|it| it.0 == reason).unwrap();
+            reconcile(status, &cause, started + 10);
+            let message = &status.conditions[0].message;
+            assert!(message.contains(&format!("since {}", at(since))), "{message}");
+        };
+        let mut status = healthy();
+        assert_since(&mut status, 0, 0);
+        for state in [silent(100), state(sidecar(100, &json!({"unknown": {"since": at(100)}})))] {
+            reconcile(&mut status, &state, 100);
+        }
+        assert_since(&mut status, 100, 0);
+        reconcile(&mut status, &backed_up(200), 202);
+        reconcile(&mut status, &silent(210), 300);
+        assert_since(&mut status, 300, 300);
+    }
+}
+
+#[test]
+fn a_queue_is_warned_of_and_the_end_of_the_log_outlasts_its_loss() {
+    let with = |log: Value| state(merged(checked(0), &json!({"log": log})));
+    let mut status = healthy();
+    reconcile(&mut status, &with(json!({"problem": "refused", "waiting": 9})), 100);
+    assert!(status.conditions[0].message.contains("not delete the sidecar's pod"));
+    let restarted = with(json!({"problem": "refused", "until": null}));
+    assert_eq!(reconcile(&mut status, &restarted, 110), "LogBehind");
+    assert_eq!(status.backup_service_status.unwrap().change_log.unwrap().until.unwrap().0, at(0));
+}
+
+#[test]
+fn a_copy_that_is_always_a_little_behind_is_healthy() {
+    let mut status = healthy();
+    for now in (120..2000).step_by(120) {
+        let copy = json!({"protection": {"copy": {"behindSince": at(now - 120)}}});
+        assert_eq!(reconcile(&mut status, &state(merged(checked(0), &copy)), now), "BackedUp");
     }
 }
