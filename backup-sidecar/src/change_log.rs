@@ -13,8 +13,10 @@ mod backups;
 mod begin;
 mod destination;
 mod follow;
+mod idle;
 mod interruption;
 mod jump;
+mod lag;
 mod leases;
 mod maintenance;
 pub(crate) mod members;
@@ -33,12 +35,11 @@ mod tail;
 mod users;
 mod watcher;
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use archive::{layout::ArchivePath, store::Store};
-use archive_reader::Reader;
+use archive_reader::{Reader, internal::ScratchFolder};
 use jiff::SignedDuration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
@@ -139,7 +140,9 @@ impl ChangeLog {
         }
         let is_stored = self.flush(STOP_TIMEOUT).await.is_some();
         if !is_stored {
-            tracing::warn!("the end of the change log was not stored");
+            tracing::warn!(
+                "the end of the change log was not stored; the next process reads it again, if etcd still has it"
+            );
         }
         is_stored
     }
@@ -169,8 +172,9 @@ impl Work {
     ) -> Ending {
         let Settings { members, cluster_info, archive, max_loss, keep, lock, limits } = settings;
         let (events, state) = (self.log.events.clone(), self.log.state.clone());
-        let folder = folder(&archive).await;
-        let (queue, items) = Queue::new(limits, folder.clone(), state.clone());
+        let folder = queue_folder();
+        let path = folder.as_ref().map(|folder| folder.path().to_owned());
+        let (queue, items) = Queue::new(limits, path, state.clone());
         let queue = queue.with_keys(store.keys());
         let (watched, member) = watch::channel(None);
         let (leases, questions) = Leases::new(events.clone(), member.clone());
@@ -183,6 +187,7 @@ impl Work {
             queue: queue.clone(),
             state: state.clone(),
             lock,
+            upload_time: watch::Sender::default(),
         };
         let maintenance = Maintenance {
             whole: tokio::sync::Mutex::default(),
@@ -210,6 +215,7 @@ impl Work {
             snapshots,
             memory: Memory::default(),
             overloads: Overloads::default(),
+            allowed_lag: lag::allowed(max_loss),
             late: follow::Late::default(),
         };
         let mut main = Watcher { members, cluster_info, opener, queue, watched };
@@ -236,29 +242,21 @@ impl Work {
             () = stop.cancelled() => Ending::Stopped,
         };
         stages.shutdown().await;
-        if let Some(folder) = folder {
-            drop(tokio::fs::remove_dir_all(folder).await);
-        }
         ending
     }
 }
 
-/// Creates an empty folder for queued pieces that only this user can read. Returns `None` if that fails. The name
-/// contains the process ID, which is constant in a container, so the files of a killed process are removed.
-async fn folder(archive: &ArchivePath) -> Option<PathBuf> {
-    let name = format!("etcd-backup-log-{}-{}", archive.uid(), std::process::id());
-    let folder = std::env::temp_dir().join(name);
-    drop(tokio::fs::remove_dir_all(&folder).await);
-    match tokio::fs::DirBuilder::new().mode(0o700).create(&folder).await {
-        Ok(()) => Some(folder),
-        Err(error) => {
-            let folder = folder.display();
-            tracing::info!(
-                "cannot create {folder}, so the change log is queued only in memory: {error}"
-            );
-            None
-        }
+/// Creates a folder for queued pieces that only this user can read. Returns `None` if that fails.
+fn queue_folder() -> Option<ScratchFolder> {
+    let parent = std::env::temp_dir();
+    let created = ScratchFolder::new(&parent, "etcd-backup-log-");
+    if let Err(error) = &created {
+        let parent = parent.display();
+        tracing::info!(
+            "cannot create a folder in {parent}, so the change log is queued only in memory: {error}"
+        );
     }
+    created.ok()
 }
 
 #[cfg(test)]

@@ -2,6 +2,8 @@
 //!
 //! A task calls [`Checks::begin`] before the first status is published, so a new process vouches for nothing.
 
+mod difference;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -12,6 +14,8 @@ use tokio::time::Instant;
 
 use crate::clock::Clock;
 use crate::error::BackupError;
+
+pub(crate) use difference::Difference;
 
 /// What is checked, the most important first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,6 +39,8 @@ pub(crate) enum Subject {
     History,
     Writers,
     Users,
+    Settings,
+    Backlog,
 }
 
 impl Subject {
@@ -60,6 +66,8 @@ impl Subject {
             Self::History => ("etcd has kept its history through an interruption", None),
             Self::Writers => ("all writers of the change log agree", Some(30)),
             Self::Users => ("the newest backup has etcd's users", None),
+            Self::Settings => ("the newest backup has the members' settings", None),
+            Self::Backlog => ("the change log has caught up with etcd", None),
         }
     }
 }
@@ -145,7 +153,7 @@ impl Checks {
         }
         let check = |(subject, (finding, _)): (&Subject, &(Finding, Instant))| Check {
             claim: subject.claim().0.to_owned(),
-            needs_etcd: matches!(subject, Subject::Log | Subject::Users),
+            needs_etcd: matches!(subject, Subject::Log | Subject::Users | Subject::Backlog),
             finding: finding.clone(),
         };
         api::internal::Checks {

@@ -141,6 +141,24 @@ pub(super) fn is_unchanged(newest: &Manifest, all: &[ReachableMember]) -> bool {
     all.iter().all(|one| is_same(one) && is_member(one)) && all.iter().map(of).max() == Some(ours)
 }
 
+/// Whether the member still has the revision and the version of the backup. Its Raft index may have grown, as it does
+/// with each login and each question about the users.
+pub(crate) fn has_stayed_at(newest: &Manifest, member: &ReachableMember) -> bool {
+    let status = &member.status;
+    status.cluster_id.0 == newest.cluster.etcd_cluster_id.0
+        && newest.members.iter().any(|known| known.id.0 == status.member_id.0)
+        && revision(member) == newest.revision
+        && status.version == newest.source.etcd_version
+        && status.raft_applied_index >= newest.raft_applied_index
+}
+
+/// Whether a change log would notice that etcd has other users than the backup. A manifest has their revision only with
+/// authentication, but an etcd that never had users is still at the first.
+pub(crate) async fn can_compare_users(newest: &Manifest, member: &ReachableMember) -> bool {
+    Extensions::of(newest).auth_revision.valid().is_some()
+        || member.client.auth_state().await.is_ok_and(|state| state.revision <= 1)
+}
+
 /// Whether the store may not return the backup's data, as in an archive tier. Credentials need not allow reading it.
 pub(super) async fn is_withheld(
     store: &dyn Store,
@@ -165,7 +183,7 @@ pub(super) async fn hash(source: &ReachableMember, revision: u64) -> Option<u32>
 }
 
 /// Whether the keys have the same hash as in the newest backup. False if one of the hashes is missing.
-pub(super) async fn has_same_keys(newest: &Manifest, all: &[ReachableMember]) -> bool {
+pub(crate) async fn has_same_keys(newest: &Manifest, all: &[ReachableMember]) -> bool {
     let Some(one) = all.iter().max_by_key(|one| one.status.raft_applied_index) else {
         return false;
     };

@@ -32,6 +32,15 @@ pub(super) enum History {
     Behind(String),
 }
 
+/// What makes a scheduled backup worth storing.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Changes {
+    /// Any entry in etcd's Raft log.
+    Any,
+    /// A write, an upgrade or other members. This is enough while a change log compares the users.
+    OfData,
+}
+
 /// An etcd, and the archive that a job would back it up to.
 pub(super) struct Comparison<'a> {
     pub store: &'a dyn Store,
@@ -86,6 +95,13 @@ impl Comparison<'_> {
         }
     }
 
+    async fn has_same_data(&self, newest: &Manifest) -> bool {
+        let Some(first) = self.members.first() else { return false };
+        self.members.len() == newest.members.len()
+            && self.members.iter().all(|member| compare::has_stayed_at(newest, member))
+            && compare::can_compare_users(newest, first).await
+    }
+
     /// Whether a new backup, with these files and the Cluster's spec, would add nothing to the `newest` one.
     /// The checks that need no request come first.
     pub(super) async fn is_unchanged(
@@ -93,12 +109,15 @@ impl Comparison<'_> {
         newest: &Manifest,
         files: &Files,
         spec: Option<&serde_json::Value>,
+        changes: Changes,
     ) -> bool {
         let Self { store, archive, job, members, is_etcd_identified, has_derived_uid } = *self;
         let Extensions { attachments: attached, encryption, lineage, .. } = Extensions::of(newest);
         let has_current_encryption = Encryption::is_current(encryption.valid(), &store.keys());
         let is_provisional = lineage.valid().is_some_and(|lineage| lineage.is_provisional);
-        if !has_current_encryption || is_provisional || !compare::is_unchanged(newest, members) {
+        let is_same = compare::is_unchanged(newest, members)
+            || matches!(changes, Changes::OfData) && Box::pin(self.has_same_data(newest)).await;
+        if !has_current_encryption || is_provisional || !is_same {
             return false;
         }
         let needs_spec = spec.is_some() && attachments::include_spec(store);

@@ -22,8 +22,9 @@ use tokio_util::sync::CancellationToken;
 use super::attachments::{self, Attachments};
 use super::continuity::NewBackup;
 use super::earlier::{self, Search};
+use super::fingerprints::SampledKeys;
 use super::handling::Handling;
-use super::history::{Comparison, History};
+use super::history::{Changes, Comparison, History};
 use super::job::{BackupJob, BackupOutcome, BackupRunner, Progress};
 use super::owner::Owner;
 use super::pipeline::{Rate, StreamError, Streamed};
@@ -79,6 +80,28 @@ impl BackupRunner for EtcdBackup {
         job: BackupJob,
         progress: Arc<Progress>,
     ) -> Result<BackupOutcome, BackupError> {
+        Box::pin(self.take(store, job, progress, Changes::Any)).await
+    }
+}
+
+impl EtcdBackup {
+    /// Like `run`, for the first check of a process whose change log has just added entries to etcd's Raft log.
+    pub(crate) async fn run_beside_new_log(
+        &self,
+        store: Arc<dyn Store>,
+        job: BackupJob,
+        progress: Arc<Progress>,
+    ) -> Result<BackupOutcome, BackupError> {
+        Box::pin(self.take(store, job, progress, Changes::OfData)).await
+    }
+
+    async fn take(
+        &self,
+        store: Arc<dyn Store>,
+        job: BackupJob,
+        progress: Arc<Progress>,
+        changes: Changes,
+    ) -> Result<BackupOutcome, BackupError> {
         let (all, mut chosen) = self.choose_member(&job, &[]).await?;
         let archive = self.owner.current_archive(&*store, chosen.status.cluster_id, None).await?;
         if self.guards_encryption {
@@ -97,7 +120,13 @@ impl BackupRunner for EtcdBackup {
             History::Continues { newest } if job.reason == Reason::Scheduled => {
                 let info = self.cluster_info.read().await;
                 super::ancestry::has_choices(&newest, info.provenance.as_deref())
-                    && Box::pin(comparison.is_unchanged(&newest, &files, info.spec.as_ref())).await
+                    && Box::pin(comparison.is_unchanged(
+                        &newest,
+                        &files,
+                        info.spec.as_ref(),
+                        changes,
+                    ))
+                    .await
             }
             History::Continues { .. } | History::Unknown => false,
             History::LowerRevision(why) => {
@@ -107,7 +136,7 @@ impl BackupRunner for EtcdBackup {
             }
             History::MaybeOtherCluster(why) => {
                 let advice = "is this another etcd with the same cluster ID, or a restored one? Pass --uid NAME to \
-                              keep its backups separate from the existing ones";
+                              keep its backups separate from the existing ones. If it has lost its data, restore it instead";
                 return Err(BackupError::permanent("OtherCluster", format!("{why}: {advice}")));
             }
             History::Behind(why) => {
@@ -157,9 +186,7 @@ impl BackupRunner for EtcdBackup {
         };
         Ok(BackupOutcome::Stored { manifest: Box::new(manifest), digest, verified })
     }
-}
 
-impl EtcdBackup {
     fn has_operator(&self) -> bool {
         !matches!(self.cluster_info, ClusterInfoSource::None)
     }
@@ -238,13 +265,10 @@ impl EtcdBackup {
         };
         fault::point("after-data");
         progress.next_stage();
-        // etcd blocks writes while it computes the hash, so it is only requested if later scheduled backups need it.
-        let keys_hash = match (&self.owner, job.reason) {
-            (Owner::ByEtcd { .. }, Reason::Scheduled) => {
-                compare::hash(source, streamed.checked.contents.revision).await
-            }
-            _ => None,
-        };
+        let keys_hash =
+            Box::pin(self.keys_hash(&*store, job, source, streamed.checked.contents.revision))
+                .await;
+        let sampled_keys = SampledKeys::new(streamed.key_sample.clone());
         let mut manifest = manifest::build(manifest::Parts {
             attempt: &attempt,
             archive,
@@ -263,11 +287,13 @@ impl EtcdBackup {
             store: &store,
             archive,
             manifest: &manifest,
+            sampled_keys: &sampled_keys,
             source,
             copy: self.copy.as_deref(),
             has_operator: self.has_operator(),
         };
         let lineage = Box::pin(new.lineage(before.as_ref())).await;
+        let fingerprints = Box::pin(new.fingerprints()).await;
         let follows = match &before {
             Some(before) => {
                 let follows = earlier::follows(archive, before, self.copy.as_deref(), &lineage);
@@ -281,8 +307,14 @@ impl EtcdBackup {
             }
             None => Field::Absent,
         };
-        Extensions { ancestry, follows, lineage: Field::Valid(lineage), ..Extensions::default() }
-            .add_to(&mut manifest);
+        Extensions {
+            ancestry,
+            fingerprints,
+            follows,
+            lineage: Field::Valid(lineage),
+            ..Extensions::default()
+        }
+        .add_to(&mut manifest);
         let spec = self.cluster_info.read().await.spec;
         let attached_spec = spec.filter(|_| attachments::include_spec(&*store));
         let files = attachments::with_spec(files, attached_spec.as_ref());
@@ -296,6 +328,26 @@ impl EtcdBackup {
         let digest = attempt.commit(&manifest).await?;
         fault::point("after-manifest");
         Ok(Written { manifest, digest, before })
+    }
+
+    /// etcd blocks writes while it computes the hash, so it is only requested if later scheduled backups need it, or if
+    /// nobody writes. A change log then has no changes by which the next process could recognize this etcd.
+    async fn keys_hash(
+        &self,
+        store: &dyn Store,
+        job: &BackupJob,
+        source: &ReachableMember,
+        revision: u64,
+    ) -> Option<u32> {
+        let is_needed = if job.is_for_log() && !self.has_operator() {
+            let is_idle = |now: i64| now == source.status.revision;
+            // The hash is not encrypted, and could confirm a guess of a small database.
+            store.keys().is_empty()
+                && source.client.status().await.is_ok_and(|status| is_idle(status.revision))
+        } else {
+            matches!((&self.owner, job.reason), (Owner::ByEtcd { .. }, Reason::Scheduled))
+        };
+        if is_needed { compare::hash(source, revision).await } else { None }
     }
 
     /// Uploads the data; the object is complete when this returns.

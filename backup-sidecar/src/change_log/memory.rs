@@ -30,7 +30,7 @@ pub(super) struct Memory {
     /// Whether no member could be watched for a moment since the last watch was opened.
     pub(super) was_interrupted: bool,
     /// The newest run that was in the store when this process began to write.
-    newest_stored: Option<Newest>,
+    pub(super) newest_stored: Option<Newest>,
     /// Set if no watch can continue at the end of the log. Only a restart clears it.
     broken: Option<RestartReason>,
 }

@@ -2,6 +2,7 @@
 //! the log.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use archive::{
     layout::ArchivePath,
@@ -17,7 +18,9 @@ use super::{
     begin::{Present, RestartReason, Written},
     destination::{Destination, is_superseded, later_backup},
     follow::{Follower, Late, Output, begin_at},
+    idle,
     interruption::{Ending, Interruption},
+    lag::Backlog,
     members::present,
     memory::{LaterBackup, Memory},
     overload::Overloads,
@@ -27,7 +30,9 @@ use super::{
     tail,
 };
 use crate::backup::Owner;
+use crate::checks::Subject;
 use crate::clock::now;
+use crate::members::source::ReachableMember;
 
 /// Opens the watches for one archive.
 pub(super) struct Opener {
@@ -39,6 +44,7 @@ pub(super) struct Opener {
     pub(super) snapshots: BackupRequests,
     pub(super) memory: Memory,
     pub(super) overloads: Overloads,
+    pub(super) allowed_lag: Duration,
     pub(super) late: Late,
 }
 
@@ -53,17 +59,29 @@ impl Opener {
     }
 
     /// Opens a watch that continues at the end of the log, or restarts the log.
-    pub(super) async fn open(&mut self, client: &MemberClient) -> Result<Follower, Interruption> {
+    pub(super) async fn open(
+        &mut self,
+        member: &ReachableMember,
+    ) -> Result<Follower, Interruption> {
+        let client = &member.client;
         // Read before etcd's state, so that the backup is older than that state.
         let later = Box::pin(later_backup(&*self.store, &self.archive, &self.memory)).await;
         let asked = Instant::now();
         let present = present(client).await?;
         let latency = asked.elapsed();
         self.memory.note_later_backup(later, &present);
-        let continued = match self.memory.continuation(&present) {
+        let mut continued = match self.memory.continuation(&present) {
             Ok(written) => self.watch_after(client, written).await?,
             Err(why) => Err(why),
         };
+        if let Err(why) = continued
+            && let Some((run, written)) = idle::end(&self.memory, &present, why)
+            && Box::pin(idle::is_backed_up(&*self.store, &self.archive, member, &present)).await
+        {
+            continued = Ok(Follower::begin(client.clone(), written).await?);
+            self.link_to(run, &written).await?;
+            self.memory.note_opened(written);
+        }
         let mut follower = match continued {
             Ok(follower) => Box::pin(self.go_on(follower, &present, later)).await,
             Err(why) => Box::pin(self.restart(client, ClusterId(present.cluster), why)).await,
@@ -114,8 +132,24 @@ impl Opener {
         if is_unchecked {
             self.output.state.unchecked.notify_one();
         }
+        if present.revision > written.end.revision {
+            self.note_backlog(present.revision);
+        }
         self.memory.note_opened(written);
         Ok(follower)
+    }
+
+    /// The changes up to `revision` may be as old as the end of the stored log.
+    fn note_backlog(&self, revision: u64) {
+        let state = &self.output.state;
+        let until = state.status().until.or_else(|| self.memory.newest_stored.as_ref()?.until);
+        let age: Duration =
+            until.and_then(|it| now().duration_since(it).try_into().ok()).unwrap_or_default();
+        let mut lag = state.lag();
+        lag.backlog.get_or_insert(Backlog { revision, found: Instant::now(), age });
+        if age > self.allowed_lag {
+            state.checks.begin(Subject::Backlog);
+        }
     }
 
     /// Each process writes its own run.

@@ -215,7 +215,7 @@ impl Packer {
             *open = Some(Open { begun, ..closed });
             return Ok(());
         }
-        let Open { run, writer, time, marked, .. } = closed;
+        let Open { run, writer, time, marked, changed, .. } = closed;
         let piece = writer.finish()?;
         // Close the next piece soon if the last change has no mark yet: a restore by time needs that mark.
         let idle = if marked == Some(piece.end.revision) { IDLE } else { IDLE.min(self.pace) };
@@ -223,7 +223,7 @@ impl Packer {
         let next = Open::new(successor.unwrap_or_else(|| run.clone()), piece.end, time, idle);
         *open = Some(Open { follows_changes: !piece.name.is_empty(), ..next });
         let bytes = compress(piece.raw).await?;
-        self.queue.push(QueuedPiece { run, name: piece.name, until: time, bytes }).await;
+        self.queue.push(QueuedPiece { run, name: piece.name, until: time, changed, bytes }).await;
         Ok(())
     }
 }

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use encryption::Keys;
 use jiff::Timestamp;
 use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::Instant;
 
 use super::{run::Run, state::State};
 
@@ -32,6 +33,8 @@ pub(super) struct QueuedPiece {
     pub(super) name: PieceName,
     /// The time of its last mark.
     pub(super) until: Timestamp,
+    /// When its first change arrived.
+    pub(super) changed: Option<Instant>,
     pub(super) bytes: Bytes,
 }
 
@@ -114,6 +117,7 @@ impl Queue {
 
     /// Adds a piece, even if the queue is full. The watcher closes the watch when [`Self::full`] returns.
     pub(super) async fn push(&self, piece: QueuedPiece) {
+        self.state.lag().pieces.push_back(piece.changed);
         let length = length(&piece.bytes);
         let is_over = self.waiting.borrow().memory.saturating_add(length) > self.limits.memory;
         let file = match &self.folder {

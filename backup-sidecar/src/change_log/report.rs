@@ -1,12 +1,14 @@
-//! Repeats a warning for as long as the log has a problem, and detects a log that stalls without an error.
+//! Repeats a warning for as long as the log has a problem, and detects a log that lags or stalls without an error.
 
 use std::time::Duration;
 
+use api::internal::SLOW_STORE;
 use jiff::Timestamp;
 use tokio::time::{Instant, sleep};
 
 use super::{
     jump::Jumps,
+    lag,
     pack::IDLE,
     state::{Stage, State},
 };
@@ -42,7 +44,15 @@ pub(super) async fn run(state: State, max_loss: Duration, clock: Clock) {
         sleep(CHECK_INTERVAL).await;
         let (now, until) = (clock.now(), state.status().until);
         let has_jumped = jumps.see(now).is_some();
-        if has_jumped || state.is_failing(Stage::Watch) || state.is_failing(Stage::Store) {
+        let waited = state.lag().age(max_loss.saturating_add(TOLERANCE));
+        if waited > lag::allowed(max_loss) {
+            state.fails(Stage::Lag, SLOW_STORE.to_owned());
+        } else {
+            state.works(Stage::Lag);
+        }
+        if has_jumped
+            || [Stage::Watch, Stage::Store, Stage::Lag].into_iter().any(|it| state.is_failing(it))
+        {
             working_since = now;
         }
         // Even an idle log stores a piece with the time.
@@ -120,5 +130,40 @@ mod tests {
         drop(tokio::spawn(run(state.clone(), Duration::from_secs(2), clock)));
         sleep(Duration::from_secs(30)).await;
         assert_eq!(state.status().problem, None);
+    }
+
+    /// Returns the state, and a function that stores the next piece.
+    fn reporting() -> (State, impl Fn(u64)) {
+        let (state, start) = (State::default(), Instant::now());
+        let clock = Clock::new(move || Timestamp::UNIX_EPOCH + start.elapsed());
+        drop(tokio::spawn(run(state.clone(), Duration::from_secs(2), clock.clone())));
+        (state.clone(), move |revision| {
+            state.works(Stage::Store);
+            state.stored(RunId::new(clock.now(), 7), revision, clock.now(), 100);
+        })
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn uploads_that_succeed_do_not_hide_that_changes_wait_for_too_long() {
+        let (state, store) = reporting();
+        sleep(Duration::from_secs(59)).await;
+        state.lag().pieces.extend([Some(Instant::now()); 20]);
+        for revision in 1..=20 {
+            sleep(Duration::from_secs(10)).await;
+            store(revision);
+            assert_eq!(state.status().problem.is_some(), (4..20).contains(&revision), "{revision}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn changes_from_before_a_restart_keep_their_age() {
+        let (state, store) = reporting();
+        let (found, age) = (Instant::now(), Duration::from_mins(4));
+        state.lag().backlog = Some(lag::Backlog { revision: 3, found, age });
+        for (revision, lags) in [(1, false), (2, true), (3, false)] {
+            sleep(Duration::from_secs(11)).await;
+            store(revision);
+            assert_eq!(state.status().problem.is_some(), lags, "{revision}");
+        }
     }
 }

@@ -17,8 +17,8 @@ use futures::{
     stream::FuturesOrdered,
 };
 use jiff::{SignedDuration, Timestamp};
-use tokio::sync::{Semaphore, mpsc, oneshot};
-use tokio::time::sleep;
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::time::{Instant, sleep};
 
 use super::{
     merge::MERGED_SIZE,
@@ -31,7 +31,8 @@ use super::{
 const PUTS: usize = 4;
 /// Of these, pieces that are read from disk. Each is in memory twice, because the store reads it back.
 const SPILLED_PUTS: usize = 2;
-/// If a request takes this long, a second one is sent in parallel.
+/// If a request takes this long, and three times as long as recent uploads, a second one is sent in parallel. On a slow
+/// link, that would only halve the speed.
 const HANGS: Duration = Duration::from_secs(2);
 /// An attempt that takes this long counts as a problem. The store's own timeout is a minute or more.
 const SLOW: Duration = Duration::from_secs(20);
@@ -50,6 +51,8 @@ pub(super) struct Shipper {
     pub(super) state: State,
     /// How long the store locks objects.
     pub(super) lock: Option<SignedDuration>,
+    /// How long uploads have taken lately. It falls slowly, because small pieces are quick on any link.
+    pub(super) upload_time: watch::Sender<Duration>,
 }
 
 /// What was shipped.
@@ -154,10 +157,17 @@ impl Shipper {
                 Error::Other { what, detail: error.to_string() }
             })?,
         };
-        let send = || self.send(item, run, bytes.clone()).boxed();
-        match select(send(), sleep(HANGS).boxed()).await {
+        let send = || {
+            let (start, sending) = (Instant::now(), self.send(item, run, bytes.clone()));
+            sending.map(move |sent| sent.map(|()| start.elapsed())).boxed()
+        };
+        let patience = HANGS.max(self.upload_time.borrow().saturating_mul(3));
+        let took = match select(send(), sleep(patience).boxed()).await {
             Either::Left((done, _)) => done?,
-            Either::Right(((), first)) => drop(select_ok([first, send()]).await?),
+            Either::Right(((), first)) => select_ok([first, send()]).await?.0,
+        };
+        if !bytes.is_empty() {
+            self.upload_time.send_modify(|recent| *recent = took.max(recent.mul_f64(0.8)));
         }
         Ok(length(&bytes))
     }

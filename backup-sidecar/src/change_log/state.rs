@@ -3,14 +3,18 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
+use archive::layout::BackupId;
 use archive::log::{Conflict, Hole, Reach, RunId, Step};
 use jiff::{SignedDuration, Timestamp};
 use serde::Serialize;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
+use super::lag::Lag;
 use crate::checks::{Checks, Subject};
+use crate::clock::now;
 use crate::metrics::LogMetrics;
 
 /// The most holes that the status lists, newest first.
@@ -46,6 +50,9 @@ pub(crate) struct LogStatus {
     /// Since when there has been a problem.
     #[serde(skip)]
     pub(crate) failing_since: Option<Instant>,
+    /// During a problem, the time of the oldest change that may not be stored, if more is known than `until`.
+    #[serde(skip)]
+    pub(crate) behind_since: Option<Timestamp>,
     /// Two writers have stored different changes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) conflict: Option<String>,
@@ -79,6 +86,8 @@ pub(crate) enum Stage {
     Store,
     /// Taking a backup that the log has ordered.
     Backup,
+    /// A change has waited for the store for too long.
+    Lag,
     /// No stage fails, but the log does not advance.
     Progress,
 }
@@ -107,11 +116,14 @@ pub(crate) struct State {
     backup: Arc<Notify>,
     /// Signals that something else has deleted objects of the log.
     deletion: Arc<Notify>,
-    /// Signals that the log has become restorable, no longer is, or has other holes.
-    restorable: Arc<Notify>,
+    /// See [`Self::next_news`].
+    news: Arc<Notify>,
+    lag: Arc<Mutex<Lag>>,
+    /// The newest good backup, if a scheduler watches the store.
+    pub(super) newest_backup: watch::Sender<Option<BackupId>>,
     /// Whether a watch has ever caught up with etcd.
     has_followed: Arc<AtomicBool>,
-    /// The time of the last change of the users whose backup had to wait.
+    /// Since when etcd's users have differed from the newest backup.
     pub(crate) users_changed: watch::Sender<Option<Timestamp>>,
     /// Signals that only a backup can show whether etcd was replaced during an interruption.
     pub(super) unchecked: Arc<Notify>,
@@ -125,7 +137,12 @@ impl State {
     }
 
     pub(crate) fn status(&self) -> LogStatus {
-        let problems: Vec<_> = self.problems().values().cloned().collect();
+        let mut problems = self.problems().clone();
+        // A store that fails explains the lag.
+        if problems.contains_key(&Stage::Store) {
+            problems.remove(&Stage::Lag);
+        }
+        let problems: Vec<_> = problems.into_values().collect();
         let problem = (!problems.is_empty()).then(|| problems.join("; "));
         LogStatus { problem, ..self.lock().clone() }
     }
@@ -140,6 +157,25 @@ impl State {
         (status.run, status.revision, status.until) = (Some(run), Some(revision), Some(until));
         drop(status);
         self.metrics.stored(revision, until, bytes);
+        self.lag().pieces.pop_front();
+        self.end_backlog(revision);
+        if self.lag().age(Duration::ZERO).is_zero() {
+            self.works(Stage::Lag);
+        }
+    }
+
+    pub(super) fn lag(&self) -> MutexGuard<'_, Lag> {
+        self.lag.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn end_backlog(&self, stored: u64) {
+        if self.lag().backlog.take_if(|backlog| backlog.revision <= stored).is_some() {
+            self.checks.holds(Subject::Backlog);
+        }
+    }
+
+    pub(crate) fn set_newest_backup(&self, id: Option<BackupId>) {
+        self.newest_backup.send_if_modified(|known| std::mem::replace(known, id) != id);
     }
 
     pub(crate) fn set_last_piece(&self, step: Step) {
@@ -175,7 +211,7 @@ impl State {
         let mut status = self.lock();
         let holes: Vec<_> = reach.holes.iter().take(HOLES).map(HoleStatus::from).collect();
         if status.since.is_some() != reach.since.is_some() || status.holes != holes {
-            self.restorable.notify_one();
+            self.news.notify_one();
         }
         status.since = reach.since;
         status.holes = holes;
@@ -216,6 +252,7 @@ impl State {
 
     /// Signals that a new run has started and waits for its backup.
     pub(super) fn restart(&self) {
+        self.end_backlog(u64::MAX);
         self.restart.notify_one();
     }
 
@@ -239,9 +276,9 @@ impl State {
         self.deletion.notified().await;
     }
 
-    /// Returns when the log has become restorable, or no longer is.
-    pub(crate) async fn restorable_changed(&self) {
-        self.restorable.notified().await;
+    /// Returns when the log has become restorable or no longer is, has other holes, begins to lag, or works again.
+    pub(crate) async fn next_news(&self) {
+        self.news.notified().await;
     }
 
     /// Counts an interruption: a run could not continue, or the watch had to be reopened.
@@ -251,8 +288,19 @@ impl State {
 
     pub(crate) fn fails(&self, stage: Stage, problem: String) {
         let mut problems = self.problems();
-        problems.insert(stage, problem);
-        self.lock().failing_since.get_or_insert_with(Instant::now);
+        if problems.insert(stage, problem).is_some() {
+            return;
+        }
+        let oldest = now().checked_sub(self.lag().age(Duration::ZERO)).ok();
+        let mut status = self.lock();
+        // A log that stalls does not know which changes it lacks.
+        let oldest = if stage == Stage::Progress { status.until } else { oldest };
+        status.behind_since = status.behind_since.into_iter().chain(oldest).min();
+        status.failing_since.get_or_insert_with(Instant::now);
+        drop(status);
+        if stage == Stage::Lag {
+            self.news.notify_one();
+        }
         self.metrics.set_failing(true);
     }
 
@@ -266,8 +314,11 @@ impl State {
     pub(crate) fn works(&self, stage: Stage) {
         self.causes.lock().unwrap_or_else(PoisonError::into_inner).remove(&stage);
         let mut problems = self.problems();
-        problems.remove(&stage);
-        self.lock().failing_since.take_if(|_| problems.is_empty());
+        if problems.remove(&stage).is_some() && problems.is_empty() {
+            let mut status = self.lock();
+            (status.failing_since, status.behind_since) = (None, None);
+            self.news.notify_one();
+        }
         self.metrics.set_failing(!problems.is_empty());
         if stage == Stage::Watch && !self.has_followed.swap(true, Ordering::Relaxed) {
             self.checks.holds(Subject::Log);

@@ -7,6 +7,7 @@ use archive::{
     log::{self, PieceReader, Position, Run, RunId, RunInfo, Step},
     store::Store,
 };
+use jiff::Timestamp;
 
 use super::begin::{Present, Written};
 
@@ -26,9 +27,24 @@ pub(super) struct Tail {
 pub(super) struct Newest {
     pub(super) run: RunId,
     info: Option<RunInfo>,
+    has_changes: bool,
+    /// The time of the last piece of any run.
+    pub(super) until: Option<Timestamp>,
 }
 
 impl Newest {
+    /// Where this run began, if it has no changes and etcd is still at that revision.
+    pub(super) fn idle_at(&self, present: &Present) -> Option<Position> {
+        let info =
+            self.info.as_ref().filter(|_| !self.has_changes && !self.is_ahead_of(present))?;
+        let is_there = info.cluster.etcd_cluster_id.0 == present.cluster
+            && info.after == Some(present.revision);
+        is_there.then(|| match &info.continues {
+            Some(place) => Position { revision: place.revision, chain: place.chain },
+            None => Position::begin(self.run, present.revision),
+        })
+    }
+
     /// Whether etcd is behind the start of this run. A log without changes has no other sign of a restore.
     pub(super) fn is_ahead_of(&self, present: &Present) -> bool {
         self.info.as_ref().is_some_and(|info| {
@@ -47,7 +63,12 @@ pub(super) async fn read(
     let mut newest = None;
     let reading = async {
         let runs = log::list(store, archive).await?;
-        newest = runs.last().map(|run| Newest { run: run.id, info: run.info.clone() });
+        newest = runs.last().map(|run| Newest {
+            run: run.id,
+            info: run.info.clone(),
+            has_changes: run.pieces.iter().any(|piece| !piece.name.is_empty()),
+            until: runs.iter().flat_map(|run| &run.pieces).map(|piece| piece.name.time).max(),
+        });
         read_last_piece(store, archive, &runs).await
     };
     let tail = match reading.await {

@@ -70,6 +70,7 @@ impl Stages {
             archive: archive(),
             queue: queued,
             state: stored,
+            upload_time: tokio::sync::watch::Sender::default(),
             lock,
         };
         drop(tokio::spawn(async { packer.run().await.unwrap() }));

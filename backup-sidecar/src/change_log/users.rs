@@ -1,33 +1,30 @@
-//! Detects changes to etcd's users and to its storage version, and orders a backup then. A watch does not report these
-//! changes; only a backup contains them.
+//! Compares etcd's users with the newest backup, and orders a backup while they differ, or when the storage version has
+//! changed. A watch does not report these changes; only a backup contains them.
 //!
 //! etcd's metrics are not enough: `auth enable` changes none of them (`AuthEnable` in `server/auth/store.go`).
 
+mod pair;
+
 use std::{sync::Arc, time::Duration};
 
-use archive::{
-    catalogue, compatibility,
-    internal::Extensions,
-    inventory::Usability,
-    layout::ArchivePath,
-    log::{Auth, UsersChanged},
-    manifest::Manifest,
-    store::Store,
-};
-use etcd::{ClusterId, MemberClient};
+use archive::{compatibility, layout::ArchivePath, log::Auth, store::Store};
+use etcd::MemberClient;
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
-use super::{pack::Event, snapshots::BackupRequests, state::State};
+use super::state::{Stage, State};
+use super::{pack::Event, snapshots::BackupRequests};
+use crate::backup::compare;
 use crate::checks::Subject;
 use crate::clock::now;
+use crate::error::BackupError;
 use crate::members::source;
+use pair::{Observed, Pair};
 
 /// How often the member is asked.
 const INTERVAL: Duration = Duration::from_secs(10);
-/// The shortest time between two backups. Enabling authentication bypasses this limit, because a restore has no
-/// passwords until the next backup.
-const BACKUP_INTERVAL: Duration = Duration::from_mins(5);
+/// A store that hangs must not stop the polls for long.
+const STORE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Polls the auth state while the log is written.
 pub(super) struct Users {
@@ -40,61 +37,63 @@ pub(super) struct Users {
     pub(super) state: State,
 }
 
-/// The result of one poll.
-struct Observed {
-    cluster: ClusterId,
-    auth: Auth,
-    revision: u64,
-    /// The applied index that the member has if no Raft entry follows the request for `auth`.
-    idle_index: u64,
-    storage_version: String,
-}
-
 impl Users {
     pub(super) async fn run(mut self) {
-        let (mut last, mut due, mut ordered) = (None::<Observed>, None, None::<Instant>);
-        let mut is_compared = false;
-        while !matches!(timeout(INTERVAL, self.watched.changed()).await, Ok(Err(_))) {
-            let Some(client) = self.watched.borrow().clone() else { continue };
-            let (mut has_changed, mut has_closed) = (false, false);
-            match observe(&client, last.as_ref()).await {
-                Ok(observed) => {
-                    // The log of a restored cluster starts with a backup anyway.
-                    if last.take_if(|last| last.cluster != observed.cluster).is_some() {
-                        (due, ordered, is_compared) = (None, None, false);
+        let mut pair = Pair::default();
+        let mut backups = self.state.newest_backup.subscribe();
+        loop {
+            tokio::select! {
+                changed = timeout(INTERVAL, self.watched.changed()) => {
+                    if matches!(changed, Ok(Err(_))) {
+                        return;
                     }
-                    // Send after every poll, because a rebuild skips pieces without changes. Sending fails only when
-                    // the log ends.
-                    drop(self.events.send(Event::Auth(observed.auth)).await);
-                    if let Some(last) = &last {
-                        due = one_order(due, self.order_after(last, &observed).await);
-                    }
-                    is_compared =
-                        is_compared || self.compare_with_backup(&observed, &mut due).await;
-                    has_changed = last.as_ref().is_some_and(|last| observed.auth != last.auth);
-                    has_closed = last.as_ref().is_some_and(|last| observed.is_closed_since(last));
-                    last = Some(observed);
+                    Box::pin(self.poll(&mut pair)).await;
                 }
-                Err(error) if source::refusal(&error).is_some() => {
-                    self.note_refusal(last.as_ref()).await;
-                }
-                // It has no call for the state of authentication.
-                Err(_) if client.status().await.is_ok_and(|it| it.version.starts_with("3.4.")) => {
-                    self.state.checks.holds(Subject::Users);
-                }
-                Err(error) => tracing::debug!("cannot read etcd's authentication state: {error}"),
+                _ = backups.changed(), if pair.differs_since().is_some() => {}
             }
-            let may_order =
-                has_closed || ordered.is_none_or(|time| time.elapsed() > BACKUP_INTERVAL);
-            if let Some(order) = due.take_if(|_| may_order) {
-                self.snapshots.order(order);
-                // The users of applications are often created right after authentication is turned on.
-                ordered = (!has_closed).then(Instant::now);
-                // An order's ID contains the second, and a second order with the same ID would count as done.
-                sleep(Duration::from_secs(1)).await;
-            } else if has_changed {
-                self.state.users_changed.send_replace(Some(now()));
+            let is_retried = self.state.is_failing(Stage::Backup);
+            // A change that was seen needs its backup whatever the store answers.
+            if let Some(order) = pair.order_for_change(now()) {
+                self.order(order).await;
             }
+            if Box::pin(self.compare(&mut pair)).await
+                && !is_retried
+                && let Some(order) = pair.order_for_difference(now())
+            {
+                self.order(order).await;
+            }
+        }
+    }
+
+    async fn order(&self, id: String) {
+        self.snapshots.order(id);
+        // An order's ID contains the second, and a second order with the same ID would count as done.
+        sleep(Duration::from_secs(1)).await;
+    }
+
+    async fn poll(&self, pair: &mut Pair) {
+        let Some(client) = self.watched.borrow().clone() else { return };
+        match observe(&client, pair.live()).await {
+            Ok(observed) => {
+                // Send after every poll, because a rebuild skips pieces without changes. Sending fails only when the log
+                // ends.
+                drop(self.events.send(Event::Auth(observed.auth)).await);
+                let last = pair
+                    .live()
+                    .filter(|last| last.cluster == observed.cluster && last.auth == observed.auth);
+                if let Some(last) = last
+                    && self.is_upgraded(last, &observed).await
+                {
+                    self.snapshots.order_now("change");
+                }
+                pair.see(observed, now());
+            }
+            Err(error) if source::refusal(&error).is_some() => self.note_refusal(pair.live()).await,
+            // It has no call for the state of authentication.
+            Err(_) if client.status().await.is_ok_and(|it| it.version.starts_with("3.4.")) => {
+                self.state.checks.holds(Subject::Users);
+            }
+            Err(error) => tracing::debug!("cannot read etcd's authentication state: {error}"),
         }
     }
 
@@ -106,56 +105,38 @@ impl Users {
         drop(self.events.send(Event::Flush(oneshot::channel().0)).await);
     }
 
-    /// Makes a backup due if the newest one has other users. Returns false if the comparison must be repeated.
-    async fn compare_with_backup(&self, observed: &Observed, due: &mut Option<String>) -> bool {
-        match if observed.auth.enabled { self.newest_backup().await } else { Ok(None) } {
-            Ok(newest) => {
-                if let Some(order) = newest.and_then(|it| observed.order_since(&it)) {
-                    self.state.users_changed.send_replace(Some(now()));
-                    *due = one_order(Some(order), due.take());
+    /// Publishes whether the newest backup has the users. Returns false if that is not known.
+    async fn compare(&self, pair: &mut Pair) -> bool {
+        if pair.live().is_none() {
+            return false;
+        }
+        let listed = *self.state.newest_backup.borrow();
+        if pair.needs_comparison(listed) {
+            let reading = timeout(STORE_TIMEOUT, compare::newest(&*self.store, &self.archive));
+            let late = |_| Err(BackupError::new("Timeout", "timed out reading the newest backup"));
+            match reading.await.unwrap_or_else(late) {
+                Ok(newest) => pair.compare(newest.as_ref(), now()),
+                Err(error) => {
+                    self.state.checks.cannot_tell(Subject::Users, &error);
+                    return false;
                 }
             }
-            // Such a backup is replaced anyway.
-            Err(error) if Usability::of(&error).is_some() => {}
-            Err(error) => {
-                self.state.checks.cannot_tell(Subject::Users, &error);
-                return false;
-            }
         }
+        self.state.users_changed.send_replace(pair.differs_since());
         self.state.checks.holds(Subject::Users);
         true
     }
 
-    /// Returns an order ID if the auth state has changed, or etcd was upgraded since the newest backup.
-    async fn order_after(&self, before: &Observed, observed: &Observed) -> Option<String> {
-        if observed.auth != before.auth {
-            // The exact revision is unknown. If authentication was enabled, use the earlier one, so that a restore
-            // never drops passwords.
-            let revision =
-                if observed.is_closed_since(before) { before.revision } else { observed.revision };
-            return Some(UsersChanged { revision }.order(now()));
-        }
+    /// Whether etcd was upgraded between two polls, and since the newest backup.
+    async fn is_upgraded(&self, before: &Observed, observed: &Observed) -> bool {
         if observed.storage_version == before.storage_version {
-            return None;
+            return false;
         }
         // etcd raises the version after an upgrade of the last member. But a new etcd also reports that of 3.5 for its
         // first seconds, and so does one that was restored from a backup of those seconds.
-        let is_backed_up = self.newest_backup().await.ok().flatten().is_some_and(|newest| {
-            compatibility::has_data_of(&observed.storage_version, &newest.source)
-        });
-        (!is_backed_up).then(|| format!("log-change-{:x}", now().as_second()))
+        let newest = compare::newest(&*self.store, &self.archive).await.ok().flatten();
+        !newest.is_some_and(|it| compatibility::has_data_of(&observed.storage_version, &it.source))
     }
-
-    async fn newest_backup(&self) -> archive::Result<Option<Manifest>> {
-        let listed = catalogue::list(&*self.store, &self.archive).await?;
-        let Some(newest) = catalogue::newest(&listed) else { return Ok(None) };
-        Ok(Some(catalogue::read(&*self.store, &self.archive, newest.id).await?.manifest))
-    }
-}
-
-/// Combines two orders into one. Prefers the first ID that names the revision at which the users changed.
-fn one_order(earlier: Option<String>, later: Option<String>) -> Option<String> {
-    earlier.into_iter().chain(later).min_by_key(|order| UsersChanged::of_order(order).is_none())
 }
 
 /// Polls the member. The auth request adds a Raft entry, so it is sent only after other entries. An idle cluster thus
@@ -175,27 +156,12 @@ async fn observe(client: &MemberClient, last: Option<&Observed>) -> Result<Obser
     Ok(Observed { cluster, auth, revision, idle_index, storage_version })
 }
 
-impl Observed {
-    /// Returns an order ID if the backup lacks authentication, or has outdated users.
-    fn order_since(&self, backup: &Manifest) -> Option<String> {
-        if !backup.auth_enabled {
-            return Some(UsersChanged { revision: backup.revision }.order(now()));
-        }
-        let is_same_etcd = backup.cluster.etcd_cluster_id.0 == self.cluster.0;
-        let is_outdated = Extensions::of(backup).auth_revision.into_valid()? < self.auth.revision;
-        (is_same_etcd && is_outdated).then(|| UsersChanged { revision: self.revision }.order(now()))
-    }
-
-    fn is_closed_since(&self, before: &Self) -> bool {
-        self.auth.enabled && !before.auth.enabled
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::sync::atomic::Ordering::SeqCst;
 
     use archive::store::objects::Objects;
+    use etcd::ClusterId;
 
     use super::*;
     use crate::scheduler::tests::failing_store::{FailingStore, Faults};
@@ -226,11 +192,12 @@ mod tests {
             idle_index: 9,
             storage_version: String::new(),
         };
+        let mut pair = Pair::default();
+        pair.see(observed, now());
         for (call, is_done) in [(1, false), (2, false), (0, true)] {
             store.calls_until_failure.store(call, SeqCst);
-            let mut due = None;
             assert_eq!(
-                (users.compare_with_backup(&observed, &mut due).await, due.is_some()),
+                (users.compare(&mut pair).await, pair.differs_since().is_some()),
                 (is_done, is_done)
             );
         }
@@ -254,7 +221,7 @@ mod tests {
             idle_index: 9,
             storage_version: version.into(),
         });
-        users.order_after(&before, &after).await.is_some()
+        users.is_upgraded(&before, &after).await
     }
 
     #[tokio::test]
@@ -263,14 +230,5 @@ mod tests {
         assert!(orders_a_backup(None).await);
         assert!(!orders_a_backup(Some("3.0.0")).await);
         assert!(!orders_a_backup(Some("3.6.0")).await);
-    }
-
-    #[test]
-    fn an_order_for_users_is_not_lost_behind_another() {
-        let [first, second] = [5, 9].map(|revision| Some(UsersChanged { revision }.order(now())));
-        let upgraded = Some("log-change-1".to_owned());
-        assert_eq!(one_order(upgraded.clone(), second.clone()), second);
-        assert_eq!(one_order(first.clone(), second), first);
-        assert_eq!(one_order(upgraded.clone(), None), upgraded);
     }
 }

@@ -109,7 +109,7 @@ impl Watcher {
         let chosen = choice::choose(&members, Purpose::Regular, None);
         let mut chosen = chosen.map_err(BackupError::from)?.clone();
         loop {
-            let mut follower = Box::pin(self.opener.open(&chosen.client)).await?;
+            let mut follower = Box::pin(self.opener.open(&chosen)).await?;
             tracing::info!(
                 member = chosen.name(),
                 after = follower.written.end.revision,

@@ -166,11 +166,16 @@ impl Scheduler {
         }
     }
 
-    /// Fails the orders that have waited for too long.
+    /// Fails the orders that have waited for too long. Those of the change log stay, because time does not end its need.
     pub(super) fn expire_orders(&mut self) {
         let now = Instant::now();
         while let Some(place) = self.queue.iter().position(|backup| backup.expires <= now) {
             let Some(backup) = self.queue.remove(place) else { return };
+            let is_last = !self.queue.iter().any(|other| other.can_replace(&backup));
+            if backup.job.is_for_log() && is_last {
+                self.queue.push_back(backup.extended());
+                continue;
+            }
             let order = backup.job.request.as_ref().and_then(|id| self.shared.status.order(id));
             let why = order.and_then(|order| order.message);
             let why = why.unwrap_or_else(|| "it timed out behind other backups".to_owned());

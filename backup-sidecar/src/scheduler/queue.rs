@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use api::sidecar::{BackupOrder, BackupRequest, RequestState, StoredBackup};
-use archive::manifest::Reason;
+use archive::{log::UsersChanged, manifest::Reason};
 use etcd::ClusterId;
 use tokio::time::Instant;
 
@@ -48,6 +48,17 @@ impl QueuedBackup {
             not_before: now,
             expires: now + ORDER_TIMEOUT,
         }
+    }
+
+    pub(super) fn extended(self) -> Self {
+        Self { expires: Instant::now() + ORDER_TIMEOUT, ..self }
+    }
+
+    /// Whether this backup serves the change log as well as the other one. A restore finds changed users by the order's ID.
+    pub(super) fn can_replace(&self, other: &Self) -> bool {
+        let is_for_users =
+            |it: &Self| it.job.request.as_deref().and_then(UsersChanged::of_order).is_some();
+        self.job.is_for_log() && (is_for_users(self) || !is_for_users(other))
     }
 
     pub(super) fn is_of_survivor(&self) -> bool {

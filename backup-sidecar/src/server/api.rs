@@ -46,8 +46,8 @@ impl Api {
             // means that etcd X cannot start on it.
             .route("/v1/backup", get(legacy::newest).head(legacy::newest))
             // The status. `?after=N&wait=30s` waits up to 60 s until its `sequence` is no longer N. A change of `log`
-            // ends the wait only if `since` appears or disappears, or `holes` changes. A plan in `protection.evidence` that only reaches
-            // further does not end it.
+            // ends the wait only if `since` appears or disappears, `holes` changes, the store becomes too slow, or `problem`
+            // disappears. A plan in `protection.evidence` that only reaches further does not end it.
             .route("/v1/status", get(status))
             // The backups, newest first, in pages with `?limit=N&page=NEXT`. `all=true` includes earlier clusters of
             // the name. 410: the page has expired.

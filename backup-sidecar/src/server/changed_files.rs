@@ -1,18 +1,17 @@
 //! Reports attached files and Secrets that differ from the newest backup, and makes a backup due for them.
 
-use archive::{attachments::Files, layout::BackupId};
-use jiff::Timestamp;
+use archive::attachments::Files;
 use tokio::sync::mpsc;
 
 use crate::backup::attachments::{Attachments, Renewal};
+use crate::checks::Difference;
 use crate::clock::now;
 use crate::scheduler::{Command, SharedState};
 
 #[derive(Default)]
 pub(super) struct ChangedFiles {
     renewal: Renewal,
-    /// The backup from which the files differ, and since when.
-    differing: Option<(BackupId, Timestamp)>,
+    difference: Difference,
 }
 
 impl ChangedFiles {
@@ -30,12 +29,8 @@ impl ChangedFiles {
         // The first backup brings the files anyway, and one that is running may.
         let Some((newest, archive)) = newest.zip(shared.archive.get()) else { return files };
         let (attached, keys) = (newest.attachments.as_ref(), archive.store().keys());
-        let known = self.differing.filter(|(id, _)| *id == newest.id);
-        self.differing =
-            files.differ_from(attached, &keys).then(|| known.unwrap_or((newest.id, now())));
-        shared
-            .status
-            .update_evidence(|it| it.files_changed = self.differing.map(|(_, since)| since));
+        self.difference.update(files.differ_from(attached, &keys), newest.id.start(), now());
+        shared.status.update_evidence(|it| it.files_changed = self.difference.since());
         if let Some(commands) = commands.filter(|_| !is_running)
             && self.renewal.is_due(&files, attached, &keys)
         {

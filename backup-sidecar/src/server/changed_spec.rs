@@ -5,60 +5,134 @@
 
 use std::time::Duration;
 
-use archive::catalogue;
+use api::internal::provenance::Provenance;
+use api::proof::pause_after;
+use archive::{catalogue, inventory::Usability, layout::BackupId, store::Store};
+use archive_reader::Backup;
 use tokio::sync::mpsc;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::backup::ancestry::has_choices;
 use crate::backup::saved_spec::MemberSettings;
+use crate::checks::{Difference, Subject};
+use crate::clock::now;
 use crate::members::cluster_info::ClusterInfoSource;
 use crate::scheduler::{Command, SharedState};
 
 const INTERVAL: Duration = Duration::from_secs(2);
-/// The checks of the store report a backup that cannot be read.
-const RETRY_AFTER: Duration = Duration::from_mins(1);
+const RETRY_AFTER: Duration = Duration::from_secs(10);
 
-/// Never returns. The store is read once at the start, and after each change.
+#[derive(PartialEq)]
+struct Live {
+    settings: MemberSettings,
+    provenance: Option<Box<Provenance>>,
+}
+
+/// What a backup has of it.
+#[derive(Clone, Copy)]
+struct Stored {
+    backup: BackupId,
+    has_settings: bool,
+    has_choices: bool,
+}
+
+impl Stored {
+    async fn read(store: &dyn Store, backup: &Backup, live: &Live) -> archive::Result<Self> {
+        let reading = async {
+            let manifest = catalogue::read(store, &backup.archive, backup.id).await?.manifest;
+            let differs = live.settings.differ_from(store, &manifest).await?;
+            archive::Result::Ok((!differs, has_choices(&manifest, live.provenance.as_deref())))
+        };
+        let (has_settings, has_choices) = match reading.await {
+            // The checks of the store report a backup that cannot be read.
+            Err(error) if Usability::of(&error).is_some() => {
+                tracing::warn!("cannot read the spec in backup {}: {error}", backup.id);
+                (true, true)
+            }
+            read => read?,
+        };
+        Ok(Self { backup: backup.id, has_settings, has_choices })
+    }
+
+    fn is_complete(self) -> bool {
+        self.has_settings && self.has_choices
+    }
+
+    /// The backups after a complete one are complete too, so they are not read.
+    fn applies_to(self, newest: BackupId) -> bool {
+        newest == self.backup || newest > self.backup && self.is_complete()
+    }
+}
+
+#[derive(Default)]
+struct ChangedSpec {
+    live: Option<Live>,
+    stored: Option<Stored>,
+    difference: Difference,
+    /// When a backup was last requested for `live`, and how many were.
+    requested: Option<(Instant, u32)>,
+}
+
+/// Never returns.
 pub(super) async fn watch(
     cluster_info: ClusterInfoSource,
     shared: SharedState,
     commands: mpsc::Sender<Command>,
 ) {
-    let mut handled = None;
+    let mut changes = ChangedSpec::default();
+    if cluster_info.read().await.spec.is_some() {
+        shared.checks.begin(Subject::Settings);
+    }
     loop {
         sleep(INTERVAL).await;
-        let info = cluster_info.read().await;
-        let Some(spec) = info.spec else { continue };
-        let live = (MemberSettings::of(&spec), info.provenance);
+        let (info, status) = (cluster_info.read().await, shared.status.current());
+        let Some(spec) = info.spec.filter(|_| !status.unlisted) else { continue };
+        let live = Live { settings: MemberSettings::of(&spec), provenance: info.provenance };
+        if let Err(error) = Box::pin(changes.compare(live, &shared)).await {
+            shared.checks.cannot_tell(Subject::Settings, &error);
+            sleep(RETRY_AFTER).await;
+            continue;
+        }
+        shared.status.update_evidence(|it| it.settings_changed = changes.difference.since());
+        shared.checks.holds(Subject::Settings);
         // A running backup may have read either spec.
-        if handled.as_ref() == Some(&live) || shared.status.current().running.is_some() {
-            continue;
+        if status.running.is_none() && changes.begin_request() {
+            tracing::info!(
+                "spec.TLS, spec.storage or the choice of data has changed, so a backup is due"
+            );
+            drop(commands.send(Command::BackupDue).await);
         }
+    }
+}
+
+impl ChangedSpec {
+    async fn compare(&mut self, live: Live, shared: &SharedState) -> archive::Result<()> {
+        if self.live.as_ref() != Some(&live) {
+            (self.stored, self.requested) = (None, None);
+        }
+        let live = self.live.insert(live);
         let Some((newest, archive)) = shared.newest_good().zip(shared.archive.get()) else {
-            continue;
+            return Ok(());
         };
-        let store = archive.store();
-        let comparing = async {
-            let backup = catalogue::read(store.as_ref(), &newest.archive, newest.id).await?;
-            let (settings, provenance) = &live;
-            if !has_choices(&backup.manifest, provenance.as_deref()) {
-                return Ok(true);
-            }
-            settings.differ_from(store.as_ref(), &backup.manifest).await
+        let stored = match self.stored.filter(|stored| stored.applies_to(newest.id)) {
+            Some(stored) => stored,
+            None => Stored::read(archive.store().as_ref(), &newest, live).await?,
         };
-        match Box::pin(comparing).await {
-            Ok(false) => handled = Some(live),
-            Ok(true) => {
-                tracing::info!(
-                    "spec.TLS, spec.storage or the choice of data has changed, so a backup is due"
-                );
-                drop(commands.send(Command::BackupDue).await);
-                handled = Some(live);
-            }
-            Err(error) => {
-                tracing::warn!("cannot read the spec in backup {}: {error}", newest.id);
-                sleep(RETRY_AFTER).await;
-            }
+        self.stored = Some(stored);
+        self.difference.update(!stored.has_settings, newest.id.start(), now());
+        Ok(())
+    }
+
+    /// Whether to request a backup now, which is then recorded.
+    fn begin_request(&mut self) -> bool {
+        let is_early = self
+            .requested
+            .is_some_and(|(time, count)| time.elapsed() < pause_after(count).unsigned_abs());
+        if is_early || self.stored.is_none_or(Stored::is_complete) {
+            return false;
         }
+        let count = self.requested.map_or(1, |(_, count)| count.saturating_add(1));
+        self.requested = Some((Instant::now(), count));
+        true
     }
 }

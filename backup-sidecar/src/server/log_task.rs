@@ -58,14 +58,16 @@ pub(super) async fn run(
     ending
 }
 
-/// Tells a waiting operator when the log becomes restorable, or no longer is, and of users that no backup has. Never
+/// Tells a waiting operator of the log's news and of users that no backup has, and the log of the newest backup. Never
 /// returns.
 async fn announce(shared: &SharedState) {
     let Some(log) = shared.log.writer() else { return pending().await };
     let mut users = log.state.users_changed.subscribe();
+    let mut backups = shared.backups.subscribe();
     loop {
         tokio::select! {
-            () = log.state.restorable_changed() => shared.status.announce(),
+            () = log.state.next_news() => shared.status.announce(),
+            Ok(()) = backups.changed() => log.state.set_newest_backup(shared.newest_good().map(|it| it.id)),
             Ok(()) = users.changed() => {
                 let changed = *users.borrow();
                 shared.status.update_evidence(|evidence| evidence.users_changed = changed);
@@ -124,7 +126,7 @@ fn report(id: &str, shared: &SharedState) -> bool {
     let Some(log) = shared.log.writer() else { return false };
     let order = shared.status.order(id).filter(|order| match order.state {
         RequestState::Stored => false,
-        // The order has expired, and the next backup of any kind replaces it.
+        // The order was refused, and the next backup of any kind replaces it.
         RequestState::Failed => shared.status.current().failing.is_some(),
         _ => true,
     });

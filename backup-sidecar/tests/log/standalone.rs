@@ -4,5 +4,6 @@ mod failures;
 mod newcomers;
 mod process;
 mod proof;
+mod restarts;
 mod restores;
 mod unknown;

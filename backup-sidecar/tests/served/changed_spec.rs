@@ -27,6 +27,11 @@ async fn change_class_and_tls_and_resize(archive: &Archive) {
     site.wait("a backup with the new class", |status| status.backups == 2).await;
     site.change("spec", spec("fast", "1Gi", true));
     site.wait("a backup with TLS", |status| status.backups == 3).await;
+    site.wait("the difference has ended", |status| {
+        let evidence = status.protection.as_ref().and_then(|it| it.evidence.as_ref());
+        evidence.is_some_and(|it| it.settings_changed.is_none())
+    })
+    .await;
     running.stop().await;
 
     // Scheduled backups compare the spec in the same way, and the status shows when they have done so.
@@ -56,4 +61,21 @@ async fn the_attached_spec_of_an_encrypted_backup_is_compared_too() {
     add_key(&key);
     archive.use_keys(Some(&key));
     change_class_and_tls_and_resize(&archive).await;
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn settings_that_no_backup_has_keep_their_age_through_a_restart() {
+    let (mut cluster, archive) = (Cluster::start(Version::V3_6, 1).await, Archive::in_a_folder());
+    let site = Site::of(&cluster, &archive, 3600, 9);
+    site.change("spec", spec("slow", "1Gi", false));
+    let running = site.start(&archive, &[]).await;
+    site.wait("the first backup", |status| status.backups == 1).await;
+    cluster.members[0].kill();
+    site.change("spec", spec("slow", "1Gi", true));
+    let since = async || site.status().await.protection?.evidence?.settings_changed;
+    let first = testbed::until("the change is noticed", since).await;
+    running.kill().await;
+    let _running = site.start(&archive, &[]).await;
+    assert!(testbed::until("it is noticed again", since).await <= first);
 }

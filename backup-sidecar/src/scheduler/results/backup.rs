@@ -26,7 +26,6 @@ impl Scheduler {
         if matches!(outcome, Ok(BackupOutcome::Stored { .. })) {
             self.failures.clear(Work::Write);
             self.change_check(|check| check.is_outdated = true);
-            self.shared.status.update_evidence(|evidence| evidence.files_changed = None);
         }
         self.publish_no_backup_runs();
         match outcome {

@@ -224,3 +224,23 @@ async fn a_reader_takes_nothing_and_deletes_nothing() {
     assert_eq!(world.erase().await.unwrap_err(), Refusal::ReadOnly);
     assert_eq!(world.order("a", "final").await.unwrap_err(), Refusal::ReadOnly);
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_change_log_gets_one_backup_after_an_outage_of_any_length() {
+    let store = || Act::Store(Duration::from_secs(1));
+    for ids in [["log-deleted-1", "log-unchecked-2"], ["log-users-5-1", "log-overload-2"]] {
+        let refusal = BackupError::new("Denied", "access denied");
+        let mut world = World::new().cron("0 0 1 7 *").acts([store(), Act::Fail(refusal)]);
+        world.start();
+        for id in ids {
+            world.minutes(1).await;
+            world.order(id, "on-demand").await.unwrap();
+        }
+        world.minutes(35).await;
+        *world.runner.acts.lock().unwrap() = [store()].into();
+        world.minutes(6).await;
+        assert_eq!((world.stored().await, world.status().failing), (2, None));
+        let request = world.shared.newest_good().unwrap().stored.request.clone().unwrap();
+        assert_eq!(request.contains("users"), ids[0].contains("users"));
+    }
+}

@@ -34,8 +34,12 @@ struct Flushed {
 }
 
 impl Api {
-    pub(super) fn with_log(&self, status: SidecarStatus) -> WithLog {
-        WithLog { status, log: self.shared.log.writer().map(|log| log.state.status()) }
+    pub(super) fn with_log(&self, mut status: SidecarStatus) -> WithLog {
+        let log = self.shared.log.writer().map(|log| log.state.status());
+        if let Some(evidence) = status.protection.as_mut().and_then(|it| it.evidence.as_mut()) {
+            evidence.log_behind_since = log.as_ref().and_then(|log| log.behind_since);
+        }
+        WithLog { status, log }
     }
 }
 

@@ -58,7 +58,7 @@ pub(super) async fn check(
             .map_err(|why| refused("Incompatible", why.to_string()))?;
     }
     let _permit = api.permit()?;
-    let folder = tempfile::tempdir().map_err(Failure::internal)?;
+    let folder = archive_reader::internal::ScratchFolder::in_tmpdir().map_err(Failure::internal)?;
     let reader = archive.reader_of(plan.archive.uid());
     let failure = |error| match error {
         archive_reader::Error::Store(error) => error.into(),

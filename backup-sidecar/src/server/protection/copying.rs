@@ -66,7 +66,7 @@ pub(super) struct Copying {
     needed: Sizes,
     /// The time of the newest piece that the last round has found in the first store.
     logged_until: Option<Timestamp>,
-    /// The copy has everything from before this time. At first it is the start of this process.
+    /// The copy has everything from before this time. Until it is listed, this is the start of this process.
     complete_until: Timestamp,
     next_cleanup: Instant,
     /// What the last round has warned of.
@@ -156,8 +156,9 @@ impl Copying {
 
     pub(super) async fn round(&mut self, first: &ClusterArchive) {
         let clock = self.clock.clone();
-        let (started, since, shared, lag) =
-            (clock.now(), self.complete_until, self.shared.clone(), self.lag.clone());
+        let (started, stored) = (clock.now(), Stored::now(&self.shared));
+        let first_listing = Box::pin(self.list_once(first)).await;
+        let (since, shared, lag) = (self.complete_until, self.shared.clone(), self.lag.clone());
         let behind = |problem: Option<String>| {
             lag.set(clock.now().duration_since(since).as_secs_f64());
             shared.status.update_protection(|report| {
@@ -171,15 +172,8 @@ impl Copying {
                 behind(None);
             }
         };
-        // The first round may take long, or hang. The status must not wait for it to say that the copy is of no use.
-        if self.settings.archive.last_listed().is_none() {
-            let listing = async {
-                self.open(first).await?;
-                self.list(FIRST_LIST_TIMEOUT).await
-            };
-            if let Err(error) = Box::pin(listing).await {
-                behind(Some(error.to_string()));
-            }
+        if let Err(error) = first_listing {
+            behind(Some(error.to_string()));
         }
         let mut outcome = tokio::select! {
             outcome = Box::pin(self.copy(first)) => outcome,
@@ -198,10 +192,13 @@ impl Copying {
         }
         self.newest = newest.filter(|_| outcome.is_ok());
         let listed = listed.map(|all| all.iter().map(|one| one.id.to_string()).collect());
+        // What was stored during a slow round has been waiting since then.
+        let took = clock.now().duration_since(started).unsigned_abs();
+        let still_lags = took > SLOW && Stored::now(&shared).data() != stored.data();
         match &outcome {
             Ok(()) => {
                 self.complete_until = started;
-                lag.set(0.0);
+                lag.set(if still_lags { took.as_secs_f64() } else { 0.0 });
             }
             Err(error) => {
                 tracing::warn!(reason = error.reason(), "the copy is not up to date: {error}");
@@ -212,10 +209,29 @@ impl Copying {
             let copy = report.copy.get_or_insert_default();
             copy.backups = listed.or(copy.backups.take());
             if outcome.is_ok() {
-                (copy.behind_since, copy.problem) = (None, None);
+                (copy.behind_since, copy.problem) = (still_lags.then_some(started), None);
             }
         });
         shared.checks.holds(Subject::Copy);
+    }
+
+    /// The first round may take long, or hang. The status must not wait for it to say that the copy is of no use, or for how
+    /// long it has lacked a backup.
+    async fn list_once(&mut self, first: &ClusterArchive) -> Result<()> {
+        if self.settings.archive.last_listed().is_some() {
+            return Ok(());
+        }
+        self.open(first).await?;
+        let catalog = self.list(FIRST_LIST_TIMEOUT).await?;
+        let mut own = catalog.backups.iter().filter(|one| one.archive == *first.path());
+        // A copy without backups may just have been added.
+        let Some(copied) = own.find(|one| one.is_good()) else { return Ok(()) };
+        _ = timeout(CHECK_TIMEOUT, self.shared.ready.cancelled()).await;
+        let backups = self.shared.backups.borrow();
+        let missing = backups.iter().filter(|one| one.is_good() && one.id > copied.id);
+        self.complete_until =
+            missing.map(|one| one.stored.finish_time).fold(self.complete_until, Timestamp::min);
+        Ok(())
     }
 
     /// A listing does not show that an object has moved to an archive tier.

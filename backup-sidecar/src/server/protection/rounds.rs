@@ -33,7 +33,7 @@ impl Stored {
     }
 
     /// An idle log stores a piece each minute, which changes none of this.
-    fn data(&self) -> (u64, Option<&str>, Option<(RunId, u64)>) {
+    pub(super) fn data(&self) -> (u64, Option<&str>, Option<(RunId, u64)>) {
         let end = self.piece.map(|LastPiece { step, .. }| (step.run, step.piece.last));
         (self.backups, self.newest.as_deref(), end)
     }

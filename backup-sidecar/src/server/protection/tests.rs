@@ -47,6 +47,24 @@ async fn objects(store: &dyn Store, archive: &ArchivePath) -> BTreeSet<Key> {
     all
 }
 
+fn copying(
+    world: &World,
+    shared: &SharedState,
+    archive: Arc<CopyArchive>,
+    store: Arc<dyn Store>,
+    keep_log: Option<SignedDuration>,
+) -> Copying {
+    let settings = CopySettings {
+        archive,
+        open: Box::new(move || std::future::ready(Ok(store.clone())).boxed()),
+        url: "s3://far".into(),
+        locks: [None, None],
+        retention: Policy { max_backups: Some(5), ..Policy::default() },
+        keep_log,
+    };
+    Copying::new(settings, shared.clone(), world.commands.clone(), None, world.clock.clone())
+}
+
 impl Site {
     async fn start(has_copy: bool, keys: Keys, pieces: VecDeque<(Step, Bytes)>) -> Self {
         let mut world = World::new().acts([Act::Store(Duration::from_secs(1)), Act::Unchanged]);
@@ -60,19 +78,9 @@ impl Site {
         let state = log.state.clone();
         let shared = SharedState { log: SharedLog::new(log, KEEP), ..world.shared.clone() };
         let copy = Arc::new(FailingStore::new(Faults::default()));
-        let store: Arc<dyn Store> = copy.clone();
-        let copying = world.copy.clone().map(|archive| {
-            let settings = CopySettings {
-                archive,
-                open: Box::new(move || std::future::ready(Ok(store.clone())).boxed()),
-                url: "s3://far".into(),
-                locks: [None, None],
-                retention: Policy { max_backups: Some(5), ..Policy::default() },
-                keep_log: (!pieces.is_empty()).then_some(KEEP),
-            };
-            let commands = world.commands.clone();
-            Copying::new(settings, shared.clone(), commands, None, world.clock.clone())
-        });
+        let keep_log = (!pieces.is_empty()).then_some(KEEP);
+        let copying =
+            world.copy.clone().map(|it| copying(&world, &shared, it, copy.clone(), keep_log));
         let task = Task { shared, copying, keys, is_read_only: false };
         drop(tokio::spawn(Box::pin(task.run(CancellationToken::new()))));
         Self { world, copy, state, pieces }
@@ -277,4 +285,19 @@ async fn a_manifest_that_cannot_be_read_hides_nothing_that_only_the_copy_has() {
         crate::cluster_archive::needed::only_in(&copied, &archive_reader::Inventory::default()),
         Some(103)
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restart_does_not_shorten_the_lag_of_the_copy() {
+    let Site { world, copy, .. } = Site::idle(VecDeque::new()).await;
+    copy.no_writes.store(true, Ordering::SeqCst);
+    *world.runner.acts.lock().unwrap() =
+        [Act::Store(Duration::from_secs(1)), Act::Unchanged].into();
+    world.now().await.unwrap();
+    let stored = world.clock.now();
+    world.minutes(10).await;
+
+    let mut restarted = copying(&world, &world.shared, Arc::default(), copy, None);
+    Box::pin(restarted.round(world.shared.archive.get().unwrap())).await;
+    assert!(world.status().protection.unwrap().copy.unwrap().behind_since.unwrap() <= stored);
 }

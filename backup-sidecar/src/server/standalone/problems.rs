@@ -27,6 +27,7 @@ pub(super) fn add(
     let deadline = deadline(status, policy, checks.started);
     let mut report = Report::from(status.sidecar.clone());
     report.checks = CheckResults::Known(checks);
+    // The log measures its own lag, which counts as `LogFailing` here, like its other problems.
     let conflict = log.and_then(|log| log.conflict.clone());
     report.log = Some(ChangeLogReport { conflict, ..ChangeLogReport::default() });
     let mut facts = Facts::default();

@@ -55,7 +55,12 @@ impl BackupRunner for Runner {
             tracing::info!("cannot mark the archive: {error}");
         }
         let job = BackupJob { cluster: Some(self.cluster), ..job };
-        let mut outcome = self.backup.run(store.clone(), job.clone(), progress.clone()).await?;
+        let is_first = !self.checked.is_cancelled();
+        let mut outcome = if is_first && self.log.as_ref().is_some_and(State::is_following) {
+            self.backup.run_beside_new_log(store.clone(), job.clone(), progress.clone()).await?
+        } else {
+            self.backup.run(store.clone(), job.clone(), progress.clone()).await?
+        };
         // After a restore was reverted, this etcd must become the latest again.
         if outcome == BackupOutcome::Unchanged
             && Box::pin(is_superseded(Some(&self.owner), &store, &self.archive)).await?

@@ -30,7 +30,7 @@ use crate::error::BackupError;
 /// The pauses between rounds. Mistakes show at the start, so the first ones are short.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_mins(5);
-/// The longest pause while the last backup is provisional.
+/// The longest pause while the last backup is provisional, or a store fails.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
 /// A round may copy a backup.
 const TIMEOUT: Duration = Duration::from_hours(1);
@@ -59,13 +59,14 @@ impl Survey<'_> {
     /// Returns when the stores answer again after a provisional backup. The archive may have been chosen without one
     /// of them, so a new session repeats both the choice and the backup.
     pub(super) async fn run(&mut self) {
-        let mut pause = FIRST_PAUSE;
+        let (mut pause, mut has_failed) = (FIRST_PAUSE, false);
         loop {
             let done = timeout(TIMEOUT, Box::pin(self.round())).await;
             let done = done.unwrap_or_else(|_| Err(Error::Timeout("the round".into())));
+            let failed_before = std::mem::replace(&mut has_failed, done.is_err());
             let problem = done.err().map(|error| {
                 let message =
-                    format!("cannot maintain the archives from before a restore: {error}");
+                    format!("cannot check or maintain the other archives of this name: {error}");
                 BackupError::new(error.reason(), message)
             });
             self.board.report(Subject::EarlierArchives, problem);
@@ -75,6 +76,9 @@ impl Survey<'_> {
                     return;
                 }
                 pause = pause.min(RETRY_PAUSE);
+            }
+            if has_failed {
+                pause = pause_after_failure(pause, failed_before, self.can_list_stores().await);
             }
             pause = tokio::select! {
                 () = sleep(pause) => LONGEST_PAUSE.min(pause * 2),
@@ -235,4 +239,28 @@ fn missing_key(inventory: &Inventory, archives: &[&ArchivePath]) -> Option<Backu
     let why = backup.stored.damaged.as_deref().unwrap_or_default();
     let message = format!("the backups from before the restore cannot be read: {why}");
     Some(BackupError::new(KEY_MISSING, message))
+}
+
+/// Only the next round can end the problem. One with single objects may last for ever, so its pauses still grow.
+fn pause_after_failure(usual: Duration, failed_before: bool, stores_answer: bool) -> Duration {
+    match (failed_before, stores_answer) {
+        (false, _) => FIRST_PAUSE,
+        (true, false) => usual.min(RETRY_PAUSE),
+        (true, true) => usual,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_end_of_an_outage_is_noticed_within_ten_seconds() {
+        let mut usual = LONGEST_PAUSE;
+        for (round, seconds) in [1, 2, 4, 8, 10, 10].into_iter().enumerate() {
+            let pause = pause_after_failure(usual, round > 0, false);
+            assert_eq!(pause.as_secs(), seconds);
+            usual = pause * 2;
+        }
+    }
 }

@@ -1,7 +1,7 @@
 //! What cannot be checked yet is pending, and a slow etcd is no problem.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use std::time::Duration;
 
 use testbed::{programs::Version, s3::Server};
@@ -108,4 +108,31 @@ async fn an_etcd_that_answers_after_600_ms_gets_one_backup_and_no_alarm() {
     scene.is_protected("late").await;
     running.stop().await;
     assert_eq!(scene.backups().await.len(), 1);
+}
+
+#[tokio::test]
+#[ignore = "needs etcd and SeaweedFS"]
+async fn pieces_are_not_sent_twice_over_a_slow_link() {
+    let server = Server::start().await;
+    let scene = Scene::with(Version::V3_5, &[], Archive::on(&server, "plums").await).await;
+    let uploads = Arc::new(AtomicUsize::new(0));
+    let counted = uploads.clone();
+    let proxy = Proxy::start(&server, move |head| {
+        if is(head, "put", "0000000000000003-0000000000000003-") {
+            counted.fetch_add(1, SeqCst);
+        }
+        if is(head, "put", "log/") { Deed::Slow(20_000) } else { Deed::Pass }
+    });
+    let running = Standalone::start(&scene, WITH_LOG, &["--store", &proxy.url("plums")]).await;
+    for _ in 0..2 {
+        let value: Vec<_> = (0..70_000).map(|_| fastrand::u8(..)).collect();
+        let revision = scene.client.put(b"/fig", &value).await.unwrap();
+        testbed::until("the change is stored", async || {
+            let status: serde_json::Value = running.get("/status").await.json();
+            (status["sidecar"]["log"]["revision"] == revision).then_some(())
+        })
+        .await;
+    }
+    running.stop().await;
+    assert_eq!(uploads.load(SeqCst), 1);
 }

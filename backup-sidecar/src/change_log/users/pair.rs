@@ -1,0 +1,217 @@
+//! etcd's users beside those of the newest backup, and the backups that follow from a difference. No I/O.
+
+use std::time::Duration;
+
+use api::proof::pause_after;
+use archive::{
+    internal::Extensions,
+    layout::BackupId,
+    log::{Auth, UsersChanged},
+    manifest::Manifest,
+};
+use etcd::ClusterId;
+use jiff::Timestamp;
+use tokio::time::Instant;
+
+use crate::checks::Difference;
+
+/// The shortest time between two backups.
+const BACKUP_INTERVAL: Duration = Duration::from_mins(5);
+
+/// The result of one poll.
+pub(super) struct Observed {
+    pub(super) cluster: ClusterId,
+    pub(super) auth: Auth,
+    pub(super) revision: u64,
+    /// The applied index that the member has if no Raft entry follows the request for `auth`.
+    pub(super) idle_index: u64,
+    pub(super) storage_version: String,
+}
+
+/// The result of the last comparison.
+#[derive(Clone, Copy, Default)]
+enum Stored {
+    #[default]
+    Unknown,
+    /// This backup and all later ones have the users. Without one, the log orders its first backup anyway.
+    Since(Option<BackupId>),
+    Lacks(UsersChanged),
+}
+
+#[derive(Default)]
+pub(super) struct Pair {
+    live: Option<Observed>,
+    /// When this process last saw the users change.
+    changed: Option<Timestamp>,
+    stored: Stored,
+    difference: Difference,
+    /// The oldest change that no order names yet. A restore needs that ID to choose the backup with the right users, so
+    /// no other backup replaces it.
+    unnamed: Option<UsersChanged>,
+    /// Turning authentication on is exempt from the limit, because a restore has no passwords until the next backup. It does
+    /// not use up the limit either, because the users of applications often follow right away.
+    exempt_orders: u8,
+    /// The time of the last order, and how many there were for these users.
+    ordered: Option<(Instant, u32)>,
+}
+
+impl Pair {
+    pub(super) fn live(&self) -> Option<&Observed> {
+        self.live.as_ref()
+    }
+
+    pub(super) fn differs_since(&self) -> Option<Timestamp> {
+        self.difference.since()
+    }
+
+    pub(super) fn see(&mut self, observed: Observed, now: Timestamp) {
+        match self.live.take().filter(|last| last.cluster == observed.cluster) {
+            Some(last) if last.auth == observed.auth => {}
+            Some(last) => {
+                // The exact revision is unknown. If authentication was enabled, use the earlier one, so that a restore
+                // never drops passwords.
+                let has_closed = observed.auth.enabled && !last.auth.enabled;
+                let revision = if has_closed { last.revision } else { observed.revision };
+                if has_closed {
+                    self.exempt_orders = 2;
+                }
+                self.unnamed.get_or_insert(UsersChanged { revision });
+                (self.changed, self.stored) = (Some(now), Stored::Unknown);
+            }
+            None => *self = Self::default(),
+        }
+        self.live = Some(observed);
+    }
+
+    /// `newest` is the newest good backup, if that is known without a request.
+    pub(super) fn needs_comparison(&self, newest: Option<BackupId>) -> bool {
+        match self.stored {
+            Stored::Since(first) => newest.is_some() && newest < first,
+            Stored::Unknown | Stored::Lacks(_) => true,
+        }
+    }
+
+    pub(super) fn compare(&mut self, newest: Option<&Manifest>, now: Timestamp) {
+        let lacking = newest.and_then(|backup| self.lacking_in(backup));
+        self.difference.update(lacking.is_some(), newest.map_or(now, |it| it.started), now);
+        self.stored = match (lacking, self.stored) {
+            (None, _) => Stored::Since(newest.map(|backup| backup.id)),
+            (Some(_), Stored::Lacks(change)) | (Some(change), _) => Stored::Lacks(change),
+        };
+    }
+
+    fn lacking_in(&self, backup: &Manifest) -> Option<UsersChanged> {
+        let live = self.live.as_ref()?;
+        if live.auth.enabled && !backup.auth_enabled {
+            return Some(UsersChanged { revision: backup.revision });
+        }
+        let is_outdated = match Extensions::of(backup).auth_revision.into_valid() {
+            // A reverted disk has a lower revision. After a change, the backup may instead be newer than the last poll.
+            Some(stored) if self.changed.is_none() => stored != live.auth.revision,
+            Some(stored) => stored < live.auth.revision,
+            // A manifest has that revision only with authentication.
+            None => self.changed.is_some_and(|it| it.as_second() > backup.started.as_second()),
+        };
+        // The log of a restored cluster starts with a backup anyway.
+        let is_same_etcd = backup.cluster.etcd_cluster_id.0 == live.cluster.0;
+        (is_same_etcd && is_outdated).then_some(UsersChanged { revision: live.revision })
+    }
+
+    /// The first order for a change that was seen, once the limit allows it.
+    pub(super) fn order_for_change(&mut self, now: Timestamp) -> Option<String> {
+        let may_order = self.exempt_orders > 0
+            || self.ordered.is_none_or(|(time, _)| time.elapsed() > BACKUP_INTERVAL);
+        let change = self.unnamed.take_if(|_| may_order)?;
+        self.exempt_orders = self.exempt_orders.saturating_sub(1);
+        self.ordered = Some((Instant::now(), 1));
+        Some(change.order(now))
+    }
+
+    /// An order for as long as the newest backup lacks the users, whatever became of the earlier orders.
+    pub(super) fn order_for_difference(&mut self, now: Timestamp) -> Option<String> {
+        let Stored::Lacks(change) = self.stored else { return None };
+        // The pauses begin at ten minutes, because the last backup may still be running.
+        let is_early = self.ordered.is_some_and(|(time, count)| {
+            time.elapsed() <= pause_after(count.saturating_add(1)).unsigned_abs()
+        });
+        if is_early || self.unnamed.is_some() {
+            return None;
+        }
+        let count = self.ordered.map_or(1, |(_, count)| count.saturating_add(1));
+        self.ordered = Some((Instant::now(), count));
+        Some(change.order(now))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use archive::{internal::Field, layout::ArchivePath};
+
+    use super::*;
+    use crate::scheduler::tests::world;
+
+    fn at(second: i64) -> Timestamp {
+        Timestamp::from_second(1_800_000_000 + second).unwrap()
+    }
+
+    fn backup(second: i64, auth: Auth) -> Manifest {
+        let archive = ArchivePath::new("shop", "kv", "u1").unwrap();
+        let mut manifest = world::manifest(&archive, 5, at(second), at(second));
+        (manifest.auth_enabled, manifest.cluster.etcd_cluster_id.0) = (auth.enabled, 7);
+        if auth.enabled {
+            let auth_revision = Field::Valid(auth.revision);
+            Extensions { auth_revision, ..Extensions::default() }.add_to(&mut manifest);
+        }
+        manifest
+    }
+
+    /// One round. Returns whether it orders a backup, and since when the users differ.
+    fn poll(
+        pair: &mut Pair,
+        auth: Auth,
+        newest: &Manifest,
+        second: i64,
+    ) -> (bool, Option<Timestamp>) {
+        let (cluster, now, storage_version) = (ClusterId(7), at(second), String::new());
+        pair.see(Observed { cluster, auth, revision: 5, idle_index: 9, storage_version }, now);
+        let order = pair.order_for_change(now);
+        if pair.needs_comparison(Some(newest.id)) {
+            pair.compare(Some(newest), now);
+        }
+        (order.or(pair.order_for_difference(now)).is_some(), pair.differs_since())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn users_differ_and_get_backups_for_as_long_as_no_backup_has_them() {
+        for (was_enabled, enabled) in [(true, true), (false, false), (false, true), (true, false)] {
+            let (before, after) =
+                (Auth { revision: 3, enabled: was_enabled }, Auth { revision: 4, enabled });
+            let (old, new) = (backup(0, before), backup(800, after));
+            let mut pair = Pair::default();
+            assert_eq!(poll(&mut pair, before, &old, 10), (false, None));
+            assert_eq!(poll(&mut pair, after, &old, 20), (true, Some(at(20))));
+            assert_eq!(poll(&mut pair, after, &old, 30), (false, Some(at(20))));
+            tokio::time::advance(Duration::from_mins(11)).await;
+            assert_eq!(
+                poll(&mut pair, after, &old, 700),
+                (true, Some(at(20))),
+                "the order was lost"
+            );
+            assert_eq!(poll(&mut pair, after, &new, 810), (false, None));
+            assert!(!pair.needs_comparison(Some(backup(900, after).id)));
+            tokio::time::advance(Duration::from_mins(21)).await;
+            assert_eq!(
+                poll(&mut pair, after, &old, 1500),
+                (true, Some(at(1500))),
+                "the backup was lost"
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn a_restart_does_not_make_a_change_look_new() {
+        let old = backup(0, Auth { revision: 3, enabled: true });
+        let live = Auth { revision: 4, enabled: true };
+        assert_eq!(poll(&mut Pair::default(), live, &old, 900), (true, Some(at(1))));
+    }
+}
