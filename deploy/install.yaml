@@ -4002,12 +4002,14 @@ spec:
                 properties:
                   backupFailure:
                     description: >-
-                      A failure that is reported until a backup succeeds, even if the sidecar
-                      restarts.
+                      The reported failure of backups, so that a restart of the sidecar neither ends
+                      it nor moves its start.
                     properties:
                       process:
                         default: ""
-                        description: Identifies the sidecar process that reported them.
+                        description: >-
+                          Identifies the sidecar process that reported them. Empty if any process can
+                          check the cause without a backup.
                         type: string
                       reason:
                         default: ""

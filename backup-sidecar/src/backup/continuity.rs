@@ -7,7 +7,7 @@ use anyhow::Result;
 use api::internal::Progress;
 use archive::{
     digest::Digest,
-    internal::{Extensions, Field, Fingerprints, LiveKey},
+    internal::{Extensions, Field, Fingerprints},
     layout::{ArchivePath, OUTSIDE_KUBERNETES},
     log::RunInfo,
     manifest::{Manifest, Reason},
@@ -18,7 +18,7 @@ use encryption::KeyId;
 use etcd::{Error, Fingerprint, MemberId};
 
 use super::compare::readable;
-use super::fingerprints::{SampledKeys, contradict};
+use super::fingerprints::{ReadKeys, SampledKeys};
 use crate::cluster_archive::both::CopyArchive;
 use crate::members::source::ReachableMember;
 
@@ -106,11 +106,11 @@ impl NewBackup<'_> {
     }
 
     /// `None` if the backup is not sampled, or if etcd refuses the reads.
-    pub(super) async fn live_keys(&self) -> Result<Option<&[LiveKey]>> {
+    pub(super) async fn live_keys(&self) -> Result<Option<&ReadKeys>> {
         if !self.is_sampled() {
             return Ok(None);
         }
-        Ok(answer(self.sampled_keys.live(&self.source.client, self.manifest.revision).await)?)
+        Ok(answer(self.sampled_keys.read(&self.source.client, self.manifest.revision).await)?)
     }
 
     async fn contradicts(&self, previous: &Manifest) -> Result<bool> {
@@ -119,14 +119,9 @@ impl NewBackup<'_> {
             return Ok(false);
         }
         let Some(live) = self.live_keys().await? else { return Ok(false) };
-        let mut keys = live.to_vec();
-        if self.manifest.compact_revision <= previous.revision {
-            let replaced =
-                self.sampled_keys.replaced_since(&self.source.client, live, previous.revision);
-            let replaced = answer(replaced.await)?;
-            keys.extend(replaced.unwrap_or_default());
-        }
-        Ok(contradict(&**self.store, previous, &keys))
+        let comparing =
+            self.sampled_keys.contradict(&**self.store, &self.source.client, live, previous);
+        Ok(answer(Box::pin(comparing).await)?.unwrap_or(false))
     }
 
     /// The fingerprints for this backup's manifest. If etcd has not answered, its lineage is provisional.

@@ -6,7 +6,7 @@ use archive::{
     manifest::Manifest,
     store::Store,
 };
-use encryption::KeyId;
+use encryption::{KeyId, Keys};
 use etcd::{Error, MemberClient, internal::read_locally};
 use futures::future::try_join_all;
 use snapshot::internal::KeySample;
@@ -14,55 +14,108 @@ use tokio::sync::OnceCell;
 
 /// Larger values are neither read nor compared.
 const MAX_VALUE_SIZE: usize = 16 << 10;
+/// The size to claim for a key whose value is not needed.
+const WITHOUT_VALUE: usize = usize::MAX;
 /// etcd may load even the values that it does not send.
 const PARALLEL_READS: usize = 16;
+/// The values of this many keys are read.
+const READ_KEYS: usize = 48;
+/// If fewer of them exist, deleted keys have crowded them out, and [`MOST_READ_KEYS`] are read.
+const FEWEST_LIVE_KEYS: usize = 12;
+const MOST_READ_KEYS: usize = 384;
 
 /// The sample of a snapshot. Only etcd can tell which of its keys exist.
 pub(super) struct SampledKeys {
     sample: KeySample,
-    live: OnceCell<Result<Vec<LiveKey>, Error>>,
+    read: OnceCell<Result<ReadKeys, Error>>,
+}
+
+/// The part of the sample that was read from etcd.
+pub(super) struct ReadKeys {
+    asked: KeySample,
+    live: Vec<LiveKey>,
 }
 
 impl SampledKeys {
     pub(super) fn new(sample: KeySample) -> Self {
-        Self { sample, live: OnceCell::new() }
+        Self { sample, read: OnceCell::new() }
     }
 
-    /// The keys that exist at the snapshot's revision. Only the first call asks etcd.
-    pub(super) async fn live(
+    /// Reads keys at the snapshot's revision. Only the first call asks etcd.
+    pub(super) async fn read(
         &self,
         client: &MemberClient,
         revision: u64,
-    ) -> Result<&[LiveKey], Error> {
-        let reading = self.live.get_or_init(|| async move {
-            let sampled: Vec<_> = self.sample.keys().collect();
-            match read_keys(client, &sampled, revision).await {
-                // What has been changed or deleted since is never compared, so the present serves as well.
-                Err(Error::Compacted) => read_keys(client, &sampled, 0).await,
-                read => read,
+    ) -> Result<&ReadKeys, Error> {
+        let reading = self.read.get_or_init(|| async move {
+            let few = ReadKeys::of(self.sample.narrowed(READ_KEYS), client, revision).await?;
+            if few.live.len() >= FEWEST_LIVE_KEYS || few.asked.limit() == self.sample.limit() {
+                return Ok(few);
             }
+            ReadKeys::of(self.sample.narrowed(MOST_READ_KEYS), client, revision).await
         });
-        Box::pin(reading).await.as_deref().map_err(Clone::clone)
+        Box::pin(reading).await.as_ref().map_err(Clone::clone)
     }
 
-    /// The sampled keys that were changed or deleted after `revision`, as they were then.
-    pub(super) async fn replaced_since(
+    pub(super) fn fingerprints(&self, store: &dyn Store, read: &ReadKeys) -> Option<Fingerprints> {
+        let keys = store.keys();
+        let hash = |bytes: &[u8]| hash(&keys, keys.current(), bytes);
+        let fingerprints = Fingerprints::of(&read.live, read.asked.limit(), hash)?;
+        Some(fingerprints.with_creations(&self.sample, hash))
+    }
+
+    /// Whether these keys cannot be from the history of `previous`. False if it has no fingerprints.
+    pub(super) async fn contradict(
         &self,
+        store: &dyn Store,
         client: &MemberClient,
-        live: &[LiveKey],
-        revision: u64,
-    ) -> Result<Vec<LiveKey>, Error> {
-        let mut changed: Vec<_> = self.sample.keys().collect();
-        changed.retain(|(name, _)| {
-            !live.iter().any(|it| it.name == *name && it.mod_revision <= revision)
-        });
-        read_keys(client, &changed, revision).await
+        read: &ReadKeys,
+        previous: &Manifest,
+    ) -> Result<bool, Error> {
+        let Extensions { encryption, fingerprints, .. } = Extensions::of(previous);
+        let Some(stored) = fingerprints.valid() else { return Ok(false) };
+        let (keys, revision) = (store.keys(), previous.revision);
+        let hash = |bytes: &[u8]| hash(&keys, encryption.valid().map(|it| it.key), bytes);
+        if stored.contradict(revision, &read.live, hash) {
+            return Ok(true);
+        }
+        // A free page may hold a key that was deleted before the earlier backup, so etcd must confirm each suspect.
+        let is_suspect = |&(name, created): &(&[u8], u64)| {
+            created <= revision && stored.lack(name, created, hash)
+        };
+        let suspects: Vec<_> =
+            self.sample.creations().filter(is_suspect).take(MOST_READ_KEYS).collect();
+        let mut unconfirmed = read.changed_since(revision);
+        unconfirmed.extend(suspects.into_iter().map(|(name, _)| (name, WITHOUT_VALUE)));
+        let as_they_were = read_at_or_now(client, &unconfirmed, revision).await?;
+        Ok(stored.contradict(revision, &as_they_were, hash))
+    }
+}
+
+impl ReadKeys {
+    async fn of(asked: KeySample, client: &MemberClient, revision: u64) -> Result<Self, Error> {
+        let sampled: Vec<_> = asked.keys().collect();
+        let live = read_at_or_now(client, &sampled, revision).await?;
+        Ok(Self { asked, live })
     }
 
-    /// The fingerprints of the result of [`Self::live`].
-    pub(super) fn fingerprints(&self, store: &dyn Store, live: &[LiveKey]) -> Option<Fingerprints> {
-        let key = store.keys().current();
-        Fingerprints::of(live, self.sample.limit(), |bytes| hash(store, key, bytes))
+    /// The keys that were changed or deleted after `revision`, with their sizes.
+    fn changed_since(&self, revision: u64) -> Vec<(&[u8], usize)> {
+        let is_unchanged =
+            |name| self.live.iter().any(|it| it.name == name && it.mod_revision <= revision);
+        self.asked.keys().filter(|(name, _)| !is_unchanged(*name)).collect()
+    }
+}
+
+/// What has been changed or deleted since is never compared, so the present can stand in for a compacted revision.
+async fn read_at_or_now(
+    client: &MemberClient,
+    sampled: &[(&[u8], usize)],
+    revision: u64,
+) -> Result<Vec<LiveKey>, Error> {
+    match read_keys(client, sampled, revision).await {
+        Err(Error::Compacted) => read_keys(client, sampled, 0).await,
+        read => read,
     }
 }
 
@@ -99,18 +152,10 @@ async fn read_key(
     }))
 }
 
-/// Whether these keys cannot be from the history of `previous`. False if it has no fingerprints.
-pub(super) fn contradict(store: &dyn Store, previous: &Manifest, live: &[LiveKey]) -> bool {
-    let Extensions { encryption, fingerprints, .. } = Extensions::of(previous);
-    let key = encryption.valid().map(|encryption| encryption.key);
-    let Some(stored) = fingerprints.valid() else { return false };
-    stored.contradict(previous.revision, live, |bytes| hash(store, key, bytes))
-}
-
 /// With a key it is a MAC, so that nobody can test a guess against it.
-fn hash(store: &dyn Store, key: Option<KeyId>, bytes: &[u8]) -> Option<Digest> {
+fn hash(keys: &Keys, key: Option<KeyId>, bytes: &[u8]) -> Option<Digest> {
     match key {
-        Some(key) => store.keys().sign(key, "fingerprints", bytes).map(Digest::from),
+        Some(key) => keys.sign(key, "fingerprints", bytes).map(Digest::from),
         None => Some(Digest::of(bytes)),
     }
 }

@@ -138,3 +138,26 @@ async fn only_a_restore_of_the_real_data_ends_the_report() {
         assert_eq!(has_warned, backup != real, "{backup}");
     }
 }
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn neither_a_long_seed_nor_deleted_keys_hide_it() {
+    // One new name after the seed; and the same names with other values, after a seed that is deleted.
+    for (deleted, prefix, keys) in [("/nothing", "/heartbeat", 1), ("/seed", "/real", 160)] {
+        let mut etcd = Followed::in_a_folder().await;
+        put(&etcd, "/seed", 0..150, "seed").await;
+        etcd.cluster.etcdctl(&format!("del --prefix {deleted}"));
+        put(&etcd, "/real", 0..160, "real").await;
+        let real = etcd.archive.take(&etcd.cluster, &[]).await;
+        seed_again(&mut etcd).await;
+        put(&etcd, "/seed", 0..150, "seed").await;
+        etcd.cluster.etcdctl(&format!("del --prefix {deleted}"));
+        for _ in 0..160 / keys {
+            put(&etcd, prefix, 0..keys, "stray").await;
+        }
+        put(&etcd, "/later", 0..10, "stray").await;
+        compact(&etcd).await;
+        assert!(is_reported(&etcd.archive, url(&etcd), &[]).await, "{prefix}");
+        assert!(etcd.archive.ids().await.contains(&real.id.to_string()), "{prefix}");
+    }
+}

@@ -1,4 +1,4 @@
-//! Picks a few keys from the whole keyspace while a snapshot streams by.
+//! Picks some keys from the whole keyspace while a snapshot streams by.
 //!
 //! The sample has every key whose [`rank`] is below a limit. So whoever knows the limit can tell of any key whether the
 //! sample must have it. It may also have deleted keys, because free pages cannot be recognized before the stream ends.
@@ -17,8 +17,8 @@ pub(crate) const RECORD_HEAD: usize = MAX_NAME + 16;
 pub struct KeySample {
     capacity: usize,
     limit: u64,
-    /// The size of each key's largest record, by rank and name.
-    sizes: BTreeMap<(u64, Vec<u8>), usize>,
+    /// The size of each key's largest record, by rank, name and create revision.
+    sizes: BTreeMap<(u64, Vec<u8>, u64), usize>,
 }
 
 /// A pseudo-random multiple of the create revision. Old keys are favored: they tend to stay, and an etcd that has
@@ -48,12 +48,26 @@ impl KeySample {
         if rank >= self.limit {
             return;
         }
-        let largest = self.sizes.entry((rank, name.to_vec())).or_default();
+        let largest = self.sizes.entry((rank, name.to_vec(), create_revision)).or_default();
         *largest = size.max(*largest);
+        self.shrink();
+    }
+
+    /// The sample that this capacity would have given.
+    #[must_use]
+    pub fn narrowed(&self, capacity: usize) -> Self {
+        let lowest = self.sizes.iter().take(capacity + 1);
+        let sizes = lowest.map(|(key, size)| (key.clone(), *size)).collect();
+        let mut narrow = Self { capacity, limit: self.limit, sizes };
+        narrow.shrink();
+        narrow
+    }
+
+    fn shrink(&mut self) {
         while self.sizes.len() > self.capacity {
             // The limit is stored unencrypted. Unlike a key's rank, these steps confirm no guess of a name.
             self.limit = self.limit * 3 / 4;
-            self.sizes.retain(|(rank, _), _| *rank < self.limit);
+            self.sizes.split_off(&(self.limit, Vec::new(), 0));
         }
     }
 
@@ -73,7 +87,12 @@ impl KeySample {
 
     /// Each key's name, and the size of its largest record.
     pub fn keys(&self) -> impl Iterator<Item = (&[u8], usize)> {
-        self.sizes.iter().map(|((_, name), size)| (name.as_slice(), *size))
+        self.sizes.iter().map(|((_, name, _), size)| (name.as_slice(), *size))
+    }
+
+    /// Each key's name and create revision.
+    pub fn creations(&self) -> impl ExactSizeIterator<Item = (&[u8], u64)> {
+        self.sizes.keys().map(|(_, name, revision)| (name.as_slice(), *revision))
     }
 }
 

@@ -15,8 +15,8 @@ use super::streamed::Streamed;
 
 /// Each has at most 1 MiB.
 const MAX_WAITING: usize = 2;
-/// Each one costs a read from etcd and a line in the manifest.
-const SAMPLED_KEYS: usize = 48;
+/// Each one costs two hashes, and three bytes of the manifest.
+const SAMPLED_KEYS: usize = 2048;
 
 /// Sends bytes to the thread.
 #[derive(Clone)]

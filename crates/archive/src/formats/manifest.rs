@@ -22,6 +22,7 @@ use crate::{
 };
 
 pub(crate) mod ancestry;
+mod creations;
 pub(crate) mod extensions;
 pub(crate) mod fingerprints;
 pub(crate) mod follows;

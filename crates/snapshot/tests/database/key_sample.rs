@@ -23,9 +23,9 @@ proptest! {
         // The first revision alone usually fits into an inline bucket.
         for revisions in [&revisions[..1], &revisions] {
             let bytes = written(&History::new(revisions, 0), seed);
-            let mut checker = sampling_checker(capacity);
+            let mut checker = sampling_checker(200);
             checker.push(&bytes).unwrap();
-            let sample = take_key_sample(&mut checker);
+            let sample = take_key_sample(&mut checker).narrowed(capacity);
             prop_assert!(sample.keys().count() <= capacity && sample.limit() > 0);
             for (name, record) in live(&bytes) {
                 let is_sampled = sample.keys().any(|(it, size)| it == name && size > record.value.len());

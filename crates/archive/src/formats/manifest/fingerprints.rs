@@ -6,8 +6,9 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use snapshot::internal::rank;
+use snapshot::internal::{KeySample, rank};
 
+use super::creations::Creations;
 use crate::base::digest::Digest;
 
 /// A collision can only hide a contradiction, so short hashes are enough.
@@ -20,6 +21,9 @@ pub struct Fingerprints {
     limit: u64,
     /// The hash of each key's last change, by the hash of its creation.
     keys: BTreeMap<String, Option<String>>,
+    /// Covers many more keys, without their values.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    creations: Option<Creations>,
 }
 
 /// A key as etcd has returned it.
@@ -43,7 +47,22 @@ impl Fingerprints {
         hash: impl Fn(&[u8]) -> Option<Digest>,
     ) -> Option<Self> {
         let keys = keys.iter().map(|key| key.fingerprint(&hash)).collect::<Option<_>>()?;
-        Some(Self { limit, keys })
+        Some(Self { limit, keys, creations: None })
+    }
+
+    /// Adds the names and create revisions of a wider sample, which may also have deleted keys.
+    #[must_use]
+    pub fn with_creations(
+        self,
+        sample: &KeySample,
+        hash: impl Fn(&[u8]) -> Option<Digest>,
+    ) -> Self {
+        Self { creations: Creations::of(sample, hash), ..self }
+    }
+
+    /// Whether the backup certainly has no key of this name that was created at this revision.
+    pub fn lack(&self, name: &[u8], revision: u64, hash: impl Fn(&[u8]) -> Option<Digest>) -> bool {
+        self.creations.as_ref().is_some_and(|creations| creations.lack(name, revision, hash))
     }
 
     /// Whether one of the `later` keys cannot be from the history of the backup, which has this `revision`.
@@ -53,10 +72,10 @@ impl Fingerprints {
         later: &[LiveKey],
         hash: impl Fn(&[u8]) -> Option<Digest>,
     ) -> bool {
-        let is_covered = |key: &&LiveKey| {
-            key.create_revision <= revision && rank(&key.name, key.create_revision) < self.limit
-        };
-        later.iter().filter(is_covered).any(|key| {
+        later.iter().filter(|key| key.create_revision <= revision).any(|key| {
+            if rank(&key.name, key.create_revision) >= self.limit {
+                return self.lack(&key.name, key.create_revision, &hash);
+            }
             let Some((creation, change)) = key.fingerprint(&hash) else { return false };
             match (self.keys.get(&creation), change) {
                 (None, _) => true,
