@@ -20,6 +20,7 @@ mod members;
 mod moving;
 mod node_loss;
 mod operator;
+mod previous_backup;
 mod protection;
 mod rebuild;
 mod restore;
@@ -44,6 +45,8 @@ pub(crate) enum Bench {
     Operator(Options),
     /// What a backup costs, beside its stages and beside etcdctl, gzip and an upload
     Backup(backup::Options),
+    /// An ordinary backup, beside that of the previous release
+    PreviousBackup(previous_backup::Options),
     /// A backup to S3 and its restore, beside hashing and inflating alone, with and without SHA instructions
     Speed(speed::Options),
     /// How soon changes are stored, and what the change log costs etcd's writers
@@ -95,6 +98,7 @@ impl Bench {
         match self {
             Self::Operator(options) => Box::pin(run_operator(&options)).await?,
             Self::Backup(options) => Box::pin(backup::run(&options)).await?,
+            Self::PreviousBackup(options) => Box::pin(previous_backup::run(&options)).await?,
             Self::Speed(options) => Box::pin(speed::run(&options)).await?,
             Self::Log(options) => Box::pin(log::run(&options)).await?,
             Self::Standalone(options) => Box::pin(standalone::run(&options)).await?,

@@ -16,6 +16,7 @@ const LIMIT: Duration = Duration::from_hours(1);
 /// to renew watches three times.
 const LINES: &[&str] = &[
     "backup --runs=1 --megabytes=10 --objects=protobuf --seconds=1",
+    "previous-backup --runs=1 --keys=10000",
     "speed --runs=1 --megabytes=20 --objects=json --only=native",
     "log --runs=1 --megabytes=5 --revisions=10000",
     "standalone --runs=1 --megabytes=10 --seconds=6",
