@@ -24,7 +24,6 @@ mod kube;
 mod kube_schema;
 #[cfg(test)]
 mod links;
-mod machine;
 mod manifests;
 mod page;
 mod previous_release;
@@ -33,6 +32,7 @@ mod runbook;
 mod servers;
 mod soak;
 mod test;
+mod version;
 
 use std::process::ExitCode;
 
@@ -75,6 +75,11 @@ enum Task {
         #[arg(long)]
         check: bool,
     },
+    /// Set the project's version in the crates, the lock files, the charts, install.yaml and the manual
+    SetVersion {
+        /// Three numbers, such as 1.2.3
+        version: String,
+    },
     /// Generate the schema of Kubernetes' built-in kinds, from the version in tests/programs/kubernetes
     KubeSchema,
     /// Write the vendored files of the history page, and check the types, lints and unit tests of its scripts
@@ -105,6 +110,7 @@ async fn main() -> ExitCode {
         Task::Fuzz(options) => Box::pin(fuzz::run(options)).await,
         Task::Test(options) => Box::pin(test::run(options)).await,
         Task::Manifests { check } => manifests::run_all(check).await.map(done),
+        Task::SetVersion { version } => version::run(&version).map(done),
         Task::KubeSchema => Box::pin(kube_schema::run()).await.map(done),
         Task::Page { check } => Box::pin(page::run(check, &Progress::new())).await.map(done),
     };

@@ -160,7 +160,6 @@ fn both_commands_do_what_the_machine_allows(launcher: &str, why: &str) {
     home.script("cargo", r"case $* in *--list*) printf '%s: test\n' a b c; esac");
     home.script("node", "echo v8.0.0");
     let test = home.run(launcher, "test", 0);
-    assert!(test.contains(&format!("the local Kubernetes: {why}")), "{test}");
     let (_, last_lines) = test.split_once("Not run on this machine:\n").expect(&test);
     assert!(last_lines.contains("the check of workflows: Go "), "{test}");
     assert!(last_lines.contains("6 tests that need nextest"), "{test}");
@@ -265,6 +264,12 @@ fn without_a_usable_etcd_or_go_the_demo_says_so_before_it_builds() {
     let refusal = home.run(AS_IS, "demo --no-kubernetes", 1);
     assert!(refusal.contains("3.4.23 on PATH is not supported"), "{refusal}");
     assert!(!home.path("bin/cargo-ran").exists());
+}
+
+#[test]
+fn the_machine_is_checked_where_the_containers_will_be() {
+    let folder = tests::localkube::layout::Paths::machine().run();
+    assert_eq!(folder.to_str(), Some(xtask_start::machine::CONTAINERS));
 }
 
 #[test]

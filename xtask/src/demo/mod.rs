@@ -7,7 +7,7 @@
 //! ```
 //!
 //! With `--context` everything runs outside, on a Kubernetes of the user's. A machine that cannot run the local
-//! Kubernetes gets the demo in [`small`].
+//! Kubernetes gets the demo in `xtask/small-demo`.
 
 mod context;
 mod demo_cluster;
@@ -18,16 +18,15 @@ mod mistake;
 mod parts;
 mod report;
 mod setup;
-mod small;
 mod stored_backups;
 mod worst_day;
 
 use std::process::ExitCode;
 
-use anyhow::{Result, bail};
+use anyhow::{Error, Result, bail};
 use testbed::s3::VERSION;
+use xtask_start::small_demo;
 
-use crate::machine::Need;
 use report::Report;
 use setup::Backups;
 
@@ -108,20 +107,11 @@ pub(crate) struct Options {
 
 impl Options {
     /// Whether to run the demo without Kubernetes. Fails if a flag needs a Kubernetes that cannot run here.
-    async fn is_small(&self) -> Result<bool> {
+    fn is_small(&self) -> Result<bool> {
         if self.no_kubernetes || self.context.is_some() {
             return Ok(self.no_kubernetes);
         }
-        let Some(why) = Need::Kubernetes.obstacle().await else { return Ok(false) };
-        if self.tls || self.backups() != Backups::Local {
-            bail!(
-                "this machine cannot run the local Kubernetes: {why}. Pass --context, or omit --tls, --no-backups and \
-                 --s3-image to run the demo without Kubernetes"
-            );
-        }
-        eprintln!("This machine cannot run the local Kubernetes: {why}.");
-        eprintln!("The demo runs without Kubernetes instead, as with --no-kubernetes.");
-        Ok(true)
+        small_demo::is_fallback(self.tls || self.backups() != Backups::Local).map_err(Error::msg)
     }
 
     fn backups(&self) -> Backups {
@@ -141,8 +131,9 @@ pub(crate) async fn run(options: Options) -> Result<ExitCode> {
     if options.inside {
         return Box::pin(local::inside(options.keep, options.tls, backups)).await;
     }
-    if options.is_small().await? {
-        return Box::pin(small::show(options.keep)).await.map(|()| ExitCode::SUCCESS);
+    if options.is_small()? {
+        let Err(error) = small_demo::exec(options.keep);
+        bail!(error);
     }
     let mut report = Report::default();
     let outcome = match (&options.context, &options.operator_image) {

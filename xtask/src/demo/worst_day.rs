@@ -1,4 +1,4 @@
-//! The last part: a cluster is lost with its namespace, and one command brings it back from the second bucket.
+//! The last part: a cluster is lost with its namespace, and one command brings it back from the copy.
 //!
 //! This cluster has a namespace of its own, because the S3 server may be a pod in the first one.
 
@@ -82,14 +82,14 @@ async fn protect(
     Ok((results.join(". "), all_keys(&demo.address()).await?))
 }
 
-/// Waits until the second bucket has the last write.
+/// Waits until the copy has the last write.
 async fn check(demo: &DemoCluster<'_>, rebuild: &Rebuild<'_>, keys: &[KeyValue]) -> Result<String> {
     demo.say(&format!("$ kubectl etcd status {CLUSTER}"));
     demo.plugin(&["status", CLUSTER]).await?.lines().for_each(|line| demo.say(line));
     let client =
         demo.address().patient_client().await.context("connecting to read the revision")?;
     let revision = client.status().await?.revision;
-    let summary = until("the last write in the second bucket", LIMIT, async || {
+    let summary = until("the last write in the copy", LIMIT, async || {
         let summary = rebuild.check().await?;
         let is_complete = summary.contains(&format!("revision {revision} "));
         Ok(if is_complete { Poll::Ready(summary) } else { Poll::Pending(summary) })
@@ -97,7 +97,7 @@ async fn check(demo: &DemoCluster<'_>, rebuild: &Rebuild<'_>, keys: &[KeyValue])
     .await?;
     demo.say("$ etcd-backup-sidecar export ... --check");
     summary.lines().for_each(|line| demo.say(line));
-    Ok(format!("the escrow key opens the second bucket, which has all {} keys", keys.len()))
+    Ok(format!("the escrow key opens the copy, which has all {} keys", keys.len()))
 }
 
 async fn bring_back(demo: &DemoCluster<'_>, rebuild: &Rebuild<'_>) -> Result<String> {

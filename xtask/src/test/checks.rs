@@ -7,11 +7,11 @@ use ::tests::command::{self, CommandError, command};
 use ::tests::localkube::{programs, workspace};
 use ::tests::progress::Progress;
 use anyhow::{Context, Result, ensure};
+use xtask_start::machine::{Machine, Need};
 
 use super::commands::cargo;
 use super::stage::Stages;
 use super::{nextest, tools};
-use crate::machine::{Machine, Need};
 
 /// The variable that `xtask/start` sets, and the script that it names.
 const WRAPPER: (&str, &str) = ("RUSTC_WORKSPACE_WRAPPER", "xtask/start/lint-and-compile");

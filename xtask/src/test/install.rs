@@ -5,9 +5,9 @@ use ::tests::localkube::programs::{self, Etcd};
 use ::tests::localkube::{age, packages, patroni, stores};
 use ::tests::progress::Progress;
 use anyhow::Result;
+use xtask_start::machine::{Machine, Need};
 
 use super::{kubernetes, tools};
-use crate::machine::{Machine, Need};
 
 /// What the static checks need too.
 pub(super) async fn tools(machine: &Machine, progress: &Progress) -> Result<()> {

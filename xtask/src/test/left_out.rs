@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::machine::{Machine, Need};
+use xtask_start::machine::{Machine, Need};
 
 /// The last lines of a run.
 #[derive(Default)]

@@ -29,20 +29,16 @@ pub(crate) mod tools;
 use std::process::ExitCode;
 
 use anyhow::Result;
+use xtask_start::machine::Machine;
 
-use crate::machine::{Machine, Need};
 pub(crate) use options::Options;
 use run::Run;
 use selection::Selection;
 
 pub(crate) async fn run(options: Options) -> Result<ExitCode> {
-    let machine = Machine::inspect().await;
-    options.check(&machine)?;
+    let machine = Machine::inspect();
+    options.check(&machine).map_err(anyhow::Error::msg)?;
     let has_parts = options.all || !options.stage.is_empty();
-    if !machine.obstacles.is_empty() && !has_parts && !options.fast {
-        let lacking = machine.describe(&Need::ALL);
-        eprintln!("This machine cannot run every test. It leaves out those that need:\n{lacking}");
-    }
     let mut run = Run::new(machine, options.keep);
     let outcome = if has_parts {
         Box::pin(parts::run(&mut run, &options)).await

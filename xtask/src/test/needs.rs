@@ -2,7 +2,7 @@
 //!
 //! CI gives root only to the tests of [`with_root`]. So a test that needs root fails there until it is listed here.
 
-use crate::machine::{Machine, Need};
+use xtask_start::machine::{Machine, Need};
 
 const BROWSER: &[&str] =
     &["binary(commands) and test(/^ui::/) and not test(/^ui::a_port_that_is_in_use/)"];

@@ -1,9 +1,7 @@
 //! The flags of `cargo xtask test`.
 
-use anyhow::Result;
 use clap::ValueEnum;
-
-use crate::machine::{Machine, Need};
+use xtask_start::machine::{Machine, Need};
 
 #[derive(clap::Args)]
 #[allow(clippy::struct_excessive_bools, reason = "these are flags")]
@@ -36,7 +34,7 @@ pub(crate) struct Options {
 
 impl Options {
     /// Fails if a flag asks for something that the machine does not allow.
-    pub(super) fn check(&self, machine: &Machine) -> Result<()> {
+    pub(super) fn check(&self, machine: &Machine) -> Result<(), String> {
         if self.all {
             machine.require("--all", &Need::ALL)?;
         }

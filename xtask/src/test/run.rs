@@ -7,6 +7,7 @@ use ::tests::localkube::programs::Kubernetes;
 use ::tests::localkube::{self, LocalKube};
 use ::tests::progress::Progress;
 use anyhow::Result;
+use xtask_start::machine::{Machine, Need};
 
 use super::commands::cargo;
 use super::needs::{self, Blocked};
@@ -15,7 +16,6 @@ use super::selection::Selection;
 use super::stage::Stages;
 use super::{checks, filters, install, kubernetes, runner};
 use crate::images::{self, Profile};
-use crate::machine::{Machine, Need};
 
 pub(super) struct Run {
     pub(super) machine: Machine,

@@ -22,8 +22,8 @@ use crate::images::PROGRAMS;
 /// The packages that start the local Kubernetes and run the scenarios.
 const HARNESS: [&str; 2] = ["tests", "xtask"];
 /// The packages that run these binaries, and have no dependency on them that Cargo knows.
-const RUNNERS: ([&str; 2], [&str; 2]) =
-    (["random-tester", "xtask"], ["etcd-backup-sidecar", "etcd-restore-init"]);
+const RUNNERS: ([&str; 2], [&str; 3]) =
+    (["random-tester", "xtask"], ["etcd-backup-sidecar", "etcd-restore-init", "small-demo"]);
 /// A package that replaces one from the registry. Cargo's metadata does not show who depends on it.
 const PATCH: &str = "tonic-prost-build";
 

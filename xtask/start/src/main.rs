@@ -1,40 +1,106 @@
-//! The first step of `cargo xtask`: chooses how to compile, and then has cargo build and run xtask.
+//! The first step of `cargo xtask`: checks the machine, chooses how to compile, and then has cargo build and run xtask.
 //!
 //! xtask shares crates with the tests. If it chose these settings itself, those crates would be compiled twice.
 
+use std::convert::Infallible;
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
 
+use xtask_start::compiler::{compile_once, use_huge_pages};
+use xtask_start::machine::{Machine, Need};
+use xtask_start::program::on_path;
+use xtask_start::small_demo;
+
 const LINTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/lint-and-compile");
-/// The settings of rustc's allocator.
-const JEMALLOC: &str = "MALLOC_CONF";
 
 fn main() -> ExitCode {
     let arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
-    let mut cargo = cargo_run(&arguments);
-    use_huge_pages(&mut cargo);
-    if arguments.first().is_some_and(|task| task == "test") {
-        coalesce_timers();
-    }
-    let error = cargo.exec();
-    eprintln!("error: cannot start cargo: {error}");
+    let Err(error) = start(&arguments);
+    eprintln!("error: {error}");
     ExitCode::FAILURE
 }
 
+/// Replaces this process with cargo or the small demo.
+fn start(arguments: &[OsString]) -> Result<Infallible, String> {
+    match words(arguments).as_slice() {
+        words if asks_for_help(words) => {}
+        ["demo", flags @ ..] if is_small_demo(flags)? => {
+            return small_demo::exec(flags.contains(&"--keep"));
+        }
+        ["test", flags @ ..] => {
+            check_for_tests(flags)?;
+            coalesce_timers();
+        }
+        _ => {}
+    }
+    let mut cargo = cargo_run(arguments);
+    use_huge_pages(&mut cargo);
+    Err(format!("cannot start cargo: {}", cargo.exec()))
+}
+
+/// Fails if the flags need what the machine lacks. Invalid flags are left for xtask to refuse.
+fn is_small_demo(flags: &[&str]) -> Result<bool, String> {
+    if has(flags, "--context") {
+        on_path("kubectl").ok_or("--context needs kubectl on PATH")?;
+    } else if only(flags, &["--no-kubernetes", "--keep"]) {
+        if has(flags, "--no-kubernetes") || small_demo::is_fallback(false)? {
+            return Ok(true);
+        }
+        eprintln!("This demo builds and starts a local Kubernetes, which takes a while.");
+        eprintln!("For a quicker one, press Ctrl-C and run `cargo xtask demo --no-kubernetes`.");
+    } else if ["--tls", "--no-backups", "--s3-image"].iter().any(|flag| has(flags, flag)) {
+        small_demo::is_fallback(true)?;
+    }
+    Ok(false)
+}
+
+/// `--fast` needs nothing, and only xtask knows what each `--stage` needs.
+fn check_for_tests(flags: &[&str]) -> Result<(), String> {
+    if has(flags, "--fast") || has(flags, "--stage") {
+        return Ok(());
+    }
+    let machine = Machine::inspect();
+    for flag in flags {
+        match *flag {
+            "--all" | "--strict" => machine.require(flag, &Need::ALL)?,
+            "--keep" => machine.require(flag, &[Need::Kubernetes])?,
+            _ => {}
+        }
+    }
+    if !machine.obstacles.is_empty() {
+        let lacking = machine.describe(&Need::ALL);
+        eprintln!("This machine cannot run every test. It leaves out those that need:\n{lacking}");
+    }
+    Ok(())
+}
+
+fn words(arguments: &[OsString]) -> Vec<&str> {
+    arguments.iter().filter_map(|word| word.to_str()).collect()
+}
+
+fn asks_for_help(words: &[&str]) -> bool {
+    has(words, "--help") || has(words, "-h")
+}
+
+fn has(flags: &[&str], name: &str) -> bool {
+    flags.iter().any(|flag| flag.split('=').next() == Some(name))
+}
+
+fn only(flags: &[&str], allowed: &[&str]) -> bool {
+    flags.iter().all(|flag| allowed.contains(flag))
+}
+
 fn cargo_run(arguments: &[OsString]) -> Command {
-    let words: Vec<&str> = arguments.iter().filter_map(|word| word.to_str()).collect();
     let mut cargo = Command::new("cargo");
     // Not by its package: libraries then get the features of the whole workspace, so the tests can reuse them.
     cargo.args(["run", "--bin", "xtask"]);
-    match words.as_slice() {
+    match words(arguments).as_slice() {
         ["bench", ..] | ["help", "bench", ..] => {
             cargo.args(["--features", "xtask/bench"]);
         }
-        ["test", flags @ ..] if flags.iter().all(|flag| ["--strict", "--keep"].contains(flag)) => {
-            compile_once(&mut cargo);
-            cargo.env("RUSTC_WORKSPACE_WRAPPER", LINTER);
-        }
+        ["test", flags @ ..] if only(flags, &["--strict", "--keep"]) => as_the_suite(&mut cargo),
+        ["demo", ..] => as_the_suite(&mut cargo),
         // Without the linter, because this also compiles other profiles and earlier releases.
         ["test", flags @ ..] if flags.contains(&"--all") => compile_once(&mut cargo),
         _ => {}
@@ -43,17 +109,9 @@ fn cargo_run(arguments: &[OsString]) -> Command {
     cargo
 }
 
-/// Incremental data and debug information only pay off while you edit.
-fn compile_once(cargo: &mut Command) {
-    cargo.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false");
-}
-
-/// rustc needs about a tenth less CPU time with huge pages. Many kernels hand them out only on request.
-fn use_huge_pages(cargo: &mut Command) {
-    let mode = std::fs::read_to_string("/sys/kernel/mm/transparent_hugepage/enabled");
-    if mode.is_ok_and(|mode| mode.contains("[madvise]")) && std::env::var_os(JEMALLOC).is_none() {
-        cargo.env(JEMALLOC, "thp:always,metadata_thp:always");
-    }
+fn as_the_suite(cargo: &mut Command) {
+    compile_once(cargo);
+    cargo.env("RUSTC_WORKSPACE_WRAPPER", LINTER);
 }
 
 /// Lets every timer of this process and its descendants fire up to 2 ms late. Go's runtime otherwise wakes up every
@@ -80,8 +138,13 @@ mod tests {
     }
 
     #[test]
+    fn the_tests_reuse_what_the_demo_on_kubernetes_has_compiled() {
+        assert_eq!(variables("demo"), variables("test"));
+    }
+
+    #[test]
     fn the_commands_of_daily_work_compile_as_plain_cargo_does() {
-        for line in ["test --fast", "test --changed --keep", "images --dev", "demo"] {
+        for line in ["test --fast", "test --changed --keep", "images --dev"] {
             assert!(variables(line).is_empty(), "{line}");
         }
     }

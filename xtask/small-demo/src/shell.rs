@@ -1,18 +1,16 @@
 //! Prints each command, and has `sh` run exactly that text. It owns the demo's folder and processes.
 
 use std::collections::BTreeMap;
+use std::ffi::OsStr;
 use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
+use std::process::Stdio;
 use std::time::Duration;
 
-use ::tests::command::command;
-use ::tests::scenario::within;
 use anyhow::{Context, Result, ensure};
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
-
-use super::programs::SearchPath;
 
 const LIMIT: Duration = Duration::from_mins(2);
 /// The name of the command that the shell waits for.
@@ -26,14 +24,15 @@ pub(super) struct Shell {
 }
 
 impl Shell {
-    pub(super) fn new(path: SearchPath) -> Result<Self> {
+    pub(super) fn new(path: &OsStr) -> Result<Self> {
         let folder = TempDir::with_prefix("etcd-demo-");
         let folder = folder.context("creating a temporary folder; check TMPDIR")?;
         say(&format!("\n$ cd {}", quoted(folder.path())))?;
         let mut shell = Self { jobs: BTreeMap::new(), exports: BTreeMap::new(), folder };
-        let mut folders: Vec<String> = path.before.into_iter().map(quoted).collect();
-        folders.push("\"$PATH\"".to_owned());
-        folders.extend(path.after.into_iter().map(quoted));
+        let entry = |folder: PathBuf| {
+            if folder.as_os_str().is_empty() { "\"$PATH\"".to_owned() } else { quoted(folder) }
+        };
+        let folders: Vec<String> = std::env::split_paths(path).map(entry).collect();
         shell.export("PATH", &folders.join(":"))?;
         Ok(shell)
     }
@@ -61,7 +60,7 @@ impl Shell {
         let child = self.command(line).stdout(log.try_clone()?).stderr(log).spawn();
         // As a job, it is also stopped and awaited if the demo is interrupted now.
         self.jobs.insert(FOREGROUND, child.context("starting sh")?);
-        let status = within(line, LIMIT, self.job(FOREGROUND)?.wait()).await??;
+        let status = within(line, self.job(FOREGROUND)?.wait()).await??;
         self.log(FOREGROUND).lines().try_for_each(say)?;
         ensure!(status.success(), "`{line}` ended with {status}");
         Ok(std::fs::remove_file(self.log_file(FOREGROUND))?)
@@ -78,7 +77,7 @@ impl Shell {
 
     pub(super) async fn kill(&mut self, name: &str) -> Result<()> {
         say(&format!("$ kill -KILL ${name}"))?;
-        Ok(within(name, LIMIT, self.job(name)?.kill()).await??)
+        Ok(within(name, self.job(name)?.kill()).await??)
     }
 
     pub(super) fn has_exited(&mut self, name: &str) -> Result<bool> {
@@ -93,7 +92,7 @@ impl Shell {
     /// Stops all jobs, and deletes the folder once none can write to it.
     pub(super) async fn close(mut self) -> Result<()> {
         for (name, job) in &mut self.jobs {
-            within(name, LIMIT, job.kill()).await??;
+            within(name, job.kill()).await??;
         }
         self.folder.close().context("deleting the demo's folder")
     }
@@ -102,8 +101,8 @@ impl Shell {
         let mut script: Vec<String> = self.exports.values().cloned().collect();
         // With `exec`, the job's process is the program itself.
         script.push(format!("exec {line}"));
-        let mut shell = command("sh");
-        shell.arg("-c").arg(script.join("\n"));
+        let mut shell = Command::new("sh");
+        shell.kill_on_drop(true).stdin(Stdio::null()).arg("-c").arg(script.join("\n"));
         shell.current_dir(self.folder.path()).env("TMPDIR", self.folder.path());
         // The user's own settings could name a real etcd or store.
         for (name, _) in std::env::vars_os() {
@@ -127,6 +126,11 @@ impl Shell {
 /// Unlike `println!`, it does not panic at a closed pipe, so the demo still cleans up.
 pub(super) fn say(line: &str) -> Result<()> {
     Ok(writeln!(std::io::stdout(), "{line}")?)
+}
+
+/// Fails if `work` takes too long.
+pub(super) async fn within<T>(what: &str, work: impl Future<Output = T>) -> Result<T> {
+    tokio::time::timeout(LIMIT, work).await.with_context(|| format!("timed out waiting for {what}"))
 }
 
 fn quoted(path: impl AsRef<Path>) -> String {

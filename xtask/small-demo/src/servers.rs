@@ -3,20 +3,22 @@
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::time::Duration;
 
-use ::tests::scenario::{Poll, get, until};
 use anyhow::{Context, Result, ensure};
-use etcd::{Endpoint, MemberClient};
+use etcd::{Endpoint, MemberClient, Timeouts};
 use serde_json::Value;
-use testbed::cluster::TIMEOUTS;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
 
-use super::shell::Shell;
+use super::shell::{Shell, within};
 
 /// The names of the jobs.
 pub(super) const ETCD: &str = "etcd";
 pub(super) const BACKUPS: &str = "backups";
 const PAGE: &str = "page";
 
-const LIMIT: Duration = Duration::from_mins(2);
+const CALL: Duration = Duration::from_secs(10);
+const TIMEOUTS: Timeouts = Timeouts { connect: CALL, read: CALL, change: CALL, kv: CALL };
+const PAUSE: Duration = Duration::from_millis(100);
 /// Another program can take a port between our choice and the server's start.
 const ATTEMPTS: usize = 3;
 
@@ -61,8 +63,17 @@ impl Backups {
         wait_for(shell, BACKUPS, async |_| self.has_stored(revision).await).await
     }
 
+    async fn status(&self) -> Result<String> {
+        let mut stream = TcpStream::connect(self.0).await?;
+        let request = format!("GET /status HTTP/1.0\r\nHost: {}\r\n\r\n", self.0);
+        stream.write_all(request.as_bytes()).await?;
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).await?;
+        Ok(answer.split_once("\r\n\r\n").context("the answer has no body")?.1.to_owned())
+    }
+
     async fn has_stored(&self, revision: u64) -> Result<()> {
-        let (_, text) = get(&self.0.to_string(), "/status").await?;
+        let text = tokio::time::timeout(CALL, self.status()).await??;
         let status: Value = serde_json::from_str(&text).with_context(|| text.clone())?;
         let is_ready = status.get("ready") == Some(&Value::Bool(true));
         let end_of_log = status.pointer("/sidecar/log/revision").and_then(Value::as_u64);
@@ -106,12 +117,17 @@ async fn wait_for<T>(
     job: &str,
     check: impl AsyncFn(&str) -> Result<T>,
 ) -> Result<T> {
-    let waited = until(job, LIMIT, async || {
-        if shell.has_exited(job)? {
-            return Ok(Poll::Failed("it has exited".to_owned()));
+    let mut last_error = "no answer".to_owned();
+    let waited = within(job, async {
+        loop {
+            ensure!(!shell.has_exited(job)?, "{job} has exited");
+            match check(&shell.log(job)).await {
+                Ok(value) => return Ok(value),
+                Err(error) => last_error = format!("{error:#}"),
+            }
+            tokio::time::sleep(PAUSE).await;
         }
-        check(&shell.log(job)).await.map(Poll::Ready)
     });
-    let outcome = Box::pin(waited).await;
+    let outcome = Box::pin(waited).await.context(last_error).flatten();
     outcome.inspect_err(|_| eprintln!("{job}.log:\n{}", shell.log(job)))
 }

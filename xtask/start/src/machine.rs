@@ -5,11 +5,15 @@ mod probes;
 
 use std::collections::BTreeMap;
 
-use anyhow::{Result, ensure};
+use crate::error::{Result, ensure};
+
+/// Where the containers of the local Kubernetes keep their files.
+pub const CONTAINERS: &str = probes::CONTAINERS;
 
 /// Something that tests or the demo need, and that we cannot install everywhere.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Need {
+#[allow(missing_docs, reason = "`name` describes each")]
+pub enum Need {
     Go,
     Pip,
     Node,
@@ -23,7 +27,8 @@ pub(crate) enum Need {
 }
 
 impl Need {
-    pub(crate) const ALL: [Self; 10] = [
+    /// Every need.
+    pub const ALL: [Self; 10] = [
         Self::Go,
         Self::Pip,
         Self::Node,
@@ -37,7 +42,7 @@ impl Need {
     ];
 
     /// Completes "tests that need …".
-    pub(crate) fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Self::Go => "etcd and other Go programs",
             Self::Pip => "nextest and other programs from pip",
@@ -53,44 +58,47 @@ impl Need {
     }
 
     /// Why this machine does not meet the need. `None` if it does. Asking changes nothing.
-    pub(crate) async fn obstacle(self) -> Option<String> {
+    pub fn obstacle(self) -> Option<String> {
         let probed = match self {
-            Self::Go => Box::pin(probes::go()).await,
-            Self::Pip => Box::pin(probes::pip()).await,
-            Self::Node => Box::pin(probes::node()).await,
-            Self::Browser => Box::pin(probes::browser()).await,
+            Self::Go => probes::go(),
+            Self::Pip => probes::pip(),
+            Self::Node => probes::node(),
+            Self::Browser => probes::browser(),
             Self::Gcc => probes::installed("gcc"),
-            Self::UserNamespaces => Box::pin(probes::user_namespaces()).await,
-            Self::Iproute => Box::pin(probes::installable("ip")).await,
-            Self::OtherUsers => Box::pin(probes::other_users()).await,
-            Self::Mounts => Box::pin(probes::mounts()).await,
-            Self::Kubernetes => Box::pin(probes::kubernetes()).await,
+            Self::UserNamespaces => probes::user_namespaces(),
+            Self::Iproute => probes::installable("ip"),
+            Self::OtherUsers => probes::other_users(),
+            Self::Mounts => probes::mounts(),
+            Self::Kubernetes => probes::kubernetes(),
         };
-        probed.err().map(|error| error.to_string())
+        probed.err()
     }
 }
 
 /// The needs that this machine does not meet, each with the reason.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Machine {
-    pub(crate) obstacles: BTreeMap<Need, String>,
+pub struct Machine {
+    /// The reason for each unmet need.
+    pub obstacles: BTreeMap<Need, String>,
 }
 
 impl Machine {
-    pub(crate) async fn inspect() -> Self {
+    /// Tries every need.
+    pub fn inspect() -> Self {
         let mut obstacles = BTreeMap::new();
         for need in Need::ALL {
-            obstacles.extend(need.obstacle().await.map(|why| (need, why)));
+            obstacles.extend(need.obstacle().map(|why| (need, why)));
         }
         Self { obstacles }
     }
 
-    pub(crate) fn has(&self, need: Need) -> bool {
+    /// Whether the need is met.
+    pub fn has(&self, need: Need) -> bool {
         !self.obstacles.contains_key(&need)
     }
 
     /// A line for each of these needs that is not met.
-    pub(crate) fn describe(&self, needs: &[Need]) -> String {
+    pub fn describe(&self, needs: &[Need]) -> String {
         let unmet = self.obstacles.iter().filter(|(need, _)| needs.contains(need));
         let lines: Vec<String> =
             unmet.map(|(need, why)| format!("  {}: {why}", need.name())).collect();
@@ -98,7 +106,7 @@ impl Machine {
     }
 
     /// Fails unless the machine has everything that `flag` asks for.
-    pub(crate) fn require(&self, flag: &str, needs: &[Need]) -> Result<()> {
+    pub fn require(&self, flag: &str, needs: &[Need]) -> Result<()> {
         ensure!(
             needs.iter().all(|need| self.has(*need)),
             "{flag} needs what this machine lacks:\n{}\nFix that, or omit {flag} to run what the machine allows.",

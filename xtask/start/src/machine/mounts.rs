@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use anyhow::{Result, ensure};
+use crate::error::{Result, ensure};
 
 /// A line of `/proc/self/mounts`.
 struct Mount<'a> {
@@ -44,9 +44,9 @@ mod tests {
     fn a_container_needs_writable_control_groups_and_a_volume() {
         let check = |table: &str| allow_containers(table, Path::new("/var/kube/run"));
         let default = "overlay / overlay rw 0 0\ncgroup /sys/fs/cgroup cgroup2 ro,nosuid 0 0\n";
-        assert!(check(default).unwrap_err().to_string().contains("control group"));
+        assert!(check(default).unwrap_err().contains("control group"));
         let privileged = default.replace(" ro,", " rw,");
-        assert!(check(&privileged).unwrap_err().to_string().ends_with("a volume at /var/kube"));
+        assert!(check(&privileged).unwrap_err().ends_with("a volume at /var/kube"));
         check(&format!("{privileged}/dev/sda /var/kube ext4 rw 0 0\n")).unwrap();
     }
 }

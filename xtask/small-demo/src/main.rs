@@ -1,20 +1,33 @@
 //! The demo without Kubernetes: a real etcd and our binaries on loopback, with a temporary folder as the store.
+//!
+//! `xtask/start` builds what it needs, and runs it as `small-demo FOLDERS [--keep]`. FOLDERS is its search path,
+//! in which an empty entry stands for the user's `PATH`.
 
-mod programs;
 mod servers;
 mod shell;
 mod story;
 
-use anyhow::{Result, bail};
+use std::process::ExitCode;
+
+use anyhow::{Context, Result, bail};
 use tokio::signal::unix::{SignalKind, signal};
 
 use shell::Shell;
 
-/// Runs the demo. However it ends, only finished builds are left of it.
-pub(super) async fn show(keep: bool) -> Result<()> {
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> ExitCode {
+    let Err(error) = Box::pin(show()).await else { return ExitCode::SUCCESS };
+    eprintln!("error: {error:#}");
+    ExitCode::FAILURE
+}
+
+/// Runs the demo. However it ends, nothing is left of it.
+async fn show() -> Result<()> {
+    let mut arguments = std::env::args_os().skip(1);
+    let folders = arguments.next().context("run `cargo xtask demo --no-kubernetes` instead")?;
+    let keep = arguments.any(|flag| flag == "--keep");
     let mut interrupted = Box::pin(interruption()?);
-    let path = unless(&mut interrupted, Box::pin(programs::prepare())).await?;
-    let mut shell = Shell::new(path)?;
+    let mut shell = Shell::new(&folders)?;
     let outcome = unless(&mut interrupted, Box::pin(story::tell(&mut shell, keep))).await;
     if keep && outcome.is_ok() {
         interrupted.await;

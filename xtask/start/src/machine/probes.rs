@@ -3,15 +3,12 @@
 //! A right is tried and not looked up, because seccomp, `AppArmor` or a user namespace can take it away.
 
 use std::path::Path;
-use std::time::Duration;
-
-use ::tests::command::{command, on_path, run};
-use ::tests::localkube::layout::Paths;
-use anyhow::{Context, Result, ensure};
 
 use super::mounts;
+use crate::error::{Context, Result, ensure};
+use crate::program::{self, on_path};
 
-const LIMIT: Duration = Duration::from_mins(1);
+pub(super) const CONTAINERS: &str = "/var/lib/etcd-operator-kube/run";
 /// The `go` line of the modules in `tests/programs`.
 const GO_MINOR: u32 = 26;
 /// The oldest Node.js that the packages of the history page support.
@@ -19,9 +16,9 @@ const NODE_MAJOR: u32 = 18;
 /// Runs in a mount namespace of its own, so nothing stays mounted.
 const MOUNT: &str = "mount -t tmpfs tmpfs /etc";
 
-pub(super) async fn go() -> Result<()> {
-    let missing = || format!("Go 1.{GO_MINOR} is not on PATH");
-    let settings = output("go env GOVERSION GOTOOLCHAIN").await.with_context(missing)?;
+pub(super) fn go() -> Result<()> {
+    let missing = format!("Go 1.{GO_MINOR} is not on PATH");
+    let settings = output("go env GOVERSION GOTOOLCHAIN").context(&missing)?;
     ensure!(can_build_our_modules(&settings), "the Go on PATH is older than 1.{GO_MINOR}");
     Ok(())
 }
@@ -32,61 +29,61 @@ fn can_build_our_modules(settings: &str) -> bool {
     is_new || settings.trim_end().ends_with("auto")
 }
 
-pub(super) async fn pip() -> Result<()> {
-    let has_pip = output("python3 -m pip --version").await.is_ok();
-    ensure!(has_pip || can_install().await, "Python 3 with pip is not on PATH");
+pub(super) fn pip() -> Result<()> {
+    let has_pip = output("python3 -m pip --version").is_ok();
+    ensure!(has_pip || can_install(), "Python 3 with pip is not on PATH");
     Ok(())
 }
 
-pub(super) async fn node() -> Result<()> {
-    installable("npm").await?;
-    let Ok(version) = output("node --version").await else { return installable("node").await };
+pub(super) fn node() -> Result<()> {
+    installable("npm")?;
+    let Ok(version) = output("node --version") else { return installable("node") };
     let is_new = number_after("v", &version).is_some_and(|major| major >= NODE_MAJOR);
     ensure!(is_new, "the Node.js on PATH is older than {NODE_MAJOR}");
     Ok(())
 }
 
-pub(super) async fn browser() -> Result<()> {
-    node().await?;
-    installable("chromium").await
+pub(super) fn browser() -> Result<()> {
+    node()?;
+    installable("chromium")
 }
 
-pub(super) async fn user_namespaces() -> Result<()> {
+pub(super) fn user_namespaces() -> Result<()> {
     installed("unshare")?;
-    let tried = output(&format!("unshare --map-root-user --net --mount {MOUNT}")).await;
+    let tried = output(&format!("unshare --map-root-user --net --mount {MOUNT}"));
     tried.map(drop).context("this machine forbids them, as a default container does")
 }
 
-pub(super) async fn other_users() -> Result<()> {
-    ensure!(rustix::process::geteuid().is_root(), "this user is not root");
+pub(super) fn other_users() -> Result<()> {
+    ensure!(output("id -u")?.trim() == "0", "this user is not root");
     installed("setpriv")?;
     let line =
         "setpriv --bounding-set=-dac_override --reuid=54321 --regid=54300 --clear-groups true";
-    output(line).await.map(drop).context("root may not switch to another user here")
+    output(line).map(drop).context("root may not switch to another user here")
 }
 
-pub(super) async fn mounts() -> Result<()> {
-    may_mount().await?;
+pub(super) fn mounts() -> Result<()> {
+    may_mount()?;
     for device in ["/dev/fuse", "/dev/loop-control"] {
         ensure!(Path::new(device).exists(), "{device} is missing");
     }
     installed("mkfs.ext4")
 }
 
-pub(super) async fn kubernetes() -> Result<()> {
-    may_mount().await?;
+pub(super) fn kubernetes() -> Result<()> {
+    may_mount()?;
     let status = std::fs::read_to_string("/proc/self/status").context("/proc is not mounted")?;
     ensure!(has_net_admin(&status), "root lacks CAP_NET_ADMIN, as in a default container");
     ensure!(is_debian_12(), "its packages come from Debian 12, and this is another system");
     let table = std::fs::read_to_string("/proc/self/mounts").context("/proc is not mounted")?;
-    mounts::allow_containers(&table, &Paths::machine().run())?;
-    go().await
+    mounts::allow_containers(&table, Path::new(CONTAINERS))?;
+    go()
 }
 
-async fn may_mount() -> Result<()> {
-    other_users().await?;
+fn may_mount() -> Result<()> {
+    other_users()?;
     installed("unshare")?;
-    let tried = output(&format!("unshare --mount {MOUNT}")).await;
+    let tried = output(&format!("unshare --mount {MOUNT}"));
     tried.map(drop).context("root may not mount here, as in a container without CAP_SYS_ADMIN")
 }
 
@@ -104,13 +101,13 @@ pub(super) fn installed(program: &str) -> Result<()> {
 }
 
 /// For a program whose Debian package we install if it is missing.
-pub(super) async fn installable(program: &str) -> Result<()> {
-    if can_install().await { Ok(()) } else { installed(program) }
+pub(super) fn installable(program: &str) -> Result<()> {
+    if can_install() { Ok(()) } else { installed(program) }
 }
 
-async fn can_install() -> bool {
-    let has_apt = system_has("ID=debian") && output("apt-get --version").await.is_ok();
-    has_apt && other_users().await.is_ok()
+fn can_install() -> bool {
+    let has_apt = system_has("ID=debian") && output("apt-get --version").is_ok();
+    has_apt && other_users().is_ok()
 }
 
 fn is_debian_12() -> bool {
@@ -126,10 +123,9 @@ fn number_after(prefix: &str, text: &str) -> Option<u32> {
     text.strip_prefix(prefix)?.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()
 }
 
-async fn output(line: &str) -> Result<String> {
+fn output(line: &str) -> Result<String> {
     let mut words = line.split(' ');
-    let mut program = command(words.next().unwrap_or_default());
-    Ok(Box::pin(run(program.args(words), LIMIT)).await?)
+    program::output(words.next().unwrap_or_default(), words)
 }
 
 #[cfg(test)]
@@ -138,7 +134,7 @@ mod tests {
 
     #[test]
     fn an_older_go_is_enough_only_if_it_downloads_a_newer_one() {
-        let module = include_str!("../../../tests/programs/etcd-3.7/go.mod");
+        let module = include_str!("../../../../tests/programs/etcd-3.7/go.mod");
         assert!(module.contains(&format!("\ngo 1.{GO_MINOR}.")));
         assert!(can_build_our_modules("go1.26.8\nlocal\n"));
         assert!(can_build_our_modules("go1.22.2\nauto\n"));

@@ -1,6 +1,5 @@
 //! The steps of the demo, as a tutorial.
 
-use ::tests::keys;
 use anyhow::{Result, ensure};
 use etcd::{KeyValue, MemberClient};
 
@@ -78,7 +77,7 @@ async fn lose_and_restore(shell: &mut Shell, etcd: &MemberClient, backups: &Back
 
     say("\n# 7. Compare every key.")?;
     shell.run("etcdctl get --prefix ''").await?;
-    keys::same(&before, &all_keys(&restored).await?)?;
+    compare(&before, &all_keys(&restored).await?)?;
     let count = before.len();
     say(&format!("\n# All {count} keys are back, with the same values, revisions and versions."))
 }
@@ -95,6 +94,15 @@ async fn stay_up(shell: &mut Shell) -> Result<()> {
 
 async fn all_keys(etcd: &MemberClient) -> Result<Vec<KeyValue>> {
     Ok(Box::pin(etcd.get_prefix(b"")).await?)
+}
+
+fn compare(before: &[KeyValue], after: &[KeyValue]) -> Result<()> {
+    for was in before {
+        let name = String::from_utf8_lossy(&was.key);
+        ensure!(after.contains(was), "{name} is gone or has changed");
+    }
+    ensure!(before.len() == after.len(), "the restore has added keys");
+    Ok(())
 }
 
 /// Keys that were put back have new revisions, so only these are compared.
