@@ -58,6 +58,7 @@ mod replicas;
 mod resize;
 mod restore;
 mod rolling;
+mod runbook;
 mod shared_services;
 mod shell;
 mod spec;
