@@ -1,4 +1,4 @@
-# An overlay as users wrote it for release 0.1.0, when each program had its own image. It has to keep working.
+# An overlay as users wrote it for release dbf227e, when each program had its own image. It has to keep working.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

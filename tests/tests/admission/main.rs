@@ -43,7 +43,7 @@ const LIMIT: Duration = Duration::from_secs(30);
 /// The field manager of what these scenarios apply.
 const MANAGER: &str = "etcd-operator-tests";
 
-/// An overlay as the documentation of release 0.1.0 had it, as a path from `deploy`.
+/// An overlay as the documentation of release dbf227e had it, as a path from `deploy`.
 const OVERLAY: &str = "../tests/overlay";
 
 /// One entry of `crates/api/tests/admission.yaml`.

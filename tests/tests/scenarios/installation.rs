@@ -1,13 +1,15 @@
 //! Ways to install the operator besides `kubectl apply -k`: Helm charts, and an overlay of an earlier release.
 //!
 //! The scenarios in this file install an operator for their own namespace. The definitions belong to all scenarios: a
-//! chart takes ownership of them and must leave them. The modules test the charts `etcd` and `etcd-backup`.
+//! chart takes ownership of them and must leave them. The modules test the manual's upgrade, and the charts `etcd` and
+//! `etcd-backup`.
 
 mod argo_cd;
 mod argo_health;
 mod backup_chart;
 mod cluster_chart;
 pub(crate) mod helm;
+mod manual_upgrade;
 pub(crate) mod parents;
 mod values;
 

@@ -183,7 +183,7 @@ async fn upgraded(sandbox: &Sandbox, store: &BackupStore, size: usize) -> Result
 }
 
 /// Waits until the sidecar has one pod, which runs this image, and returns it.
-async fn sidecar_of(sandbox: &Sandbox, image: &str) -> Result<Pod> {
+pub(crate) async fn sidecar_of(sandbox: &Sandbox, image: &str) -> Result<Pod> {
     let ours = ListParams::default().labels("app=etcd_backup_tool");
     until(&format!("a sidecar of the image {image} alone"), TIMEOUT, async || {
         let pods = request(sandbox.api::<Pod>().list(&ours)).await?.items;
@@ -223,8 +223,8 @@ fn digest(statuses: Option<&Vec<ContainerStatus>>) -> Result<String> {
     Ok(image.clone())
 }
 
-/// Checks that the newer operator has created the present members.
-async fn made_with(cluster: &TestCluster, init: &str) -> Result<()> {
+/// Checks that the members' init containers have this image, which shows what operator created them.
+pub(crate) async fn made_with(cluster: &TestCluster, init: &str) -> Result<()> {
     for pod in cluster.pods().await? {
         let spec = pod.spec.as_ref().context("a pod without a spec")?;
         let init_container =

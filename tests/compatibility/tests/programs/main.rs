@@ -28,6 +28,16 @@ use std::path::Path;
 
 use archive::digest::Digest;
 
+/// The commit and the version of each release.
+const RELEASES: [(&str, &str); 6] = [
+    ("dbf227e", "0.1.0"),
+    ("eb27553c", "0.1.0"),
+    ("dfdbd306", "0.1.0"),
+    ("af83306d", "0.1.0"),
+    ("28d06b8e", "0.1.0"),
+    ("23fa460c", "0.1.0"),
+];
+
 /// The files of releases, with their SHA-256.
 const FROZEN: [(&str, &str); 12] = [
     ("lists/dbf227e.txt", "33cc2eefaccfa99e1d50d15108ae02903f56d278f612518b240a9708b7b94c10"),
@@ -90,6 +100,26 @@ fn the_program_of_28d06b8e_runs() {
 #[test]
 fn the_program_of_23fa460c_runs() {
     release_23fa460c::main();
+}
+
+/// The version is the image's default tag, so an upgrade between equal versions would keep the old operator.
+#[test]
+fn the_version_is_higher_than_that_of_every_release() {
+    let numbers = |it: &str| it.split('.').map(|it| it.parse().unwrap()).collect::<Vec<u32>>();
+    for (commit, version) in RELEASES {
+        assert!(
+            numbers(env!("CARGO_PKG_VERSION")) > numbers(version),
+            "{commit} was released as {version}; set a higher version with `cargo xtask set-version`"
+        );
+    }
+}
+
+#[test]
+fn every_release_has_a_version() {
+    let lists = FROZEN.iter().filter_map(|it| it.0.strip_prefix("lists/")?.strip_suffix(".txt"));
+    for commit in lists {
+        assert!(RELEASES.iter().any(|it| it.0 == commit), "add {commit} to RELEASES");
+    }
 }
 
 /// Any other file there would count as a release, and so allow a released type to grow.
