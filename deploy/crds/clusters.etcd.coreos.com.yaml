@@ -346,7 +346,7 @@ spec:
                     type: boolean
                   copy:
                     description: |-
-                      Copies backups and the change log to a second store. A recovery uses whichever store is left.
+                      Keeps a copy of the backups and the change log in another store. A recovery uses whichever store is left.
 
                       The sidecar does not start without the copy's Secret. A damaged object is replaced with the good one from the other store, unless it is locked. An object in an archive tier is neither copied nor replaced. If the first store is full or its bucket is gone, a recovery stores the surviving member's backup in the copy. No other backup goes there directly, so repair the first store afterwards.
                     properties:
@@ -573,7 +573,7 @@ spec:
                           rule: "!has(self.caSecret) || !has(self.caConfigMap)"
                     type: object
                     x-kubernetes-validations:
-                    - message: "copy must name the second store: set exactly one of s3, gcs and azure, such as s3: {bucket: NAME}"
+                    - message: "copy must name its store: set exactly one of s3, gcs and azure, such as s3: {bucket: NAME}"
                       rule: "(has(self.s3) ? 1 : 0) + (has(self.gcs) ? 1 : 0) + (has(self.azure) ? 1 : 0) == 1"
                     - message: "copy.s3 needs a bucket: add bucket: NAME"
                       rule: "!has(self.s3) || has(self.s3.bucket) || has(self.s3.s3Bucket)"
@@ -3278,7 +3278,7 @@ spec:
                         type: string
                     type: object
                   copy:
-                    description: The second store, with spec.backup.copy.
+                    description: The state of the copy, with spec.backup.copy.
                     properties:
                       backups:
                         default: 0

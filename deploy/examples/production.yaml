@@ -60,7 +60,7 @@ spec:
       escrow: [age1REPLACE-WITH-THE-PUBLIC-KEY-THAT-AGE-KEYGEN-HAS-PRINTED---]
       # Clients keep their certificates and passwords if the cluster is rebuilt from the bucket.
       includeSecrets: true
-    # Recommended: a second bucket in another account, or object lock on the first.
+    # Recommended: a copy in another account, or object lock on the first bucket.
     # copy:
     #   s3: {bucket: etcd-backups-copy, credentialsSecret: copy-credentials}
     drill: {rto: 2m}

@@ -39,7 +39,7 @@ changeLog:
   keep: 24h
 
 copy:
-  # A second store. Its credentials are in the same Secret, with the prefix COPY_.
+  # The store of the copy. Its credentials are in the same Secret, with the prefix COPY_.
   store: ""
   # The same rules as in retention. Default: those of the first store.
   retention: {}

@@ -6,7 +6,7 @@ image:
   tag: ""
   # sha256:…, instead of a tag.
   digest: ""
-# Secrets with which the operator's own image is pulled. For members write spec.pod.imagePullSecrets of their cluster.
+# Pull Secrets for the operator's own pods. Each cluster needs its own: see docs/install.md#pull-secrets.
 imagePullSecrets: []
 
 # One leads, the other takes over within seconds.

@@ -77,7 +77,7 @@ persistence:
 #   drill: {rto: 2m}                                       restore the newest backup on trial every day
 #   encryption: {escrow: [age1…]}                          or {keySecret: NAME}. Add includeSecrets: true to save the
 #                                                          client CA and the passwords, too
-#   copy: {s3: {bucket: far, credentialsSecret: far-keys}} a second store
+#   copy: {s3: {bucket: far, credentialsSecret: far-keys}} the copy of the backups
 backup: {}
 # If set, a new Cluster restores the latest backup of its own name. If there is none, StartEmpty starts without data, and
 # Wait starts nothing. Install with StartEmpty, which needs a bucket, and set Wait after the first backup.

@@ -43,7 +43,7 @@
 {{- end }}
 {{- end }}
 {{- if and .store (eq .store (.copy.store | default "")) }}{{ fail "copy.store is the same as store; set it to another bucket" }}{{ end }}
-{{- if and .copy.retention (not .copy.store) }}{{ fail "copy.retention needs a second store; set copy.store" }}{{ end }}
+{{- if and .copy.retention (not .copy.store) }}{{ fail "copy.retention needs a copy; set copy.store" }}{{ end }}
 {{- end }}
 
 {{- define "etcd-backup.checkEtcd" -}}

@@ -16,7 +16,7 @@
 {{- replace "$" "$$" . | toJson }}
 {{- end }}
 
-{{- /* The URL of the second store, with the option that gives it its own credentials. */}}
+{{- /* The URL of the copy, with the option that gives it its own credentials. */}}
 {{- define "etcd-backup.copyUrl" -}}
 {{- .copy.store }}{{ contains "?" .copy.store | ternary "&" "?" }}env=COPY_
 {{- end }}

@@ -72,7 +72,7 @@ spec:
           for: 5m
           labels: {severity: warning}
           annotations:
-            summary: "The second store of {{ $title }} is more than 15 minutes behind."
+            summary: "The copy of the backups of {{ $title }} is more than 15 minutes behind."
             description: "{{ $status }} shows why."
             {{- with $manual }}
             runbook_url: {{ print . "/runbook.md#etcdexternalcopybehind" | toJson }}
