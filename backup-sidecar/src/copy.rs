@@ -1,4 +1,4 @@
-//! Copies an archive to a second store. The command `copy` and the sidecar both run these rounds.
+//! Copies an archive to another store. The command `copy` and the sidecar both run these rounds.
 //!
 //! The copy is an ordinary archive with the same paths and bytes. One round:
 //!

@@ -78,7 +78,7 @@ pub(crate) struct Options {
     pub key_file: Option<PathBuf>,
     /// The folder with the Secrets that backups include.
     pub secrets_dir: Option<PathBuf>,
-    /// The URL of the second store.
+    /// The URL of the copy.
     pub copy_to: Option<String>,
     pub rate: Option<Rate>,
     pub spread: Option<jiff::SignedDuration>,

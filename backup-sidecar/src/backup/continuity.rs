@@ -32,7 +32,7 @@ pub(super) struct NewBackup<'a> {
     pub(super) manifest: &'a Manifest,
     pub(super) source: &'a ReachableMember,
     pub(super) sampled_keys: &'a SampledKeys,
-    /// The second store.
+    /// The copy.
     pub(super) copy: Option<&'a CopyArchive>,
     pub(super) has_operator: bool,
 }

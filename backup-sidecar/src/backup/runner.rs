@@ -49,7 +49,7 @@ pub(crate) struct EtcdBackup {
     pub members: EtcdConnection,
     pub owner: Owner,
     pub cluster_info: ClusterInfoSource,
-    /// The second store, whose backups a new one also follows.
+    /// The copy, whose backups a new one also follows.
     pub copy: Option<Arc<CopyArchive>>,
     /// The time for which the store locks each backup.
     pub lock: Option<SignedDuration>,

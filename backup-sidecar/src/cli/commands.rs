@@ -84,7 +84,7 @@ pub(crate) enum Command {
     Ui(page::UiArgs),
     /// Write every change of an etcd to the store, until stopped
     Follow(follow::FollowArgs),
-    /// Copy backups and change logs to a second store, read them back, and repair damaged backups in either store
+    /// Copy backups and change logs to another store, read them back, and repair damaged backups in either store
     Copy(copy::CopyArgs),
     /// Bring back deleted backups and change logs that a bucket with versioning or object lock still holds
     Undelete(undelete::UndeleteArgs),

@@ -30,7 +30,7 @@ const OPEN_INTERVAL: Duration = Duration::from_millis(20);
 /// After a failure, requests use the last list for this long.
 const PAUSE: Duration = Duration::from_secs(20);
 
-/// The cluster's archive in the second store.
+/// The cluster's archive in the copy.
 #[derive(Debug, Default)]
 pub(crate) struct CopyArchive {
     /// Set once the store is open.

@@ -75,7 +75,7 @@ pub(crate) struct SharedState {
     pub(crate) archive: Arc<OnceLock<Arc<ClusterArchive>>>,
     /// This cluster's backups in the first store, newest first.
     pub(crate) backups: watch::Sender<Vec<Arc<Backup>>>,
-    /// The second store, if there is one.
+    /// The copy, if there is one.
     pub(crate) copy: Option<Arc<CopyArchive>>,
     /// Cancelled once the backups are listed, or once that has failed and the status says why.
     pub(crate) ready: CancellationToken,

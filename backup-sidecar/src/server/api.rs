@@ -104,7 +104,7 @@ impl Api {
             // digits, `- _ .`. GET returns `Pending`, `Uploading`, `Stored` or `Failed`, and in `received` the bytes
             // from etcd plus those read back. Both take `?wait=30s`. A restart forgets unfinished requests. The reason
             // `final` and those that begin with `before-` read the backup back first. `before-recovery`
-            // ignores the configured `etcdClusterId`, and uses the second store if the first is full or does not exist.
+            // ignores the configured `etcdClusterId`, and uses the copy if the first store is full or does not exist.
             // Any good backup of the etcd cluster with the hexadecimal ID X fulfills the request `first-of-X`, which
             // waits up to 30 s if the change log is about to take one.
             .route("/v1/requests/{id}", put(requests::put).get(requests::get))

@@ -187,7 +187,7 @@ pub mod reason {
     pub const NOT_AUTHENTIC: &str = "NotAuthentic";
     /// Backups are stored without a Secret that they should include.
     pub const SECRETS_NOT_SAVED: &str = "SecretsNotSaved";
-    /// The second store has not been up to date for too long.
+    /// The copy has not been up to date for too long.
     pub const COPY_BEHIND: &str = "CopyBehind";
     /// The last drills have restored the data.
     pub const PROVEN: &str = "Proven";

@@ -37,10 +37,10 @@ pub struct Evidence {
     /// etcd has keys in its v2 store, which no snapshot contains.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_v2_keys: bool,
-    /// Why there is no second store, although the policy or a flag asks for one.
+    /// Why there is no copy, although the policy or a flag asks for one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub no_copy: Option<String>,
-    /// Set if a recovery from the second store would use data that the first store lacks.
+    /// Set if a recovery from the copy would use data that the first store lacks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub only_in_copy: Option<OnlyInCopy>,
     #[doc(hidden)]

@@ -29,7 +29,7 @@ pub struct StandaloneStatus {
     pub uid: Option<String>,
     /// The URL of the first store.
     pub store: String,
-    /// The URL of the second store.
+    /// The URL of the copy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub copy: Option<String>,
     /// Whether new backups are encrypted.

@@ -305,7 +305,7 @@
   refused: "escrow must list public keys as age-keygen prints them"
 - case: a copy without a store
   spec: {size: 3, backup: {storageType: S3, copy: {retention: {keepDaily: 7}}}}
-  refused: "copy must name the second store"
+  refused: "copy must name its store"
 - case: a copy without a bucket
   spec: {size: 3, backup: {storageType: S3, copy: {s3: {}}}}
   refused: "copy.s3 needs a bucket"

@@ -31,7 +31,7 @@ pub struct ValidatedBackup {
     pub volume: Option<BackupVolume>,
     /// The key file, if backups are encrypted.
     pub key: Option<KeySecret>,
-    /// The second store, if there is one.
+    /// The copy, if there is one.
     pub copy: Option<CopyStore>,
 }
 

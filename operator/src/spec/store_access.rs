@@ -22,7 +22,7 @@ pub struct StoreAccess {
     pub credentials: Option<CredentialKeys>,
     /// The object and its key with the certificates of the store's certificate authority.
     pub ca: Option<(CaSource, String)>,
-    /// The same for the second store.
+    /// The same for the copy.
     pub copy: Option<Box<StoreAccess>>,
 }
 

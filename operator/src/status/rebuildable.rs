@@ -138,7 +138,7 @@ fn steps(findings: &[Finding], sites: Sites) -> String {
     let mut parts = vec!["the newest backup would rebuild this cluster".to_owned()];
     for (source, step) in [
         (SecretSource::User, "you must supply these Secrets again"),
-        (SecretSource::Backup, "you must bring back these Secrets with the recovery command"),
+        (SecretSource::Backup, "you must bring back these Secrets with the rebuild command"),
     ] {
         let secrets = findings.iter().filter_map(Finding::secret).filter(|it| it.source == source);
         let names: Vec<_> = secrets.map(|secret| secret.name.as_str()).collect();

@@ -118,7 +118,7 @@ pub(crate) struct CommonArgs {
     #[arg(long, value_name = "FILE", env = "ETCD_BACKUP_KEY_FILE")]
     pub key_file: Option<PathBuf>,
 
-    /// For a sidecar with a second store: read only the first store, or only the copy. Default: both
+    /// For a sidecar with a copy: read only the first store, or only the copy. Default: both
     #[arg(long, value_name = "STORE", value_parser = [api::drill::FIRST, api::drill::COPY])]
     pub only: Option<String>,
 

@@ -102,7 +102,7 @@ pub(crate) async fn open(config: &Config) -> Result<Reader, RestoreError> {
     }
 }
 
-/// A reader of the sidecar's second store, if it has one and the flags allow both stores.
+/// A reader of the sidecar's copy, if it has one and the flags allow both stores.
 pub(super) async fn copy(config: &Config) -> Result<Option<Reader>, RestoreError> {
     let From::Sidecar { url, tls_dir, only: None } = &config.from else { return Ok(None) };
     let client = sidecar(url, tls_dir)?;

@@ -1,4 +1,4 @@
-//! `copy`: copies archives to a second store.
+//! `copy`: copies archives to another store.
 
 use std::sync::Arc;
 

@@ -49,7 +49,7 @@ pub(crate) struct ServeArgs {
     #[arg(long, value_name = "TIME", value_parser = archive_reader::input::duration)]
     pub spread: Option<jiff::SignedDuration>,
 
-    /// A second store, to which backups and the change log are copied. Reads use both stores. With
+    /// The copy: another store that gets all backups and the change log. Reads use both stores. With
     /// --standalone, the default is `ETCD_BACKUP_COPY`.
     #[arg(long, value_name = "URL", value_parser = credentials::argument)]
     pub copy_to: Option<String>,

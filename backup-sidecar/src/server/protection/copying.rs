@@ -105,7 +105,7 @@ impl Copying {
         }
     }
 
-    /// The cluster's archive in the second store.
+    /// The cluster's archive in the copy.
     pub(super) async fn open(&self, first: &ClusterArchive) -> Result<Arc<ClusterArchive>> {
         let CopySettings { archive, open, url, .. } = &self.settings;
         if let Some(opened) = archive.archive.get() {

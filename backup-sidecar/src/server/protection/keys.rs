@@ -30,8 +30,8 @@ impl KeySurvey {
         Self { keys, readers: [None, None] }
     }
 
-    /// `None` without keys, or if a store cannot be listed: a key must not look unused then. `copy` is the second store
-    /// if there is one, and its archive once it is open.
+    /// `None` without keys, or if a store cannot be listed: a key must not look unused then. `copy` is set if
+    /// there is a copy, and has its archive once that is open.
     #[expect(clippy::option_option, reason = "a store that is not open differs from none")]
     pub(super) async fn run(
         &mut self,

@@ -20,7 +20,7 @@ pub(crate) struct Options {
     pub name: String,
     /// The URL of the first store.
     pub store: String,
-    /// The URL of the second store.
+    /// The URL of the copy.
     pub copy_to: Option<String>,
     pub policy: BackupPolicy,
     pub members: EtcdConnection,

@@ -1,4 +1,4 @@
-//! Gathers the evidence about what an operator would control: the key file, the second store, and etcd's v2 API.
+//! Gathers the evidence about what an operator would control: the key file, the copy, and etcd's v2 API.
 
 use std::convert::Infallible;
 use std::path::Path;
@@ -52,12 +52,11 @@ async fn has_v2_keys(options: &Options) -> Option<bool> {
 
 async fn why_no_copy(options: &Options) -> Option<String> {
     let Some(copy) = &options.copy_to else {
-        let why = "the policy has `copy`, but no second store is set; pass --copy-to, or set ETCD_BACKUP_COPY";
+        let why = "the policy has `copy`, but no store is set for it; pass --copy-to, or set ETCD_BACKUP_COPY";
         return options.policy.copy.is_some().then(|| why.to_owned());
     };
     let (first, copy) = (resolved(&options.store).await?, resolved(copy).await?);
-    let why =
-        "the two stores are the same, or one is inside the other; name a separate second store";
+    let why = "the two stores are the same, or one is inside the other; name a separate store for the copy";
     (contains(&first, &copy) || contains(&copy, &first)).then(|| why.to_owned())
 }
 

@@ -291,7 +291,7 @@ async fn an_etcd_that_is_emptied_together_with_the_first_store_is_compared_with_
     let message = reports_data_in(&running, &copy).await;
     running.stop().await;
     let refused = fetch_strictly(&scene.archive).await;
-    assert!(refused.fails(1).contains("in the second store"), "{refused:?}");
+    assert!(refused.fails(1).contains("in the copy"), "{refused:?}");
     assert_eq!(earlier_value(&copy, &message).await, "real");
     fetch_strictly(&copy).await.fails(1);
 

@@ -44,7 +44,7 @@ pub struct Report {
     pub lost: Option<LostBackups>,
     pub diverged: Option<ApiError>,
 
-    // The second store.
+    // The copy.
     pub copy: Option<CopyReport>,
     pub no_copy: Option<String>,
     pub only_in_copy: Option<OnlyInCopy>,
@@ -92,7 +92,7 @@ impl Report {
         Self::from(SidecarStatus { unlisted: true, ..SidecarStatus::default() })
     }
 
-    /// The IDs of the good backups in the second store, newest first, once it has been listed.
+    /// The IDs of the good backups in the copy, newest first, once it has been listed.
     pub fn copied_backups(&self) -> Option<&[String]> {
         self.copy.as_ref()?.backups.as_deref()
     }

@@ -8,9 +8,9 @@ pub const TLS: &str = "/etc/etcd-backup-sidecar/tls";
 pub const CREDENTIALS: &str = "/etc/etcd-backup-sidecar/credentials";
 /// The CA certificates of the store, from the object in the policy.
 pub const STORE_CA: &str = "/etc/etcd-backup-sidecar/store-ca.crt";
-/// The credentials of the second store.
+/// The credentials of the copy.
 pub const COPY_CREDENTIALS: &str = "/etc/etcd-backup-sidecar/copy-credentials";
-/// The CA certificates of the second store.
+/// The CA certificates of the copy.
 pub const COPY_CA: &str = "/etc/etcd-backup-sidecar/copy-ca.crt";
 /// The key file of encrypted backups.
 pub const KEY_FILE: &str = "/etc/etcd-backup-sidecar/key.txt";

@@ -41,12 +41,12 @@ pub struct SidecarStatus {
     /// The change log, if one is written.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub log: Option<ChangeLogReport>,
-    /// Encryption, the second store, and what a recovery would find.
+    /// Encryption, the copy, and what a recovery would find.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub protection: Option<ProtectionReport>,
 }
 
-/// The state of the encryption keys and of the second store.
+/// The state of the encryption keys and of the copy.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[non_exhaustive]
@@ -57,7 +57,7 @@ pub struct ProtectionReport {
     /// A missing key, or a backup that is not authentic.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<ApiError>,
-    /// The second store, if there is one.
+    /// The copy, if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub copy: Option<CopyReport>,
     /// The last time that the newest backup disappeared from the first store. A restart of the sidecar forgets it.
@@ -90,7 +90,7 @@ pub struct LostBackups {
     pub is_replaced: bool,
 }
 
-/// The state of the second store.
+/// The state of the copy.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[non_exhaustive]

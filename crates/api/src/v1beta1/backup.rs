@@ -107,7 +107,7 @@ pub struct BackupPolicy {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encryption: Option<EncryptionPolicy>,
 
-    /// Copies backups and the change log to a second store. A recovery uses whichever store is left.
+    /// Keeps a copy of the backups and the change log in another store. A recovery uses whichever store is left.
     ///
     /// The sidecar does not start without the copy's Secret. A damaged object is replaced with the good one from the
     /// other store, unless it is locked. An object in an archive tier is neither copied nor replaced. If the first

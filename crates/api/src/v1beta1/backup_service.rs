@@ -43,7 +43,7 @@ pub struct BackupServiceStatus {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub keys: Vec<KeyStatus>,
 
-    /// The second store, with spec.backup.copy.
+    /// The state of the copy, with spec.backup.copy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub copy: Option<CopyStatus>,
 

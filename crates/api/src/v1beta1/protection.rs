@@ -1,4 +1,4 @@
-//! The parts of a backup policy that protect stored backups: encryption, a second store, and restore drills.
+//! The parts of a backup policy that protect stored backups: encryption, a copy, and restore drills.
 
 use serde::{Deserialize, Serialize};
 
@@ -45,7 +45,7 @@ pub struct EncryptionPolicy {
     pub include_secrets: bool,
 }
 
-/// A second store for backups and the change log. Set one of s3, gcs and azure.
+/// The store for the copy of the backups and the change log. Set one of s3, gcs and azure.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]

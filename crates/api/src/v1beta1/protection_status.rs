@@ -1,4 +1,4 @@
-//! The status of encryption keys, of the second store, and of restore drills.
+//! The status of encryption keys, of the copy, and of restore drills.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::{Deserialize, Serialize};
@@ -20,7 +20,7 @@ pub struct KeyStatus {
     pub log_runs: i64,
 }
 
-/// The second store.
+/// The state of the copy.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]

@@ -22,7 +22,7 @@ impl Inventory {
             }
             for step in contents.stored_damage() {
                 found.push(format!(
-                    "{log} has the damaged piece {}/{} (revisions {} to {}); `copy` repairs it from a second store. \
+                    "{log} has the damaged piece {}/{} (revisions {} to {}); `copy` repairs it if another store has it. \
                      Without one, take a new backup, and then delete the piece or let it expire",
                     step.run, step.piece, step.piece.first, step.piece.last
                 ));

@@ -22,7 +22,7 @@ pub struct Unsettled {
     pub backup: BackupId,
     /// `None` until it was compared with the later one.
     pub verdict: Option<Verdict>,
-    /// Whether it is in the second store, and not in this one.
+    /// Whether it is in the copy, and not in this store.
     pub is_elsewhere: bool,
 }
 
@@ -46,7 +46,7 @@ impl fmt::Display for Unsettled {
             Some(_) => "does not have the data of the earlier etcd of this name",
             None => "may lack the data of the earlier etcd of this name",
         })?;
-        f.write_str(if self.is_elsewhere { ", whose backups are in the second store" } else { "" })
+        f.write_str(if self.is_elsewhere { ", whose backups are in the copy" } else { "" })
     }
 }
 

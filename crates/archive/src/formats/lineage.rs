@@ -52,7 +52,7 @@ pub struct Earlier {
     /// Whether it may be left behind without a warning.
     #[serde(default, rename = "settled")]
     pub is_settled: bool,
-    /// Whether only the second store had it, so that its absence from the first does not mean that it was deleted.
+    /// Whether only the copy had it, so that its absence from the first store does not mean that it was deleted.
     #[serde(default, rename = "inCopy", skip_serializing_if = "std::ops::Not::not")]
     pub is_in_copy: bool,
 }

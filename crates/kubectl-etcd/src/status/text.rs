@@ -70,7 +70,7 @@ pub(super) fn range(
     format!("{unbroken}; earlier history has gaps, most recently {}", holes.join(", and "))
 }
 
-/// The state of the second store. It reports no lag during its first round of copying.
+/// The state of the copy. It reports no lag during its first round of copying.
 pub(super) fn copy(backups: usize, behind_since: Option<Timestamp>, now: Timestamp) -> String {
     let lag = match behind_since {
         Some(since) => format!("{} behind", span(now.duration_since(since))),

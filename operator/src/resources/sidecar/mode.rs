@@ -42,7 +42,7 @@ pub struct SidecarMode {
     pub beside: Option<PodAffinity>,
     /// How long the pod may take to end.
     pub grace_seconds: i64,
-    /// The same if backups are copied to a second store.
+    /// The same if there is a copy.
     pub grace_seconds_with_copy: i64,
     /// The URLs of a running etcd. An init container takes a backup of it into the pod's own storage.
     pub copied: Vec<String>,

@@ -15,7 +15,7 @@ const FILES: [(&str, &str); 3] = [
     ("credentials.json", "GOOGLE_APPLICATION_CREDENTIALS"),
 ];
 
-/// The prefix of the second store's variables.
+/// The prefix of the copy's variables.
 pub const COPY_PREFIX: &str = "COPY_";
 const NO_NODE_ROLE: &str = "AWS_EC2_METADATA_DISABLED";
 

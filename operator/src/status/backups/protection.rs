@@ -1,4 +1,4 @@
-//! The encryption keys and the second store, in the status. Pure.
+//! The encryption keys and the copy, in the status. Pure.
 
 use api::current::ClusterStatus;
 use api::internal::Report;

@@ -20,9 +20,9 @@ use crate::data::{all_keys, backup_now, is_logged};
 use crate::shell::{Shell, steps};
 
 pub(super) const MANUAL: &str = include_str!("../../../../docs/rebuild.md");
-/// How the recovery command begins.
+/// How the rebuild command begins.
 const EXPORT: &str = "etcd-backup-sidecar export ";
-/// The rest of the recovery command.
+/// The rest of the rebuild command.
 pub(super) const APPLY: &str = "| kubectl apply --server-side -f -";
 /// Each takes at least a second, so they outlast the kubelet's longest delay of 90 seconds.
 const ATTEMPTS: u32 = 100;
@@ -125,9 +125,9 @@ impl<'a> Site<'a> {
         Ok(files.into_iter().map(|file| format!("{folder}/{file}")).collect())
     }
 
-    /// The recovery command that `kubectl etcd status` prints, without [`APPLY`].
+    /// The rebuild command that `kubectl etcd status` prints, without [`APPLY`].
     pub(super) async fn noted_command(&self) -> Result<String> {
-        until("the recovery command", TIMEOUT, async || {
+        until("the rebuild command", TIMEOUT, async || {
             let status = self.sandbox.plugin(&["status", "kv"]).await?;
             let (_, rest) = status.split_once(EXPORT).context("the status has none")?;
             let (flags, _) = rest.split_once(APPLY).context("the command applies nothing")?;

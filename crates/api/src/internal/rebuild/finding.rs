@@ -35,7 +35,7 @@ pub struct NeededSecret {
     /// `None` for the backup key.
     pub kind: Option<SavedSecret>,
     pub source: SecretSource,
-    /// Whether the recovery command can bring it back.
+    /// Whether the rebuild command can bring it back.
     pub is_saved: bool,
 }
 
@@ -44,7 +44,7 @@ pub struct NeededSecret {
 pub enum SecretSource {
     /// The spec names it, so a secret manager may deliver it.
     User,
-    /// It was generated, and a person must run the recovery command.
+    /// It was generated, and a person must run the rebuild command.
     Backup,
     /// It was generated, and is lost with its namespace.
     Nowhere,
@@ -139,7 +139,7 @@ impl fmt::Display for NeededSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = &self.name;
         if self.is_saved {
-            return write!(f, "the recovery command brings back the Secret {name}");
+            return write!(f, "the rebuild command brings back the Secret {name}");
         }
         let why = match self.kind {
             None => "the key has no escrow",

@@ -140,7 +140,7 @@ pub(crate) const ESCROW: [Rule; 1] = [Rule {
 pub(crate) const COPY: [Rule; 2] = [
     Rule {
         rule: "(has(self.s3) ? 1 : 0) + (has(self.gcs) ? 1 : 0) + (has(self.azure) ? 1 : 0) == 1",
-        message: "copy must name the second store: set exactly one of s3, gcs and azure, such as s3: {bucket: NAME}",
+        message: "copy must name its store: set exactly one of s3, gcs and azure, such as s3: {bucket: NAME}",
     },
     Rule {
         rule: "!has(self.s3) || has(self.s3.bucket) || has(self.s3.s3Bucket)",

@@ -82,7 +82,7 @@ impl Follows {
         );
     }
 
-    /// Adds a backup in a second store, whose change logs were not listed.
+    /// Adds a backup in the copy, whose change logs were not listed.
     pub fn add_copied_backup(&mut self, archive: &ArchivePath, id: BackupId) {
         self.add_backup(archive, id);
         if let Some(seen) = self.0.get_mut(archive.uid()) {
@@ -90,7 +90,7 @@ impl Follows {
         }
     }
 
-    /// Notes that a second store may have more of this archive's change log than was listed.
+    /// Notes that the copy may have more of this archive's change log than was listed.
     pub fn set_log_unknown(&mut self, uid: &str) {
         if let Some(seen) = self.0.get_mut(uid) {
             seen.is_log_unknown = true;

@@ -21,7 +21,7 @@ use crate::spec::if_no_backup;
 const LAST_WRITES: SignedDuration = SignedDuration::from_mins(2);
 
 const RECOVER_SECRETS: &str =
-    "run your saved recovery command with --secrets-only (docs/rebuild.md#rebuild-from-git)";
+    "run your saved rebuild command with --secrets-only (docs/rebuild.md#rebuild-from-git)";
 
 const UNTIL_OWN_BACKUP: &str =
     "in Git, and remove that once the new cluster has a backup of its own";
