@@ -36,6 +36,7 @@ const RELEASED: &[&str] = &[
     "fields.md",
     "install.md",
     "kubeadm.md",
+    "kubeadm.md#before-you-start",
     "kubeadm.md#on-a-new-machine",
     "metrics.md",
     "monitoring.md",
