@@ -12,7 +12,7 @@
 - area: installation
   code: [operator/src/process]
   features:
-    the README's first cluster: readme::the_readme_installs_the_operator_and_begins_the_quickstart
+    the README's first cluster: readme::a_cluster_is_lost_and_comes_back_as_the_readme_shows
     the quickstart: readme::a_cluster_is_lost_and_comes_back_as_the_quickstart_shows
     an operator for one namespace: operator::a_namespace_with_an_operator_of_its_own_is_left_to_that_one
     leader election: replicas::sigterm_ends_the_operator_and_releases_the_lease
@@ -146,7 +146,7 @@
     errors of the store: backups::store_errors::wrong_credentials_are_reported_until_they_are_corrected
     a store with a private CA: backups::store_errors::a_store_with_a_private_certificate_authority_is_used_once_the_policy_names_it
 
-- area: drills, encryption and the second store
+- area: drills, encryption and the copy
   code:
     - backup-sidecar
     - operator/src/apply/drill

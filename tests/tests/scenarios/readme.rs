@@ -18,36 +18,42 @@ fn blocks(page: &str) -> impl Iterator<Item = (&str, &str)> {
     blocks.map(|block| block.split_once('\n').unwrap_or(("", block)))
 }
 
-/// The README's Cluster, and the commands and output that follow it in the same section.
-fn first_cluster() -> Result<(&'static str, String)> {
-    let section = README.split("\n## ").find(|it| it.starts_with("A first cluster\n"));
-    let section = section.context("the README has no first cluster")?;
-    let mut shown = blocks(section).skip_while(|(language, _)| *language != "yaml");
-    let (_, manifest) = shown.next().context("the README shows no Cluster")?;
-    Ok((manifest, shown.map(|(_, text)| text).collect()))
-}
-
-/// Checks that the README shows the manifest that it applies, and that running the quickstart also runs the README.
-fn check_first_cluster() -> Result<()> {
-    let (manifest, session) = first_cluster()?;
-    let applied = EXAMPLE.lines().skip_while(|line| line.starts_with('#'));
-    ensure!(manifest.lines().eq(applied), "the README's Cluster differs from cluster.yaml");
-    let apply = "$ kubectl apply -f deploy/examples/cluster.yaml\n";
-    ensure!(session.starts_with(apply), "the README does not apply cluster.yaml");
-    ensure!(session.ends_with(RECOVERED_KEYS), "the README does not show the recovered keys");
-
-    let quickstart: String = blocks(QUICKSTART).map(|(_, text)| text).collect();
-    let mut tested = quickstart.lines();
-    for line in session.lines() {
-        ensure!(tested.next() == Some(line), "the quickstart differs from the README at: {line}");
+/// Runs the commands in these blocks, and compares their output. With `--nocapture`, it prints both, so that you can
+/// paste them into the page.
+async fn replay(sandbox: &Sandbox, shell: &Shell, session: Vec<(&str, &str)>) -> Result<()> {
+    for (language, text) in session {
+        match language {
+            "console" => shell.replay(sandbox, text).await?,
+            "sh" => {
+                let output = shell.run(text).await?;
+                sandbox.say(&format!("$ {text}{output}"));
+            }
+            _ => bail!("this block cannot be run: {text}"),
+        }
     }
     Ok(())
 }
 
+/// The blocks that follow the README's Cluster in its section. Fails unless that Cluster is the one that they apply.
+fn first_session() -> Result<Vec<(&'static str, &'static str)>> {
+    let section = README.split("\n## ").find(|it| it.starts_with("A first cluster\n"));
+    let section = section.context("the README has no first cluster")?;
+    let mut shown = blocks(section).skip_while(|(language, _)| *language != "yaml");
+    let (_, manifest) = shown.next().context("the README shows no Cluster")?;
+    let applied = EXAMPLE.lines().skip_while(|line| line.starts_with('#'));
+    ensure!(manifest.lines().eq(applied), "the README's Cluster differs from cluster.yaml");
+
+    let session: Vec<_> = shown.collect();
+    let text: String = session.iter().map(|(_, text)| *text).collect();
+    let apply = "$ kubectl apply -f deploy/examples/cluster.yaml\n";
+    ensure!(text.starts_with(apply), "the README does not apply cluster.yaml");
+    ensure!(text.ends_with("\ngreeting\nhello\n"), "the README does not show the recovered key");
+    Ok(session)
+}
+
 /// Lines that build images are left out. The shared operator is deployed already, so its manifests are only checked.
-/// The quickstart begins with the same session, so its scenario loses and recovers one cluster for both pages.
 #[tokio::test]
-async fn the_readme_installs_the_operator_and_begins_the_quickstart() -> Result<()> {
+async fn a_cluster_is_lost_and_comes_back_as_the_readme_shows() -> Result<()> {
     Sandbox::run("readme", async |sandbox| {
         let shell = Shell::new(sandbox).await?;
         for line in commands(README, "A first cluster")?.lines() {
@@ -60,28 +66,17 @@ async fn the_readme_installs_the_operator_and_begins_the_quickstart() -> Result<
                 ensure!(INSTALL.contains(&named), "install.yaml has another image than {line}");
             }
         }
-        check_first_cluster()
+        replay(sandbox, &shell, first_session()?).await
     })
     .await
 }
 
-/// With `--nocapture`, it prints each command and its output, which you can paste into both pages.
 #[tokio::test]
 async fn a_cluster_is_lost_and_comes_back_as_the_quickstart_shows() -> Result<()> {
     Sandbox::run("quickstart", async |sandbox| {
         let shell = Shell::new(sandbox).await?;
         ensure!(QUICKSTART.contains(RECOVERED_KEYS), "nothing is read");
-        for (language, text) in blocks(QUICKSTART) {
-            match language {
-                "console" => shell.replay(sandbox, text).await?,
-                "sh" => {
-                    let output = shell.run(text).await?;
-                    sandbox.say(&format!("$ {text}{output}"));
-                }
-                _ => bail!("the quickstart has a block that cannot be run: {text}"),
-            }
-        }
-        Ok(())
+        replay(sandbox, &shell, blocks(QUICKSTART).collect()).await
     })
     .await
 }
