@@ -142,6 +142,7 @@ async fn check_directions(archive: &Archive, right: &str, query: &str) {
 }
 
 #[tokio::test]
+#[ignore = "needs script"]
 async fn a_folder_without_backups_gives_directions() {
     let archive = Archive::in_a_folder();
     let right = archive.scratch("backups");

@@ -25,6 +25,7 @@ fn package(name: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs cargo and bash"]
 fn libraries_have_the_same_features_as_in_the_whole_workspace() {
     let demo = libraries(BINARIES.into_iter().chain([FEATURES]).map(package));
     let suite = libraries(["--workspace".to_owned()]);
@@ -33,6 +34,7 @@ fn libraries_have_the_same_features_as_in_the_whole_workspace() {
 }
 
 #[test]
+#[ignore = "needs cargo and bash"]
 fn the_demo_compiles_no_kubernetes_client() {
     assert!(!libraries(BINARIES.map(package)).iter().any(|line| line.starts_with("kube ")));
 }
