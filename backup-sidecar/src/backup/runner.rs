@@ -7,7 +7,6 @@ use archive::{
     attachments::Files,
     attempt::Attempt,
     digest::Digest,
-    internal::{Extensions, Field},
     inventory::Listing,
     keep,
     layout::ArchivePath,
@@ -15,7 +14,7 @@ use archive::{
     store::Store,
 };
 use async_trait::async_trait;
-use etcd::{ClusterId, MemberId, Window};
+use etcd::{MemberId, Window};
 use jiff::{SignedDuration, Timestamp};
 use tokio_util::sync::CancellationToken;
 
@@ -28,20 +27,16 @@ use super::history::{Changes, Comparison, History};
 use super::job::{BackupJob, BackupOutcome, BackupRunner, Progress};
 use super::owner::Owner;
 use super::pipeline::{Rate, StreamError, Streamed};
-use super::{compare, folder, manifest, read_back};
+use super::{compare, folder, manifest, member, read_back};
 use crate::clock::now;
 use crate::cluster_archive::both::CopyArchive;
 use crate::error::BackupError;
 use crate::members::EtcdConnection;
-use crate::members::choice::{self, Purpose};
 use crate::members::cluster_info::ClusterInfoSource;
-use crate::members::source::{self, ReachableMember, SourceError};
+use crate::members::source::ReachableMember;
 
 /// How long etcd may send nothing.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long the backup of a survivor waits for other members. The operator has already compared all that answer, and
-/// clients wait.
-const OTHER_SURVIVORS: Duration = Duration::from_millis(300);
 
 /// Takes backups of one cluster.
 #[derive(Clone, Debug)]
@@ -191,55 +186,17 @@ impl EtcdBackup {
         !matches!(self.cluster_info, ClusterInfoSource::None)
     }
 
-    /// The ID of the etcd cluster that the snapshot must be from, if it is known. The ID in the order comes first.
-    /// The one in the configuration file may be outdated: a recovery gives the cluster another ID. So it is ignored
-    /// before a recovery.
-    async fn expected_cluster(&self, job: &BackupJob) -> Option<ClusterId> {
-        if job.cluster.is_some() || job.reason == Reason::BeforeRecovery {
-            return job.cluster;
-        }
-        self.cluster_info.read().await.etcd_cluster_id
-    }
-
     fn rate(&self, job: &BackupJob) -> Option<Rate> {
         if Handling::of(job.reason).is_rate_limited { self.rate } else { None }
     }
 
-    /// Gives all members that answer, and the one to take the snapshot from. Leaves out the `failed` members.
     async fn choose_member(
         &self,
         job: &BackupJob,
         failed: &[MemberId],
     ) -> Result<(Vec<ReachableMember>, ReachableMember), BackupError> {
-        let mut members = self.cluster_info.with_announced_endpoints(&self.members);
-        if let Some(url) = &job.member {
-            (members.endpoints, members.server_name) = (vec![url.clone()], None);
-        }
         let window = if self.rate(job).is_some() { Window::Small } else { Window::Large };
-        let is_chosen_by_operator =
-            job.reason == Reason::BeforeRecovery && job.member.is_some() && job.cluster.is_some();
-        let others = is_chosen_by_operator.then_some(OTHER_SURVIVORS);
-        let found = members.find_within(self.expected_cluster(job).await, window, others).await;
-        let mut all = found.map_err(|problem| {
-            // The caller has named a member of another cluster.
-            let is_final = problem.reason == "OtherCluster" && job.member.is_some();
-            BackupError { is_final, ..problem }
-        })?;
-        all.retain(|one| !failed.contains(&one.status.member_id));
-        let handling = Handling::of(job.reason);
-        let purpose =
-            if job.member.is_some() { handling.named_member } else { handling.any_member };
-        let chosen = choice::choose(&all, purpose, job.member.as_deref()).map_err(|error| {
-            match job.member {
-                // The caller has named this member, so no other member may take its place.
-                Some(_) => BackupError::permanent(error.reason(), error),
-                None => error.into(),
-            }
-        })?;
-        let others: &[ReachableMember] = if job.member.is_some() { &[] } else { &all };
-        let chosen = up_to_date(chosen, others, purpose).await?.clone();
-        tracing::info!(member = chosen.name(), url = chosen.url, reason = ?job.reason, "taking a backup");
-        Ok((all, chosen))
+        member::choose(&self.members, &self.cluster_info, job, window, failed).await
     }
 
     async fn write(
@@ -292,29 +249,8 @@ impl EtcdBackup {
             copy: self.copy.as_deref(),
             has_operator: self.has_operator(),
         };
-        let lineage = Box::pin(new.lineage(before.as_ref())).await;
-        let fingerprints = Box::pin(new.fingerprints()).await;
-        let follows = match &before {
-            Some(before) => {
-                let follows = earlier::follows(archive, before, self.copy.as_deref(), &lineage);
-                Field::Valid(Box::pin(follows).await)
-            }
-            None => Field::Absent,
-        };
-        let ancestry = match self.cluster_info.read().await.provenance {
-            Some(provenance) => {
-                Field::Valid(Box::pin(new.ancestry(&provenance, before.as_ref())).await)
-            }
-            None => Field::Absent,
-        };
-        Extensions {
-            ancestry,
-            fingerprints,
-            follows,
-            lineage: Field::Valid(lineage),
-            ..Extensions::default()
-        }
-        .add_to(&mut manifest);
+        let records = Box::pin(new.records(before.as_ref(), &self.cluster_info)).await;
+        records.add_to(&mut manifest);
         let spec = self.cluster_info.read().await.spec;
         let attached_spec = spec.filter(|_| attachments::include_spec(&*store));
         let files = attachments::with_spec(files, attached_spec.as_ref());
@@ -366,31 +302,6 @@ impl EtcdBackup {
         });
         Box::pin(super::upload::run(attempt, snapshot, lock_until, progress, rate, &self.stop))
             .await
-    }
-}
-
-/// Gives the chosen member once it has all acknowledged writes. If that fails, gives the leader if it is among the
-/// others.
-async fn up_to_date<'a>(
-    chosen: &'a ReachableMember,
-    others: &'a [ReachableMember],
-    purpose: Purpose,
-) -> Result<&'a ReachableMember, SourceError> {
-    if purpose != Purpose::Regular && chosen.status.leader.is_none() {
-        return Ok(chosen);
-    }
-    let is_up_to_date = |one: &'a ReachableMember| async move {
-        let result = source::wait_until_up_to_date(one).await;
-        if let Err(error) = &result {
-            tracing::warn!(member = one.name(), %error, "the member cannot confirm that it has all writes");
-        }
-        result.is_ok()
-    };
-    match choice::first(&choice::by_preference(chosen, others), is_up_to_date).await {
-        Some(one) => Ok(one),
-        // After the loss of the quorum this is the best copy that is left.
-        None if matches!(purpose, Purpose::QuorumLost | Purpose::LastCopy) => Ok(chosen),
-        None => Err(source::why_unconfirmed(chosen).await),
     }
 }
 

@@ -1,0 +1,91 @@
+//! Finds the member that a backup is taken from.
+
+use std::time::Duration;
+
+use archive::manifest::Reason;
+use etcd::{ClusterId, MemberId, Window};
+
+use super::handling::Handling;
+use super::job::BackupJob;
+use crate::error::BackupError;
+use crate::members::EtcdConnection;
+use crate::members::choice::{self, Purpose};
+use crate::members::cluster_info::ClusterInfoSource;
+use crate::members::source::{self, ReachableMember, SourceError};
+
+/// How long the backup of a survivor waits for other members. The operator has already compared all that answer, and
+/// clients wait.
+const OTHER_SURVIVORS: Duration = Duration::from_millis(300);
+
+/// Gives all members that answer, and the one to take the snapshot from. Leaves out the `failed` members.
+pub(super) async fn choose(
+    members: &EtcdConnection,
+    cluster_info: &ClusterInfoSource,
+    job: &BackupJob,
+    window: Window,
+    failed: &[MemberId],
+) -> Result<(Vec<ReachableMember>, ReachableMember), BackupError> {
+    let mut members = cluster_info.with_announced_endpoints(members);
+    if let Some(url) = &job.member {
+        (members.endpoints, members.server_name) = (vec![url.clone()], None);
+    }
+    let is_chosen_by_operator =
+        job.reason == Reason::BeforeRecovery && job.member.is_some() && job.cluster.is_some();
+    let others = is_chosen_by_operator.then_some(OTHER_SURVIVORS);
+    let found =
+        members.find_within(expected_cluster(cluster_info, job).await, window, others).await;
+    let mut all = found.map_err(|problem| {
+        // The caller has named a member of another cluster.
+        let is_final = problem.reason == "OtherCluster" && job.member.is_some();
+        BackupError { is_final, ..problem }
+    })?;
+    all.retain(|one| !failed.contains(&one.status.member_id));
+    let handling = Handling::of(job.reason);
+    let purpose = if job.member.is_some() { handling.named_member } else { handling.any_member };
+    let chosen = choice::choose(&all, purpose, job.member.as_deref()).map_err(|error| {
+        match job.member {
+            // The caller has named this member, so no other member may take its place.
+            Some(_) => BackupError::permanent(error.reason(), error),
+            None => error.into(),
+        }
+    })?;
+    let others: &[ReachableMember] = if job.member.is_some() { &[] } else { &all };
+    let chosen = up_to_date(chosen, others, purpose).await?.clone();
+    tracing::info!(member = chosen.name(), url = chosen.url, reason = ?job.reason, "taking a backup");
+    Ok((all, chosen))
+}
+
+/// The ID of the etcd cluster that the snapshot must be from, if it is known. The ID in the order comes first.
+/// The one in the configuration file may be outdated: a recovery gives the cluster another ID. So it is ignored
+/// before a recovery.
+async fn expected_cluster(cluster_info: &ClusterInfoSource, job: &BackupJob) -> Option<ClusterId> {
+    if job.cluster.is_some() || job.reason == Reason::BeforeRecovery {
+        return job.cluster;
+    }
+    cluster_info.read().await.etcd_cluster_id
+}
+
+/// Gives the chosen member once it has all acknowledged writes. If that fails, gives the leader if it is among the
+/// others.
+async fn up_to_date<'a>(
+    chosen: &'a ReachableMember,
+    others: &'a [ReachableMember],
+    purpose: Purpose,
+) -> Result<&'a ReachableMember, SourceError> {
+    if purpose != Purpose::Regular && chosen.status.leader.is_none() {
+        return Ok(chosen);
+    }
+    let is_up_to_date = |one: &'a ReachableMember| async move {
+        let result = source::wait_until_up_to_date(one).await;
+        if let Err(error) = &result {
+            tracing::warn!(member = one.name(), %error, "the member cannot confirm that it has all writes");
+        }
+        result.is_ok()
+    };
+    match choice::first(&choice::by_preference(chosen, others), is_up_to_date).await {
+        Some(one) => Ok(one),
+        // After the loss of the quorum this is the best copy that is left.
+        None if matches!(purpose, Purpose::QuorumLost | Purpose::LastCopy) => Ok(chosen),
+        None => Err(source::why_unconfirmed(chosen).await),
+    }
+}
