@@ -13,6 +13,7 @@ pub(crate) mod attachments;
 pub(crate) mod compare;
 pub(crate) mod continuity;
 mod earlier;
+mod earlier_database;
 mod fingerprints;
 mod folder;
 pub(crate) mod handling;

@@ -13,12 +13,13 @@ use archive::{
     manifest::{Manifest, Reason},
     store::Store,
 };
-use archive_reader::Inventory;
+use archive_reader::{Backup, Inventory};
 use encryption::KeyId;
 use etcd::{Error, Fingerprint, MemberId};
 
 use super::compare::readable;
-use super::fingerprints::{ReadKeys, SampledKeys};
+use super::earlier_database::Lookup;
+use super::fingerprints::{Evidence, ReadKeys, SampledKeys};
 use crate::cluster_archive::both::CopyArchive;
 use crate::members::source::ReachableMember;
 
@@ -32,6 +33,7 @@ pub(super) struct NewBackup<'a> {
     pub(super) manifest: &'a Manifest,
     pub(super) source: &'a ReachableMember,
     pub(super) sampled_keys: &'a SampledKeys,
+    pub(super) lookup: &'a Lookup<'a>,
     /// The copy.
     pub(super) copy: Option<&'a CopyArchive>,
     pub(super) has_operator: bool,
@@ -53,14 +55,21 @@ impl NewBackup<'_> {
             || matches!(self.manifest.reason, Reason::BeforeRecovery | Reason::Final)
     }
 
-    pub(super) async fn continues(&self, previous: &Manifest, stored: &Inventory) -> Result<bool> {
+    /// `previous` is the manifest of `backup`.
+    pub(super) async fn continues(
+        &self,
+        backup: &Backup,
+        previous: &Manifest,
+        stored: &Inventory,
+    ) -> Result<bool> {
         let extensions = Extensions::of(previous);
         let has_broken = !self.has_id_of(previous)
             || !self.is_managed() && has_lost_majority(&voters(previous), &voters(self.manifest))
             || self.is_behind(previous).await?
             || self.is_sampled() && has_other_keys(&**self.store, self.source, previous).await?
-            || self.contradicts(previous).await?;
-        Ok(!has_broken && !self.has_log_restarted_since(previous, &extensions, stored).await?)
+            || self.has_log_restarted_since(previous, &extensions, stored).await?
+            || Box::pin(self.contradicts(backup, previous)).await?;
+        Ok(!has_broken)
     }
 
     /// Asks etcd again, because another process may have taken `previous` during this backup.
@@ -113,15 +122,21 @@ impl NewBackup<'_> {
         Ok(answer(self.sampled_keys.read(&self.source.client, self.manifest.revision).await)?)
     }
 
-    async fn contradicts(&self, previous: &Manifest) -> Result<bool> {
+    async fn contradicts(&self, backup: &Backup, previous: &Manifest) -> Result<bool> {
         // Another process has taken it during this backup, so it may lack keys that this one has.
         if previous.revision > self.manifest.revision {
             return Ok(false);
         }
         let Some(live) = self.live_keys().await? else { return Ok(false) };
-        let comparing =
-            self.sampled_keys.contradict(&**self.store, &self.source.client, live, previous);
-        Ok(answer(Box::pin(comparing).await)?.unwrap_or(false))
+        let (store, client) = (self.store, &self.source.client);
+        let comparing = self.sampled_keys.compare(&**store, client, live, previous, self.manifest);
+        match answer(Box::pin(comparing).await)? {
+            Some(Evidence::Contradiction) => Ok(true),
+            Some(Evidence::Inconclusive(keys)) => {
+                self.lookup.contradicts(store, backup, keys).await
+            }
+            Some(Evidence::NoContradiction) | None => Ok(false),
+        }
     }
 
     /// The fingerprints for this backup's manifest. If etcd has not answered, its lineage is provisional.

@@ -1,5 +1,7 @@
 //! Reads the keys that were sampled from a new backup, and compares them with an earlier backup's fingerprints.
 
+use std::collections::BTreeSet;
+
 use archive::{
     digest::Digest,
     internal::{Extensions, Fingerprints, LiveKey},
@@ -23,6 +25,17 @@ const READ_KEYS: usize = 48;
 /// If fewer of them exist, deleted keys have crowded them out, and [`MOST_READ_KEYS`] are read.
 const FEWEST_LIVE_KEYS: usize = 12;
 const MOST_READ_KEYS: usize = 384;
+/// With this many matching keys, an etcd that has kept its size needs no further check.
+const CONVINCING_KEYS: usize = 12;
+
+/// What an earlier backup's manifest shows about the live keys.
+pub(super) enum Evidence {
+    Contradiction,
+    /// The keys match, or none is old enough to compare.
+    NoContradiction,
+    /// Only the backup's database can tell whether it has these keys.
+    Inconclusive(Vec<LiveKey>),
+}
 
 /// The sample of a snapshot. Only etcd can tell which of its keys exist.
 pub(super) struct SampledKeys {
@@ -64,20 +77,23 @@ impl SampledKeys {
         Some(fingerprints.with_creations(&self.sample, hash))
     }
 
-    /// Whether these keys cannot be from the history of `previous`. False if it has no fingerprints.
-    pub(super) async fn contradict(
+    /// Compares these keys, which are from the `new` backup, with the manifest of the `previous` one.
+    pub(super) async fn compare(
         &self,
         store: &dyn Store,
         client: &MemberClient,
         read: &ReadKeys,
         previous: &Manifest,
-    ) -> Result<bool, Error> {
+        new: &Manifest,
+    ) -> Result<Evidence, Error> {
         let Extensions { encryption, fingerprints, .. } = Extensions::of(previous);
-        let Some(stored) = fingerprints.valid() else { return Ok(false) };
+        let Some(stored) = fingerprints.valid() else {
+            return self.uncovered(client, previous.revision, |_, _| false).await;
+        };
         let (keys, revision) = (store.keys(), previous.revision);
         let hash = |bytes: &[u8]| hash(&keys, encryption.valid().map(|it| it.key), bytes);
         if stored.contradict(revision, &read.live, hash) {
-            return Ok(true);
+            return Ok(Evidence::Contradiction);
         }
         // A free page may hold a key that was deleted before the earlier backup, so etcd must confirm each suspect.
         let is_suspect = |&(name, created): &(&[u8], u64)| {
@@ -88,8 +104,55 @@ impl SampledKeys {
         let mut unconfirmed = read.changed_since(revision);
         unconfirmed.extend(suspects.into_iter().map(|(name, _)| (name, WITHOUT_VALUE)));
         let as_they_were = read_at_or_now(client, &unconfirmed, revision).await?;
-        Ok(stored.contradict(revision, &as_they_were, hash))
+        if stored.contradict(revision, &as_they_were, hash) {
+            return Ok(Evidence::Contradiction);
+        }
+        // The matching keys may be defaults that an application writes into every empty etcd. Churn can also replace all
+        // other keys, but it keeps their number.
+        if key_count(new) < key_count(previous).div_ceil(2) {
+            let is_covered = |name: &[u8], created| stored.cover_value(name, created);
+            return self.uncovered(client, revision, is_covered).await;
+        }
+        let is_covered = |name: &[u8], created| stored.cover_name(name, created);
+        let matching: BTreeSet<_> = read
+            .live
+            .iter()
+            .chain(&as_they_were)
+            .filter(|key| {
+                key.create_revision <= revision && is_covered(&key.name, key.create_revision)
+            })
+            .map(|key| &key.name)
+            .collect();
+        if matching.len() >= CONVINCING_KEYS {
+            return Ok(Evidence::NoContradiction);
+        }
+        self.uncovered(client, revision, is_covered).await
     }
+
+    /// Reads the keys that a backup at `revision` must have, but that its fingerprints do not cover.
+    async fn uncovered(
+        &self,
+        client: &MemberClient,
+        revision: u64,
+        is_covered: impl Fn(&[u8], u64) -> bool,
+    ) -> Result<Evidence, Error> {
+        let is_open = |name: &[u8], created| created <= revision && !is_covered(name, created);
+        let sampled: Vec<_> = self
+            .sample
+            .creations()
+            .zip(self.sample.keys())
+            .filter_map(|((name, created), key)| is_open(name, created).then_some(key))
+            .collect();
+        let mut keys = read_at_or_now(client, &sampled, revision).await?;
+        keys.retain(|key| is_open(&key.name, key.create_revision));
+        Ok(if keys.is_empty() { Evidence::NoContradiction } else { Evidence::Inconclusive(keys) })
+    }
+}
+
+/// If the keys were not counted, the number of their revisions is an upper bound.
+fn key_count(manifest: &Manifest) -> u64 {
+    let counts = &manifest.counts;
+    counts.live_keys.or_else(|| counts.buckets.get("key").copied()).unwrap_or_default()
 }
 
 impl ReadKeys {

@@ -1,7 +1,7 @@
 //! Finds the history of a new backup, for its manifest.
 //!
-//! This takes only a few small reads. If the history does not continue, [`super::succession`] compares the data later.
-//! If etcd or a store does not answer, the record is provisional, and the next backup asks again.
+//! This usually takes only a few small reads. If the history does not continue, [`super::succession`] compares the data
+//! later. If etcd or a store does not answer, the record is provisional, and the next backup asks again.
 
 use std::time::Duration;
 
@@ -26,7 +26,13 @@ impl NewBackup<'_> {
     pub(super) async fn lineage(&self, before: Option<&Listing>) -> Lineage {
         let limit = if self.may_lack_quorum() { TIMEOUT_WITHOUT_QUORUM } else { TIMEOUT };
         let mut lineage = Lineage::first(self.manifest.id);
-        let searching = timeout(limit, Box::pin(self.search(before, &mut lineage)));
+        let searching = async {
+            let mut search = Box::pin(self.search(before, &mut lineage));
+            match timeout(limit, &mut search).await {
+                Err(_) => timeout(self.lookup.extra_time(), search).await,
+                searched => searched,
+            }
+        };
         let (live_keys, searched) = tokio::join!(self.live_keys(), searching);
         let searched = searched.context("timed out reading the earlier backups").flatten();
         let sample = live_keys.and(self.sample().await);
@@ -107,7 +113,7 @@ impl NewBackup<'_> {
                 return Ok(Lineage::first(self.manifest.id));
             }
             let was_replaced = other.is_some_and(|other| has_replaced(stored, other, own));
-            if !was_replaced && self.continues(&previous, stored).await? {
+            if !was_replaced && self.continues(own, &previous, stored).await? {
                 return Ok(stored.lineage(own));
             }
         }

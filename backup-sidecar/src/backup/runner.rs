@@ -21,6 +21,7 @@ use tokio_util::sync::CancellationToken;
 use super::attachments::{self, Attachments};
 use super::continuity::NewBackup;
 use super::earlier::{self, Search};
+use super::earlier_database::Lookup;
 use super::fingerprints::SampledKeys;
 use super::handling::Handling;
 use super::history::{Changes, Comparison, History};
@@ -245,6 +246,7 @@ impl EtcdBackup {
             archive,
             manifest: &manifest,
             sampled_keys: &sampled_keys,
+            lookup: &Lookup::new(progress, &self.stop),
             source,
             copy: self.copy.as_deref(),
             has_operator: self.has_operator(),

@@ -6,7 +6,7 @@ use testbed::{TIMEOUT, programs::Version};
 
 use crate::{
     followed::{Followed, fetch},
-    harness::Archive,
+    harness::{Archive, flip},
     restored::Restored,
 };
 
@@ -159,5 +159,133 @@ async fn neither_a_long_seed_nor_deleted_keys_hide_it() {
         compact(&etcd).await;
         assert!(is_reported(&etcd.archive, url(&etcd), &[]).await, "{prefix}");
         assert!(etcd.archive.ids().await.contains(&real.id.to_string()), "{prefix}");
+    }
+}
+
+/// Creates 100 keys in each revision.
+async fn put_hundreds(etcd: &Followed, prefix: &str, hundreds: u32) {
+    for hundred in 0..hundreds {
+        let mut transaction = etcd.client.transaction();
+        for number in 0..100 {
+            transaction.put(format!("{prefix}/{hundred}/{number}").as_bytes(), b"many", 0);
+        }
+        assert!(transaction.commit().await.unwrap().is_empty());
+    }
+}
+
+/// Advances the revision without creating a key.
+async fn advance(etcd: &Followed, revisions: u32) {
+    for _ in 0..revisions {
+        etcd.client.put(b"/fig", b"again").await.unwrap();
+    }
+}
+
+/// Creates a key whose rank is too high for the fingerprints of a large database.
+async fn put_uncovered(etcd: &Followed, prefix: &str) {
+    let revision = etcd.client.status().await.unwrap().revision.cast_unsigned() + 1;
+    let names = (0..100).map(|number| format!("{prefix}/{number}").into_bytes());
+    let name = names.max_by_key(|name| snapshot::internal::rank(name, revision)).unwrap();
+    etcd.client.put(&name, b"uncovered").await.unwrap();
+}
+
+/// Makes the only backup look like one of an earlier release.
+fn remove_fingerprints(archive: &Archive) {
+    let file = archive.file("manifest");
+    let mut manifest: serde_json::Value =
+        serde_json::from_slice(&std::fs::read(&file).unwrap()).unwrap();
+    manifest.as_object_mut().unwrap().remove("fingerprints").unwrap();
+    std::fs::write(file, manifest.to_string()).unwrap();
+}
+
+/// Takes a backup that must continue the history. Returns whether it has failed to read the last one.
+async fn continues_unchecked(etcd: &Followed) -> bool {
+    let once =
+        etcd.archive.run(&["once", "--cluster=kv", "--json", "--endpoints", url(etcd)]).await;
+    assert_eq!(once.code, Some(0), "{once:?}");
+    let manifest: serde_json::Value = serde_json::from_str(&once.stdout).unwrap();
+    assert_ne!(manifest["lineage"]["began"], manifest["id"], "{once:?}");
+    once.stderr.contains("cannot read the last backup")
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_key_outside_the_fingerprints_shows_it() {
+    // Many matching defaults in a small etcd; and hardly any in one that has grown again.
+    for (defaults, later_hundreds) in [(30, 0), (0, 16)] {
+        let mut etcd = Followed::in_a_folder().await;
+        put(&etcd, "/default", 0..defaults, "default").await;
+        put_hundreds(&etcd, "/real", 30).await;
+        let real = etcd.archive.take(&etcd.cluster, &[]).await;
+        seed_again(&mut etcd).await;
+        put(&etcd, "/default", 0..defaults, "default").await;
+        advance(&etcd, 28).await;
+        put_uncovered(&etcd, "/stray").await;
+        advance(&etcd, 10).await;
+        put_hundreds(&etcd, "/later", later_hundreds).await;
+        compact(&etcd).await;
+        assert!(is_reported(&etcd.archive, url(&etcd), &[]).await, "{defaults}");
+        assert!(etcd.archive.ids().await.contains(&real.id.to_string()), "{defaults}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_backup_without_fingerprints_shows_it() {
+    for (is_imported, prefix) in [(true, "/other"), (false, "/other"), (false, "/real")] {
+        let mut etcd = Followed::in_a_folder().await;
+        put(&etcd, "/real", 0..20, "real").await;
+        if is_imported {
+            let file = etcd.archive.scratch("saved.db").display().to_string();
+            etcd.cluster.etcdctl(&format!("snapshot save {file}"));
+            etcd.archive.json(&["import", "--cluster=kv", &file]).await;
+        } else {
+            etcd.archive.take(&etcd.cluster, &[]).await;
+            remove_fingerprints(&etcd.archive);
+        }
+        let real = etcd.archive.ids().await.remove(0);
+        seed_again(&mut etcd).await;
+        put(&etcd, prefix, 0..30, "stray").await;
+        compact(&etcd).await;
+        assert!(is_reported(&etcd.archive, url(&etcd), &[]).await, "{is_imported} {prefix}");
+        assert!(etcd.archive.ids().await.contains(&real), "{is_imported} {prefix}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_backup_without_fingerprints_is_continued_even_if_it_is_unreadable() {
+    for is_damaged in [false, true] {
+        let etcd = Followed::in_a_folder().await;
+        put(&etcd, "/real", 0..20, "first").await;
+        put(&etcd, "/real", 5..20, "second").await;
+        etcd.archive.take(&etcd.cluster, &[]).await;
+        remove_fingerprints(&etcd.archive);
+        if is_damaged {
+            flip(&etcd.archive.file("data.db"), 100);
+        }
+        etcd.cluster.etcdctl("del --prefix /real/1");
+        put(&etcd, "/real", 0..3, "third").await;
+        compact(&etcd).await;
+        assert_eq!(continues_unchecked(&etcd).await, is_damaged);
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn churn_needs_no_download_and_a_mass_deletion_keeps_the_history() {
+    let etcd = Followed::in_a_folder().await;
+    put(&etcd, "/roles", 0..40, "stable").await;
+    advance(&etcd, 200).await;
+    put_hundreds(&etcd, "/events/old", 30).await;
+    put(&etcd, "/pods", 0..20, "running").await;
+    put_uncovered(&etcd, "/nodes").await;
+    etcd.archive.take(&etcd.cluster, &[]).await;
+    // A download would fail, and warn.
+    flip(&etcd.archive.file("data.db"), 100);
+    for (deleted, hundreds) in [("/events/old", 30), ("/events/new", 0)] {
+        etcd.cluster.etcdctl(&format!("del --prefix {deleted}"));
+        put_hundreds(&etcd, "/events/new", hundreds).await;
+        compact(&etcd).await;
+        assert!(!continues_unchecked(&etcd).await, "{deleted}");
     }
 }

@@ -35,6 +35,10 @@ impl Creations {
         Some(Self { limit: sample.limit(), filter })
     }
 
+    pub(super) fn cover(&self, name: &[u8], revision: u64) -> bool {
+        rank(name, revision) < self.limit
+    }
+
     /// Whether the backup certainly has no such key.
     pub(super) fn lack(
         &self,
@@ -47,7 +51,7 @@ impl Creations {
             let digit = digits.get(index).and_then(|digit| char::from(*digit).to_digit(16));
             digit.is_some_and(|digit| digit & bit == 0)
         };
-        rank(name, revision) < self.limit
+        self.cover(name, revision)
             && positions(name, revision, digits.len(), hash).into_iter().flatten().any(is_clear)
     }
 }

@@ -60,6 +60,17 @@ impl Fingerprints {
         Self { creations: Creations::of(sample, hash), ..self }
     }
 
+    /// Whether the value of a key that was created at this revision can be checked.
+    pub fn cover_value(&self, name: &[u8], revision: u64) -> bool {
+        rank(name, revision) < self.limit
+    }
+
+    /// Whether at least its name and create revision can be checked.
+    pub fn cover_name(&self, name: &[u8], revision: u64) -> bool {
+        self.cover_value(name, revision)
+            || self.creations.as_ref().is_some_and(|creations| creations.cover(name, revision))
+    }
+
     /// Whether the backup certainly has no key of this name that was created at this revision.
     pub fn lack(&self, name: &[u8], revision: u64, hash: impl Fn(&[u8]) -> Option<Digest>) -> bool {
         self.creations.as_ref().is_some_and(|creations| creations.lack(name, revision, hash))
@@ -73,7 +84,7 @@ impl Fingerprints {
         hash: impl Fn(&[u8]) -> Option<Digest>,
     ) -> bool {
         later.iter().filter(|key| key.create_revision <= revision).any(|key| {
-            if rank(&key.name, key.create_revision) >= self.limit {
+            if !self.cover_value(&key.name, key.create_revision) {
                 return self.lack(&key.name, key.create_revision, &hash);
             }
             let Some((creation, change)) = key.fingerprint(&hash) else { return false };

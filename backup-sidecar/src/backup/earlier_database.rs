@@ -1,0 +1,124 @@
+//! Looks up live keys in an earlier backup's database, where its fingerprints are inconclusive.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use archive::{digest::Digest, internal::LiveKey, store::Store};
+use archive_reader::{Backup, Destination, Reader, Target, internal::ScratchFolder};
+use snapshot::{Database, Record};
+use tokio::{task::spawn_blocking, time::timeout};
+use tokio_util::sync::CancellationToken;
+
+use super::job::Progress;
+
+/// Shorter than the time after which the scheduler gives up a backup that makes no progress.
+const TIMEOUT: Duration = Duration::from_mins(4);
+
+/// Reads earlier databases for one new backup.
+pub(super) struct Lookup<'a> {
+    progress: &'a Progress,
+    stop: &'a CancellationToken,
+    has_begun: AtomicBool,
+}
+
+impl<'a> Lookup<'a> {
+    pub(super) fn new(progress: &'a Progress, stop: &'a CancellationToken) -> Self {
+        Self { progress, stop, has_begun: AtomicBool::new(false) }
+    }
+
+    /// What the caller must add to its own timeout.
+    pub(super) fn extra_time(&self) -> Duration {
+        if self.has_begun.load(Ordering::Relaxed) { TIMEOUT } else { Duration::ZERO }
+    }
+
+    /// Whether one of the `keys`, which were created by the backup's revision, cannot be from its history. False if the
+    /// backup cannot be read. Fails only if the process is stopping.
+    pub(super) async fn contradicts(
+        &self,
+        store: &Arc<dyn Store>,
+        backup: &Backup,
+        keys: Vec<LiveKey>,
+    ) -> Result<bool> {
+        self.has_begun.store(true, Ordering::Relaxed);
+        tracing::info!(backup = %backup.id, "reading the last backup to check that this is the same etcd");
+        let comparing = timeout(TIMEOUT, Box::pin(self.compare(store, backup, keys)));
+        let compared = self.stop.run_until_cancelled(comparing).await;
+        let compared = compared.context("interrupted while reading the last backup")?;
+        Ok(compared.context("timed out").flatten().unwrap_or_else(|error| {
+            tracing::warn!(
+                backup = %backup.id,
+                "cannot read the last backup, so this etcd counts as the same one; check that it has your data: {error:#}"
+            );
+            false
+        }))
+    }
+
+    async fn compare(
+        &self,
+        store: &Arc<dyn Store>,
+        backup: &Backup,
+        keys: Vec<LiveKey>,
+    ) -> Result<bool> {
+        let reader = Reader::of_archive(store.clone(), &backup.archive);
+        let mut plan = Box::pin(reader.plan(Target::new(Some(backup.id), None))).await?;
+        let folder = ScratchFolder::in_tmpdir()
+            .context("cannot create a temporary folder; set TMPDIR to a writable folder")?;
+        let on_progress = |_, _| self.progress.next_stage();
+        let mut to = Destination::new(folder.path(), true, &on_progress);
+        to.pins = false;
+        let file = Box::pin(reader.write_database(&mut plan, &to)).await?;
+        let revision = plan.revision;
+        spawn_blocking(move || {
+            let mut by_name: BTreeMap<_, _> =
+                keys.iter().map(|key| (key.name.clone(), (key, false))).collect();
+            // The last record of each key decides.
+            Database::open(File::open(&file.path)?, file.size)?.records(|record| {
+                if let Some((key, is_stored)) = by_name.get_mut(&record.key) {
+                    *is_stored = can_follow(key, &record, revision);
+                }
+            })?;
+            Ok(by_name.values().any(|(_, is_stored)| !is_stored))
+        })
+        .await?
+    }
+}
+
+/// Whether `live` can be from a history in which `stored` was that key's state at `revision`.
+fn can_follow(live: &LiveKey, stored: &Record, revision: u64) -> bool {
+    let is_equal = live.mod_revision == stored.mod_revision
+        && live.value.is_none_or(|value| value == Digest::of(&stored.value));
+    live.create_revision == stored.create_revision && (is_equal || live.mod_revision > revision)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_keeps_its_creation_and_changes_only_after_the_backup() {
+        let stored = Record {
+            value: b"pear".to_vec(),
+            create_revision: 3,
+            mod_revision: 5,
+            ..Record::default()
+        };
+        let deleted = Record { mod_revision: 5, is_deletion: true, ..Record::default() };
+        for (create_revision, mod_revision, value, expected) in [
+            (3, 5, Some("pear"), true),
+            (3, 5, None, true),
+            (3, 10, Some("plum"), true),
+            (3, 5, Some("plum"), false),
+            (3, 9, None, false),
+            (4, 10, Some("pear"), false),
+        ] {
+            let value = value.map(|value| Digest::of(value.as_bytes()));
+            let live = LiveKey { name: Vec::new(), create_revision, mod_revision, value };
+            assert_eq!(can_follow(&live, &stored, 9), expected, "{live:?}");
+            assert!(!can_follow(&live, &deleted, 9), "{live:?}");
+        }
+    }
+}
