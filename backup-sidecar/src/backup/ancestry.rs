@@ -7,7 +7,7 @@ use archive::{
     Result, catalogue,
     internal::{Ancestry, Extensions},
     inventory::{Listing, Usability},
-    manifest::Manifest,
+    manifest::{Manifest, Reason},
 };
 use archive_reader::Inventory;
 use archive_reader::internal::{AncestryWriter, Branch, is_recorded};
@@ -17,6 +17,8 @@ use crate::cluster_archive::{branches, with_timeout};
 
 /// How long a finished upload waits for slow stores.
 const TIMEOUT: Duration = Duration::from_secs(20);
+/// Clients wait too, and the backup after the recovery completes the record.
+const TIMEOUT_BEFORE_RECOVERY: Duration = Duration::from_secs(5);
 const COPY_TIMEOUT: Duration = Duration::from_secs(5);
 /// `once` and earlier releases write no record, so this many backups are searched for the last one.
 const SEARCHED_BACKUPS: usize = 20;
@@ -25,6 +27,33 @@ const SEARCHED_BACKUPS: usize = 20;
 pub(crate) fn has_choices(backup: &Manifest, provenance: Option<&Provenance>) -> bool {
     let ancestry = Extensions::of(backup).ancestry.into_valid().unwrap_or_default();
     provenance.is_none_or(|provenance| is_recorded(provenance, &ancestry))
+}
+
+/// What the cluster's earlier backups in the first store record.
+#[derive(Default)]
+struct EarlierRecords {
+    /// `None` until a backup has recorded the cluster's start. A cluster that began under an earlier release gets an
+    /// empty record, so that the archives before it are judged as they were.
+    complete: Option<Ancestry>,
+    /// The IDs of the backups with a provisional record.
+    provisional: Vec<String>,
+    has_unreadable: bool,
+}
+
+impl EarlierRecords {
+    /// The record of the new backup.
+    fn next(self, writer: AncestryWriter<'_>) -> Ancestry {
+        let previous = self.complete.or_else(|| complete_record(writer.stored, writer.uid));
+        let first_backup = writer.provenance.first_backup.as_ref();
+        let is_lost = previous.is_none()
+            && first_backup.map_or(self.has_unreadable, |id| !self.provisional.contains(id));
+        let mut ancestry = writer.record(previous);
+        if is_lost {
+            // Others may have written since the user chose, so only the choices that name a revision still count.
+            ancestry.declined = AncestryWriter { stored: &[], ..writer }.record(None).declined;
+        }
+        ancestry
+    }
 }
 
 impl NewBackup<'_> {
@@ -38,7 +67,15 @@ impl NewBackup<'_> {
         let writer =
             AncestryWriter { uid, revision: self.manifest.revision, provenance, stored: &[] };
         let search = Box::pin(self.find_ancestry(writer, before));
-        with_timeout(TIMEOUT, "reading the earlier backups", search).await.unwrap_or_else(|error| {
+        let is_first = before
+            .is_some_and(|it| it.backups.iter().all(|listed| listed.archive != *self.archive));
+        with_timeout(
+            time_limit(self.manifest.reason, is_first),
+            "reading the earlier backups",
+            search,
+        )
+        .await
+        .unwrap_or_else(|error| {
             tracing::warn!("this backup may not record all that the cluster began from: {error}");
             Ancestry { is_provisional: true, ..writer.record(None) }
         })
@@ -55,12 +92,13 @@ impl NewBackup<'_> {
             Some(before) => before.clone(),
             None => reader.source().names().await?.unwrap_or_default(),
         };
-        let previous = self.previous_ancestry(&listing).await?;
+        let records = self.earlier_records(&listing).await?;
+        let previous = &records.complete;
         let began_alone =
             provenance.start == Start::Empty && provenance.others == Others::Undecided;
         let has_news = !is_recorded(provenance, &previous.clone().unwrap_or_default());
         if (previous.is_some() || began_alone) && !has_news {
-            return Ok(writer.record(previous));
+            return Ok(records.next(writer));
         }
         let first = reader.overview_of(listing).await?;
         let copy = match Box::pin(self.overview_of_copy()).await {
@@ -72,28 +110,31 @@ impl NewBackup<'_> {
             Err(_) => Inventory::default(),
         };
         let stored = branches::of_stores(&first, &copy);
-        let previous = previous.or_else(|| complete_record(&stored, writer.uid));
-        Ok(AncestryWriter { stored: &stored, ..writer }.record(previous))
+        Ok(records.next(AncestryWriter { stored: &stored, ..writer }))
     }
 
-    /// `None` until a backup has recorded the cluster's start. A cluster that began under an earlier release gets an
-    /// empty record, so that the archives before it are judged as they were.
-    async fn previous_ancestry(&self, listing: &Listing) -> Result<Option<Ancestry>> {
+    async fn earlier_records(&self, listing: &Listing) -> Result<EarlierRecords> {
         let own = listing.backups.iter().filter(|listed| listed.archive == *self.archive);
-        let mut began_earlier = false;
+        let mut records = EarlierRecords::default();
         for listed in own.take(SEARCHED_BACKUPS) {
             let manifest = match catalogue::read(&**self.store, self.archive, listed.id).await {
                 Ok(committed) => committed.manifest,
-                Err(error) if Usability::of(&error).is_some() => continue,
+                Err(error) if Usability::of(&error).is_some() => {
+                    records.has_unreadable = true;
+                    continue;
+                }
                 Err(error) => return Err(error),
             };
             match Extensions::of(&manifest).ancestry.into_valid() {
-                Some(ancestry) if !ancestry.is_provisional => return Ok(Some(ancestry)),
-                Some(_) => {}
-                None => began_earlier = true,
+                Some(ancestry) if !ancestry.is_provisional => {
+                    records.complete = Some(ancestry);
+                    break;
+                }
+                Some(_) => records.provisional.push(listed.id.to_string()),
+                None => records.complete = Some(Ancestry::default()),
             }
         }
-        Ok(began_earlier.then(Ancestry::default))
+        Ok(records)
     }
 
     async fn overview_of_copy(&self) -> Result<Inventory> {
@@ -103,6 +144,11 @@ impl NewBackup<'_> {
     }
 }
 
+/// The first backup always waits, because after a recovery the operator no longer knows how the cluster began.
+fn time_limit(reason: Reason, is_first: bool) -> Duration {
+    if reason == Reason::BeforeRecovery && !is_first { TIMEOUT_BEFORE_RECOVERY } else { TIMEOUT }
+}
+
 fn has_other_archive(store: &Inventory, own_uid: &str) -> bool {
     store.catalog.backups.iter().any(|backup| backup.archive.uid() != own_uid)
 }
@@ -110,4 +156,58 @@ fn has_other_archive(store: &Inventory, own_uid: &str) -> bool {
 fn complete_record(stored: &[Branch], uid: &str) -> Option<Ancestry> {
     let own = stored.iter().find(|branch| branch.uid == uid)?;
     own.ancestry.clone().filter(|ancestry| !ancestry.is_provisional)
+}
+
+#[cfg(test)]
+mod tests {
+    use api::internal::provenance::Data;
+
+    use super::*;
+
+    fn other_at(revision: u64) -> Data {
+        Data { uid: "other".into(), revision }
+    }
+
+    /// Up to where the next backup declines another cluster, which has stored revision 9.
+    fn declined(records: EarlierRecords, provenance: &Provenance) -> Option<u64> {
+        let ancestry = Some(Ancestry::default());
+        let stored = &[Branch { uid: "other".into(), revision: 9, auth_revision: 0, ancestry }];
+        let next = records.next(AncestryWriter { uid: "own", revision: 20, provenance, stored });
+        assert!(is_recorded(provenance, &next), "another backup would be due");
+        next.declined.get("other")
+    }
+
+    #[test]
+    fn a_choice_is_not_applied_again_when_its_record_is_lost() {
+        let rollback =
+            Start::Restored { source: other_at(5), first_revision: 10, is_rollback: true };
+        let provisional =
+            |id: &str| EarlierRecords { provisional: vec![id.into()], ..EarlierRecords::default() };
+        for mut choice in [
+            Provenance { start: Start::Empty, others: Others::Declined, ..Provenance::default() },
+            Provenance { start: rollback, ..Provenance::default() },
+            Provenance { start: Start::Moved { revision: 5 }, ..Provenance::default() },
+            Provenance { restored_in_place: vec![other_at(5)], ..Provenance::default() },
+            Provenance { ignores_later_data: true, ..Provenance::default() },
+        ] {
+            assert_eq!(declined(EarlierRecords::default(), &choice), Some(9), "{choice:?}");
+            let with_new_key = EarlierRecords { has_unreadable: true, ..EarlierRecords::default() };
+            assert_eq!(declined(with_new_key, &choice), None, "{choice:?}");
+
+            choice.first_backup = Some("first".into());
+            assert_eq!(declined(provisional("first"), &choice), Some(9), "{choice:?}");
+            for in_new_store in [EarlierRecords::default(), provisional("later")] {
+                assert_eq!(declined(in_new_store, &choice), None, "{choice:?}");
+            }
+            choice.declined.push(other_at(7));
+            assert_eq!(declined(EarlierRecords::default(), &choice), Some(7), "{choice:?}");
+        }
+    }
+
+    #[test]
+    fn a_backup_hurries_only_if_a_later_one_can_complete_its_record() {
+        assert_eq!(time_limit(Reason::BeforeRecovery, false), TIMEOUT_BEFORE_RECOVERY);
+        assert_eq!(time_limit(Reason::BeforeRecovery, true), TIMEOUT);
+        assert_eq!(time_limit(Reason::Final, false), TIMEOUT);
+    }
 }

@@ -40,7 +40,7 @@ pub fn has_changed(before: &ClusterStatus, after: &ClusterStatus, drops_records:
         if stored.is_some() {
             records.stored_revision = records.stored_revision.min(stored);
         }
-        (records.seen_revision, records.reads_nodes) = (None, None);
+        (records.seen_revision, records.reads_nodes, records.first_backup) = (None, None, None);
         status.records.take_if(|_| drops_records);
         status
     };
@@ -82,6 +82,7 @@ mod tests {
             (json!({}), json!({"served": true}), true, true),
             (json!({}), json!({"records": {"seenRevision": {"revision": 9}}}), false, false),
             (json!({}), json!({"records": {"readsNodes": true}}), false, false),
+            (json!({}), json!({"records": {"firstBackup": "b-1"}}), false, false),
             (stored(1), stored(2), false, false),
             (stored(2), stored(1), false, true),
         ] {

@@ -13,13 +13,26 @@ use crate::spec::origin::{self, uid_in};
 /// What the sidecar is told.
 pub fn of(cluster: &Cluster) -> Provenance {
     let (start, others) = start(cluster);
-    Provenance {
+    let mut provenance = Provenance {
         start,
         others,
         restored_in_place: restored_in_place(cluster),
         declined: declined(cluster),
         ignores_later_data: origin::is_acknowledged(cluster),
+        first_backup: None,
+    };
+    if declines_whatever_is_stored(&provenance) {
+        provenance.first_backup = cluster.status.as_ref().and_then(|it| it.records().first_backup);
     }
+    provenance
+}
+
+/// Such a choice names no revision, so it must be applied only once.
+fn declines_whatever_is_stored(provenance: &Provenance) -> bool {
+    matches!(provenance.start, Start::Moved { .. } | Start::Restored { is_rollback: true, .. })
+        || provenance.others != Others::Undecided
+        || provenance.ignores_later_data
+        || !provenance.restored_in_place.is_empty()
 }
 
 /// The valid entries of the annotation. The condition `LaterData` keeps naming whatever an invalid one was meant for.
@@ -78,10 +91,27 @@ fn restored_in_place(cluster: &Cluster) -> Vec<Data> {
 
 #[cfg(test)]
 mod tests {
-    use api::annotations::{LATEST_REVISION, RESTORE_FROM};
+    use api::annotations::{IGNORE_LATER_DATA, LATEST_REVISION, RESTORE_FROM};
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_choice_comes_with_the_first_backup() {
+        for (annotations, expected) in [
+            (json!({}), None),
+            (json!({START_EMPTY: "new"}), Some("b-1")),
+            (json!({IGNORE_LATER_DATA: "new"}), Some("b-1")),
+        ] {
+            let cluster = json!({
+                "metadata": {"uid": "new", "annotations": annotations},
+                "spec": {"size": 1},
+                "status": {"records": {"firstBackup": "b-1"}},
+            });
+            let provenance = of(&serde_json::from_value(cluster).unwrap());
+            assert_eq!(provenance.first_backup.as_deref(), expected, "{annotations}");
+        }
+    }
 
     #[test]
     fn only_the_user_s_own_choice_declines_data() {

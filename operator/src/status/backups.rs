@@ -132,7 +132,7 @@ fn service(
     })
 }
 
-/// Once a restored cluster has a backup of its own, it needs that of its source no more.
+/// Records the first backup. Once a restored cluster has one, it no longer needs that of its source.
 fn note_first(after: &mut ClusterStatus) {
     let service = after.backup_service_status.as_ref();
     let is_stored = match crate::spec::in_place::undone(after) {
@@ -144,6 +144,9 @@ fn note_first(after: &mut ClusterStatus) {
     };
     if let Some(last) = after.last_restore.as_mut().filter(|_| is_stored) {
         last.backed_up = true;
+    }
+    if let Some(id) = service.and_then(|it| Some(it.recent_backup.as_ref()?.id.clone())) {
+        after.records_mut().first_backup.get_or_insert(id);
     }
 }
 

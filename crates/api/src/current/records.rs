@@ -62,6 +62,9 @@ pub struct Records {
     /// Whether the operator may read nodes. If it may not, a recovery needs your approval.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reads_nodes: Option<bool>,
+    /// The ID of the first backup of this cluster that the operator has seen, even if it no longer exists.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first_backup: Option<String>,
 }
 
 /// A revision that a member has reported.

@@ -29,6 +29,9 @@ pub struct Provenance {
     pub declined: Vec<Data>,
     /// Whether the annotation `ignore-later-data` names this cluster.
     pub ignores_later_data: bool,
+    /// The ID of the cluster's first backup. Without it, a cluster with a new store would look like a new cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first_backup: Option<String>,
 }
 
 /// The data of one cluster up to a revision.

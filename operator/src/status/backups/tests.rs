@@ -308,6 +308,20 @@ fn a_problem_is_reported_once_and_so_is_its_end() {
 }
 
 #[test]
+fn the_first_backup_is_remembered_in_a_new_store() {
+    let mut status = ClusterStatus::default();
+    for id in [None, Some("first"), None, Some("second")] {
+        let recent = id.map(|id| {
+            json!({"id": id, "revision": 2, "creationTime": now(), "size": 1, "version": "3.6.16", "timeTookInSecond": 1})
+        });
+        let recent_backup = serde_json::from_value(json!(recent)).unwrap();
+        let seen = state(Some(SidecarStatus { recent_backup, ..SidecarStatus::default() }));
+        status = with_backups(status.clone(), &status, &seen, now());
+    }
+    assert_eq!(status.records().first_backup.as_deref(), Some("first"));
+}
+
+#[test]
 fn a_restored_cluster_goes_back_to_no_other_once_a_backup_of_its_own_is_stored() {
     let last = json!({"cause": "Manual", "revision": 5, "time": "2026-11-24T09:00:00Z", "backup": {
         "id": "b", "manifestDigest": "ab", "location": "s3://b", "revision": 4,
