@@ -40,6 +40,8 @@ pub struct Decision {
     pub plan: Plan,
     /// Whether a recovery waits until the user has chosen one of two histories.
     pub must_choose_history: bool,
+    /// What keeps the cluster from taking over the etcd of `spec.adopt`.
+    pub adoption_obstacle: Option<adoption::Obstacle>,
 }
 
 impl Decision {
@@ -104,7 +106,9 @@ pub async fn decide(
     let may_run = Box::pin(evidence::collect(&current, &cluster, ctx, history)).await?;
     may_run.add_to(&mut current.observed, now());
 
-    current.observed.running = Box::pin(adoption::find(client, &current, &cluster, caches)).await;
+    let running = Box::pin(adoption::find(client, &current, &cluster, caches)).await;
+    let adoption_obstacle = running.clone().and_then(Result::err);
+    current.observed.running = running.map(|it| it.map_err(adoption::Obstacle::into_message));
     let backups = backup_context(&cluster, ctx);
     (current.observed.source, current.chosen) =
         Box::pin(restore_source::find(&current, &backups, history)).await;
@@ -118,7 +122,7 @@ pub async fn decide(
         // The planner waits as it does for any unknown archive, and would blame the sidecar.
         plan.message = choice;
     }
-    Ok(Some(Decision { current, cluster, plan, must_choose_history }))
+    Ok(Some(Decision { current, cluster, plan, must_choose_history, adoption_obstacle }))
 }
 
 /// The spec as far as it can be followed now, and what is wrong with it.

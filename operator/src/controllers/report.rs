@@ -60,6 +60,7 @@ pub async fn report(
         current,
         plan,
         must_choose_history: decided.must_choose_history,
+        adoption_obstacle: decided.adoption_obstacle.as_ref(),
         is_ruled_out: attempt.as_ref().is_err_and(is_ruled_out),
     };
     let causes = situation.causes(&after.conditions, now());

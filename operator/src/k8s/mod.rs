@@ -77,12 +77,19 @@ pub fn is_unacceptable(error: &Error) -> bool {
     (matches!(status.code, 403 | 422) || is_denial(status)) && !is_namespace_ending(error)
 }
 
+/// Whether the code stands for a timeout, an overload or an internal error. A webhook may report those as a denial.
+pub fn has_temporary_code(error: &Error) -> bool {
+    let Error::Kubernetes { source, .. } = error else { return false };
+    matches!(source.as_ref(), kube::Error::Api(status) if matches!(status.code, 408 | 429 | 500..))
+}
+
 /// Whether a policy or a validation rule refuses this write until a person acts. An update that is merely invalid does not
 /// count, because it may have lost a race.
 pub fn is_ruled_out(error: &Error) -> bool {
     let Error::Kubernetes { what, source } = error else { return false };
     let kube::Error::Api(status) = source.as_ref() else { return false };
     is_unacceptable(error)
+        && !has_temporary_code(error)
         && (is_denial(status) || what.starts_with("creating"))
         && planner::internal::refusal_needs_user(&status.message)
 }

@@ -17,6 +17,7 @@ use crate::certificates::check::readable;
 use crate::certificates::connection::user;
 use crate::certificates::connections::EtcdConnections;
 use crate::certificates::secrets::{SecretContent, read as read_secret};
+use crate::observe::adoption::Obstacle;
 use crate::observe::member_answer::{MemberAnswer, OldMemberAnswer};
 use crate::observe::old_members::{ask_all, read_list, without_slash};
 use crate::spec::ValidatedCluster;
@@ -179,18 +180,21 @@ impl CopySource {
     }
 
     /// Checks that the copied users accept the certificate or the password that the operator has for the new cluster.
-    pub async fn admits(&self, own: &Certificates) -> Result<(), String> {
+    pub async fn admits(&self, own: &Certificates) -> Result<(), Obstacle> {
         let is_admitted = match own.connections.as_ref().and_then(|it| it.user.as_ref()) {
             _ if own.is_root => Ok(true),
             Some(user) => self.client.try_login(user).await.map(|it| it != Login::Refused),
             None => self.client.auth_state().await.map(|it| !it.is_enabled),
         };
-        if is_admitted.map_err(|error| format!("its users cannot be checked: {error}"))? {
+        let failed = |error| Obstacle::Unavailable(format!("its users cannot be checked: {error}"));
+        if is_admitted.map_err(failed)? {
             return Ok(());
         }
-        Err("its users are copied, and would lock the operator out: name a Secret with the password of its user root in \
+        Err(Obstacle::Unfit(
+            "its users are copied, and would lock the operator out: name a Secret with the password of its user root in \
              spec.auth.rootSecret, or use TLS.auto"
-            .into())
+                .into(),
+        ))
     }
 
     /// The same in the form that the planner reads.

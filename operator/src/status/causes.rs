@@ -11,6 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use planner::internal::{recovery_needs_approval, rollout_needs_user};
 use planner::{Archive, Phase, Plan, PodState, RestoreSource};
 
+use crate::observe::adoption::Obstacle;
 use crate::observe::pods::restore::failure_reason;
 use crate::observe::state::ClusterState;
 use crate::spec::{SpecProblem, ValidatedCluster, in_place};
@@ -68,6 +69,8 @@ pub struct Situation<'a> {
     pub plan: &'a Plan,
     /// Whether a recovery waits until the user has chosen one of two histories.
     pub must_choose_history: bool,
+    /// What keeps the cluster from taking over the etcd of `spec.adopt`.
+    pub adoption_obstacle: Option<&'a Obstacle>,
     /// Whether a policy or a validation rule has refused a write.
     pub is_ruled_out: bool,
 }
@@ -205,7 +208,7 @@ impl Situation<'_> {
     fn awaits_running_etcd(&self) -> bool {
         let etcd = &self.current.etcd;
         let is_silent = etcd.list.as_ref().is_none_or(|(list, _)| etcd.misses_one_of(list));
-        matches!(self.current.copied, Some(Err(_)))
+        matches!(self.adoption_obstacle, Some(Obstacle::Unavailable(_)))
             || self.cluster.desired.adopts.is_some() && is_silent
     }
 

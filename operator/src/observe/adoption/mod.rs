@@ -3,6 +3,7 @@
 //! Each sentence says what to do. The check is repeated until nothing is wrong.
 
 mod health;
+mod obstacle;
 mod owners;
 mod peers;
 mod tokens;
@@ -15,6 +16,7 @@ use planner::RunningCluster;
 use planner::names::ClusterName;
 
 use self::health::found;
+pub use self::obstacle::Obstacle;
 use self::owners::{exists, has_no_other_operator, is_first, is_free, is_unseen, owned, owner};
 use self::peers::{fits, has_room, is_reached, peer_certificate};
 use crate::k8s::objects::Objects;
@@ -30,13 +32,13 @@ pub async fn find(
     current: &ClusterState,
     cluster: &ValidatedCluster,
     caches: &Caches,
-) -> Option<Result<RunningCluster, String>> {
+) -> Option<Result<RunningCluster, Obstacle>> {
     if current.observed.has_served() {
         return None;
     }
     Some(match &current.copied {
         Some(Ok(source)) => Box::pin(to_copy(source, client, current, cluster, caches)).await,
-        Some(Err(why)) => Err(why.clone()),
+        Some(Err(why)) => Err(Obstacle::Unavailable(why.clone())),
         None => {
             cluster.desired.adopts?;
             Box::pin(to_join(client, current, cluster, caches)).await
@@ -50,7 +52,7 @@ async fn to_copy(
     current: &ClusterState,
     cluster: &ValidatedCluster,
     caches: &Caches,
-) -> Result<RunningCluster, String> {
+) -> Result<RunningCluster, Obstacle> {
     // By its ID, since a Cluster in another Kubernetes may have the name of one in this.
     let owner = owner(&source.list, cluster, caches);
     source
@@ -72,11 +74,11 @@ async fn to_copy(
 }
 
 /// Checks that the name of the Service for clients is free. That Service is created only after the first change.
-async fn has_client_service(client: &Client, cluster: &ValidatedCluster) -> Result<(), String> {
+async fn has_client_service(client: &Client, cluster: &ValidatedCluster) -> Result<(), Obstacle> {
     let name = objects::client_service(&cluster.name.name);
     let services = Objects::<Service>::new(client, &cluster.name.namespace);
     let found = services.get(&name, "reading the Service for clients").await;
-    let Some(Service { metadata, .. }) = found.map_err(|error| error.message())? else {
+    let Some(Service { metadata, .. }) = found? else {
         return Ok(());
     };
     if is_owned(&metadata, &cluster.uid) || is_orphan(&metadata, &cluster.name.name) {
@@ -85,7 +87,7 @@ async fn has_client_service(client: &Client, cluster: &ValidatedCluster) -> Resu
     Err(format!(
         "this Cluster needs the Service {name} for its clients, and that name is taken: create the Cluster under \
          another name"
-    ))
+    ).into())
 }
 
 async fn to_join(
@@ -93,11 +95,13 @@ async fn to_join(
     current: &ClusterState,
     cluster: &ValidatedCluster,
     caches: &Caches,
-) -> Result<RunningCluster, String> {
+) -> Result<RunningCluster, Obstacle> {
     let found = found(&current.etcd.old, current.etcd.list.as_ref().map(|(list, _)| list))?;
     is_free(&found, &cluster.name, |name| is_unseen(name, caches) || exists(name, caches))?;
     if let Some(ClusterName { name, namespace }) = owner(found.list, cluster, caches) {
-        return Err(format!("Cluster {name} in namespace {namespace} has already taken it over"));
+        return Err(
+            format!("Cluster {name} in namespace {namespace} has already taken it over").into()
+        );
     }
     is_first(&found, &current.cluster, &caches.clusters.state())?;
     fits(&found, cluster, current.cluster.spec.tls.as_ref())?;
@@ -108,7 +112,7 @@ async fn to_join(
     let namespace = &cluster.name.namespace;
     let reached =
         urls.map(async |(member, url)| is_reached(member, url, namespace, peers.as_ref()).await);
-    join_all(reached).await.into_iter().collect::<Result<(), String>>()?;
+    join_all(reached).await.into_iter().collect::<Result<(), Obstacle>>()?;
     Box::pin(tokens::check(client, current)).await?;
     Ok(found.running())
 }

@@ -8,6 +8,7 @@ use kube::Client;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use super::Obstacle;
 use super::health::Found;
 use crate::certificates::check::readable;
 use crate::certificates::secrets::{SecretContent, read as read_secret};
@@ -75,17 +76,18 @@ pub(super) async fn peer_certificate(
     client: &Client,
     current: &ClusterState,
     cluster: &ValidatedCluster,
-) -> Result<Option<Tls>, String> {
+) -> Result<Option<Tls>, Obstacle> {
     let of_user = current.cluster.spec.tls.as_ref().and_then(|tls| tls.static_tls.as_ref());
     let Some(name) = of_user.and_then(|it| it.member.as_ref()?.peer_secret.as_ref()) else {
         return Ok(None);
     };
-    let secret = read_secret(client, &cluster.name.namespace, name).await;
-    let secret = secret.map_err(|error| error.message())?;
-    let secret = secret
-        .ok_or_else(|| format!("Secret {name}, which spec.TLS names, is missing: create it"))?;
-    let content = SecretContent::find(name, &secret, CertificateRole::Peer)?;
-    readable(&content).map(Some).map_err(|refused| refused.message)
+    let secret = read_secret(client, &cluster.name.namespace, name).await?;
+    let secret = secret.ok_or_else(|| {
+        Obstacle::Unavailable(format!("Secret {name}, which spec.TLS names, is missing: create it"))
+    })?;
+    let content =
+        SecretContent::find(name, &secret, CertificateRole::Peer).map_err(Obstacle::Unavailable)?;
+    readable(&content).map(Some).map_err(|refused| Obstacle::Unavailable(refused.message))
 }
 
 /// Checks that a new member could call this old one.
@@ -94,15 +96,15 @@ pub(super) async fn is_reached(
     url: &str,
     namespace: &str,
     tls: Option<&Tls>,
-) -> Result<(), String> {
+) -> Result<(), Obstacle> {
     let Member { name, id, .. } = member;
     let announced = address(url);
     let completed = short_names::complete(announced, namespace).await;
     connect(&completed).await.map_err(|why| {
-        format!(
+        Obstacle::Unavailable(format!(
             "new members must reach {name} at {url}, which is unreachable from here ({why}): correct its peer URL \
              with `etcdctl member update {id} --peer-urls=`, or allow the connection"
-        )
+        ))
     })?;
     let Some(tls) = tls else { return Ok(()) };
     let endpoint = Endpoint {
@@ -116,7 +118,7 @@ pub(super) async fn is_reached(
         Some(etcd::Error::Tls { detail, .. }) => Err(format!(
             "its member {name} and the certificate of TLS.static.member.peerSecret do not trust each other \
              ({detail}): sign that certificate with the CA in --peer-trusted-ca-file"
-        )),
+        ).into()),
         _ => Ok(()),
     }
 }

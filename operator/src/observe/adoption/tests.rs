@@ -166,3 +166,13 @@ fn a_silent_member_is_told_from_an_endpoint_that_is_no_member() {
     let etcd = EtcdState { old, ..EtcdState::default() };
     assert!(etcd.misses_one_of(&list(2)) && !etcd.misses_one_of(&list(1)));
 }
+
+#[tokio::test]
+async fn an_unreachable_peer_url_may_still_answer() {
+    // Holds the port without listening on it.
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let url = format!("http://{}", socket.local_addr().unwrap());
+    let reached = is_reached(&member(0), &url, "shop", None).await;
+    assert!(matches!(reached, Err(Obstacle::Unavailable(_))), "{reached:?}");
+}

@@ -6,6 +6,7 @@
 use etcd::Token;
 use kube::Client;
 
+use super::Obstacle;
 use crate::certificates::token_key::TokenKey;
 use crate::observe::state::ClusterState;
 
@@ -19,8 +20,9 @@ enum NewTokens {
 }
 
 /// Logs in at every old member. That writes to its log, so this check comes last.
-pub(super) async fn check(client: &Client, current: &ClusterState) -> Result<(), String> {
-    let failed = |error| format!("its authentication cannot be checked: {error}");
+pub(super) async fn check(client: &Client, current: &ClusterState) -> Result<(), Obstacle> {
+    let failed =
+        |error| Obstacle::Unavailable(format!("its authentication cannot be checked: {error}"));
     let new = new_tokens(client, current).await?;
     let Some((_, reader)) = &current.etcd.list else { return Ok(()) };
     if !reader.auth_state().await.map_err(failed)?.is_enabled {
@@ -31,7 +33,7 @@ pub(super) async fn check(client: &Client, current: &ClusterState) -> Result<(),
         return Err(format!(
             "its authentication is on, and only a login shows whether it issues simple tokens or JWT: name a Secret \
              with the password of its user root in spec.auth.rootSecret, {OR_COPY}"
-        ));
+        ).into());
     };
     for old in current.etcd.old.iter().filter(|old| old.answer.status.is_ok()) {
         let Some(member) = &old.answer.client else { continue };
@@ -40,19 +42,19 @@ pub(super) async fn check(client: &Client, current: &ClusterState) -> Result<(),
     Ok(())
 }
 
-async fn new_tokens(client: &Client, current: &ClusterState) -> Result<NewTokens, String> {
+async fn new_tokens(client: &Client, current: &ClusterState) -> Result<NewTokens, Obstacle> {
     let spec = &current.cluster.spec;
     if let Some(policy) = spec.etcd.as_ref().and_then(|etcd| etcd.jwt.as_ref()) {
         let key = TokenKey::read(client, &current.name.namespace, policy).await;
-        return Ok(NewTokens::Jwt(Some(key.map_err(|error| error.message())??)));
+        return Ok(NewTokens::Jwt(Some(key?.map_err(Obstacle::Unavailable)?)));
     }
     let mut variables = spec.pod.iter().flat_map(|pod| &pod.etcd_env);
     match variables.find(|it| it.name == "ETCD_AUTH_TOKEN").map(|it| it.value.as_deref()) {
         Some(Some(value)) if value.starts_with("jwt") => Ok(NewTokens::Jwt(None)),
-        Some(None) => Err(
+        Some(None) => Err(Obstacle::Unfit(
             "the operator cannot read ETCD_AUTH_TOKEN from valueFrom: use spec.etcd.jwt instead"
                 .into(),
-        ),
+        )),
         Some(Some(_)) | None => Ok(NewTokens::Simple),
     }
 }

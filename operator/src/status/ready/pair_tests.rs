@@ -16,6 +16,7 @@ use serde_json::{from_value, json};
 
 use self::Fact::{Backups, Blocker, Planned, Problem, RolledBack};
 use super::{find, with_only_cause, with_ready};
+use crate::observe::adoption::Obstacle;
 use crate::observe::state::ClusterState;
 use crate::observe::waits::Waits;
 use crate::spec::{SpecProblem, ValidatedCluster, validate};
@@ -50,6 +51,7 @@ enum Detail {
     Unapproved,
     SilentStore,
     SilentEtcd,
+    UnfitEtcd,
     NoBackup,
     TwoHistories,
 }
@@ -142,6 +144,7 @@ struct Found {
     is_refused: bool,
     is_ruled_out: bool,
     must_choose_history: bool,
+    adoption_obstacle: Option<Obstacle>,
     backups: Option<&'static str>,
 }
 
@@ -156,6 +159,7 @@ impl Found {
             is_refused: false,
             is_ruled_out: false,
             must_choose_history: false,
+            adoption_obstacle: None,
             backups: None,
         };
         for &fact in facts {
@@ -218,7 +222,11 @@ impl Found {
             }
             Detail::SilentStore => self.rebuild(RestoreSource::Unresolved(why)),
             Detail::SilentEtcd => {
-                self.current.copied = Some(Err(why));
+                self.adoption_obstacle = Some(Obstacle::Unavailable(why));
+                self.rebuild(RestoreSource::None);
+            }
+            Detail::UnfitEtcd => {
+                self.adoption_obstacle = Some(Obstacle::Unfit(why));
                 self.rebuild(RestoreSource::None);
             }
             Detail::NoBackup => self.rebuild(RestoreSource::Missing(why)),
@@ -289,6 +297,7 @@ impl Operator {
             current,
             plan,
             must_choose_history: found.must_choose_history,
+            adoption_obstacle: found.adoption_obstacle.as_ref(),
             is_ruled_out: found.is_ruled_out,
         }
         .causes(&after.conditions, now);
@@ -465,4 +474,14 @@ fn a_missing_quorum_does_not_hide_its_cause() {
     let cause = Blocker(TLS_READY, "CertificateUnusable");
     let facts = [Planned(Phase::NoQuorum, Detail::Nothing), cause];
     check(&mut Operator::default(), &facts, &[cause], Arrival, 0);
+}
+
+/// Without its certificates, the operator may take a good etcd for one that would lock it out.
+#[test]
+fn an_unfit_etcd_needs_the_user_once_no_secret_is_missing() {
+    let unfit = Planned(Phase::Failed, Detail::UnfitEtcd);
+    let missing = Blocker(TLS_READY, "CertificateMissing");
+    let mut operator = Operator::default();
+    assert!(!operator.stalls(&Found::new(&[unfit, missing]), 0));
+    assert!(operator.stalls(&Found::new(&[unfit]), 1));
 }
