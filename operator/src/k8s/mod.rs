@@ -78,7 +78,7 @@ pub fn is_unacceptable(error: &Error) -> bool {
 }
 
 /// Whether the code stands for a timeout, an overload or an internal error. A webhook may report those as a denial.
-pub fn has_temporary_code(error: &Error) -> bool {
+fn has_temporary_code(error: &Error) -> bool {
     let Error::Kubernetes { source, .. } = error else { return false };
     matches!(source.as_ref(), kube::Error::Api(status) if matches!(status.code, 408 | 429 | 500..))
 }

@@ -19,9 +19,7 @@ use crate::clock;
 use crate::error::Error;
 use crate::k8s::objects::{DeleteOptions, Objects};
 use crate::k8s::owner::is_owned;
-use crate::k8s::{
-    has_temporary_code, is_another, is_namespace_ending, is_not_found, is_unacceptable, message,
-};
+use crate::k8s::{is_another, is_namespace_ending, is_not_found, is_unacceptable, message};
 use crate::observe::etcd::host_port;
 use crate::observe::pod_image::desired_image;
 use crate::observe::shared_nodes;
@@ -273,31 +271,9 @@ impl StepRunner<'_> {
 }
 
 fn refused(error: &Error) -> StepOutcome {
-    let mut why = message(error);
-    // The planner gets only the message, and waits for a refusal that holds "at this time".
-    if has_temporary_code(error) {
-        why.push_str(" (the webhook may be unable to decide at this time)");
-    }
+    let why = message(error);
     let is_claim = matches!(error, Error::Kubernetes { what: CREATING_A_CLAIM, .. });
     // A webhook does not say what it has denied, and the remedy depends on that.
     let is_unnamed = is_claim && why.starts_with("admission webhook");
     StepOutcome::Refused(if is_unnamed { format!("PVC: {why}") } else { why })
-}
-
-#[cfg(test)]
-mod tests {
-    use kube::core::Status;
-
-    use super::*;
-
-    #[test]
-    fn a_rollout_waits_for_a_webhook_that_reports_its_timeout_as_a_denial() {
-        for (code, needs_user) in [(403, true), (504, false)] {
-            let status = Status::failure("admission webhook \"p\" denied the request", "");
-            let source = Box::new(kube::Error::Api(status.with_code(code).boxed()));
-            let outcome = refused(&Error::Kubernetes { what: CREATING_A_CLAIM, source });
-            let StepOutcome::Refused(why) = outcome else { panic!("not refused") };
-            assert_eq!(planner::internal::refusal_needs_user(&why), needs_user, "{why}");
-        }
-    }
 }
