@@ -41,6 +41,7 @@ pub(crate) enum Subject {
     Users,
     Settings,
     Backlog,
+    Restarts,
 }
 
 impl Subject {
@@ -68,6 +69,7 @@ impl Subject {
             Self::Users => ("the newest backup has etcd's users", None),
             Self::Settings => ("the newest backup has the members' settings", None),
             Self::Backlog => ("the change log has caught up with etcd", None),
+            Self::Restarts => ("the service runs long enough to finish a backup", None),
         }
     }
 }

@@ -10,6 +10,7 @@
 //! etcd only reads.
 
 mod board;
+mod crash_loop;
 mod earlier;
 mod files;
 mod options;

@@ -19,7 +19,7 @@ use super::options::Options;
 use super::place::Place;
 use super::runner::Runner;
 use super::survey::Survey;
-use super::{files, setup, witness};
+use super::{crash_loop, files, setup, witness};
 use crate::backup::{EtcdBackup, Owner};
 use crate::change_log::{ChangeLog, Ending};
 use crate::clock::{Clock, now};
@@ -114,6 +114,7 @@ pub(super) async fn run(
         () = protecting.crashed() => bail!("the task for keys and the copy ended unexpectedly"),
         never = list_regularly(send.clone()) => match never {},
         () = Box::pin(surveying) => Ending::Moved(archive, runner.cluster),
+        never = Box::pin(crash_loop::watch(&shared, Clock::system())) => match never {},
         never = Box::pin(setup::watch(options, &shared)) => match never {},
         never = Box::pin(files::watch(options, board, &shared, &checked, send)) => match never {},
     };

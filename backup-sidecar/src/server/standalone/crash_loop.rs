@@ -1,0 +1,136 @@
+//! Reports changed users and files that earlier processes have failed to store.
+//!
+//! A new process gets time for its backup, so one that dies during each backup would never report them. But each of
+//! those backups has left a folder in the store, which tells a crash loop from an ordinary restart.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use api::condition::reason::NOT_RECOVERABLE;
+use archive::layout::ATTEMPT;
+use futures::TryStreamExt;
+use jiff::{SignedDuration, Timestamp};
+use tokio::time::{sleep, timeout};
+
+use crate::checks::Subject;
+use crate::clock::Clock;
+use crate::cluster_archive::ClusterArchive;
+use crate::error::BackupError;
+use crate::scheduler::SharedState;
+
+const INTERVAL: Duration = Duration::from_secs(5);
+const LIST_TIMEOUT: Duration = Duration::from_mins(1);
+/// The judge's delay for changed users and files.
+const DELAY: SignedDuration = SignedDuration::from_mins(7);
+/// Older attempts may have nothing to do with the present change.
+const RECENT: SignedDuration = SignedDuration::from_hours(1);
+
+/// Lists the store only if the session begins with an unsaved change.
+pub(super) async fn watch(shared: &SharedState, clock: Clock) -> Infallible {
+    let began = clock.now();
+    let mut attempts = None;
+    loop {
+        let status = shared.status.current();
+        let evidence = status.protection.and_then(|it| it.evidence).unwrap_or_default();
+        let changed = evidence.users_changed.into_iter().chain(evidence.files_changed).min();
+        let newest = shared.newest_good().map(|backup| backup.id.start());
+        let unsaved_since = changed.max(newest).filter(|time| changed.is_some() && *time < began);
+        let mut problem = None;
+        if let Some((since, archive)) = unsaved_since.zip(shared.archive.get()) {
+            if attempts.is_none() {
+                // Other checks report a store that cannot be listed.
+                attempts = timeout(LIST_TIMEOUT, list(archive)).await.ok().and_then(Result::ok);
+            }
+            let Some(attempts) = &attempts else {
+                sleep(LIST_TIMEOUT).await;
+                continue;
+            };
+            problem = unfinished(attempts, since, began, clock.now());
+        }
+        match problem {
+            Some(problem) => {
+                if shared.checks.breaks(Subject::Restarts, &problem) {
+                    tracing::warn!(reason = problem.reason, "{problem}");
+                }
+            }
+            None => shared.checks.holds(Subject::Restarts),
+        }
+        shared.status.wait_for_change(status.sequence, INTERVAL).await;
+    }
+}
+
+/// The start of each backup, finished or not.
+async fn list(archive: &ClusterArchive) -> archive::Result<Vec<Timestamp>> {
+    let mut entries = archive.store().list(&archive.path().folder()?.join("snapshots")?);
+    let mut starts = Vec::new();
+    while let Some(entry) = entries.try_next().await? {
+        let mut names = entry.key.as_str().rsplit('/');
+        if names.next() == Some(ATTEMPT) {
+            starts.extend(names.next().and_then(|folder| folder.parse::<Timestamp>().ok()));
+        }
+    }
+    Ok(starts)
+}
+
+/// An ordinary restart can interrupt one backup.
+fn unfinished(
+    attempts: &[Timestamp],
+    unsaved_since: Timestamp,
+    began: Timestamp,
+    now: Timestamp,
+) -> Option<BackupError> {
+    let earlier = attempts.iter().filter(|start| {
+        **start > unsaved_since
+            && start.as_second() < began.as_second()
+            && began.duration_since(**start) <= RECENT
+    });
+    let (count, first) = (earlier.clone().count(), *earlier.min()?);
+    (count > 1 && now.duration_since(first) >= DELAY).then(|| {
+        let message = format!(
+            "users or attached files have changed since the newest backup, and {count} backups since {first:.0} were \
+             never finished; find out why the service restarts, and check its memory limit"
+        );
+        BackupError::new(NOT_RECOVERABLE, message)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use api::internal::Finding;
+    use archive::attempt::Attempt;
+
+    use super::*;
+    use crate::scheduler::tests::world::World;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_lasting_crash_loop_is_reported_at_once_and_a_backup_ends_it() {
+        for (minutes_ago, has_changed, expected) in [
+            (vec![8, 1], true, true),
+            (vec![8, 1], false, false),
+            (vec![], true, false),
+            (vec![8], true, false),
+            (vec![5, 1], true, false),
+            (vec![70, 1], true, false),
+        ] {
+            let mut world = World::new().cron("0 0 1 7 *");
+            world.start();
+            world.minutes(1).await;
+            let changed = has_changed.then(|| world.clock.now());
+            world.minutes(80).await;
+            for minutes in &minutes_ago {
+                let start = world.clock.now() - SignedDuration::from_mins(*minutes);
+                Attempt::begin(world.store.clone(), world.archive.clone(), start).await.unwrap();
+            }
+            world.shared.status.update_evidence(|it| it.files_changed = changed);
+            let mut watching = Box::pin(watch(&world.shared, world.clock.clone()));
+            let mut is_reported = async || {
+                _ = timeout(INTERVAL * 2, &mut watching).await;
+                let checks = world.shared.checks.current().all;
+                checks.iter().any(|it| matches!(it.finding, Finding::Broken { .. }))
+            };
+            assert_eq!(is_reported().await, expected, "{minutes_ago:?}");
+            world.now().await.unwrap();
+            assert!(!is_reported().await);
+        }
+    }
+}
