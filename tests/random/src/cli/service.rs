@@ -13,7 +13,7 @@
 //! |---|---|
 //! | routine | writes, compactions, restarts of the leader or the service, `once`, restores, `put-back`, and new content in attached files |
 //! | faults | changes to the key file, root's password, the key for encryption at rest, and a store's address or objects; lost or reverted disks, also together with the first store; an emptied etcd that gets the same first writes; a second etcd under the same name; keys in the v2 store |
-//! | incidents | the first store refuses writes across a restart, or etcd pauses twelve times. The pauses may cause four backups. Both end without the user |
+//! | incidents | the first store refuses writes across a restart or while users and attached files change, or etcd pauses twelve times. The pauses may cause four backups. All end without the user |
 //! | decisions | a fresh start with `--accept-uid`, or encrypted Secrets with `--keys-kept-elsewhere`. The service keeps its flags during later faults |
 //! | the disaster | SIGKILL, SIGTERM, SIGHUP, or a writer that is killed in a backup. Sometimes only a `member/snap/db` is left. One key always has a lease |
 //!
@@ -25,6 +25,10 @@
 //! | `Lasting` | While the store refuses writes, or etcd has only its first writes again, a restarted service is never green with nothing `pending`. It reports the problem within two minutes |
 //! | `Available` | Without a fault, the service becomes ready, `once` succeeds, and the log gives each revision that no restore has undone and only one etcd has had |
 //! | `Explained`, `Recovers` | Before a decision, the status names the flag within two minutes. With that flag it turns green as quickly, and the run counts as one without a fault. The same holds once an incident has ended |
+//!
+//! After users and files have changed during an outage of the store, `Protected` has no window: the first status that is
+//! green with nothing `pending` promises the files, and with a change log the users. `Recovers` allows seven minutes for
+//! that status if the service has not restarted.
 //!
 //! An entry in `pending` is no alarm, so it neither breaks `Quiet` nor withdraws the promise of `Protected`.
 //!
@@ -45,6 +49,7 @@ mod incidents;
 pub mod plan;
 mod reads;
 mod routine;
+mod unsaved;
 mod watch;
 mod world;
 
@@ -127,6 +132,9 @@ async fn perform(world: &mut World, operation: Operation) -> Result<bool> {
         Operation::LoseDisks { all } => world.lose_disks(all).await,
         Operation::ReplayFirstWrites => world.replay_first_writes().await,
         Operation::RefuseWrites { signal } => world.refuse_writes(signal).await,
+        Operation::ChangeDuringOutage { seconds, restart } => {
+            world.change_during_outage(seconds, restart).await
+        }
         Operation::PauseEtcd { milliseconds } => world.pause_etcd(milliseconds).await,
         Operation::RevertDisks => world.revert_disks().await,
         Operation::RevertMachine => world.revert_machine().await,

@@ -75,7 +75,7 @@ impl World {
                     self.violate(Rule::Protected, "v2", "the keys of the v2 store are missing");
                 }
                 if let Remains::Store(which) = left {
-                    self.judge_files(&promise, which, &data).await?;
+                    self.judge_files(promise.file_window, which, &data).await?;
                 }
             }
             (Some(_), None) if output.is_ok() => {
@@ -193,7 +193,8 @@ impl World {
         Ok(data)
     }
 
-    async fn judge_files(&mut self, promise: &Promise, store: Which, data: &Data) -> Result<()> {
+    /// A change of a file counts if it is older than `window`.
+    pub async fn judge_files(&mut self, window: Duration, store: Which, data: &Data) -> Result<()> {
         if !self.has(Feature::Attachments) {
             return Ok(());
         }
@@ -203,7 +204,7 @@ impl World {
         for name in [TOKEN, AT_REST] {
             let content = fs::read_to_string(folder.join(name)).unwrap_or_default();
             let versions: Vec<_> = self.host.attached.iter().filter(|it| it.name == name).collect();
-            let oldest = versions.iter().rposition(|it| it.since.elapsed() > promise.file_window);
+            let oldest = versions.iter().rposition(|it| it.since.elapsed() > window);
             let allowed = &versions[oldest.unwrap_or(0)..];
             // A value begins with `k8s:enc:PROVIDER:v1:KEY:`.
             let key =

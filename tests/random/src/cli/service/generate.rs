@@ -5,7 +5,8 @@
 use fastrand::Rng;
 
 use super::plan::{
-    Address, Config, Ending, Feature, Harm, KeyChange, Operation, Plan, Remains, Signal, Tool,
+    Address, Config, Ending, Feature, Harm, KeyChange, Operation, Plan, Remains, Restart, Signal,
+    Tool,
 };
 use crate::plan::{Part, Which};
 
@@ -49,6 +50,14 @@ pub fn plan(seed: u64) -> Plan {
             Operation::PauseEtcd { milliseconds: pick(rng, &[700, 3000]) },
         ];
         operations.insert(before_faults, pick(rng, &incidents));
+    }
+    if rng.bool() {
+        let signal = pick(rng, &SIGNALS);
+        // A process that keeps running gets a minute to notice the changes.
+        let outages =
+            [(65, Restart::Never), (15, Restart::During(signal)), (15, Restart::After(signal))];
+        let (seconds, restart) = pick(rng, &outages);
+        operations.insert(before_faults, Operation::ChangeDuringOutage { seconds, restart });
     }
     Plan { config, operations }
 }

@@ -91,6 +91,11 @@ pub enum Operation {
     RefuseWrites {
         signal: Signal,
     },
+    /// A user is added and an attached file changes, while the first store is read-only for at least this long.
+    ChangeDuringOutage {
+        seconds: u16,
+        restart: Restart,
+    },
     /// All members freeze repeatedly, each time for this long.
     PauseEtcd {
         milliseconds: u16,
@@ -123,6 +128,15 @@ pub enum Signal {
     Kill,
     Term,
     Hup,
+}
+
+/// When the service restarts, relative to an outage of the store.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Restart {
+    Never,
+    During(Signal),
+    /// It stops during the outage, so the new process sees neither a change nor a failure.
+    After(Signal),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]

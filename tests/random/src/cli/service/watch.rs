@@ -26,7 +26,7 @@ const REPAIR_INTERVAL: Duration = Duration::from_mins(5);
 const WRITE_INTERVAL: Duration = Duration::from_secs(10);
 /// For how long, and how often, the tester looks at a new process that must not turn green.
 const STARTUP: Duration = Duration::from_secs(20);
-const STARTUP_POLL: Duration = Duration::from_millis(100);
+pub const STARTUP_POLL: Duration = Duration::from_millis(100);
 /// What is true while etcd is down.
 const OUTAGE_REASONS: [&str; 2] = ["EtcdUnreachable", "LogFailing"];
 
