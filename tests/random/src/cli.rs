@@ -33,6 +33,15 @@
 //! `plan.rs` lists the operations and the features of a configuration. After each operation that changes a store, the
 //! tester also reads `latest`.
 //!
+//! # Mishaps
+//!
+//! | Mishap | Rule | What must hold |
+//! |---|---|---|
+//! | `keys` gets a folder inside the store | `Explained` | It names the store's folder |
+//! | `keys` gets a key file with CR line ends | `Available` | It prints the same keys |
+//! | a store is read-only | `Explained` | No command blames the credentials |
+//! | a drill is killed | `Access` | After the next drill, `TMPDIR` is empty |
+//!
 //! # Attachments and raised revisions
 //!
 //! In half of the encrypted configurations, writers attach one required and one optional file. The tester changes and
@@ -104,6 +113,7 @@ mod listing;
 mod marker;
 mod members;
 mod mirror;
+mod mishaps;
 mod objects;
 mod plain_restores;
 mod probes;

@@ -1,7 +1,7 @@
 //! Reads that the tester adds to the operations of a plan. They use a copy of the store, because a read protects its
 //! backup from retention for a day.
 
-use std::process::Command;
+use std::{path::PathBuf, process::Command};
 
 use anyhow::Result;
 
@@ -11,8 +11,6 @@ use super::{
     world::World,
 };
 use crate::plan::{Keys, Moment, Request, Which};
-
-const COPY: &str = "probed";
 
 impl World {
     /// Reads `latest` from each store that an operation has changed.
@@ -54,9 +52,13 @@ impl World {
         Ok(())
     }
 
+    pub fn probed_store(&self) -> PathBuf {
+        self.folder.join("probed")
+    }
+
     /// Returns false if the follower has changed the store meanwhile.
     pub fn copy_for_probes(&mut self, which: Which) -> Result<bool> {
-        let copy = self.folder.join(COPY);
+        let copy = self.probed_store();
         super::remove(&copy)?;
         let before = self.store(which).contents.objects.clone();
         let copied = tool(Command::new("cp").arg("-a").arg(&self.store(which).path).arg(copy));
@@ -65,8 +67,7 @@ impl World {
     }
 
     /// Runs a command on the copy instead of its store. The stores are not scanned, so that they still match the copy.
-    pub async fn probe(&mut self, mut call: Call) -> Result<Output> {
-        call.words.retain(|it| !it.starts_with("--store="));
-        self.call_unscanned(&call.with("--store", self.folder.join(COPY).display())).await
+    pub async fn probe(&mut self, call: Call) -> Result<Output> {
+        self.call_unscanned(&call.replace("--store", self.probed_store().display())).await
     }
 }

@@ -52,6 +52,12 @@ impl Call {
         self.flag(&format!("{flag}={value}"))
     }
 
+    /// Gives a flag another value.
+    pub fn replace(mut self, flag: &str, value: impl Display) -> Self {
+        self.words.retain(|it| !it.starts_with(&format!("{flag}=")));
+        self.with(flag, value)
+    }
+
     pub fn with_some(self, flag: &str, value: Option<impl Display>) -> Self {
         value.into_iter().fold(self, |call, value| call.with(flag, value))
     }

@@ -30,12 +30,14 @@ impl World {
             Reader::Keys => {
                 let output = self.call(&selection.sidecar(self, "keys")).await?;
                 self.judge(&selection, &output, &self.states_with_keys(&output));
+                self.probe_wrong_input(request.store).await?;
             }
             Reader::History => self.history(&selection).await?,
             Reader::Fetch => drop(self.fetch(&selection).await?),
             Reader::Drill => {
                 let output = self.call(&selection.restore_init(self, "drill")).await?;
                 self.judge(&selection, &output, &self.states_with_revision(&output));
+                self.probe_killed_drill(&selection).await?;
             }
             Reader::PutBack => self.put_back(&selection).await?,
         }

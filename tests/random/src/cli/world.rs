@@ -286,6 +286,10 @@ impl World {
         if !is_explained {
             self.violate(Rule::Explained, &output.command, &output);
         }
+        // A folder has no credentials.
+        if ["Read-only file system", "credentials"].iter().all(|it| output.stderr.contains(it)) {
+            self.violate(Rule::Explained, "read-only", &output);
+        }
         Ok(output)
     }
 
