@@ -7,26 +7,44 @@ use super::{
 };
 use crate::{
     base::retry::retry,
-    error::Result,
+    error::{Error, Result},
     formats::{
-        log::{Place, UsersChanged},
+        log::{Place, Run, UsersChanged},
         manifest::Manifest,
     },
     listing::log::{infer, source::Source},
 };
 
+/// How often the search for a mark starts over because the writer has merged pieces meanwhile.
+const MAX_SEARCHES: usize = 5;
+
 impl Log {
     /// Reads the runs of the archive with this UID. If the moment is a time, also reads the mark for that time.
     /// A run without a readable `run.json` gets its facts from its first piece.
     pub async fn read(source: &dyn Source, uid: String, moment: Moment) -> Result<Self> {
-        let mut runs = retry(|| source.runs()).await?;
-        infer::missing_infos(source, &uid, &mut runs).await?;
-        let mark = match moment {
-            Moment::Time(time) => marks::last(source, &runs, time).await?,
-            Moment::Revision(_) | Moment::Latest => None,
-        };
-        Ok(Self { uid, runs, mark })
+        let mut runs = list_runs(source, &uid).await?;
+        let Moment::Time(time) = moment else { return Ok(Self { uid, runs, mark: None }) };
+        for _ in 0..MAX_SEARCHES {
+            let not_found = match marks::last(source, &runs, time).await {
+                Err(error @ Error::NotFound(_)) => error,
+                mark => return Ok(Self { uid, runs, mark: mark? }),
+            };
+            // The missing piece may be part of a merged one by now. Callers would conclude from the error that the log
+            // does not cover the time, and restore an older state.
+            let listed_again = list_runs(source, &uid).await?;
+            if listed_again == runs {
+                return Err(not_found);
+            }
+            runs = listed_again;
+        }
+        Err(Error::Unavailable("the change log kept changing while it was read; try again".into()))
     }
+}
+
+async fn list_runs(source: &dyn Source, uid: &str) -> Result<Vec<Run>> {
+    let mut runs = retry(|| source.runs()).await?;
+    infer::missing_infos(source, uid, &mut runs).await?;
+    Ok(runs)
 }
 
 impl From<&Manifest> for Snapshot {
@@ -43,5 +61,66 @@ impl From<&Manifest> for Snapshot {
             auth_enabled: manifest.auth_enabled,
             is_sound: true,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use async_trait::async_trait;
+    use bytes::Bytes;
+    use futures::{StreamExt, stream, stream::BoxStream};
+
+    use super::*;
+    use crate::fixture::{archive, at};
+    use crate::formats::cluster::EtcdId;
+    use crate::formats::log::{
+        Entry, Listed, Mark, PieceName, Position, RunId, RunInfo, Step, Writer, compress,
+    };
+
+    /// A log whose first listings each show another piece, which is gone when it is read.
+    struct Merging {
+        outdated_listings: usize,
+        listings: AtomicUsize,
+        run: RunId,
+        merged: PieceName,
+        bytes: Bytes,
+    }
+
+    #[async_trait]
+    impl Source for Merging {
+        async fn runs(&self) -> Result<Vec<Run>> {
+            let count = self.listings.fetch_add(1, Ordering::Relaxed);
+            let part = PieceName { time: at(&format!("10:00:0{count}")), ..self.merged };
+            let name = if count < self.outdated_listings { part } else { self.merged };
+            let pieces = vec![Listed { name, size: 1, modified: name.time }];
+            let info = Some(RunInfo::new(self.run, &archive(), EtcdId(9)));
+            Ok(vec![Run { id: self.run, info, pieces }])
+        }
+
+        async fn piece(&self, step: &Step) -> Result<BoxStream<'static, Result<Bytes>>> {
+            if step.piece != self.merged {
+                return Err(Error::NotFound("the piece".into()));
+            }
+            Ok(stream::iter([Ok(self.bytes.clone())]).boxed())
+        }
+    }
+
+    #[tokio::test]
+    async fn a_merge_during_the_search_does_not_hide_the_mark() {
+        let (run, time) = (RunId::new(at("10:00:00"), 1), at("10:00:30"));
+        let mark = Mark { asked: time, answered: time, revision: 7 };
+        let mut writer = Writer::new(run, 9, Position::begin(run, 7), run.start());
+        writer.add(&Entry::Mark(mark)).unwrap();
+        let piece = writer.finish().unwrap();
+        let (merged, bytes) = (piece.name, compress(piece.raw).await.unwrap());
+        let read = async |outdated_listings| {
+            let (listings, bytes) = (0.into(), bytes.clone());
+            let log = Merging { outdated_listings, listings, run, merged, bytes };
+            Log::read(&log, "u-1".into(), Moment::Time(time)).await
+        };
+        assert_eq!(read(2).await.unwrap().mark, Some((EtcdId(9), mark)));
+        assert!(matches!(read(usize::MAX).await, Err(Error::Unavailable(_))));
     }
 }
