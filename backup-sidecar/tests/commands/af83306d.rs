@@ -71,8 +71,7 @@ mod released {
         std::fs::write(&token, "quince").unwrap();
         let child =
             log.command().arg(format!("--attach=token={}", token.display())).spawn().unwrap();
-        let has_record =
-            || first.files().iter().any(|file| file.to_str().unwrap().contains("/succession-"));
+        let has_record = || first.has_record("succession-");
         until("the relation is stored", async || has_record().then_some(())).await;
         let last = log.put("/plum", "blue").await;
         stop(child).await;

@@ -90,6 +90,14 @@ impl Archive {
         files_below(&self.folder.path().join("v1"))
     }
 
+    /// Whether a JSON record with this prefix is stored. While it is being written, its name has another ending.
+    pub fn has_record(&self, prefix: &str) -> bool {
+        self.files().iter().any(|file| {
+            file.extension().is_some_and(|ending| ending == "json")
+                && file.file_name().unwrap().to_str().unwrap().starts_with(prefix)
+        })
+    }
+
     /// Makes all files of an archive in a folder older.
     pub fn age(&self, hours: u64) {
         for file in self.files() {

@@ -51,12 +51,10 @@ async fn what_the_first_store_lacks_comes_from_the_copy() {
         let path = format!("/v1/backups/{id}/drill?store=first");
         assert_eq!(site.ask(Method::PUT, &path, r#"{"verdict": "damaged"}"#).await.status, 202);
     };
-    let has = |name: &str| {
-        first.files().iter().any(|it| it.to_str().unwrap().contains(name)).then_some(())
-    };
+    let has = |prefix: &str| first.has_record(prefix).then_some(());
     blame().await;
-    until("the sidecar has read the backup", async || has("/verified-")).await;
-    assert_eq!(has("/damaged-"), None);
+    until("the sidecar has read the backup", async || has("verified-")).await;
+    assert_eq!(has("damaged-"), None);
 
     let data = first.file("data.db.gz");
     let whole = std::fs::read(&data).unwrap();
@@ -64,7 +62,7 @@ async fn what_the_first_store_lacks_comes_from_the_copy() {
     blame().await;
     // The repair from the copy removes the mark, at times before it is seen here.
     let repaired = || std::fs::read(&data).is_ok_and(|now| now == whole).then_some(());
-    until("the sidecar has confirmed the damage", async || has("/damaged-").or_else(repaired))
+    until("the sidecar has confirmed the damage", async || has("damaged-").or_else(repaired))
         .await;
     // The sidecar also takes a new backup, which may already be the latest one.
     assert_eq!(site.backups().await.last().unwrap().damaged, None);
