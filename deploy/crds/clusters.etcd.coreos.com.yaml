@@ -4046,6 +4046,11 @@ spec:
                         format: date-time
                         type: string
                     type: object
+                  firstBackup:
+                    description: >-
+                      The ID of the first backup of this cluster that the operator has seen, even if
+                      it no longer exists.
+                    type: string
                   futureTarget:
                     description: >-
                       The metadata.generation whose spec.restore.target.time was refused because it
