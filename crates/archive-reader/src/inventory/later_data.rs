@@ -5,15 +5,15 @@
 
 mod backups;
 mod branches;
+mod compared_archive;
 mod finding;
 mod held;
 mod logs;
 mod lower_revisions;
-mod place;
 
+use self::compared_archive::Place;
 pub use self::finding::{Later, LaterKind};
 pub use self::held::Held;
-use self::place::Place;
 use crate::base::cluster_name::is_namesake;
 use crate::inventory::items::Inventory;
 

@@ -7,8 +7,8 @@ use archive::{
 use jiff::SignedDuration;
 
 use super::{
+    compared_archive::Place,
     finding::{Later, LaterKind},
-    place::Place,
 };
 use crate::inventory::backup::Backup;
 

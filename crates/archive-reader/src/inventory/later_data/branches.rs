@@ -1,8 +1,8 @@
 //! Judges another archive by the ancestry of the held backup, if that records one.
 
 use super::{
+    compared_archive::Place,
     finding::{Later, LaterKind},
-    place::Place,
 };
 use crate::inventory::ancestry::branch::Branch;
 

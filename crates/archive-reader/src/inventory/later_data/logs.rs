@@ -3,8 +3,8 @@
 use archive::{inventory::Usability, log::PieceName};
 
 use super::{
+    compared_archive::Place,
     finding::{Later, LaterKind},
-    place::Place,
 };
 use crate::inventory::items::last_piece;
 

@@ -9,8 +9,8 @@ use archive::{
 };
 
 use super::{
+    compared_archive::Place,
     finding::{Later, LaterKind},
-    place::Place,
 };
 use crate::inventory::items::last_piece;
 
