@@ -16,7 +16,7 @@ use crate::certificates::secrets::{
     self, CURRENT, NEXT, OPAQUE, PairKeys, SecretStore, TLS, TRUSTED, pair, text,
 };
 use crate::certificates::x509::CertifiedKey;
-use crate::certificates::x509::authority::{AuthorityOptions, CertificateAuthority, OF_SIDECARS};
+use crate::certificates::x509::ca::{AuthorityOptions, CertificateAuthority, OF_SIDECARS};
 use crate::certificates::x509::leaf::CertificateRequest;
 use crate::error::{CertificateError, Error};
 use crate::spec::store_access::Data;

@@ -21,7 +21,7 @@ use crate::certificates::secrets::{
     CURRENT, GATEWAY, PairKeys, SecretContent, SecretStore, TRUSTED, pair, text,
 };
 use crate::certificates::x509::CertifiedKey;
-use crate::certificates::x509::authority::{AuthorityOptions, CertificateAuthority, TrustedBy};
+use crate::certificates::x509::ca::{AuthorityOptions, CertificateAuthority, TrustedBy};
 use crate::certificates::x509::leaf::{CertificateRequest, Purpose};
 use crate::certificates::{authorities, x509};
 use crate::error::Error;

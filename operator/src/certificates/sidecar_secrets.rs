@@ -16,7 +16,7 @@ use kube::{Api, Client, ResourceExt};
 use crate::certificates::authorities;
 use crate::certificates::secrets::{self, CURRENT, OPAQUE, SecretStore, TRUSTED, pair, text};
 use crate::certificates::x509::CertifiedKey;
-use crate::certificates::x509::authority::CertificateAuthority;
+use crate::certificates::x509::ca::CertificateAuthority;
 use crate::certificates::x509::leaf::{CertificateRequest, LIFE, Purpose};
 use crate::error::Error;
 use crate::k8s::owner::is_owned;

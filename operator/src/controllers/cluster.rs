@@ -8,7 +8,7 @@ mod modes;
 mod postponed;
 mod start;
 mod step;
-mod surroundings;
+mod supporting_objects;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -151,8 +151,8 @@ async fn one_step(
     // First what surrounds the members, then at most one step on a member.
     let (mut decided, backups) = Box::pin(backups::apply(decided, ctx, history)).await;
     let drills = Box::pin(drills::apply(&decided, &backups, ctx)).await;
-    let is_surrounded =
-        is_prepared && postponed.keep(surroundings::apply(&decided, ctx, history).await).is_some();
+    let is_surrounded = is_prepared
+        && postponed.keep(supporting_objects::apply(&decided, ctx, history).await).is_some();
     let mut outcome = None;
     // A cluster that may hold data is repaired, whatever is wrong with the objects around it.
     if is_surrounded || is_prepared && decided.current.observed.has_served() {

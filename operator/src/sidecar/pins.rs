@@ -97,7 +97,7 @@ mod tests {
     use axum::routing::get;
 
     use super::*;
-    use crate::certificates::x509::authority::{CertificateAuthority, OF_SIDECARS};
+    use crate::certificates::x509::ca::{CertificateAuthority, OF_SIDECARS};
     use crate::clock;
     use crate::observe::backups;
     use crate::sidecar::client::tests::{client, sidecar};

@@ -8,7 +8,7 @@ use planner::OrderState;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::certificates::x509::authority::{CertificateAuthority, OF_SIDECARS};
+use crate::certificates::x509::ca::{CertificateAuthority, OF_SIDECARS};
 use crate::observe::state::fixture::{pinned, state};
 use crate::record::restore::backup;
 use crate::sidecar::client::tests::{client, sidecar};

@@ -9,7 +9,7 @@ use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 
 use crate::apply::restore_source::selection::{self, Unselected};
-use crate::apply::restore_source::{self, differences, in_place::query};
+use crate::apply::restore_source::{differences, in_place::query, server, volume};
 use crate::apply::sidecar::BackupContext;
 use crate::error::SidecarError;
 use crate::observe::backups::reference;
@@ -134,12 +134,12 @@ async fn restore_server(
     query: &BackupQuery,
     at: &BackupContext<'_>,
 ) -> Result<Arc<SidecarClient>, Unchecked> {
-    if let Some(problem) = restore_source::missing_volume(query, at).await {
+    if let Some(problem) = volume::missing_volume(query, at).await {
         return Err(Unchecked::Refused(in_place::own_fields(&problem)));
     }
     let access = at.with_restore_access(&query.place).await;
     access.map_err(|error| Unchecked::Waiting(error.message()))?;
-    restore_source::server_for(query, at).await.map_err(Unchecked::Waiting)
+    server::server_for(query, at).await.map_err(Unchecked::Waiting)
 }
 
 /// A time in the future is usually a local time written as UTC.

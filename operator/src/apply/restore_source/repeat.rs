@@ -60,7 +60,7 @@ mod tests {
 
     use super::*;
     use crate::apply::restore_source::selection::tests::{query, stored};
-    use crate::certificates::x509::authority::{CertificateAuthority, OF_SIDECARS};
+    use crate::certificates::x509::ca::{CertificateAuthority, OF_SIDECARS};
     use crate::clock;
     use crate::sidecar::client::tests::{client, sidecar};
 

@@ -1,10 +1,10 @@
-//! Gathers the facts for `spec.restore.ifNoBackup`. [`verdict`] decides from them.
+//! Gathers the facts for `spec.restore.ifNoBackup`. [`decision`] decides from them.
 //!
 //! The planner sees a restore that waits, until it gets a backup or the status records an empty start.
 
+mod decision;
 #[cfg(test)]
 mod tests;
-mod verdict;
 
 use api::cluster::Cluster;
 use api::condition::{DEGRADED, reason};
@@ -15,7 +15,7 @@ use api::selection::Selected;
 use crate::apply::restore_source::differences;
 use crate::apply::restore_source::no_data::NoData;
 use crate::apply::restore_source::selection::{self, Unselected};
-use crate::apply::restore_source::start::verdict::{Facts, Verdict, Volumes};
+use crate::apply::restore_source::start::decision::{Facts, Verdict, Volumes};
 use crate::apply::sidecar::BackupContext;
 use crate::certificates::secrets::SecretStore;
 use crate::clock;
@@ -77,7 +77,7 @@ pub(super) async fn select(
     check: &mut StartCheck,
 ) -> Result<Selected, NoData> {
     let before = if_no_backup::record(cluster);
-    let mut record = verdict::with_writers(before.clone(), survey, clock::now());
+    let mut record = decision::with_writers(before.clone(), survey, clock::now());
     let findings = differences::of_survey(cluster, survey);
     let mut missing_secrets = Vec::new();
     for secret in findings.iter().filter_map(Finding::secret) {

@@ -138,7 +138,7 @@ const HOST: &str = "*.orders.shop.svc";
 async fn an_authority_that_ends_is_reported_and_one_that_has_ended_starts_nothing() {
     let (now, year) = (clock::now(), DAY * 365);
     let of = async |left: SignedDuration| {
-        let authority = authority::make("a user", year, now + left - year).unwrap();
+        let authority = ca::make("a user", year, now + left - year).unwrap();
         let row = peers(&authority, &authority.certificate, HOST);
         found(vec![row], json!({"member": {"peerSecret": "peers"}})).await
     };

@@ -3,7 +3,7 @@
 //! Pure: the time is an argument, and nothing is read or written. A certificate is renewed once two thirds of its life
 //! are over. So an operator that does not run for a month does no harm.
 
-pub mod authority;
+pub mod ca;
 pub mod chain;
 pub mod leaf;
 #[cfg(test)]

@@ -1,7 +1,7 @@
 use x509_parser::extensions::GeneralName::{DNSName, IPAddress};
 
 use super::*;
-use crate::certificates::x509::authority::{self, CertificateAuthority, OF_SIDECARS};
+use crate::certificates::x509::ca::{self, CertificateAuthority, OF_SIDECARS};
 use crate::certificates::x509::chain;
 use crate::certificates::x509::leaf::{CertificateRequest, Purpose};
 
@@ -13,7 +13,7 @@ fn now() -> Timestamp {
 
 /// The certificate of a new authority, with its key.
 pub fn new_authority(name: &str, now: Timestamp) -> CertifiedKey {
-    authority::make(name, YEAR * 10, now).unwrap()
+    ca::make(name, YEAR * 10, now).unwrap()
 }
 
 fn leaf() -> CertificateRequest {

@@ -15,7 +15,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::*;
 use crate::apply::sidecar::memory::BackupMemory;
-use crate::certificates::x509::authority::{CertificateAuthority, OF_SIDECARS};
+use crate::certificates::x509::ca::{CertificateAuthority, OF_SIDECARS};
 use crate::certificates::x509::leaf::Purpose;
 use crate::certificates::{cache, secrets};
 use crate::clock;

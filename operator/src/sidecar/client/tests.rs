@@ -16,7 +16,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 
 use super::*;
-use crate::certificates::x509::authority::{CertificateAuthority, OF_SIDECARS};
+use crate::certificates::x509::ca::{CertificateAuthority, OF_SIDECARS};
 use crate::certificates::x509::leaf::{CertificateRequest, Purpose};
 use crate::clock;
 

@@ -11,7 +11,7 @@ use serde_json::json;
 use tokio::time::timeout;
 
 use super::*;
-use crate::certificates::x509::authority::{CertificateAuthority, OF_SIDECARS};
+use crate::certificates::x509::ca::{CertificateAuthority, OF_SIDECARS};
 use crate::clock;
 use crate::sidecar::client::tests::{client, sidecar};
 use crate::status::backups::tests::{reconciled, reported};

@@ -11,8 +11,8 @@ use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use serde_json::{Value, from_value, json};
 
+use super::decision::{Facts, Verdict, Volumes, with_writers};
 use super::unanswered;
-use super::verdict::{Facts, Verdict, Volumes, with_writers};
 use crate::apply::restore_source::differences;
 use crate::apply::restore_source::selection::Unselected;
 use crate::error::SidecarError;

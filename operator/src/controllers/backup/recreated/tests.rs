@@ -6,7 +6,7 @@ use http::StatusCode;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::certificates::x509::authority::{CertificateAuthority, OF_SIDECARS};
+use crate::certificates::x509::ca::{CertificateAuthority, OF_SIDECARS};
 use crate::clock::now;
 use crate::controllers::backup::next_step::{BackupSource, BackupStep, is_done, next};
 use crate::sidecar::client::tests::{client, sidecar};

@@ -15,8 +15,11 @@ use crate::observe::name_clash;
 pub async fn apply(decided: &Decision, ctx: &Context, history: &mut History) -> Result<(), Error> {
     if decided.plan.phase != Phase::Paused && decided.cluster.blocked().is_none() {
         // Also if no backup was found: the spec may name another store by now.
-        Box::pin(restore_source::apply(&decided.current, &backup_context(&decided.cluster, ctx)))
-            .await?;
+        Box::pin(restore_source::server::apply(
+            &decided.current,
+            &backup_context(&decided.cluster, ctx),
+        ))
+        .await?;
     }
     // Clients reach a cluster that serves, whatever the user has to fix.
     let is_failed = decided.plan.phase == Phase::Failed && !decided.current.observed.has_served();
