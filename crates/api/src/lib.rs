@@ -1,46 +1,48 @@
-//! The types of our custom resources, and all names that several programs use.
+//! The custom resources, and everything else on which several of our binaries must agree. This crate does no I/O and
+//! reads no clock.
 //!
 //! The types need only serde. The feature `crd` adds the root types with their schemas and validation rules, which
-//! need the derive macros of the Kubernetes client; only the operator and xtask use it.
+//! need the derive macros of the Kubernetes client.
 //!
-//! Labels, ports, condition types and object names are defined here once for all programs. So are the decisions on
-//! which they must agree: which backup a restore means ([`selection`]), whether a recovery would work ([`proof`] and
-//! the judge in `internal`), and whether etcd has gone back. These are pure functions: the crate does no I/O and reads
-//! no clock.
+//! # Layers
+//!
+//! Each folder is a layer, and imports only those below it in this table.
+//!
+//! | Layer | Holds |
+//! |---|---|
+//! | `decisions` | shared pure functions: which backup a restore means, whether a recovery or a rebuild would work |
+//! | `init_protocol` | what restore-init and the operator tell each other about restores, drills and stopping a member |
+//! | `sidecar_protocol` | the backup sidecar's configuration, and the requests and answers of its HTTP routes |
+//! | `resources` | today's `Cluster` with its `spec` and `status`, `Backup`, `EtcdRestore`, admission rules and CRDs |
+//! | `names` | names of Kubernetes objects, labels, annotations, conditions, finalizers and ports |
+//!
+//! The layers are private, so code can move between them without changing a public path. `public.rs` defines the
+//! released paths, and `internal.rs` those that only our own crates use. `compat` holds what has been superseded, such
+//! as the earlier copies of the spec and the status. They never gain a field, and no layer imports them.
+//!
+//! # Where a change goes
+//!
+//! | A new | Goes into |
+//! |---|---|
+//! | field of the spec | `ClusterSpec` in `resources/spec.rs`. A type for it gets a file in `resources/spec/` |
+//! | field of the status | `ClusterStatus` in `resources/status.rs`, or `resources/status/records.rs` if only the operator reads it |
+//! | admission rule | `resources/rules/`, and an attribute of the field that it checks |
+//! | column of `kubectl get etcd` | `resources/cluster_definition.rs` |
+//! | route of the sidecar | a file in `sidecar_protocol/` for its request and answer. `backup-sidecar/src/server/api.rs` serves the route, and the crate `sidecar-client` calls it |
+//! | label, annotation or condition | the file of that name in `names/` |
+//!
+//! Export a new type in `public.rs` or `internal.rs`. A released struct can gain a field only if it is
+//! `#[non_exhaustive]`. After a change in `resources`, run `cargo xtask manifests`.
 
 mod compat;
-
-pub mod annotations;
-pub mod cluster;
-pub mod condition;
-pub mod corruption;
-pub mod current;
-pub mod drill;
-pub mod duration;
-pub mod evidence;
-pub mod export_command;
-pub mod finalizers;
-pub mod image;
+mod decisions;
+mod init_protocol;
 #[doc(hidden)]
 pub mod internal;
-pub mod labels;
-pub mod later;
-pub mod leaving;
-pub mod objects;
-pub mod ports;
-pub mod proof;
-pub mod quantity;
-pub mod restore;
-pub mod restored;
-pub mod saved;
-pub mod selection;
-pub mod sidecar;
-pub mod standalone;
-pub mod users;
-pub mod v1beta1;
+mod names;
+mod public;
+mod resources;
+mod sidecar_protocol;
 
-#[cfg(feature = "crd")]
-pub mod crd;
-
-/// The one field manager under which the operator applies objects.
-pub const FIELD_MANAGER: &str = "etcd-operator";
+pub use names::FIELD_MANAGER;
+pub use public::*;

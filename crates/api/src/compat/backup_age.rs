@@ -2,8 +2,8 @@
 
 use jiff::Timestamp;
 
-use crate::proof::timing::age_limit;
-use crate::v1beta1::BackupPolicy;
+use crate::decisions::recoverability::timing::age_limit;
+use crate::resources::spec::backup::BackupPolicy;
 
 /// When a backup of `last` becomes too old. With a schedule this is the run after the next one, estimated from the
 /// time between `last` and `next`: one run may be missed, two may not.

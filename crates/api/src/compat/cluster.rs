@@ -5,12 +5,12 @@ use kube::Resource;
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Serialize, Serializer};
 
-use crate::current::status::ClusterStatus;
-use crate::v1beta1::{self, ClusterSpec};
+use super::spec::ClusterSpec;
+use crate::resources::status::ClusterStatus;
 
 /// An etcd cluster.
 #[derive(Clone, Debug, PartialEq, Deserialize, Resource)]
-#[resource(inherit = v1beta1::Cluster)]
+#[resource(inherit = super::spec::Cluster)]
 #[non_exhaustive]
 pub struct Cluster {
     /// Its name, labels and annotations.

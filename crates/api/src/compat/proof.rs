@@ -2,12 +2,12 @@
 
 use jiff::Timestamp;
 
-use crate::evidence::{Evidence, Plan};
-use crate::internal::report::Report;
-use crate::proof::facts::Facts;
-use crate::proof::gap::{Gap, Rule};
-use crate::proof::rules;
-use crate::sidecar::{ProtectionReport, SidecarStatus};
+use crate::decisions::recoverability::facts::Facts;
+use crate::decisions::recoverability::gap::{Gap, Rule};
+use crate::decisions::recoverability::rules;
+use crate::sidecar_protocol::evidence::{Evidence, Plan};
+use crate::sidecar_protocol::report::Report;
+use crate::sidecar_protocol::status::{ProtectionReport, SidecarStatus};
 
 /// A recovery would work now.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,0 +1,190 @@
+//! The observed state of a cluster, written for the person on call.
+//!
+//! The operator writes all of it, by the status subresource. Some fields are more than a report and
+//! must outlive the operator: [`ClusterStatus::next_member`], [`ClusterStatus::served`],
+//! [`ClusterStatus::recoveries`], [`ClusterStatus::restore`], [`ClusterStatus::hibernation`], [`ClusterStatus::upgrade`],
+//! [`ClusterStatus::proven_pods`], [`ClusterStatus::failed_pods`] and [`ClusterStatus::highest_revision`].
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::resources::etcd_restore::InPlaceRestoreStatus;
+use crate::resources::status::adoption::AdoptionStatus;
+use crate::resources::status::backup_service::BackupServiceStatus;
+use crate::resources::status::hibernation::HibernationStatus;
+use crate::resources::status::members::{FailedPods, MemberStatus, MembersStatus};
+use crate::resources::status::phase::Phase;
+use crate::resources::status::protection::DrillStatus;
+use crate::resources::status::restore::{LastRestoreStatus, RestoreStatus};
+use crate::resources::status::upgrade::UpgradeStatus;
+
+/// The state of the cluster, as the operator last observed it.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+#[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
+pub struct ClusterStatus {
+    /// The state in one word.
+    ///
+    /// Creating: has not served yet. Running: matches the spec. Scaling: members are being added or removed. Upgrading:
+    /// members are being moved to another version or image. Healing: a member is down or being replaced; clients are
+    /// served. NoQuorum: no majority of members answers, but their data is not known to be gone. QuorumLost: the data
+    /// of a majority is gone, and you have to act. Recovering: the cluster is being restored from a backup.
+    /// Unrecoverable: the data of a majority is gone, and there is no backup to restore. Hibernated: spec.hibernated is
+    /// true, and no member is running. Paused: spec.paused is true. Failed: you have to change something.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    // Without this, the schema shows the enum's own documentation and not this one.
+    #[cfg_attr(feature = "crd", schemars(with = "Phase"))]
+    pub phase: Option<Phase>,
+
+    /// What is happening, and whether you need to act.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+
+    /// The metadata.generation that this status describes. A lower value than the object's means that the operator has
+    /// not seen the last change yet.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub observed_generation: Option<i64>,
+
+    /// Number of members that etcd lists, including learners and unstarted members.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub size: Option<i32>,
+
+    /// Ready voting members out of spec.size, such as 3/3.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ready: Option<String>,
+
+    /// Label selector of the members' pods, for the scale subresource.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub selector: Option<String>,
+
+    /// Names of the members, by readiness.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub members: Option<MembersStatus>,
+
+    /// One row for each member.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(
+        feature = "crd",
+        schemars(extend(
+            "x-kubernetes-list-type" = "map",
+            "x-kubernetes-list-map-keys" = ["name"]
+        ))
+    )]
+    pub member_statuses: Vec<MemberStatus>,
+
+    /// The etcd version that the members run, without a leading v. During an upgrade, the version that it started from.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub current_version: Option<String>,
+
+    /// The target version of the upgrade in progress, if any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub target_version: Option<String>,
+
+    /// The target and progress of the upgrade in progress, if any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "crd", schemars(with = "UpgradeStatus"))]
+    pub upgrade: Option<UpgradeStatus>,
+
+    /// The last spec.pod and spec.etcd with which all members ran, without labels and annotations.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(
+        feature = "crd",
+        schemars(with = "Value", extend(
+            "type" = "object",
+            "x-kubernetes-preserve-unknown-fields" = true
+        ))
+    )]
+    pub proven_pods: Option<Value>,
+
+    /// Set if members did not start with the current spec.pod and spec.etcd. Pods are created from provenPods until
+    /// those fields change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "crd", schemars(with = "FailedPods"))]
+    pub failed_pods: Option<FailedPods>,
+
+    /// etcd's ID of the cluster, in hexadecimal as etcdctl prints it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cluster_id: Option<String>,
+
+    /// The lowest member number that was never used; the next member gets it. It is raised before
+    /// a number is used and never lowered, so that no name is used twice.
+    pub next_member: i32,
+
+    /// The last size that the cluster reached with every member healthy; 0 before the first time. The operator uses it
+    /// to distinguish healing from scaling.
+    pub reached_size: i32,
+
+    /// True once the cluster has served clients; never reset. Until then the cluster has no data, so a first member
+    /// that does not start may be deleted with its data. Afterwards the operator never deletes what may be the last
+    /// copy of the data.
+    pub served: bool,
+
+    /// Number of times that the operator began to replace the cluster's data with a backup: after a lost quorum, for a
+    /// restore in place, or to resume from a hibernation without volumes.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub recoveries: i32,
+
+    /// The backup and stage of the restore in progress, if any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "crd", schemars(with = "RestoreStatus"))]
+    pub restore: Option<RestoreStatus>,
+
+    /// The progress of the hibernation, if any, and the backup that holds the data.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "crd", schemars(with = "HibernationStatus"))]
+    pub hibernation: Option<HibernationStatus>,
+
+    /// The last ten restores in place, oldest first. Only the last one can be in progress.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub in_place_restores: Vec<InPlaceRestoreStatus>,
+
+    /// The last completed restore.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "crd", schemars(with = "LastRestoreStatus"))]
+    pub last_restore: Option<LastRestoreStatus>,
+
+    /// The highest revision known to have been used, as of the last restore or takeover of volumes. The next restore
+    /// continues above it, so that no revision is used for two changes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub highest_revision: Option<i64>,
+
+    /// The running etcd that is being taken over, if any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "crd", schemars(with = "AdoptionStatus"))]
+    pub adoption: Option<AdoptionStatus>,
+
+    /// The Service that clients connect to, in the cluster's namespace.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub service_name: Option<String>,
+
+    /// Port of that Service.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub client_port: Option<i32>,
+
+    /// The backups, while spec.backup is set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "crd", schemars(with = "BackupServiceStatus"))]
+    pub backup_service_status: Option<BackupServiceStatus>,
+
+    /// The last restore drill from each store, with spec.backup.drill.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub drills: Vec<DrillStatus>,
+
+    /// Standard Kubernetes conditions, such as Ready, Available, Degraded and BackupHealthy. The manual lists them all
+    /// in docs/status.md.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(
+        feature = "crd",
+        schemars(extend(
+            "x-kubernetes-list-type" = "map",
+            "x-kubernetes-list-map-keys" = ["type"]
+        ))
+    )]
+    pub conditions: Vec<Condition>,
+}
+
+#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+fn is_zero(number: &i32) -> bool {
+    *number == 0
+}

@@ -1,0 +1,51 @@
+//! What a spec is compared with.
+
+use crate::resources::spec::ClusterSpec;
+use crate::sidecar_protocol::attachments::SavedSecret;
+use crate::sidecar_protocol::backups::StoredBackup;
+use crate::sidecar_protocol::client_settings::ClientSettings;
+
+/// What is known of a backup.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct BackupFacts {
+    /// Empty if it is not known.
+    pub etcd_version: String,
+    /// Bytes of the database.
+    pub size: u64,
+    pub has_authentication: bool,
+    pub is_encrypted: bool,
+    /// The Secrets that it includes.
+    pub secrets: Vec<SavedSecret>,
+    /// `None` if it has no readable spec, or the sidecar is of an earlier release.
+    pub clients: Option<ClientSettings>,
+}
+
+impl BackupFacts {
+    /// The backups of a cluster that matches this spec.
+    pub fn expected(spec: &ClusterSpec) -> Self {
+        let encryption = spec.backup.as_ref().and_then(|policy| policy.encryption.as_ref());
+        let includes_secrets = encryption.is_some_and(|it| it.include_secrets);
+        let is_saved = |secret: &SavedSecret| {
+            includes_secrets && (*secret != SavedSecret::Root || spec.auth.is_some())
+        };
+        let clients = ClientSettings::of(spec);
+        Self {
+            has_authentication: clients.has_password,
+            is_encrypted: encryption.is_some(),
+            secrets: SavedSecret::ALL.into_iter().filter(is_saved).collect(),
+            clients: Some(clients),
+            ..Self::default()
+        }
+    }
+
+    /// With what the list of backups says.
+    #[must_use]
+    pub fn with_listed(self, backup: &StoredBackup) -> Self {
+        Self {
+            etcd_version: backup.etcd_version.clone(),
+            size: backup.raw_size,
+            has_authentication: backup.auth_enabled,
+            ..self
+        }
+    }
+}

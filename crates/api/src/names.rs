@@ -1,0 +1,13 @@
+//! The names that the binaries must spell alike: of Kubernetes objects, labels, annotations, conditions, finalizers,
+//! ports and images.
+
+pub mod annotations;
+pub mod condition;
+pub mod finalizers;
+pub mod image;
+pub mod labels;
+pub mod objects;
+pub mod ports;
+
+/// The one field manager under which the operator applies objects.
+pub const FIELD_MANAGER: &str = "etcd-operator";

@@ -1,0 +1,29 @@
+//! The custom resources `Cluster`, `Backup` and `EtcdRestore`, with all fields of today's CRDs.
+//!
+//! `cluster.rs` joins a Cluster's `spec` and `status`. `rules` has what admission checks, and `crd` generates the CRDs.
+//! `kubectl explain` prints the documentation of each field, so it addresses the person who writes a manifest.
+
+#![allow(clippy::doc_markdown, reason = "kubectl explain prints the documentation as it is")]
+
+pub(crate) mod backup;
+#[cfg(feature = "crd")]
+pub(crate) mod cluster;
+#[cfg(feature = "crd")]
+pub mod crd;
+pub mod duration;
+pub(crate) mod etcd_restore;
+pub(crate) mod pinned_backup;
+pub mod quantity;
+#[cfg(feature = "crd")]
+pub(crate) mod rules;
+pub(crate) mod spec;
+pub(crate) mod status;
+
+/// API group.
+pub const GROUP: &str = "etcd.coreos.com";
+
+/// Version within [`GROUP`].
+pub const VERSION: &str = "v1beta1";
+
+/// Kind of the cluster resource.
+pub const CLUSTER_KIND: &str = "Cluster";

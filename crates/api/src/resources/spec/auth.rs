@@ -1,0 +1,37 @@
+//! Authentication: whether it is on, and the etcd user of the operator.
+
+use serde::{Deserialize, Serialize};
+
+#[cfg(feature = "crd")]
+use crate::resources::rules;
+
+/// Authentication in etcd, and the etcd user of the operator and the backup sidecar.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
+pub struct AuthPolicy {
+    /// True: the operator turns authentication on. Clients then need the certificate, or the user and password, in the
+    /// Secret CLUSTER-connection. A change from true to false turns it off. If unset, the operator does not change it.
+    ///
+    /// The clients' user is CLUSTER-client. After a restore under another name, it gets the roles of OLDNAME-client.
+    /// If the source had authentication but no such user, it gets no role. If the data already has a user of the new
+    /// name, that user loses the roles that the old one lacks, provided that this field is set within an hour of the
+    /// restore.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub enabled: Option<bool>,
+
+    /// Secret of type kubernetes.io/basic-auth with the name and password of etcd's user root. Not needed with
+    /// TLS.auto, whose certificates log in as root. With enabled, the operator creates a missing Secret, unless both
+    /// this field and restore.ifNoBackup are set. The default name is CLUSTER-root.
+    ///
+    /// An existing password is used, and the Secret outlives the cluster. Without TLS.auto, keep this field until
+    /// authentication is off. A restored etcd has the passwords of its backup, so the operator orders a backup once
+    /// etcd accepts a new password in the Secret that it logs in with. While backups are suspended, take one
+    /// yourself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(
+        feature = "crd",
+        schemars(length(max = 253), extend("x-kubernetes-validations" = rules::SECRET_NAME))
+    )]
+    pub root_secret: Option<String>,
+}

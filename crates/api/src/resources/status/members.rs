@@ -1,0 +1,114 @@
+//! The members and their pods, in a cluster's status.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use serde::{Deserialize, Serialize};
+
+/// Names of the members, by readiness. The format is that of the etcd operator of 2017.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
+pub struct MembersStatus {
+    /// Members that serve clients.
+    pub ready: Vec<String>,
+    /// Members that do not serve clients.
+    pub unready: Vec<String>,
+}
+
+/// One member.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
+pub struct MemberStatus {
+    /// Name of the member and of its pod.
+    pub name: String,
+
+    /// etcd's ID of the member, in hexadecimal as etcdctl prints it. Unset if etcd does not list the member.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id: Option<String>,
+
+    /// Leader, Follower, Learner (receives the data, does not vote yet), Unstarted (added to
+    /// etcd, never started), or Unknown when the member does not answer.
+    pub role: Role,
+
+    /// Healthy: serves clients. Unhealthy: does not, and message says why. Unknown: could not be contacted.
+    pub health: Health,
+
+    /// Why the member is not healthy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+
+    /// The last error of the member after it first served. If the member is healthy, the field since gives the time of
+    /// its recovery.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_error: Option<String>,
+
+    /// etcd version of the member, without v.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
+
+    /// Size of the member's database file, in bytes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub db_size_bytes: Option<i64>,
+
+    /// Bytes of that file that hold data; the rest is free, and defragmentation gives it back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub db_size_in_use_bytes: Option<i64>,
+
+    /// Number of Raft entries that the member is behind the leader, rounded to a power of two. Unset if it is fewer
+    /// than 1,024.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub raft_lag: Option<i64>,
+
+    /// Node on which the member's pod runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
+
+    /// Last IP address of the member's pod. If the pod is deleted by force, the operator checks at this address that
+    /// the member has stopped before its data counts as gone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub address: Option<String>,
+
+    /// When health last changed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub since: Option<Time>,
+}
+
+/// The role of a member in its cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
+pub enum Role {
+    /// Leads.
+    Leader,
+    /// Votes and follows.
+    Follower,
+    /// Receives the data, does not vote yet.
+    Learner,
+    /// Added to etcd, never started.
+    Unstarted,
+    /// Does not answer, or a role that a newer operator wrote.
+    #[serde(other)]
+    Unknown,
+}
+
+/// Whether a member serves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
+pub enum Health {
+    /// Serves.
+    Healthy,
+    /// Does not serve.
+    Unhealthy,
+    /// Could not be asked, or a word that a newer operator wrote.
+    #[serde(other)]
+    Unknown,
+}
+
+/// Pod settings with which members did not start.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
+pub struct FailedPods {
+    /// A hash of those settings in the spec.
+    pub policy: String,
+    /// Which member did not start, and why.
+    pub message: String,
+}

@@ -1,0 +1,29 @@
+//! What the backup sidecar reads and answers: its configuration file, the bodies of its HTTP routes, the JSON that its
+//! commands print, and the files that it attaches to backups.
+//!
+//! Fields are only added, never removed, so that the operator and the sidecar may be of different releases.
+
+pub mod attachments;
+pub(crate) mod backups;
+#[doc(hidden)]
+pub(crate) mod checks;
+#[doc(hidden)]
+pub(crate) mod client_settings;
+pub(crate) mod config;
+pub mod corruption;
+pub(crate) mod error;
+pub mod evidence;
+pub mod later_data;
+pub(crate) mod moments;
+pub(crate) mod orders;
+pub mod paths;
+#[doc(hidden)]
+pub mod provenance;
+#[doc(hidden)]
+pub(crate) mod report;
+pub(crate) mod selection;
+pub mod standalone;
+pub(crate) mod status;
+#[doc(hidden)]
+pub mod survey;
+pub mod users;

@@ -1,0 +1,154 @@
+//! What the operator's sidecar attaches to an encrypted backup, so that the Cluster can be rebuilt from the store.
+//!
+//! The version of etcd is not among the files, because the signed manifest has it.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::ByteString;
+use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+
+use crate::compat::spec::ClusterSpec;
+use crate::names::{labels, objects};
+
+/// The attachment with the Cluster's `spec`, as JSON.
+pub const SPEC: &str = "cluster/spec.json";
+
+/// The folder of the attachments that hold Secrets.
+pub const SECRETS: &str = "secrets";
+
+const USER: [&str; 2] = ["username", "password"];
+/// The successor is there only during a rotation. `ca.crt` has every CA that is trusted.
+const CA: [&str; 5] = ["ca.crt", "tls.crt", "tls.key", "next.crt", "next.key"];
+const CONNECTION: [&str; 8] =
+    ["endpoints", "ca.crt", "tls.crt", "tls.key", "gateway.crt", "gateway.key", USER[0], USER[1]];
+/// The entry of the JWT key may have a longer name than an attachment.
+const JWT_FILE: &str = "key";
+
+/// A Secret that `includeSecrets` saves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum SavedSecret {
+    /// The CA of clients and servers, with `TLS.auto`.
+    ClientCa,
+    /// The password of etcd's user root.
+    Root,
+    /// What applications connect with.
+    Connection,
+    /// The key that signs JSON Web Tokens.
+    Jwt,
+}
+
+impl SavedSecret {
+    /// All of them.
+    pub const ALL: [Self; 4] = [Self::ClientCa, Self::Root, Self::Connection, Self::Jwt];
+
+    /// The Secret's name. `None` if a cluster with this spec has no such Secret.
+    pub fn name(self, cluster: &str, spec: &ClusterSpec) -> Option<String> {
+        match self {
+            Self::ClientCa => spec.tls.as_ref()?.auto.as_ref().map(|_| objects::client_ca(cluster)),
+            Self::Root => {
+                let named = spec.auth.as_ref().and_then(|auth| auth.root_secret.clone());
+                Some(named.unwrap_or_else(|| objects::root_secret(cluster)))
+            }
+            Self::Connection => Some(objects::connection(cluster)),
+            Self::Jwt => Some(spec.etcd.as_ref()?.jwt.as_ref()?.key_secret.clone()),
+        }
+    }
+
+    /// The names of its attachments, such as `secrets/root/password`. A backup has those whose entries existed.
+    pub fn attachments(self) -> Vec<String> {
+        self.files().iter().map(|file| self.attachment(file)).collect()
+    }
+
+    /// The entries of the Secret, each with the name of its attachment.
+    pub fn entries(self, spec: &ClusterSpec) -> Vec<(String, String)> {
+        let jwt = spec.etcd.as_ref().and_then(|etcd| etcd.jwt.as_ref());
+        let entry = |file: &str| match jwt {
+            Some(jwt) if self == Self::Jwt => jwt.key().to_owned(),
+            _ => file.to_owned(),
+        };
+        self.files().iter().map(|file| (entry(file), self.attachment(file))).collect()
+    }
+
+    /// The Secret in the form in which a new cluster takes it over, without a namespace. `read` returns an attachment
+    /// by its name. `None` if the backup has nothing of this Secret.
+    pub fn rebuild(
+        self,
+        cluster: &str,
+        spec: &ClusterSpec,
+        read: impl Fn(&str) -> Option<Vec<u8>>,
+    ) -> Option<Secret> {
+        let name = self.name(cluster, spec)?;
+        let entries = self.entries(spec).into_iter();
+        let data: BTreeMap<_, _> =
+            entries.filter_map(|(entry, file)| Some((entry, ByteString(read(&file)?)))).collect();
+        let is_generated = match self {
+            Self::ClientCa | Self::Connection => true,
+            Self::Root => name == objects::root_secret(cluster),
+            Self::Jwt => false,
+        };
+        let type_ = if self == Self::Root { "kubernetes.io/basic-auth" } else { "Opaque" };
+        (!data.is_empty()).then(|| Secret {
+            metadata: ObjectMeta {
+                name: Some(name),
+                labels: is_generated.then(|| labels_of(cluster)),
+                ..ObjectMeta::default()
+            },
+            type_: Some(type_.to_owned()),
+            data: Some(data),
+            ..Secret::default()
+        })
+    }
+
+    fn files(self) -> &'static [&'static str] {
+        match self {
+            Self::ClientCa => &CA,
+            Self::Root => &USER,
+            Self::Connection => &CONNECTION,
+            Self::Jwt => &[JWT_FILE],
+        }
+    }
+
+    fn attachment(self, file: &str) -> String {
+        let folder = match self {
+            Self::ClientCa => "client-ca",
+            Self::Root => "root",
+            Self::Connection => "connection",
+            Self::Jwt => "jwt",
+        };
+        format!("{SECRETS}/{folder}/{file}")
+    }
+}
+
+/// The labels by which the next cluster of this name takes over a Secret that has no owner.
+pub fn labels_of(cluster: &str) -> BTreeMap<String, String> {
+    let mut all = labels::without_owner(labels::of_cluster(cluster, ""));
+    all.remove(labels::CLUSTER_UID);
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn secrets_get_the_names_and_entries_of_the_spec() {
+        let spec = json!({
+            "size": 3,
+            "auth": {"rootSecret": "admin"},
+            "etcd": {"jwt": {"keySecret": "tokens", "key": "signing.pem"}},
+        });
+        let spec: ClusterSpec = serde_json::from_value(spec).unwrap();
+        let read = |name: &str| name.ends_with("key").then(|| name.as_bytes().to_vec());
+        let [ca, root, connection, jwt] = SavedSecret::ALL.map(|it| it.rebuild("kv", &spec, read));
+        assert_eq!((ca, root), (None, None));
+        assert_eq!(SavedSecret::Root.name("kv", &spec).unwrap(), "admin");
+        assert_eq!(connection.unwrap().metadata.labels, Some(labels_of("kv")));
+        let jwt = jwt.unwrap();
+        assert_eq!((jwt.metadata.name.unwrap(), jwt.metadata.labels), ("tokens".into(), None));
+        assert_eq!(jwt.data.unwrap()["signing.pem"].0, b"secrets/jwt/key");
+    }
+}

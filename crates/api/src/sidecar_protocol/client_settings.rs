@@ -1,0 +1,33 @@
+//! What the spec that is attached to a backup demanded of clients. The sidecar sends this with the selected backup.
+
+use serde::{Deserialize, Serialize};
+
+use crate::resources::spec::ClusterSpec;
+use crate::resources::spec::tls::PlainClients;
+
+/// How a cluster serves its clients.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ClientSettings {
+    pub requires_tls: bool,
+    /// Whether the operator maintains a user and a password for them.
+    pub has_password: bool,
+}
+
+impl ClientSettings {
+    pub fn of(spec: &ClusterSpec) -> Self {
+        let plain_clients = spec.tls.as_ref().and_then(|tls| tls.plain_clients);
+        Self {
+            requires_tls: serves_tls(spec) && plain_clients != Some(PlainClients::Allow),
+            has_password: spec.auth.as_ref().is_some_and(|auth| auth.enabled == Some(true)),
+        }
+    }
+}
+
+/// `TLS.static` may have certificates only for peers.
+pub(crate) fn serves_tls(spec: &ClusterSpec) -> bool {
+    spec.tls.as_ref().is_some_and(|tls| {
+        let server = tls.static_tls.as_ref().and_then(|given| given.member.as_ref()?.server());
+        tls.auto.is_some() || server.is_some()
+    })
+}

@@ -1,0 +1,80 @@
+//! Where a Cluster's data came from, and what its user has chosen. The operator tells the sidecar, whose backups then
+//! record their ancestry.
+
+use serde::{Deserialize, Serialize};
+
+use super::config::SidecarConfig;
+
+/// The whole configuration file of a sidecar. The released struct cannot grow.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ConfigFile {
+    #[serde(flatten)]
+    pub config: SidecarConfig,
+    /// Absent from an operator of an earlier release. The sidecar reads it again for each backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub provenance: Option<Provenance>,
+}
+
+/// What the Cluster's status and annotations say now.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Provenance {
+    /// Only the first backup uses this, because a recovery replaces it in the status.
+    pub start: Start,
+    /// What that start says about the other clusters of the name.
+    pub others: Others,
+    /// The data of other clusters that was restored in place.
+    pub restored_in_place: Vec<Data>,
+    /// From the annotation `decline-data`.
+    pub declined: Vec<Data>,
+    /// Whether the annotation `ignore-later-data` names this cluster.
+    pub ignores_later_data: bool,
+    /// The ID of the cluster's first backup. Without it, a cluster with a new store would look like a new cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first_backup: Option<String>,
+}
+
+/// The data of one cluster up to a revision.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Data {
+    pub uid: String,
+    pub revision: u64,
+}
+
+/// How a cluster got its first data.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum Start {
+    Empty,
+    Restored {
+        source: Data,
+        /// The revision that the new cluster began with.
+        first_revision: u64,
+        /// The user has asked for this moment, and so gives up the source's later writes.
+        is_rollback: bool,
+    },
+    /// It continues on the volumes of this cluster.
+    TakenOver {
+        uid: String,
+    },
+    /// It has the data of a running etcd, which was at this revision. 0 if that is unknown.
+    Moved {
+        revision: u64,
+    },
+    #[default]
+    #[serde(other)]
+    Unknown,
+}
+
+/// What becomes of the stored data that a new cluster has not started from.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Others {
+    /// The user has chosen against it, for this very Cluster.
+    Declined,
+    /// The choice is in the spec, which may stay in Git. So it does not decline clusters that began with the same data.
+    DeclinedBySpec,
+    #[default]
+    #[serde(other)]
+    Undecided,
+}

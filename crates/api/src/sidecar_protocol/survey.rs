@@ -1,0 +1,57 @@
+//! What the stores hold under a cluster's name. `spec.restore.ifNoBackup` decides from this.
+
+use jiff::{SignedDuration, Timestamp};
+use serde::{Deserialize, Serialize};
+
+use super::selection::answer::Selection;
+
+/// A cluster counts as stopped after this much silence. An idle change log stores a piece every minute.
+pub const STOPPED_AFTER: SignedDuration = SignedDuration::from_mins(3);
+/// The change log goes on while the members stop after their last backup.
+pub const SHUTDOWN: SignedDuration = SignedDuration::from_mins(1);
+
+/// The answer of `GET /v1/survey/MOMENT`. There is none unless every store exists and was listed.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Survey {
+    /// The first store, then the copy.
+    pub stores: Vec<Holding>,
+    /// The clusters of the name that have left objects in any store.
+    pub clusters: Vec<Namesake>,
+    /// The data that a new cluster would get.
+    pub selection: Selection,
+    /// Whether the selected backup is encrypted.
+    pub is_encrypted: bool,
+    /// The names of its attachments.
+    pub attachments: Vec<String>,
+    /// Why no store has returned the spec that it holds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub spec_error: Option<String>,
+}
+
+/// What one store holds under the name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Holding {
+    /// No object at all.
+    Nothing,
+    /// Only objects that delete markers hide.
+    Hidden,
+    /// Objects of any kind.
+    Objects,
+}
+
+/// One of the clusters that have had the name.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Namesake {
+    /// Its UID.
+    pub uid: String,
+    /// The age of the last piece of its change log, by the clock of the store. `None` without a change log, or if the
+    /// cluster has ended with the backup of its deletion or hibernation.
+    pub silent_seconds: Option<i64>,
+    /// Whether it has ended with the backup of its deletion.
+    pub is_deleted: bool,
+    /// The time of its latest data, if no backup with a manifest leads there.
+    pub remains: Option<Timestamp>,
+}
