@@ -1,6 +1,12 @@
+use jiff::Timestamp;
 use proptest::prelude::*;
 
 use super::*;
+use crate::formats::{
+    cluster::EtcdId,
+    layout::BackupId,
+    log::{Mark, Position, Run, RunId, UsersChanged},
+};
 
 mod clock;
 mod log;
