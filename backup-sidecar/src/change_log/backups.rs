@@ -31,6 +31,7 @@ use crate::backup::attachments::Renewal;
 use crate::backup::job::{BackupJob, BackupOutcome, BackupRunner};
 use crate::backup::succession::{Review, needs_review};
 use crate::backup::{EtcdBackup, compare};
+use crate::clock::latch::Latch;
 use crate::clock::now;
 use crate::error::BackupError;
 use crate::retention::{delete_unwanted, with_store_time};
@@ -71,13 +72,13 @@ impl Backups {
         orders: mpsc::Receiver<String>,
         finish: &CancellationToken,
     ) -> Result<(), BackupError> {
-        let taken = CancellationToken::new();
-        let taking = self.take_all(orders, finish).inspect(|_| taken.cancel());
+        let taken = Latch::default();
+        let taking = self.take_all(orders, finish).inspect(|_| taken.mark_done());
         tokio::join!(Box::pin(taking), Box::pin(self.review_until(&taken))).0
     }
 
     /// Compares a new history with the earlier ones. What is left undone at the end is due at the next start.
-    async fn review_until(&self, taken: &CancellationToken) {
+    async fn review_until(&self, taken: &Latch) {
         let review = Review {
             store: &self.store,
             archive: &self.archive,
@@ -92,13 +93,13 @@ impl Backups {
                 tokio::select! {
                     biased;
                     () = self.review_due.notified() => {}
-                    () = taken.cancelled() => return,
+                    () = taken.wait() => return,
                 }
             }
         };
         tokio::select! {
             () = reviewing => {}
-            () = taken.cancelled().then(|()| sleep(REVIEW_AT_EXIT)) => {}
+            () = taken.wait().then(|()| sleep(REVIEW_AT_EXIT)) => {}
         }
     }
 

@@ -73,7 +73,7 @@ impl Scheduler {
         if has_other_plan {
             self.check_plan_now();
         }
-        self.shared.ready.cancel();
+        self.shared.ready.mark_done();
         self.store_failures = 0;
         if self.failures.clear(Work::List) && !self.failures.has(Work::Backup) {
             self.context.metrics.recovered();
@@ -129,7 +129,7 @@ impl Scheduler {
             let status = order_status(id, RequestState::Pending, message);
             self.shared.status.set_order(status, None);
         }
-        self.shared.ready.cancel();
+        self.shared.ready.mark_done();
     }
 
     /// Counts a failed attempt and publishes it.

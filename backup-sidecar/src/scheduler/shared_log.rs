@@ -4,13 +4,14 @@ use jiff::SignedDuration;
 use tokio_util::sync::CancellationToken;
 
 use crate::change_log::ChangeLog;
+use crate::clock::latch::Latch;
 
 /// The handle to the log that the scheduler and the API share.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SharedLog {
     writer: Option<(ChangeLog, SignedDuration)>,
     pub(crate) stop: CancellationToken,
-    pub(crate) ended: CancellationToken,
+    pub(crate) ended: Latch,
 }
 
 impl SharedLog {
@@ -39,7 +40,7 @@ impl SharedLog {
     pub(crate) async fn end(&self) {
         self.stop.cancel();
         if self.writer.is_some() {
-            self.ended.cancelled().await;
+            self.ended.wait().await;
         }
     }
 }

@@ -35,6 +35,7 @@ use super::timer::Timer;
 use crate::backup::job::BackupRunner;
 use crate::checks::{Checks, Subject};
 use crate::clock::Clock;
+use crate::clock::latch::Latch;
 use crate::cluster_archive::{ClusterArchive, Listing, both::CopyArchive};
 use crate::members::announced::Announced;
 use crate::metrics::Metrics;
@@ -77,8 +78,8 @@ pub(crate) struct SharedState {
     pub(crate) backups: watch::Sender<Vec<Arc<Backup>>>,
     /// The copy, if there is one.
     pub(crate) copy: Option<Arc<CopyArchive>>,
-    /// Cancelled once the backups are listed, or once that has failed and the status says why.
-    pub(crate) ready: CancellationToken,
+    /// Done once the backups are listed, or once that has failed and the status says why.
+    pub(crate) ready: Latch,
     /// The change log, if one is written.
     pub(crate) log: SharedLog,
     /// The etcd cluster that the operator has announced.
@@ -88,7 +89,7 @@ pub(crate) struct SharedState {
 impl SharedState {
     pub(crate) fn new(now: Timestamp) -> Self {
         let status = Arc::new(PublishedStatus::new(now));
-        let (ready, log) = (CancellationToken::new(), SharedLog::default());
+        let (ready, log) = (Latch::default(), SharedLog::default());
         Self {
             status,
             checks: Checks::default(),

@@ -51,7 +51,7 @@ async fn a_store_that_cannot_be_opened_is_reported_and_opened_later() {
     let answer = world.now().await;
     let Err(Refusal::Failed(problem)) = answer else { panic!("{answer:?}") };
     assert_eq!(problem.reason, "Unavailable");
-    assert!(world.shared.ready.is_cancelled(), "a dead store must not make it unready for ever");
+    assert!(world.shared.ready.is_done(), "a dead store must not make it unready for ever");
     assert_eq!(world.status().failing.unwrap().reason, "Unavailable");
     world.minutes(1).await;
     assert_eq!((world.attempts(), world.status().failing), (1, None));

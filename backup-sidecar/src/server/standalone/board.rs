@@ -11,13 +11,12 @@ use archive::attachments::Attached;
 use axum::response::Response;
 use prometheus_client::metrics::{family::Family, gauge::Gauge};
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
 
 use super::options::Options;
 use super::problems;
 use crate::change_log::LogStatus;
 use crate::checks::{Checks, Subject};
-use crate::clock::{Clock, now};
+use crate::clock::{Clock, latch::Latch, now};
 use crate::error::BackupError;
 use crate::metrics::{self, Metrics};
 use crate::scheduler::SharedState;
@@ -223,6 +222,6 @@ fn health(
 ) -> Health {
     let help = "With --standalone, 1 for each problem in the status, which the label reason names";
     registry.registry().register("problem", help, problems.clone());
-    let ready = CancellationToken::new();
+    let ready = Latch::default();
     Health { ready, metrics, registry: Arc::new(registry), clock: Clock::system() }
 }

@@ -10,13 +10,13 @@ use encryption::{AtRest, DecryptError, KeyLabel};
 use etcd::{ClusterId, KeyValue, Window};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
-use tokio_util::sync::CancellationToken;
 
 use super::board::Board;
 use super::options::Options;
 use crate::backup::EtcdBackup;
 use crate::backup::job::{BackupJob, BackupRunner};
 use crate::checks::Subject;
+use crate::clock::latch::Latch;
 use crate::error::BackupError;
 use crate::scheduler::{Command, SharedState};
 use crate::server::changed_files::ChangedFiles;
@@ -37,13 +37,13 @@ pub(super) async fn watch(
     options: &Options,
     board: &Board,
     shared: &SharedState,
-    checked: &CancellationToken,
+    first_success: &Latch,
     commands: mpsc::Sender<Command>,
 ) -> Infallible {
     let mut changes = ChangedFiles::default();
     let mut before = None;
     loop {
-        let commands = checked.is_cancelled().then_some(&commands);
+        let commands = first_success.is_done().then_some(&commands);
         let is_listed = !shared.status.current().unlisted;
         let files = changes.check(&options.attachments, shared, commands).await;
         let problem = files.problem().map(|problem| {

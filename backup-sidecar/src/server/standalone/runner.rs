@@ -17,6 +17,7 @@ use crate::backup::succession::needs_review;
 use crate::backup::{EtcdBackup, Owner};
 use crate::change_log::{State, is_superseded};
 use crate::checks::Subject;
+use crate::clock::latch::Latch;
 use crate::error::BackupError;
 
 /// A change log that fails delays a backup by this much at most.
@@ -32,8 +33,8 @@ pub(super) struct Runner {
     pub(super) cluster: ClusterId,
     pub(super) log: Option<State>,
     pub(super) board: Board,
-    /// Cancelled after the first success.
-    pub(super) checked: CancellationToken,
+    /// Done once a job of this session has stored a backup, or has found etcd unchanged.
+    pub(super) first_success: Latch,
     /// Wakes the survey of the earlier histories.
     pub(super) review_due: Arc<Notify>,
     pub(super) stop: CancellationToken,
@@ -55,7 +56,7 @@ impl BackupRunner for Runner {
             tracing::info!("cannot mark the archive: {error}");
         }
         let job = BackupJob { cluster: Some(self.cluster), ..job };
-        let is_first = !self.checked.is_cancelled();
+        let is_first = !self.first_success.is_done();
         let mut outcome = if is_first && self.log.as_ref().is_some_and(State::is_following) {
             self.backup.run_beside_new_log(store.clone(), job.clone(), progress.clone()).await?
         } else {
@@ -73,7 +74,7 @@ impl BackupRunner for Runner {
             self.review_due.notify_one();
         }
         self.board.report(Subject::Login, None);
-        self.checked.cancel();
+        self.first_success.mark_done();
         Ok(outcome)
     }
 }

@@ -22,7 +22,7 @@ use super::survey::Survey;
 use super::{crash_loop, files, setup, witness};
 use crate::backup::{EtcdBackup, Owner};
 use crate::change_log::{ChangeLog, Ending};
-use crate::clock::{Clock, now};
+use crate::clock::{Clock, latch::Latch, now};
 use crate::cluster_archive::ClusterArchive;
 use crate::members::cluster_info::ClusterInfoSource;
 use crate::scheduler::{Command, Scheduler, SharedLog, SharedState, Spread};
@@ -74,7 +74,7 @@ pub(super) async fn run(
     let mut writing = Box::pin(or_never(writing)).fuse();
     board.begin_session(archive.uid(), shared.clone(), registry, metrics.clone());
 
-    let checked = CancellationToken::new();
+    let first_success = Latch::default();
     let runner = Arc::new(Runner {
         backup,
         owner: options.owner(),
@@ -82,7 +82,7 @@ pub(super) async fn run(
         cluster: ClusterId(present.cluster),
         log: shared.log.writer().map(|log| log.state.clone()),
         board: board.clone(),
-        checked: checked.clone(),
+        first_success: first_success.clone(),
         review_due: survey.review_due.clone(),
         stop: stop.clone(),
     });
@@ -99,7 +99,7 @@ pub(super) async fn run(
     });
 
     let surveying = async {
-        checked.cancelled().await;
+        first_success.wait().await;
         survey.run().await;
     };
     let watching =
@@ -116,7 +116,7 @@ pub(super) async fn run(
         () = Box::pin(surveying) => Ending::Moved(archive, runner.cluster),
         never = Box::pin(crash_loop::watch(&shared, Clock::system())) => match never {},
         never = Box::pin(setup::watch(options, &shared)) => match never {},
-        never = Box::pin(files::watch(options, board, &shared, &checked, send)) => match never {},
+        never = Box::pin(files::watch(options, board, &shared, &first_success, send)) => match never {},
     };
     if matches!(ending, Ending::Moved(..)) && !survey.needs_retry {
         tracing::warn!(archive = %runner.archive, "etcd was restored or replaced");
@@ -126,7 +126,7 @@ pub(super) async fn run(
         () = end_log(&shared.log, &ending) => {}
         _ = &mut writing => {}
     }
-    if matches!(ending, Ending::Stopped) && checked.is_cancelled() {
+    if matches!(ending, Ending::Stopped) && first_success.is_done() {
         files::store_changes(&runner.backup, runner.cluster, &shared).await;
     }
     protecting.finish().await;
