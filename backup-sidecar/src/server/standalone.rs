@@ -9,20 +9,20 @@
 //! A session runs the same parts as the operator's sidecar. The archive is chosen as `follow` chooses it. Every call to
 //! etcd only reads.
 
-mod board;
+mod archive_choice;
 mod crash_loop;
 mod earlier;
+mod etcd_watch;
 mod files;
 mod options;
-mod place;
 mod policy;
 mod problems;
+mod reporter;
 mod routes;
 mod runner;
 mod session;
 mod setup;
 mod survey;
-mod witness;
 
 use std::time::Duration;
 
@@ -33,7 +33,7 @@ use tokio_util::sync::CancellationToken;
 use super::listener::{Server, listen};
 use crate::change_log::Ending;
 use crate::checks::Subject;
-use board::Board;
+use reporter::Board;
 
 pub(crate) use options::Options;
 pub(crate) use policy::read as read_policy;
@@ -62,7 +62,7 @@ pub(crate) async fn run(options: Options) -> anyhow::Result<()> {
 async fn protect(options: &Options, board: &Board, stop: &CancellationToken) -> anyhow::Result<()> {
     let mut in_use = None;
     loop {
-        let finding = Box::pin(place::find(options, board, in_use.as_ref()));
+        let finding = Box::pin(archive_choice::find(options, board, in_use.as_ref()));
         let Some(place) = stop.run_until_cancelled(finding).await else { return Ok(()) };
         let archive = place.archive.clone();
         tracing::info!(%archive, "protecting etcd");

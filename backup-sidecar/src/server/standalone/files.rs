@@ -11,8 +11,8 @@ use etcd::{ClusterId, KeyValue, Window};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
-use super::board::Board;
 use super::options::Options;
+use super::reporter::Board;
 use crate::backup::EtcdBackup;
 use crate::backup::job::{BackupJob, BackupRunner};
 use crate::checks::Subject;

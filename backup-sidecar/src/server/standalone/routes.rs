@@ -10,7 +10,7 @@ use axum::routing::get;
 use axum::{Extension, Router};
 use serde_json::Value;
 
-use super::board::Board;
+use super::reporter::Board;
 use crate::server::listener::Peer;
 
 pub(super) fn all(board: Board) -> Router {

@@ -10,8 +10,8 @@ use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::board::Board;
 use super::earlier;
+use super::reporter::Board;
 use crate::backup::job::{BackupJob, BackupOutcome, BackupRunner, Progress};
 use crate::backup::succession::needs_review;
 use crate::backup::{EtcdBackup, Owner};

@@ -14,12 +14,12 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use super::board::{Board, new_metrics};
+use super::archive_choice::Place;
 use super::options::Options;
-use super::place::Place;
+use super::reporter::{Board, new_metrics};
 use super::runner::Runner;
 use super::survey::Survey;
-use super::{crash_loop, files, setup, witness};
+use super::{crash_loop, etcd_watch, files, setup};
 use crate::backup::{EtcdBackup, Owner};
 use crate::change_log::{ChangeLog, Ending};
 use crate::clock::{Clock, latch::Latch, now};
@@ -103,7 +103,7 @@ pub(super) async fn run(
         survey.run().await;
     };
     let watching =
-        witness::until_replaced(&options.members, board, &shared, send.clone(), present, term);
+        etcd_watch::until_replaced(&options.members, board, &shared, send.clone(), present, term);
     let ending = tokio::select! {
         ending = &mut writing => ending,
         cluster = Box::pin(watching) => Ending::Moved(archive, cluster),

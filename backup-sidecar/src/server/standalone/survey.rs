@@ -15,10 +15,10 @@ use jiff::{SignedDuration, Timestamp};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
-use super::board::Board;
 use super::earlier::{Left, last_write};
 use super::files;
 use super::options::Options;
+use super::reporter::Board;
 use crate::backup::succession::Review;
 use crate::change_log::Locks;
 use crate::checks::Subject;

@@ -7,7 +7,7 @@ use etcd::{ClusterId, MemberId, Window};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
-use super::board::Board;
+use super::reporter::Board;
 use crate::backup::continuity::has_lost_majority;
 use crate::change_log::{Present, members::present};
 use crate::checks::Subject;

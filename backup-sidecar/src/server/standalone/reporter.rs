@@ -22,6 +22,9 @@ use crate::metrics::{self, Metrics};
 use crate::scheduler::SharedState;
 use crate::server::health::Health;
 
+/// The name by which `--log` filters select this module.
+const LOG_TARGET: &str = "etcd_backup_sidecar::server::standalone::board";
+
 /// Clones share their content.
 #[derive(Clone)]
 pub(super) struct Board(Arc<Mutex<Content>>);
@@ -118,7 +121,7 @@ impl Board {
                 .push_str("; the login comes from --user, or from the chart's value userSecret");
         }
         if self.checks().breaks(subject, &problem) {
-            tracing::warn!(reason = problem.reason, "{problem}");
+            tracing::warn!(target: LOG_TARGET, reason = problem.reason, "{problem}");
         }
     }
 

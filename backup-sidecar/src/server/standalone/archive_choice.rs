@@ -9,9 +9,9 @@ use archive::{
 };
 use tokio::time::{sleep, timeout};
 
-use super::board::Board;
+use super::etcd_watch;
 use super::options::Options;
-use super::witness;
+use super::reporter::Board;
 use crate::backup::compare;
 use crate::change_log::{Destination, Present};
 use crate::checks::Subject;
@@ -19,6 +19,8 @@ use crate::error::BackupError;
 use crate::members::source::ReachableMember;
 use crate::server::settings::opener;
 
+/// The name by which `--log` filters select this module.
+const LOG_TARGET: &str = "etcd_backup_sidecar::server::standalone::place";
 /// The pauses between attempts.
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
 const LONGEST_PAUSE: Duration = Duration::from_secs(10);
@@ -54,7 +56,7 @@ async fn attempt(
     board: &Board,
     in_use: Option<&ArchivePath>,
 ) -> Result<Place, BackupError> {
-    let member = witness::connect(&options.members, board).await?;
+    let member = etcd_watch::connect(&options.members, board).await?;
     let chosen = timeout(TIMEOUT, Box::pin(choose(options, &member, in_use))).await;
     let late = |_| Err(archive::Error::Timeout("listing the backups".into()).into());
     let chosen = chosen.unwrap_or_else(late);
@@ -74,7 +76,7 @@ async fn choose(
     let of_copy = Box::pin(choose_in_copy(options, &*store, member, in_use)).await;
     let begun = of_copy.as_ref().or(in_use);
     let destination = Destination::read(&owner, &*store, cluster, begun).await?;
-    let present = witness::read(member).await?;
+    let present = etcd_watch::read(member).await?;
     let mut archive = destination.archive(&owner, &present)?;
     // Only a new run could show that the stored log belongs to another history. A restore would apply it to new backups.
     if options.policy.change_log.is_none()
@@ -101,13 +103,14 @@ async fn choose_in_copy(
         let copy = open(options, url).await?;
         let destination =
             Destination::read(&owner, &copy, member.status.cluster_id, in_use).await?;
-        let present = witness::read(member).await?;
+        let present = etcd_watch::read(member).await?;
         Ok((destination.archive(&owner, &present)?, copy))
     });
     let late = |_| Err(archive::Error::Timeout("listing the copy".into()).into());
     let chosen = timeout(COPY_TIMEOUT, choosing).await.unwrap_or_else(late);
     let warn = |problem: &BackupError| {
         tracing::warn!(
+            target: LOG_TARGET,
             "choosing the archive without the copy: {problem}; if the first store has lost its backups, `latest` in the \
              copy may be a history that a restore has undone"
         );
