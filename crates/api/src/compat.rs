@@ -1,4 +1,4 @@
-//! What only programs written against earlier releases need. See docs/compatibility.md.
+//! What has been superseded, and stays for programs written against earlier releases. See docs/compatibility.md.
 
 #![allow(clippy::doc_markdown, reason = "kubectl explain prints the documentation as it is")]
 
@@ -8,6 +8,7 @@ pub(crate) mod cluster;
 pub(crate) mod proof;
 #[cfg(feature = "crd")]
 mod rules;
+mod saved_secret;
 pub(crate) mod spec;
 pub(crate) mod status;
 pub(crate) mod tls;

@@ -9,6 +9,8 @@ pub(crate) mod backup;
 #[cfg(feature = "crd")]
 pub(crate) mod cluster;
 #[cfg(feature = "crd")]
+mod cluster_definition;
+#[cfg(feature = "crd")]
 pub mod crd;
 pub mod duration;
 pub(crate) mod etcd_restore;

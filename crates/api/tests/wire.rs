@@ -146,8 +146,11 @@ fn the_released_cluster_differs_from_the_current_one_only_by_the_records() {
     };
     let mut expected = fields(json!(<Cluster as kube::CustomResourceExt>::crd()));
     expected.push("records".into());
-    expected.sort();
-    assert_eq!(fields(json!(api::crd::cluster())), expected);
+    // Today's status may gain fields, which the released type never does.
+    let installed = fields(json!(api::crd::cluster()));
+    for field in expected {
+        assert!(installed.contains(&field), "the CRD lacks status.{field}");
+    }
 }
 
 #[test]

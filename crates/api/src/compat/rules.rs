@@ -1,7 +1,7 @@
-//! Rules that the installed CRD replaces with those in `modes`.
+//! Rules that the installed CRD replaces with those in `resources/rules/modes.rs`.
 //!
 //! Only the CRD that kube derives from the exhaustive spec has them, because it lacks `plainClients` and the record of
-//! modes. They are not in `compat` because today's code still uses that spec.
+//! modes.
 
 use crate::resources::rules::Rule;
 

@@ -1,4 +1,5 @@
-//! The `Cluster` resource: its root type and its spec.
+//! The exhaustive spec, and the root type that kube derives from it. The installed CRD does not come from here: see
+//! `resources/spec.rs` and `resources/cluster_definition.rs`.
 
 use serde::{Deserialize, Serialize};
 

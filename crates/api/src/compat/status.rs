@@ -1,9 +1,4 @@
-//! The observed state of a cluster, written for the person on call.
-//!
-//! The operator writes all of it, by the status subresource. Some fields are more than a report and
-//! must outlive the operator: [`ClusterStatus::next_member`], [`ClusterStatus::served`],
-//! [`ClusterStatus::recoveries`], [`ClusterStatus::restore`], [`ClusterStatus::hibernation`], [`ClusterStatus::upgrade`],
-//! [`ClusterStatus::proven_pods`], [`ClusterStatus::failed_pods`] and [`ClusterStatus::highest_revision`].
+//! The exhaustive status, which lacks `records`. New fields go into `resources/status.rs`.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde::{Deserialize, Serialize};

@@ -140,7 +140,7 @@ fn secret(
         (false, true) => SecretSource::Backup,
         (false, false) => SecretSource::Nowhere,
     };
-    let name = kind.name(cluster, &spec.released()).filter(|_| is_saved || is_required)?;
+    let name = kind.name_in(cluster, spec).filter(|_| is_saved || is_required)?;
     Some(NeededSecret { name, kind: Some(kind), source, is_saved })
 }
 

@@ -1,16 +1,17 @@
-//! The root type. kube derives only one for each spec, so this one takes its names from that.
+//! The `Cluster` resource.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::Resource;
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Serialize, Serializer};
 
+use super::cluster_definition;
 use super::spec::ClusterSpec;
 use super::status::ClusterStatus;
 
 /// An etcd cluster.
 #[derive(Clone, Debug, PartialEq, Deserialize, Resource)]
-#[resource(inherit = crate::v1beta1::Cluster)]
+#[resource(inherit = cluster_definition::Cluster)]
 #[non_exhaustive]
 pub struct Cluster {
     /// Its name, labels and annotations.

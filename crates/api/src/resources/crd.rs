@@ -15,27 +15,12 @@ use serde_json::json;
 
 use super::backup::Backup;
 use super::etcd_restore::EtcdRestore;
-use super::rules;
-use super::spec::ClusterSpec;
-use super::status::ClusterStatus;
-use crate::compat::spec::Cluster;
-
-/// Makes kube generate the schema of today's spec and status, which the released root type lacks.
-#[derive(
-    Clone, Debug, serde::Serialize, serde::Deserialize, kube::CustomResource, schemars::JsonSchema,
-)]
-#[kube(group = "etcd.coreos.com", version = "v1beta1", kind = "Today", status = "ClusterStatus")]
-#[serde(transparent)]
-#[schemars(description = "The desired state of the cluster.")]
-struct TodaysSpec {
-    spec: ClusterSpec,
-}
+use super::{cluster_definition, rules};
 
 /// The definition of [`crate::cluster::Cluster`].
 pub fn cluster() -> CustomResourceDefinition {
-    let (mut crd, mut today) = (Cluster::crd(), Today::crd());
-    if let Some((root, today)) = root_of(&mut crd).zip(root_of(&mut today)) {
-        root.properties = today.properties.take();
+    let mut crd = cluster_definition::Cluster::crd();
+    if let Some(root) = root_of(&mut crd) {
         root.x_kubernetes_validations = Some(rules::cluster().map(ValidationRule::from).collect());
     }
     corrected(crd)

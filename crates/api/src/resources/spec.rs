@@ -1,4 +1,7 @@
 //! The spec of a `Cluster`.
+//!
+//! It keeps every field of the etcd operator of 2017 under its name and with its meaning, so manifests of that time
+//! apply unchanged.
 
 pub(crate) mod adopt;
 pub(crate) mod auth;

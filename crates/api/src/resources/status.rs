@@ -1,4 +1,4 @@
-//! The status of a cluster. It is also the operator's memory.
+//! The status of a `Cluster`. It reports to the person on call, and is also the operator's only memory.
 
 pub(crate) mod adoption;
 pub(crate) mod backup_service;

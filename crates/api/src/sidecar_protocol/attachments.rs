@@ -8,8 +8,8 @@ use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use crate::compat::spec::ClusterSpec;
 use crate::names::{labels, objects};
+use crate::resources::spec::ClusterSpec;
 
 /// The attachment with the Cluster's `spec`, as JSON.
 pub const SPEC: &str = "cluster/spec.json";
@@ -44,7 +44,8 @@ impl SavedSecret {
     pub const ALL: [Self; 4] = [Self::ClientCa, Self::Root, Self::Connection, Self::Jwt];
 
     /// The Secret's name. `None` if a cluster with this spec has no such Secret.
-    pub fn name(self, cluster: &str, spec: &ClusterSpec) -> Option<String> {
+    #[doc(hidden)]
+    pub fn name_in(self, cluster: &str, spec: &ClusterSpec) -> Option<String> {
         match self {
             Self::ClientCa => spec.tls.as_ref()?.auto.as_ref().map(|_| objects::client_ca(cluster)),
             Self::Root => {
@@ -62,7 +63,8 @@ impl SavedSecret {
     }
 
     /// The entries of the Secret, each with the name of its attachment.
-    pub fn entries(self, spec: &ClusterSpec) -> Vec<(String, String)> {
+    #[doc(hidden)]
+    pub fn entries_in(self, spec: &ClusterSpec) -> Vec<(String, String)> {
         let jwt = spec.etcd.as_ref().and_then(|etcd| etcd.jwt.as_ref());
         let entry = |file: &str| match jwt {
             Some(jwt) if self == Self::Jwt => jwt.key().to_owned(),
@@ -73,14 +75,15 @@ impl SavedSecret {
 
     /// The Secret in the form in which a new cluster takes it over, without a namespace. `read` returns an attachment
     /// by its name. `None` if the backup has nothing of this Secret.
-    pub fn rebuild(
+    #[doc(hidden)]
+    pub fn rebuild_for(
         self,
         cluster: &str,
         spec: &ClusterSpec,
         read: impl Fn(&str) -> Option<Vec<u8>>,
     ) -> Option<Secret> {
-        let name = self.name(cluster, spec)?;
-        let entries = self.entries(spec).into_iter();
+        let name = self.name_in(cluster, spec)?;
+        let entries = self.entries_in(spec).into_iter();
         let data: BTreeMap<_, _> =
             entries.filter_map(|(entry, file)| Some((entry, ByteString(read(&file)?)))).collect();
         let is_generated = match self {
@@ -141,7 +144,7 @@ mod tests {
             "auth": {"rootSecret": "admin"},
             "etcd": {"jwt": {"keySecret": "tokens", "key": "signing.pem"}},
         });
-        let spec: ClusterSpec = serde_json::from_value(spec).unwrap();
+        let spec: crate::v1beta1::ClusterSpec = serde_json::from_value(spec).unwrap();
         let read = |name: &str| name.ends_with("key").then(|| name.as_bytes().to_vec());
         let [ca, root, connection, jwt] = SavedSecret::ALL.map(|it| it.rebuild("kv", &spec, read));
         assert_eq!((ca, root), (None, None));
