@@ -6,7 +6,7 @@ mod args;
 mod choice;
 mod key_ring;
 mod manifests;
-mod namesakes;
+mod same_name;
 mod references;
 mod saved;
 mod silence;

@@ -42,7 +42,7 @@ mod review;
 mod sending;
 mod services;
 mod settle;
-mod surroundings;
+mod prerequisites;
 mod terminating;
 mod trail;
 mod unlistable;

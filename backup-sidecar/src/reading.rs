@@ -5,4 +5,3 @@ pub(crate) mod opened;
 pub(crate) mod plain;
 pub(crate) mod selection;
 pub(crate) mod usage;
-mod with_copy;

@@ -3,6 +3,8 @@
 //! The first store may hold newer data than the copy, so nothing is answered while it fails. A bucket that no longer
 //! exists holds nothing, and counts as empty. The copy is needed only for what the first store cannot supply.
 
+pub(crate) mod combined_store;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};

@@ -15,7 +15,7 @@ use encryption::Keys;
 
 use super::args::ExportArgs;
 use super::key_ring::{Flags, KeyRing};
-use super::namesakes::{NEVER_WRITTEN, Namesakes};
+use super::same_name::{NEVER_WRITTEN, Namesakes};
 use crate::flags::config;
 use crate::reading::moment::ChoiceArgs;
 use crate::reading::opened::with_keys;

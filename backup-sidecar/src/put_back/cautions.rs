@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::kubernetes::{CLAIMS, VOLUMES, text};
 use super::objects::Object;
 use super::services;
-use super::surroundings::Surroundings;
+use super::prerequisites::Surroundings;
 use crate::terminal::output::{self, counted};
 
 /// Warnings about each type. A deleted namespace can have thousands of objects.

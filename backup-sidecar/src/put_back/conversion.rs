@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::kubernetes::{DEFINITIONS, list, text};
 use super::live::unreadable;
 use super::objects::Object;
-use super::surroundings::Surroundings;
+use super::prerequisites::Surroundings;
 use super::unlistable::Suspects;
 
 const CONVERT: &str = "Use `get --for-apply`, and convert the manifest to a current version";

@@ -7,7 +7,7 @@ use encryption::{DecryptError, KeyLabel};
 
 use super::live::unreadable;
 use super::objects::Object;
-use super::surroundings::Surroundings;
+use super::prerequisites::Surroundings;
 use super::unlistable::Suspects;
 use crate::terminal::output;
 

@@ -17,7 +17,7 @@ use super::findings::{Collector, Findings};
 use super::kubernetes::{CLAIMS, DEFINITIONS, Id, Kubernetes, NAMESPACES, VOLUMES};
 use super::objects::{Object, Objects};
 use super::services::Addresses;
-use super::surroundings::Surroundings;
+use super::prerequisites::Surroundings;
 use super::terminating;
 use crate::reading::moment::blocking;
 use crate::terminal::output::{self, counted};

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::kubernetes::list;
 use super::live::unreadable;
 use super::objects::Object;
-use super::surroundings::Surroundings;
+use super::prerequisites::Surroundings;
 
 pub(super) struct Addresses {
     /// The keys that this command resets or deletes, so that they give up their addresses.

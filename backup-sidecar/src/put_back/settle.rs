@@ -15,7 +15,7 @@ use super::findings::{Collector, Findings};
 use super::kubernetes::{Id, Kubernetes};
 use super::live::READ_TIMEOUT;
 use super::objects::{Object, Objects};
-use super::surroundings::Surroundings;
+use super::prerequisites::Surroundings;
 use super::writing::Writer;
 use crate::terminal::output;
 use crate::terminal::progress::Bar;

@@ -13,7 +13,7 @@ use archive_reader::internal::{ScratchFolder, with_directions};
 use archive_reader::{Backup, FileOptions, FileSource, Reader, Scope, StoreSource};
 use encryption::Keys;
 
-use super::with_copy::add_copy;
+use crate::cluster_archive::both::combined_store::add_copy;
 use crate::flags::args::{ScopeArgs, SourceArgs, StoreArgs};
 use crate::flags::config;
 use crate::terminal::output;
