@@ -1,4 +1,4 @@
-//! The certificate authorities in their Secrets, and the certificates that they sign.
+//! The CAs in their Secrets, and the certificates that they sign.
 //!
 //! | Secret | in the namespace | signs for |
 //! |---|---|---|
@@ -16,12 +16,12 @@ use crate::certificates::secrets::{
     self, CURRENT, NEXT, OPAQUE, PairKeys, SecretStore, TLS, TRUSTED, pair, text,
 };
 use crate::certificates::x509::CertifiedKey;
-use crate::certificates::x509::ca::{AuthorityOptions, CertificateAuthority, OF_SIDECARS};
+use crate::certificates::x509::ca::{CaOptions, CertificateAuthority, OF_SIDECARS};
 use crate::certificates::x509::leaf::CertificateRequest;
 use crate::error::{CertificateError, Error};
 use crate::spec::store_access::Data;
 
-/// Reads the authority for sidecars. Creates or rotates it if that is due.
+/// Reads the CA for sidecars. Creates or rotates it if that is due.
 pub async fn of_sidecars(
     client: &Client,
     namespace: &str,
@@ -46,12 +46,12 @@ pub async fn of_sidecars(
     Ok(rotated)
 }
 
-/// Reads an authority of a cluster. Creates or rotates it if that is due. An authority that members trust is never
+/// Reads a CA of a cluster. Creates or rotates it if that is due. A CA that members trust is never
 /// created again: they would refuse all that the new one signs.
 pub async fn of_cluster(
     store: &SecretStore<'_>,
     name: &str,
-    options: &AuthorityOptions<'_>,
+    options: &CaOptions<'_>,
     has_members: bool,
     now: Timestamp,
 ) -> Result<CertificateAuthority, Error> {
@@ -80,7 +80,7 @@ fn lost(kind: &'static str, secret: &str) -> Error {
 pub async fn certificates(
     store: &SecretStore<'_>,
     name: &str,
-    authority: &CertificateAuthority,
+    ca: &CertificateAuthority,
     requests: &[(PairKeys, CertificateRequest)],
     life: SignedDuration,
     now: Timestamp,
@@ -89,14 +89,14 @@ pub async fn certificates(
     let mut pairs = Vec::new();
     for (keys, request) in requests {
         let stored = there.as_ref().and_then(|secret| pair(secret, *keys));
-        let is_met = |pair: &CertifiedKey| request.is_met_by(pair, &authority.current, now);
+        let is_met = |pair: &CertifiedKey| request.is_met_by(pair, &ca.current, now);
         let pair = match stored.filter(is_met) {
             Some(pair) => pair,
-            None => request.sign_for(life, &authority.current, now)?,
+            None => request.sign_for(life, &ca.current, now)?,
         };
         pairs.push((*keys, pair));
     }
-    let wanted = secrets::data(&authority.trusted, pairs.iter().map(|(keys, pair)| (*keys, pair)));
+    let wanted = secrets::data(&ca.trusted, pairs.iter().map(|(keys, pair)| (*keys, pair)));
     match there {
         Some(there) if contains(&there, &wanted) => Ok(there),
         there => store.write(name, TLS, wanted, there.as_ref()).await,
@@ -109,9 +109,9 @@ fn contains(secret: &Secret, wanted: &Data) -> bool {
     wanted.iter().all(|(key, value)| data.and_then(|data| data.get(key)) == Some(value))
 }
 
-fn data(authority: &CertificateAuthority) -> Data {
-    let next = authority.next.as_ref().map(|next| (NEXT, next));
-    secrets::data(&authority.trusted, [(CURRENT, &authority.current)].into_iter().chain(next))
+fn data(ca: &CertificateAuthority) -> Data {
+    let next = ca.next.as_ref().map(|next| (NEXT, next));
+    secrets::data(&ca.trusted, [(CURRENT, &ca.current)].into_iter().chain(next))
 }
 
 /// A successor that is missing or cannot be read is made again.

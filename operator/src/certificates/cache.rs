@@ -52,8 +52,8 @@ pub struct Certificates {
     pub problems: Vec<CertificateProblem>,
     /// A sentence for the user, for example that a certificate ends soon.
     pub notice: Option<String>,
-    /// Authorities that have to sign now, and that some members do not trust yet.
-    pub next_authorities: Vec<String>,
+    /// CAs that have to sign now, and that some members do not trust yet.
+    pub next_cas: Vec<String>,
     /// etcd's users while the operator manages its authentication.
     pub users: Option<EtcdUsers>,
     /// Whether the operator's certificate names etcd's user root.
@@ -182,7 +182,7 @@ impl LastRead {
         } else if !is_of_user {
             Pace::now().stretch(REREAD).min(settings.validity.leaf / 10)
         } else if freshness == ReadFrom::Fresh {
-            // A pod may be created next. Its annotation says which authorities the Secrets hold at that moment.
+            // A pod may be created next. Its annotation says which CAs the Secrets hold at that moment.
             REREAD_WITH_PROBLEM
         } else {
             Pace::now().stretch(REREAD_OF_USER)
@@ -209,7 +209,7 @@ fn has_own_problem(problems: &[CertificateProblem]) -> bool {
 
 /// The certificates to work with. What cannot be used now does not replace what was used before.
 fn certificates(loaded: &LoadedSecrets, last: Option<&LastRead>) -> Certificates {
-    let LoadedSecrets { tls, own, user, problems, notice, next_authorities, .. } = loaded;
+    let LoadedSecrets { tls, own, user, problems, notice, next_cas, .. } = loaded;
     let concerns_members = problems.iter().any(|problem| problem.concerns_members);
     let previous = last.and_then(|last| last.certificates.connections.clone());
     // Members run on with their certificates of before, so their addresses are still those.
@@ -218,7 +218,7 @@ fn certificates(loaded: &LoadedSecrets, last: Option<&LastRead>) -> Certificates
         None => loaded.client_scheme(),
     };
     // Open connections are kept unless something has changed. After a problem the same certificate may work, since
-    // members may trust its authority by now.
+    // members may trust its CA by now.
     let same = last.filter(|last| last.own == *own && last.user == *user);
     let same =
         same.filter(|last| loaded.is_starting || !has_own_problem(&last.certificates.problems));
@@ -247,8 +247,7 @@ fn certificates(loaded: &LoadedSecrets, last: Option<&LastRead>) -> Certificates
         Some(last) if concerns_members => last.certificates.tls.clone(),
         _ => tls.clone(),
     };
-    let (problems, notice, next_authorities) =
-        (problems.clone(), notice.clone(), next_authorities.clone());
+    let (problems, notice, next_cas) = (problems.clone(), notice.clone(), next_cas.clone());
     let users = loaded.users.clone();
     let is_root = own.as_ref().is_some_and(check::is_of_root);
     Certificates {
@@ -257,7 +256,7 @@ fn certificates(loaded: &LoadedSecrets, last: Option<&LastRead>) -> Certificates
         old_members,
         problems,
         notice,
-        next_authorities,
+        next_cas,
         users,
         is_root,
         user_fingerprint: loaded.user_fingerprint.clone(),
@@ -282,7 +281,7 @@ impl CertificateCache {
     #[cfg(test)]
     pub fn for_tests() -> Self {
         let year = SignedDuration::from_hours(365 * 24);
-        Self::new("cluster.local".into(), Validity { leaf: year, authority: year * 10 })
+        Self::new("cluster.local".into(), Validity { leaf: year, ca: year * 10 })
     }
 
     /// As [`ensure`].

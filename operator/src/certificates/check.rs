@@ -34,7 +34,7 @@ pub struct RefusedCertificate {
 /// Whether key and certificates can be read, and fit.
 pub fn readable(content: &SecretContent) -> Result<etcd::Tls, RefusedCertificate> {
     let own = (content.certificate.as_bytes(), content.key.expose().as_bytes());
-    etcd::Tls::from_pem(content.authorities.as_bytes(), Some(own))
+    etcd::Tls::from_pem(content.ca_bundle.as_bytes(), Some(own))
         .map_err(|error| refused(content, &error.to_string(), false))
 }
 
@@ -51,27 +51,27 @@ pub fn common_name(content: &SecretContent) -> Option<String> {
     (!name.is_empty()).then(|| name.to_owned())
 }
 
-/// Whether a program with the authorities of `trusts` accepts the certificate at this time.
+/// Whether a program with the CAs of `trusts` accepts the certificate at this time.
 pub fn accepted(
     content: &SecretContent,
     trusts: &SecretContent,
     shown: CertificateUse<'_>,
     now: Timestamp,
 ) -> Result<(), RefusedCertificate> {
-    let outcome = verified(&content.certificate, &trusts.authorities, shown, now);
+    let outcome = verified(&content.certificate, &trusts.ca_bundle, shown, now);
     outcome.map_err(|error| explained(content, trusts, shown, &error))?;
-    let links = chain::links(&content.certificate, &trusts.authorities);
-    let has_ended = |link: &&chain::ParsedCertificate| link.is_authority && link.until < now;
-    let Some(authority) = links.iter().find(has_ended) else { return Ok(()) };
-    let ended = authority.until.strftime("%Y-%m-%d");
-    let (bundle, secret) = (trusts.keys.authorities, &trusts.secret);
+    let links = chain::links(&content.certificate, &trusts.ca_bundle);
+    let has_ended = |link: &&chain::ParsedCertificate| link.is_ca && link.until < now;
+    let Some(ca) = links.iter().find(has_ended) else { return Ok(()) };
+    let ended = ca.until.strftime("%Y-%m-%d");
+    let (bundle, secret) = (trusts.keys.ca_bundle, &trusts.secret);
     let why = format!("its CA, in {bundle} of Secret {secret}, expired on {ended}");
     Err(refused(content, &why, false))
 }
 
 fn verified(
     chain: &str,
-    authorities: &str,
+    ca_bundle: &str,
     shown: CertificateUse<'_>,
     now: Timestamp,
 ) -> Result<(), rustls::Error> {
@@ -80,10 +80,10 @@ fn verified(
         return match shown {
             // Names are in an extension, and version 1 has none.
             CertificateUse::As(_) => Err(CertificateError::NotValidForName.into()),
-            CertificateUse::ByClient => verified_v1(chain, authorities, now).map_err(Into::into),
+            CertificateUse::ByClient => verified_v1(chain, ca_bundle, now).map_err(Into::into),
         };
     }
-    let trusted = trust::Bundle::new(certificates(authorities))?;
+    let trusted = trust::Bundle::new(certificates(ca_bundle))?;
     let seconds = u64::try_from(now.as_second()).unwrap_or_default();
     let at = UnixTime::since_unix_epoch(std::time::Duration::from_secs(seconds));
     match shown {
@@ -98,9 +98,9 @@ fn verified(
 }
 
 /// etcd accepts a client certificate of X.509 version 1, which webpki cannot read. This only predicts etcd's answer.
-fn verified_v1(chain: &str, authorities: &str, now: Timestamp) -> Result<(), CertificateError> {
-    let (chain, authorities) = (certificates(chain), certificates(authorities));
-    let (links, trusted) = (parsed(&chain), parsed(&authorities));
+fn verified_v1(chain: &str, ca_bundle: &str, now: Timestamp) -> Result<(), CertificateError> {
+    let (chain, ca_bundle) = (certificates(chain), certificates(ca_bundle));
+    let (links, trusted) = (parsed(&chain), parsed(&ca_bundle));
     let mut next = links.first();
     // Certificates may have signed each other, so no more are followed than there are.
     for _ in &links {
@@ -185,10 +185,7 @@ fn explained(
             CertificateUse::ByClient => "it is not valid for this name".to_owned(),
         },
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-            format!(
-                "{} of Secret {} does not contain its CA",
-                trusts.keys.authorities, trusts.secret
-            )
+            format!("{} of Secret {} does not contain its CA", trusts.keys.ca_bundle, trusts.secret)
         }
         CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
             match shown {
@@ -228,9 +225,9 @@ mod tests {
         assert_eq!(check(V1_CA, 2026), Ok(()));
         assert_eq!(check(V1_CA, 2019), Err(CertificateError::NotValidYet.into()));
         assert_eq!(check(V1_CA, 2121), Err(CertificateError::Expired.into()));
-        let mut namesake = rcgen::CertificateParams::default();
-        namesake.distinguished_name.push(rcgen::DnType::CommonName, "ca");
-        let namesake = namesake.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap();
-        assert_eq!(check(&namesake.pem(), 2026), Err(CertificateError::UnknownIssuer.into()));
+        let mut same_name = rcgen::CertificateParams::default();
+        same_name.distinguished_name.push(rcgen::DnType::CommonName, "ca");
+        let same_name = same_name.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap();
+        assert_eq!(check(&same_name.pem(), 2026), Err(CertificateError::UnknownIssuer.into()));
     }
 }

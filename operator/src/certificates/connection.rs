@@ -159,7 +159,7 @@ mod tests {
 
     async fn ensure(
         server: &FakeApiServer,
-        authority: &str,
+        ca: &str,
         needs_user: bool,
     ) -> (Option<User>, Option<CertificateProblem>) {
         let cluster: Cluster = serde_json::from_value(json!({
@@ -171,7 +171,7 @@ mod tests {
         let cluster = &validate(&cluster);
         let store = SecretStore::new(&client, cluster);
         let reach = &UrlScheme { encrypted: true, domain: None };
-        let certificates = [(TRUSTED.to_owned(), ByteString(authority.into()))];
+        let certificates = [(TRUSTED.to_owned(), ByteString(ca.into()))];
         let certificates = Some(certificates.into());
         let secret = ConnectionSecret::read(store, cluster, false).await.unwrap();
         secret.write(reach, certificates, needs_user).await.unwrap()
@@ -185,10 +185,10 @@ mod tests {
     #[tokio::test]
     async fn the_secret_follows_a_renewal_and_is_not_written_without_a_change() {
         let server = FakeApiServer::default();
-        for (authority, writes) in [("first", 1), ("first", 0), ("second", 1)] {
-            assert_eq!(ensure(&server, authority, false).await, (None, None));
-            assert_eq!(server.changes().len(), writes, "{authority}");
-            assert_eq!(value(&server, TRUSTED), authority);
+        for (ca, writes) in [("first", 1), ("first", 0), ("second", 1)] {
+            assert_eq!(ensure(&server, ca, false).await, (None, None));
+            assert_eq!(server.changes().len(), writes, "{ca}");
+            assert_eq!(value(&server, TRUSTED), ca);
         }
         assert_eq!(value(&server, ENDPOINTS), "https://orders-client.shop.svc:2379");
     }

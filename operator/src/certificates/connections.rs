@@ -59,7 +59,7 @@ impl Answer {
 pub struct EtcdConnections {
     /// The members' URLs for clients.
     pub reach: UrlScheme,
-    /// The operator's certificate, and the authorities that it trusts.
+    /// The operator's certificate, and the CAs that it trusts.
     pub tls: Option<Tls>,
     /// The operator's user. A certificate may name it instead.
     pub user: Option<User>,
@@ -256,7 +256,7 @@ mod tests {
 
     use super::*;
     use crate::certificates::x509::leaf::{CertificateRequest, Purpose};
-    use crate::certificates::x509::tests::new_authority;
+    use crate::certificates::x509::tests::new_ca;
     use crate::clock;
 
     /// etcd writes each login to its log, and a cluster at rest must not write.
@@ -302,10 +302,10 @@ mod tests {
     #[ignore = "needs etcd"]
     async fn over_tls_it_signs_in_where_its_certificate_is_nobody_s_on_real_etcd() {
         let (now, folder) = (clock::now(), tempfile::tempdir().unwrap());
-        let authority = new_authority("orders", now);
+        let ca = new_ca("orders", now);
         let sign = |common_name: &str, purpose| {
             let (common_name, names) = (common_name.to_owned(), vec!["orders".to_owned()]);
-            CertificateRequest { common_name, names, purpose }.sign(&authority, now).unwrap()
+            CertificateRequest { common_name, names, purpose }.sign(&ca, now).unwrap()
         };
         let file = |name: &str, text: &str| {
             let path = folder.path().join(name);
@@ -313,20 +313,21 @@ mod tests {
             path.display().to_string()
         };
         let server = sign("server", Purpose::Server);
-        let ca = file("ca.crt", &authority.certificate);
+        let ca_file = file("ca.crt", &ca.certificate);
         let (certificate, key) =
             (file("server.crt", &server.certificate), file("server.key", server.key.expose()));
         let mut place = Place::new("quince-0");
         place.client_url = place.client_url.replace("http://", "https://");
         let initial = format!("{}={}", place.name, place.peer_url);
-        let flags = ["--initial-cluster", &initial, "--client-cert-auth", "--trusted-ca-file", &ca];
+        let flags =
+            ["--initial-cluster", &initial, "--client-cert-auth", "--trusted-ca-file", &ca_file];
         let flags = [&flags[..], &["--cert-file", &certificate, "--key-file", &key]].concat();
         let _process = Process::start(Version::V3_6, &place, folder.path(), &flags);
 
         let access = |name: &str, user: Option<User>| {
             let pair = sign(name, Purpose::Client);
             let pair = (pair.certificate.as_bytes(), pair.key.expose().as_bytes());
-            let tls = etcd::Tls::from_pem(authority.certificate.as_bytes(), Some(pair)).unwrap();
+            let tls = etcd::Tls::from_pem(ca.certificate.as_bytes(), Some(pair)).unwrap();
             EtcdConnections::new(UrlScheme { encrypted: true, domain: None }, Some(tls), user)
         };
         let address = place.client_url.trim_start_matches("https://");
@@ -339,7 +340,7 @@ mod tests {
         let (certificate, key) =
             (file("root.crt", &pair.certificate), file("root.key", pair.key.expose()));
         for words in ["user add root:secret", "user grant-role root root", "auth enable"] {
-            let mut all = vec!["--cacert", &ca, "--cert", &certificate, "--key", &key];
+            let mut all = vec!["--cacert", &ca_file, "--cert", &certificate, "--key", &key];
             all.push("--insecure-skip-tls-verify");
             all.extend(words.split(' '));
             Version::V3_6.etcdctl(&place.client_url, &all);

@@ -1,6 +1,6 @@
 //! Certificates that the operator makes: `TLS: {auto: {}}`.
 //!
-//! Each cluster has two authorities, since etcd accepts every certificate that a trusted authority has signed. One
+//! Each cluster has two CAs, since etcd accepts every certificate that a trusted CA has signed. One
 //! signs for the traffic between members, so that no client can pass for a member. The other signs for the traffic
 //! between members and clients. All members share a certificate: a new member needs no new one, and a renewal is one
 //! write.
@@ -21,12 +21,12 @@ use crate::certificates::secrets::{
     CURRENT, GATEWAY, PairKeys, SecretContent, SecretStore, TRUSTED, pair, text,
 };
 use crate::certificates::x509::CertifiedKey;
-use crate::certificates::x509::ca::{AuthorityOptions, CertificateAuthority, TrustedBy};
+use crate::certificates::x509::ca::{CaOptions, CertificateAuthority, TrustedBy};
 use crate::certificates::x509::leaf::{CertificateRequest, Purpose};
 use crate::certificates::{authorities, x509};
 use crate::error::Error;
 use crate::k8s::is_refused;
-use crate::spec::tls::{CLIENT_PAIR, CUSTOMARY, TlsSecret, TlsSettings};
+use crate::spec::tls::{CLIENT_PAIR, STANDARD_KEYS, TlsSecret, TlsSettings};
 use crate::spec::{ValidatedCluster, certificate_names};
 
 /// etcd takes the common name of a client's certificate for its user.
@@ -37,8 +37,8 @@ const ROOT: &str = "root";
 pub struct Validity {
     /// Certificates of members and clients.
     pub leaf: SignedDuration,
-    /// Authorities.
-    pub authority: SignedDuration,
+    /// CAs.
+    pub ca: SignedDuration,
 }
 
 /// Issues the certificates of one cluster.
@@ -68,7 +68,7 @@ pub struct IssuedCertificates {
     /// A sentence for the user.
     pub notice: Option<String>,
     /// Successors that have to sign now, and that some members do not trust yet.
-    pub next_authorities: Vec<String>,
+    pub next_cas: Vec<String>,
 }
 
 /// What pods are made with. It depends on names alone, not on the Secrets' content.
@@ -106,7 +106,7 @@ impl CertificateIssuer<'_> {
 
     /// Issues certificates that are missing or due.
     pub async fn ensure(&self, now: Timestamp) -> Result<IssuedCertificates, Error> {
-        // Both, before one fails: a missing authority does not keep the other from renewing certificates.
+        // Both, before one fails: a missing CA does not keep the other from renewing certificates.
         let (peers, clients) = (self.for_peers(now).await, self.for_clients(now).await);
         let (peers, (clients, own, issued)) = (peers?, clients?);
         let (of_clients, not_issued) =
@@ -114,55 +114,55 @@ impl CertificateIssuer<'_> {
         let trusts = format!("{},{}", peers.annotation(), clients.annotation());
         let tls = TlsSettings { trusts: Some(trusts), ..settings(self.cluster) };
         let awaited = [peers.awaited(now)?, clients.awaited(now)?];
-        let next_authorities: Vec<String> = awaited.into_iter().flatten().collect();
-        let notice = (!next_authorities.is_empty()).then(|| {
+        let next_cas: Vec<String> = awaited.into_iter().flatten().collect();
+        let notice = (!next_cas.is_empty()).then(|| {
             "a new CA has to start signing soon, and members that started before it was created do not trust it yet: \
              they are recreated one at a time, as long as all members are healthy and no upgrade has failed"
                 .to_owned()
         });
         let notice = notice.or(not_issued);
-        Ok(IssuedCertificates { tls, own, clients: of_clients, notice, next_authorities })
+        Ok(IssuedCertificates { tls, own, clients: of_clients, notice, next_cas })
     }
 
     /// The traffic between members.
     async fn for_peers(&self, now: Timestamp) -> Result<CertificateAuthority, Error> {
         let name = &self.cluster.name;
-        let authority = self.authority(&objects::peer_ca(&name.name), "peers", now).await?;
+        let ca = self.ca(&objects::peer_ca(&name.name), "peers", now).await?;
         let requests = self.of_member(certificate_names::of_members(name, self.domain), &name.name);
-        self.certificates(&objects::peer_tls(&name.name), &authority, &requests, now).await?;
-        Ok(authority)
+        self.certificates(&objects::peer_tls(&name.name), &ca, &requests, now).await?;
+        Ok(ca)
     }
 
-    /// The traffic between members and clients: the authority, the operator's certificate, and the clients' or why it
+    /// The traffic between members and clients: the CA, the operator's certificate, and the clients' or why it
     /// could not be written.
     async fn for_clients(
         &self,
         now: Timestamp,
     ) -> Result<(CertificateAuthority, SecretContent, Result<Secret, String>), Error> {
         let name = &self.cluster.name;
-        let authority = self.authority(&objects::client_ca(&name.name), "clients", now).await?;
+        let ca = self.ca(&objects::client_ca(&name.name), "clients", now).await?;
         let others = &self.cluster.service.names;
         // etcd's JSON API forwards requests with the member's client certificate. If that named a user, a request
         // without a token would have that user's rights.
         let server = self.of_member(certificate_names::of_servers(name, self.domain, others), "");
-        self.certificates(&objects::server_tls(&name.name), &authority, &server, now).await?;
+        self.certificates(&objects::server_tls(&name.name), &ca, &server, now).await?;
         let root = [(CURRENT, request(ROOT, Vec::new(), Purpose::Client))];
         let operator_tls = objects::operator_tls(&name.name);
-        let secret = self.certificates(&operator_tls, &authority, &root, now).await?;
+        let secret = self.certificates(&operator_tls, &ca, &root, now).await?;
         let own = content(&operator_tls, &secret).ok_or(Error::Conflict { what: "a Secret" })?;
         let user = objects::client_user(&name.name);
         // With authentication on, etcd's JSON API refuses every certificate that has a common name.
         let user = [(CURRENT, user.as_str()), (GATEWAY, "")];
         let user = user.map(|(keys, name)| (keys, request(name, Vec::new(), Purpose::Client)));
         let client_tls = objects::client_tls(&name.name);
-        let of_clients = match self.certificates(&client_tls, &authority, &user, now).await {
+        let of_clients = match self.certificates(&client_tls, &ca, &user, now).await {
             // Members start without it.
             Err(error) if matches!(error, Error::Clash { .. }) || is_refused(&error) => {
                 Err(error.message())
             }
             issued => Ok(issued?),
         };
-        Ok((authority, own, of_clients))
+        Ok((ca, own, of_clients))
     }
 
     /// A member's two certificates: for its listeners, and for its own connections. The second has no names, since etcd
@@ -173,15 +173,15 @@ impl CertificateIssuer<'_> {
         [(CURRENT, server), ((certificate, key), request(user, Vec::new(), Purpose::Client))]
     }
 
-    async fn authority(
+    async fn ca(
         &self,
         secret: &str,
         of: &str,
         now: Timestamp,
     ) -> Result<CertificateAuthority, Error> {
-        let options = AuthorityOptions {
+        let options = CaOptions {
             name: &common_name(self.cluster, of),
-            life: self.validity.authority,
+            life: self.validity.ca,
             trusted_by: TrustedBy::Members(self.trusts),
         };
         authorities::of_cluster(&self.store, secret, &options, self.has_members, now).await
@@ -190,12 +190,12 @@ impl CertificateIssuer<'_> {
     async fn certificates(
         &self,
         secret: &str,
-        authority: &CertificateAuthority,
+        ca: &CertificateAuthority,
         requests: &[(PairKeys, CertificateRequest)],
         now: Timestamp,
     ) -> Result<Secret, Error> {
         let life = self.validity.leaf;
-        authorities::certificates(&self.store, secret, authority, requests, life, now).await
+        authorities::certificates(&self.store, secret, ca, requests, life, now).await
     }
 }
 
@@ -203,7 +203,7 @@ fn request(common_name: &str, names: Vec<String>, purpose: Purpose) -> Certifica
     CertificateRequest { common_name: common_name.to_owned(), names, purpose }
 }
 
-/// The common name of a cluster's authority. It may have 64 characters.
+/// The common name of a cluster's CA. It may have 64 characters.
 fn common_name(cluster: &ValidatedCluster, of: &str) -> String {
     let name = &cluster.name;
     format!("etcd {of} of {}/{}", name.namespace, name.name).chars().take(64).collect()
@@ -211,6 +211,12 @@ fn common_name(cluster: &ValidatedCluster, of: &str) -> String {
 
 fn content(name: &str, secret: &Secret) -> Option<SecretContent> {
     let CertifiedKey { certificate, key } = pair(secret, CURRENT)?;
-    let authorities = text(secret, TRUSTED)?;
-    Some(SecretContent { secret: name.to_owned(), keys: CUSTOMARY, authorities, certificate, key })
+    let ca_bundle = text(secret, TRUSTED)?;
+    Some(SecretContent {
+        secret: name.to_owned(),
+        keys: STANDARD_KEYS,
+        ca_bundle,
+        certificate,
+        key,
+    })
 }

@@ -55,8 +55,8 @@ pub struct LoadedSecrets {
     pub problems: Vec<CertificateProblem>,
     /// A sentence for the user.
     pub notice: Option<String>,
-    /// Authorities that have to sign now, and that some members do not trust yet.
-    pub next_authorities: Vec<String>,
+    /// CAs that have to sign now, and that some members do not trust yet.
+    pub next_cas: Vec<String>,
     /// The user's server certificate, as etcd's JSON API uses it.
     pub gateway: Option<Gateway>,
     /// Whether some members are still plain, so that nothing may depend on the certificates.
@@ -191,7 +191,7 @@ impl SecretLoader<'_> {
         let UserCertificates { tls, own, gateway, problem, own_problem, notice } =
             user::read(wanted, &store, &check).await?;
         let problems: Vec<_> = problem.into_iter().chain(own_problem).collect();
-        let trusted = own.as_ref().filter(|_| problems.is_empty()).map(|own| &own.authorities);
+        let trusted = own.as_ref().filter(|_| problems.is_empty()).map(|own| &own.ca_bundle);
         let trusted = trusted.map(|pem| (TRUSTED.to_owned(), ByteString(pem.clone().into_bytes())));
         let for_clients = if tls.clients.encrypted {
             trusted.map(|trusted| [trusted].into())
@@ -228,11 +228,10 @@ impl SecretLoader<'_> {
         }
         match issuer.ensure(now).await {
             Ok(certificates) => {
-                let IssuedCertificates { tls, own, clients, notice, next_authorities } =
-                    certificates;
+                let IssuedCertificates { tls, own, clients, notice, next_cas } = certificates;
                 let (own, for_clients) = (Some(own), clients.and_then(|secret| secret.data));
                 let none = LoadedSecrets::default();
-                Ok(LoadedSecrets { tls, own, for_clients, notice, next_authorities, ..none })
+                Ok(LoadedSecrets { tls, own, for_clients, notice, next_cas, ..none })
             }
             Err(error) if is_lasting(&error) => {
                 let problem = CertificateProblem::missing(error.message());
@@ -245,7 +244,7 @@ impl SecretLoader<'_> {
         }
     }
 
-    /// What the pods of the members say of the authorities that they trust.
+    /// What the pods of the members say of the CAs that they trust.
     fn trusts(&self) -> Vec<String> {
         let pods = self.caches.pods.of_cluster(&self.validated.name);
         // A pod that is being deleted may stay for as long as its node does not answer.
@@ -255,7 +254,7 @@ impl SecretLoader<'_> {
             .collect()
     }
 
-    /// Whether a member runs, or can return on its volume. Otherwise no member trusts the authorities any more.
+    /// Whether a member runs, or can return on its volume. Otherwise no member trusts the CAs any more.
     fn has_members(&self, trusts: &[String]) -> bool {
         let (namespace, uid) = (&self.validated.name.namespace, &self.validated.uid);
         let has_volumes =

@@ -1,4 +1,4 @@
-//! Names and authorities that the running members have known since their start. etcd reads both only then.
+//! Names and CAs that the running members have known since their start. etcd reads both only then.
 
 use std::collections::BTreeSet;
 
@@ -24,7 +24,7 @@ pub struct MemberTrust {
     pub domain: Option<String>,
     /// Whether its peer URL is plain, so that no certificate has to cover its name.
     pub has_plain_url: bool,
-    /// The trusted authorities, as [`annotation`] writes them. `None` if etcd has restarted since, and may have read
+    /// The trusted CAs, as [`annotation`] writes them. `None` if etcd has restarted since, and may have read
     /// others.
     pub trusts: Option<BTreeSet<String>>,
 }
@@ -59,17 +59,17 @@ pub fn annotation(peer: Option<&SecretContent>, server: Option<&SecretContent>) 
     let both = [(CertificateRole::Peer, peer), (CertificateRole::Server, server)].into_iter();
     let both = both.filter_map(|(role, content)| Some((role, content?)));
     let each = both.flat_map(|(role, content)| {
-        chain::each(&content.authorities).filter_map(move |one| entry(role, one))
+        chain::each(&content.ca_bundle).filter_map(move |one| entry(role, one))
     });
     each.collect::<Vec<_>>().join(",")
 }
 
 impl MemberTrust {
     /// The certificates of a bundle that the member trusts.
-    pub fn trusted(&self, role: CertificateRole, authorities: &str) -> String {
-        let Some(trusts) = &self.trusts else { return authorities.to_owned() };
+    pub fn trusted(&self, role: CertificateRole, ca_bundle: &str) -> String {
+        let Some(trusts) = &self.trusts else { return ca_bundle.to_owned() };
         let is_trusted = |one: &&str| entry(role, one).is_some_and(|entry| trusts.contains(&entry));
-        chain::each(authorities).filter(is_trusted).flat_map(|one| [one, "\n"]).collect()
+        chain::each(ca_bundle).filter(is_trusted).flat_map(|one| [one, "\n"]).collect()
     }
 }
 

@@ -7,9 +7,9 @@
 //! spec.auth       ─────────────┘──> CertificateProblem  for the conditions TLSReady and AuthReady
 //! ```
 //!
-//! With `auto` the operator makes two authorities for each cluster, and renews the certificates that they sign. With
+//! With `auto` the operator makes two CAs for each cluster, and renews the certificates that they sign. With
 //! `static` it checks the user's Secrets, and starts no member while they cannot be used. Members read renewed
-//! certificates without a restart, but not new authorities.
+//! certificates without a restart, but not new CAs.
 //!
 //! [`cache::ensure`] does all this for one cluster, and writes the Secret with which applications connect
 //! ([`connection`]). Backup sidecars have certificates of their own, see [`sidecar_secrets`]. Only [`secrets`] calls the

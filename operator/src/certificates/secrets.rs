@@ -29,7 +29,7 @@ pub const TRUSTED: &str = "ca.crt";
 pub const CURRENT: PairKeys = ("tls.crt", "tls.key");
 /// Keys of the certificate for clients of etcd's JSON API.
 pub const GATEWAY: PairKeys = ("gateway.crt", "gateway.key");
-/// Keys of an authority's successor.
+/// Keys of a CA's successor.
 pub const NEXT: PairKeys = ("next.crt", "next.key");
 /// The type that Kubernetes gives to a Secret with a certificate.
 pub const TLS: &str = "kubernetes.io/tls";
@@ -41,15 +41,15 @@ pub const OPAQUE: &str = "Opaque";
 /// Names of the keys of a certificate and its private key.
 pub type PairKeys = (&'static str, &'static str);
 
-/// A certificate with its private key, and the authorities that its holder trusts.
+/// A certificate with its private key, and the CAs that its holder trusts.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SecretContent {
     /// Name of the Secret.
     pub secret: String,
     /// Names of its keys.
     pub keys: SecretKeys,
-    /// Certificates of the trusted authorities, as PEM.
-    pub authorities: String,
+    /// Certificates of the trusted CAs, as PEM.
+    pub ca_bundle: String,
     /// The certificate and its intermediates, as PEM.
     pub certificate: String,
     /// The private key, as PEM.
@@ -62,7 +62,7 @@ impl SecretContent {
     pub fn find(name: &str, secret: &Secret, role: CertificateRole) -> Result<Self, String> {
         let has = |key: &str| secret.data.as_ref().is_some_and(|data| data.contains_key(key));
         let missing = |keys: &SecretKeys| {
-            let all = [keys.authorities, keys.certificate, keys.key];
+            let all = [keys.ca_bundle, keys.certificate, keys.key];
             all.into_iter().filter(|key| !has(key)).collect::<Vec<_>>()
         };
         let families = role.families();
@@ -74,7 +74,7 @@ impl SecretContent {
                 Ok(Self {
                     secret: name.to_owned(),
                     keys,
-                    authorities: read(keys.authorities),
+                    ca_bundle: read(keys.ca_bundle),
                     certificate: read(keys.certificate),
                     key: Redacted::new(read(keys.key)),
                 })
@@ -86,7 +86,7 @@ impl SecretContent {
                 let [late, ..] = families;
                 Err(format!(
                     "Secret {name} has no certificate under a known key: it needs {}, {} and {}",
-                    late.certificate, late.key, late.authorities
+                    late.certificate, late.key, late.ca_bundle
                 ))
             }
         }

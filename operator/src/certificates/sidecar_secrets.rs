@@ -30,7 +30,7 @@ use crate::spec::{ValidatedCluster, store_access};
 /// The operator's certificate for calls to a sidecar.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ClientCertificate {
-    /// Certificates of the authorities that may sign the sidecar's certificate.
+    /// Certificates of the CAs that may sign the sidecar's certificate.
     pub trusted: String,
     /// The operator's certificate with its key.
     pub own: CertifiedKey,
@@ -76,32 +76,32 @@ impl<'a> SidecarSecrets<'a> {
         if let Some(key) = &backup.key {
             more.push(format!(" {:?}", self.keys(key).await?));
         }
-        let authority = authorities::of_sidecars(self.client, operators, now).await?;
+        let operator_ca = authorities::of_sidecars(self.client, operators, now).await?;
         // The hash is an annotation. Without a key that only the operator has, a short password could be guessed from it.
-        let key = authority.current.key.expose();
+        let key = operator_ca.current.key.expose();
         let is_given = credentials.is_some() || ca.is_some() || !more.is_empty();
         let version =
             is_given.then(|| hash(&format!("{key} {data:?} {trusted:?}{}", more.concat())));
         let access = StoreAccess { version, credentials, ca, copy };
         let name = &self.cluster.name.name;
         let server = server_certificate(self.cluster);
-        self.certificate(&authority, &objects::backup_server_tls(name), server, now).await?;
+        self.certificate(&operator_ca, &objects::backup_server_tls(name), server, now).await?;
         let (client, secret) = (client_certificate(self.cluster), objects::backup_client_tls(name));
-        let own = self.certificate(&authority, &secret, client, now).await?;
-        let identity = ClientCertificate { trusted: authority.trusted, own };
+        let own = self.certificate(&operator_ca, &secret, client, now).await?;
+        let identity = ClientCertificate { trusted: operator_ca.trusted, own };
         Ok(ReadySecrets { identity, access })
     }
 
     /// Writes the certificate of the restore server if it is missing or due.
     pub async fn ensure_reader(&self, operators: &str, now: Timestamp) -> Result<(), Error> {
-        let authority = authorities::of_sidecars(self.client, operators, now).await?;
+        let operator_ca = authorities::of_sidecars(self.client, operators, now).await?;
         let name = &self.cluster.name;
         let host = objects::restore_reader_host(&name.name, &name.namespace);
         let common_name = objects::restore_reader(&name.name);
         let request =
             CertificateRequest { common_name, names: vec![host], purpose: Purpose::Server };
         let secret = objects::restore_reader_tls(&name.name);
-        self.certificate(&authority, &secret, request, now).await.map(drop)
+        self.certificate(&operator_ca, &secret, request, now).await.map(drop)
     }
 
     /// Deletes the certificate of the restore server.
@@ -135,14 +135,14 @@ impl<'a> SidecarSecrets<'a> {
 
     async fn certificate(
         &self,
-        authority: &CertificateAuthority,
+        operator_ca: &CertificateAuthority,
         name: &str,
         request: CertificateRequest,
         now: Timestamp,
     ) -> Result<CertifiedKey, Error> {
         let requests = [(CURRENT, request)];
         let secret =
-            authorities::certificates(&self.store, name, authority, &requests, LIFE, now).await?;
+            authorities::certificates(&self.store, name, operator_ca, &requests, LIFE, now).await?;
         pair(&secret, CURRENT).ok_or(Error::Conflict { what: "writing a certificate" })
     }
 
@@ -170,7 +170,7 @@ impl<'a> SidecarSecrets<'a> {
         Ok((Some(keys), used))
     }
 
-    /// Finds the certificate authorities of the store: their key, and its value.
+    /// Finds the CAs of the store: their key, and its value.
     async fn ca(
         &self,
         source: Option<&CaSource>,

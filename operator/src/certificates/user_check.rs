@@ -97,14 +97,14 @@ impl CertificateCheck<'_> {
         Ok(UrlScheme { encrypted: true, domain })
     }
 
-    /// The URLs of members for clients, and what is wrong with the authorities that the operator trusts.
+    /// The URLs of members for clients, and what is wrong with the CAs that the operator trusts.
     fn servers(
         &self,
         server: &SecretContent,
         own: Option<&SecretContent>,
     ) -> Result<(UrlScheme, Option<CertificateProblem>), RefusedCertificate> {
         readable(server)?;
-        // Without `operatorSecret`, the authorities that members trust have to do.
+        // Without `operatorSecret`, the CAs that members trust have to do.
         match (self.reach(server, own.unwrap_or(server)), own) {
             (Err(why), Some(own)) if !why.is_name => {
                 let reach = self.reach(server, server).map_err(|_| why)?;
@@ -124,7 +124,7 @@ impl CertificateCheck<'_> {
         self.is_trusted(own, server, CertificateRole::Server)
     }
 
-    /// Whether the members that run accept a certificate. They still trust the authorities of their start.
+    /// Whether the members that run accept a certificate. They still trust the CAs of their start.
     fn is_trusted(
         &self,
         shown: &SecretContent,
@@ -132,8 +132,8 @@ impl CertificateCheck<'_> {
         role: CertificateRole,
     ) -> Result<(), RefusedCertificate> {
         let refuses = |one: &&MemberTrust| {
-            let authorities = one.trusted(role, &by.authorities);
-            let then = SecretContent { authorities, ..by.clone() };
+            let ca_bundle = one.trusted(role, &by.ca_bundle);
+            let then = SecretContent { ca_bundle, ..by.clone() };
             accepted(shown, &then, CertificateUse::ByClient, self.now).is_err()
         };
         let all: Vec<&str> = self.started.iter().filter(refuses).map(|one| &*one.name).collect();
@@ -148,7 +148,7 @@ impl CertificateCheck<'_> {
             all.join(", "),
             shown.keys.certificate,
             shown.secret,
-            by.keys.authorities,
+            by.keys.ca_bundle,
             by.secret,
         );
         Err(RefusedCertificate { message, is_name: false })
@@ -186,7 +186,7 @@ impl CertificateCheck<'_> {
         needed.iter().try_for_each(|host| accepted(shown, to, CertificateUse::As(host), self.now))
     }
 
-    /// A reminder of the certificate or authority that ends first, if it ends soon.
+    /// A reminder of the certificate or CA that ends first, if it ends soon.
     fn ending(
         &self,
         peer: Option<&SecretContent>,
@@ -196,10 +196,10 @@ impl CertificateCheck<'_> {
         let checked_by = [(peer, peer), (server, own.or(server)), (own, server.or(own))];
         let ends = checked_by.into_iter().filter_map(|(shown, by)| {
             let (shown, by) = shown.zip(by)?;
-            Some((chain::ending(&shown.certificate, &by.authorities, self.now)?, shown))
+            Some((chain::ending(&shown.certificate, &by.ca_bundle, self.now)?, shown))
         });
         let (link, one) = ends.min_by_key(|(link, _)| link.until)?;
-        let (whose, remedy) = if link.is_authority {
+        let (whose, remedy) = if link.is_ca {
             ("the CA of ", "rotate the CA before then; see docs/tls.md")
         } else {
             ("", "put a new one into the same Secret before then")
@@ -236,11 +236,11 @@ fn settings(
     }
 }
 
-/// The members' certificate is right, and the operator does not trust its authority.
+/// The members' certificate is right, and the operator does not trust its CA.
 fn distrust(own: &SecretContent, server: &SecretContent) -> CertificateProblem {
     let message = format!(
         "the operator does not trust the members' certificate in Secret {}: {} of Secret {} lacks its CA; add it",
-        server.secret, own.keys.authorities, own.secret
+        server.secret, own.keys.ca_bundle, own.secret
     );
     CertificateProblem::unusable(message).of_operator()
 }

@@ -82,10 +82,10 @@ impl EtcdState {
             };
             (number, MemberAnswer { client, status })
         };
-        let (doubted, others): (Vec<_>, Vec<_>) =
+        let (on_away_nodes, others): (Vec<_>, Vec<_>) =
             asked.into_iter().partition(|it| away.contains(&it.0));
-        let (doubted, others): (Vec<_>, Vec<_>) =
-            (doubted.into_iter().map(ask).collect(), others.into_iter().map(ask).collect());
+        let (on_away_nodes, others): (Vec<_>, Vec<_>) =
+            (on_away_nodes.into_iter().map(ask).collect(), others.into_iter().map(ask).collect());
         let first = async {
             let answers: BTreeMap<u32, MemberAnswer> = join_all(others).await.into_iter().collect();
             let list = read_list(&answers, pods, known).await;
@@ -95,9 +95,9 @@ impl EtcdState {
             }
             (answers, list)
         };
-        let ((mut answers, mut list), doubted) = tokio::join!(first, join_all(doubted));
-        let has_more = doubted.iter().any(|(_, answer)| answer.status.is_ok());
-        answers.extend(doubted);
+        let ((mut answers, mut list), on_away_nodes) = tokio::join!(first, join_all(on_away_nodes));
+        let has_more = on_away_nodes.iter().any(|(_, answer)| answer.status.is_ok());
+        answers.extend(on_away_nodes);
         if has_more && !has_quorum.is_cancelled() {
             list = read_list(&answers, pods, known).await;
         }

@@ -145,8 +145,7 @@ pub async fn read(
         history.maintenance.add_to(databases, spec::auto_compaction(&cluster.spec), now);
     let member_pods = member_pods(caches, &name, &pods, &claims, &nodes, &etcd);
     let member_pods = history.crash_loops.date(&pods, member_pods, now);
-    let revisions =
-        revisions::rollout(&pods, &image_pulls, &nodes, &etcd, &certificates.next_authorities);
+    let revisions = revisions::rollout(&pods, &image_pulls, &nodes, &etcd, &certificates.next_cas);
     // A lost status is replaced by what the running pods show.
     let lowest = || revisions.values().map(|revision| revision.image.version.clone()).min();
     let observed = Observed {

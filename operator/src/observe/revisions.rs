@@ -26,13 +26,13 @@ use crate::resources::certificates::ANY_PEER_BEFORE_3_7;
 const CROWDED: &str = "anti-affinity rules";
 
 /// The revisions of the members, by number, without members whose image has no known version. Pods
-/// that do not trust one of the `next_authorities` are to be recreated.
+/// that do not trust one of the `next_cas` are to be recreated.
 pub fn rollout(
     pods: &BTreeMap<u32, Arc<Pod>>,
     pull_pods: &BTreeMap<u32, Arc<Pod>>,
     nodes: &Nodes,
     etcd: &EtcdState,
-    next_authorities: &[String],
+    next_cas: &[String],
 ) -> BTreeMap<u32, MemberRevision> {
     let index = leader_index(etcd);
     let have_left_3_5 = have_left_3_5(pods);
@@ -48,7 +48,7 @@ pub fn rollout(
             change: image_change(pod).map(|change| since_its_node_is_back(change, pod, nodes)),
             pull: pull_pods.get(&number).and_then(|pull_pod| read_pull(pull_pod, pod)),
             template: pod.annotations().get(annotations::POLICY).cloned(),
-            must_recreate: have_left_3_5 && is_of_3_5(pod) || !trusts(pod, next_authorities),
+            must_recreate: have_left_3_5 && is_of_3_5(pod) || !trusts(pod, next_cas),
             unschedulable: unschedulable(pod),
             failure: start_failure(pod),
         };
@@ -65,11 +65,11 @@ fn have_left_3_5(pods: &BTreeMap<u32, Arc<Pod>>) -> bool {
     lowest.is_some_and(|lowest| lowest >= (3, 6))
 }
 
-/// Whether the pod trusts all next certificate authorities. etcd reads the ones that it trusts only
+/// Whether the pod trusts all next CAs. etcd reads the ones that it trusts only
 /// when it starts.
-fn trusts(pod: &Pod, next_authorities: &[String]) -> bool {
+fn trusts(pod: &Pod, next_cas: &[String]) -> bool {
     let trusted = pod.annotations().get(annotations::TRUSTS).map_or("", String::as_str);
-    next_authorities.iter().all(|next| trusted.split(',').any(|one| one == next))
+    next_cas.iter().all(|next| trusted.split(',').any(|one| one == next))
 }
 
 fn is_of_3_5(pod: &Pod) -> bool {
@@ -335,10 +335,9 @@ mod tests {
             Arc::new(serde_json::from_value::<Pod>(pod).unwrap())
         };
         let pods: BTreeMap<u32, _> = (0..).zip([pod("a,b"), pod("a,b,c")]).collect();
-        let policies = |next_authorities: &[String]| {
+        let policies = |next_cas: &[String]| {
             let nodes = Nodes::of(&[] as &[Node]);
-            let all =
-                rollout(&pods, &BTreeMap::new(), &nodes, &EtcdState::default(), next_authorities);
+            let all = rollout(&pods, &BTreeMap::new(), &nodes, &EtcdState::default(), next_cas);
             all.into_values().map(|revision| revision.must_recreate).collect::<Vec<_>>()
         };
         assert_eq!(policies(&[]), [false, false]);

@@ -93,11 +93,11 @@ impl ClusterState {
         // While a pod that is as the spec says does not run, members that may recover keep their
         // pods: perhaps no node can run what the spec says. That does not apply to the last good
         // template, with which all members ran.
-        let is_doubtful =
+        let may_be_unrunnable =
             policy == wanted && self.pods.values().any(|pod| pods::is_down_by(pod, policy));
         for (number, pod) in &self.pods {
             let has_volume = self.claims.contains_key(number);
-            let may_recreate = !is_doubtful || crate::k8s::containers::never_ran(pod);
+            let may_recreate = !may_be_unrunnable || crate::k8s::containers::never_ran(pod);
             // While new pods are not created from the spec, a pod that was ready is kept: its own
             // template may have solved the problem.
             let stays = policy != wanted && containers::was_ready(pod);

@@ -63,7 +63,7 @@ impl Config {
             cluster_domain: cluster_domain(&args.cluster_domain),
             lives: Validity {
                 leaf: life("--tls-certificate-life", &args.tls_certificate_life)?,
-                authority: life("--tls-authority-life", &args.tls_authority_life)?,
+                ca: life("--tls-authority-life", &args.tls_authority_life)?,
             },
             backup: backup_flags::check(args)?,
             concurrent_drills: args.concurrent_drills.get(),

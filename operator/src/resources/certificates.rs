@@ -1,14 +1,14 @@
 //! Certificates in a member's pod: the Secrets as volumes, and the arguments of etcd and the init container `guard`.
 //!
 //! The kubelet updates the files when the Secrets change. etcd reads its certificate again for each connection, so a
-//! renewed one needs no restart. It reads the trusted authorities only when it starts.
+//! renewed one needs no restart. It reads the trusted CAs only when it starts.
 
 use k8s_openapi::api::core::v1::{KeyToPath, SecretVolumeSource, Volume, VolumeMount};
 use planner::version::Version;
 
 use crate::resources::mounts::mount;
 use crate::spec::ValidatedCluster;
-use crate::spec::tls::{CLIENT_PAIR, CUSTOMARY, TlsSecret};
+use crate::spec::tls::{CLIENT_PAIR, STANDARD_KEYS, TlsSecret};
 
 const PEER_VOLUME: &str = "member-peer-tls";
 const PEER_MOUNT: &str = "/etc/etcdtls/member/peer-tls";
@@ -49,9 +49,9 @@ pub fn etcd_env(cluster: &ValidatedCluster) -> Option<(&'static str, &'static st
 fn flags(prefix: &str, folder: &str, secret: &TlsSecret) -> Vec<String> {
     let file = |flag: &str, name: &str| format!("--{prefix}{flag}={folder}/{name}");
     let mut args = vec![
-        file("cert-file", CUSTOMARY.certificate),
-        file("key-file", CUSTOMARY.key),
-        file("trusted-ca-file", CUSTOMARY.authorities),
+        file("cert-file", STANDARD_KEYS.certificate),
+        file("key-file", STANDARD_KEYS.key),
+        file("trusted-ca-file", STANDARD_KEYS.ca_bundle),
     ];
     if secret.has_client_pair {
         let [certificate, key] = CLIENT_PAIR;
@@ -63,10 +63,13 @@ fn flags(prefix: &str, folder: &str, secret: &TlsSecret) -> Vec<String> {
 /// Arguments of the init container `guard` for its requests to other members.
 pub fn guard_args(cluster: &ValidatedCluster) -> Vec<String> {
     let Some(peer) = &cluster.tls.peer else { return Vec::new() };
-    let [certificate, key] =
-        if peer.has_client_pair { CLIENT_PAIR } else { [CUSTOMARY.certificate, CUSTOMARY.key] };
+    let [certificate, key] = if peer.has_client_pair {
+        CLIENT_PAIR
+    } else {
+        [STANDARD_KEYS.certificate, STANDARD_KEYS.key]
+    };
     let file = |flag: &str, name: &str| format!("--{flag}={PEER_MOUNT}/{name}");
-    vec![file("cacert", CUSTOMARY.authorities), file("cert", certificate), file("key", key)]
+    vec![file("cacert", STANDARD_KEYS.ca_bundle), file("cert", certificate), file("key", key)]
 }
 
 /// etcd's volume mounts for certificates.

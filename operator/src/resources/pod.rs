@@ -100,7 +100,7 @@ const EARLIER_NAMES: [(&str, &str); 4] = [
 pub fn template(cluster: &ValidatedCluster, init_image: &str) -> String {
     let meta = (&cluster.pod.labels, &cluster.pod.annotations);
     let policy = format!("{} {meta:?}", template_hash(&cluster.pod, &cluster.etcd));
-    // The trusted authorities change without the user, and a waiting pod reads them when it starts. The client
+    // The trusted CAs change without the user, and a waiting pod reads them when it starts. The client
     // certificate and the user are only for the sidecar.
     let tls = TlsSettings { trusts: None, client: None, user: None, ..cluster.tls.clone() };
     let mut words = format!(" {tls:?}");

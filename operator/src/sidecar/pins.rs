@@ -123,14 +123,14 @@ mod tests {
 
     #[tokio::test]
     async fn a_backup_is_pinned_if_it_is_still_the_same() {
-        let authorities = CertificateAuthority::first(&OF_SIDECARS, clock::now()).unwrap();
+        let ca = CertificateAuthority::first(&OF_SIDECARS, clock::now()).unwrap();
         let manifest = |RawQuery(query): RawQuery| async move {
             assert_eq!(query.as_deref(), Some("uid=u-7"));
             "{\"format\":1}"
         };
         let routes = Router::new().route("/v1/backups/b-2/manifest", get(manifest));
-        let (address, _server) = sidecar(&authorities, routes).await;
-        let server = client(address, &authorities);
+        let (address, _server) = sidecar(&ca, routes).await;
+        let server = client(address, &ca);
         assert_eq!(pin(&server, &backup(DIGEST)).await, Ok(()));
         let other = pin(&server, &backup("ab")).await.unwrap_err();
         assert!(other.contains("was replaced by another one"), "{other}");

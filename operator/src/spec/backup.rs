@@ -23,7 +23,7 @@ pub struct ValidatedBackup {
     pub store: String,
     /// Where the store's credentials are.
     pub credentials: Credentials,
-    /// Where the certificates of the store's certificate authority are, if the store has its own.
+    /// Where the certificates of the store's CA are, if the store has its own.
     pub ca: Option<CaSource>,
     /// The keys of the Secrets with credentials and certificates. Empty until they were read.
     pub access: StoreAccess,

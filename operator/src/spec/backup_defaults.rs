@@ -3,7 +3,7 @@
 /// Defaults for the backups of all clusters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackupDefaults {
-    /// The operator's namespace, with its certificate authority and the Secrets that its flags name.
+    /// The operator's namespace, with its CA and the Secrets that its flags name.
     pub namespace: String,
     /// Image of the sidecar. Empty until the operator knows its own image ([`crate::process::own_image`]).
     pub sidecar_image: String,

@@ -1,4 +1,7 @@
-//! Validates a `Cluster`. No other code reads the spec.
+//! Validates a `Cluster`, and fills in its defaults. The result is a [`ValidatedCluster`].
+//!
+//! Other layers also read `cluster.spec` directly, for example to see whether `paused` or `backup` is set. They get the
+//! value as it is stored, without the checks and defaults of this module.
 //!
 //! The API server has checked the schema. The problems here are values that this release does not support. A value
 //! that would be dangerous to ignore blocks the cluster; others are reported and ignored.

@@ -20,7 +20,7 @@ pub struct StoreAccess {
     pub version: Option<String>,
     /// The credentials.
     pub credentials: Option<CredentialKeys>,
-    /// The object and its key with the certificates of the store's certificate authority.
+    /// The object and its key with the certificates of the store's CA.
     pub ca: Option<(CaSource, String)>,
     /// The same for the copy.
     pub copy: Option<Box<StoreAccess>>,
@@ -48,7 +48,7 @@ const VELERO: &str = "cloud";
 pub const GOOGLE: &str = "credentials.json";
 /// An account's key.
 pub const AZURE: &str = "AZURE_STORAGE_ACCOUNT_KEY";
-/// The key that cert-manager and Kubernetes itself give an authority's certificate.
+/// The key that cert-manager and Kubernetes itself give a CA's certificate.
 const CA: &str = "ca.crt";
 
 const ID: &str = "AWS_ACCESS_KEY_ID";
@@ -145,7 +145,7 @@ fn found(data: &Data, variable: &str) -> Option<String> {
     words.iter().find_map(|word| filled().find(|key| is(key, word))).cloned()
 }
 
-/// Finds the key with the certificates of an authority. The error says why there is none.
+/// Finds the key with the certificates of a CA. The error says why there is none.
 pub fn ca(data: &Data) -> Result<String, String> {
     let named = data.contains_key(CA).then(|| CA.to_owned());
     let key = named
@@ -174,7 +174,7 @@ fn lacks(needed: &str, data: &Data) -> String {
     format!("it needs {needed}; {there}")
 }
 
-/// An object in the cluster's namespace with the certificates of an authority.
+/// An object in the cluster's namespace with the certificates of a CA.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CaSource {
     /// A Secret.

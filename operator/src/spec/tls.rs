@@ -47,8 +47,8 @@ pub const CLIENT_PAIR: [&str; 2] = ["client.crt", "client.key"];
 /// Names of the keys in a Secret with a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SecretKeys {
-    /// Certificates of the trusted authorities.
-    pub authorities: &'static str,
+    /// Certificates of the trusted CAs.
+    pub ca_bundle: &'static str,
     /// The certificate.
     pub certificate: &'static str,
     /// Its private key.
@@ -67,8 +67,8 @@ pub enum CertificateRole {
 }
 
 /// The names that Kubernetes, cert-manager and this operator use.
-pub const CUSTOMARY: SecretKeys =
-    SecretKeys { authorities: "ca.crt", certificate: "tls.crt", key: "tls.key" };
+pub const STANDARD_KEYS: SecretKeys =
+    SecretKeys { ca_bundle: "ca.crt", certificate: "tls.crt", key: "tls.key" };
 
 impl CertificateRole {
     /// The possible names of the keys: those of the 2017 operator's last releases, those of its first releases, and
@@ -88,28 +88,28 @@ impl CertificateRole {
                 ["etcd-ca-crt.pem", "etcd-crt.pem", "etcd-key.pem"],
             ],
         };
-        let keys = |[authorities, certificate, key]: [&'static str; 3]| SecretKeys {
-            authorities,
+        let keys = |[ca_bundle, certificate, key]: [&'static str; 3]| SecretKeys {
+            ca_bundle,
             certificate,
             key,
         };
-        [keys(late), keys(early), CUSTOMARY]
+        [keys(late), keys(early), STANDARD_KEYS]
     }
 }
 
 impl TlsSecret {
     /// A Secret that this operator has written.
     pub fn made(secret: String, has_client_pair: bool) -> Self {
-        Self { secret, keys: CUSTOMARY, has_client_pair }
+        Self { secret, keys: STANDARD_KEYS, has_client_pair }
     }
 
     /// Each key of the Secret with the name of its file in a pod.
     pub fn files(&self) -> Vec<(&'static str, &'static str)> {
         let pair = CLIENT_PAIR.into_iter().filter(|_| self.has_client_pair);
         [
-            (self.keys.authorities, CUSTOMARY.authorities),
-            (self.keys.certificate, CUSTOMARY.certificate),
-            (self.keys.key, CUSTOMARY.key),
+            (self.keys.ca_bundle, STANDARD_KEYS.ca_bundle),
+            (self.keys.certificate, STANDARD_KEYS.certificate),
+            (self.keys.key, STANDARD_KEYS.key),
         ]
         .into_iter()
         .chain(pair.map(|name| (name, name)))
@@ -142,8 +142,7 @@ mod tests {
                 "etcd-client-ca.crt etcd-client.crt etcd-client.key",
             ),
         ] {
-            let known =
-                role.families().map(|it| [it.authorities, it.certificate, it.key].join(" "));
+            let known = role.families().map(|it| [it.ca_bundle, it.certificate, it.key].join(" "));
             assert_eq!(known, [late, early, "ca.crt tls.crt tls.key"]);
         }
     }

@@ -42,25 +42,26 @@ pub fn with_rebuildable(
         before.iter().find(|it| it.type_ == REBUILDABLE && it.observed_generation == generation);
     let was_true = known.is_some_and(|it| it.status == status::TRUE);
     let listed = backups.seen.backups.as_ref().map(|list| list.backups.as_slice());
-    let doubt = rebuild_doubt(&after, sites.unwrap_or_default());
+    let why_unproven = rebuild_doubt(&after, sites.unwrap_or_default());
     // A restart of the operator must not change the status.
-    if let Some(known) = known.filter(|_| listed.is_none() && (doubt.is_none() || !was_true)) {
+    if let Some(known) = known.filter(|_| listed.is_none() && (why_unproven.is_none() || !was_true))
+    {
         after.conditions.push(known.clone());
         return after;
     }
     let is_own =
         |backup: &&StoredBackup| Some(&backup.cluster_uid) == cluster.metadata.uid.as_ref();
     let newest = listed.unwrap_or_default().iter().filter(is_own).find(|it| it.damaged.is_none());
-    let doubt = doubt.or_else(|| missing_evidence(backups, newest, sites, was_true));
+    let why_unproven = why_unproven.or_else(|| missing_evidence(backups, newest, sites, was_true));
     let uncompared = "the sidecar has not said whether another cluster has written under this name";
-    let doubt = doubt.or(later.other_data.is_none().then_some(uncompared));
+    let why_unproven = why_unproven.or(later.other_data.is_none().then_some(uncompared));
     let findings = compare(&current.name.name, &cluster.spec, &facts(current, newest));
     let mut faults: Vec<_> = findings.iter().filter(|it| it.is_fault()).map(with_remedy).collect();
     faults.extend(sites.and_then(lost_with_kubernetes).map(str::to_owned));
     let (status, reason, message) = if !faults.is_empty() {
         let message = format!("a rebuild would fail or differ: {}", faults.join("; "));
         (status::FALSE, reason::REBUILD_AT_RISK, message)
-    } else if let Some(why) = doubt {
+    } else if let Some(why) = why_unproven {
         (
             status::UNKNOWN,
             reason::NO_HEALTHY_BACKUP,
@@ -80,7 +81,8 @@ pub fn with_rebuildable(
     after
 }
 
-/// The doubts that the Cluster's status does not show. The plugin learns of them through the condition.
+/// Returns a reason for an unproven rebuild that the Cluster's status does not show. The plugin learns of it
+/// through the condition.
 fn missing_evidence(
     backups: &BackupState,
     newest: Option<&StoredBackup>,
@@ -95,13 +97,13 @@ fn missing_evidence(
         return Some("no backup is listed yet");
     };
     let is_copied = report.copied_backups().is_some_and(|ids| ids.contains(&newest.id));
-    let doubts = [
+    let reasons = [
         (report.files_changed.is_some(), "no backup has the present Secrets yet"),
         // Checks and copies follow every backup. Only the first for a spec is waited for, or the condition would flap.
         (!was_true && is_checking(report), "the sidecar has not checked the backups yet"),
         (!was_true && needs_copy(sites) && !is_copied, "the copy lacks the newest backup"),
     ];
-    doubts.into_iter().find_map(|(applies, why)| applies.then_some(why))
+    reasons.into_iter().find_map(|(applies, why)| applies.then_some(why))
 }
 
 /// Checks that need etcd do not count, since a hibernated cluster never has their results.
@@ -111,7 +113,7 @@ fn is_checking(report: &Report) -> bool {
         || matches!(&report.checks, CheckResults::Known(checks) if checks.all.iter().any(is_open))
 }
 
-/// The list does not show a backup's key and Secrets. Unless there is a doubt, they follow the spec.
+/// The list does not show a backup's key and Secrets. Unless the rebuild is unproven, they follow the spec.
 fn facts(current: &ClusterState, newest: Option<&StoredBackup>) -> BackupFacts {
     let mut facts = BackupFacts::expected(&current.cluster.spec);
     if let Some(clients) = &mut facts.clients {

@@ -69,11 +69,11 @@ fn a_store_without_the_last_backup_is_reported_before_the_cluster_wakes() {
 async fn the_backup_that_members_will_start_from_is_pinned_every_hour() {
     static PINS: AtomicUsize = AtomicUsize::new(0);
     let now = crate::clock::now();
-    let authorities = CertificateAuthority::first(&OF_SIDECARS, now).unwrap();
+    let ca = CertificateAuthority::first(&OF_SIDECARS, now).unwrap();
     let manifest = || async { PINS.fetch_add(1, Ordering::SeqCst).to_string() };
     let routes = Router::new().route("/v1/backups/b/manifest", get(manifest));
-    let (address, _server) = sidecar(&authorities, routes).await;
-    let own = client(address, &authorities);
+    let (address, _server) = sidecar(&ca, routes).await;
+    let own = client(address, &ca);
 
     let (began, wanted) = ("2026-11-24T03:00:00Z", pinned("u-1", "b"));
     let selected = json!({"backup": wanted, "revision": 42, "message": ""});

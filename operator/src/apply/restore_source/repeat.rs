@@ -78,11 +78,11 @@ mod tests {
 
     #[tokio::test]
     async fn the_same_data_comes_back_or_the_message_says_what_is_missing() {
-        let authorities = CertificateAuthority::first(&OF_SIDECARS, clock::now()).unwrap();
+        let ca = CertificateAuthority::first(&OF_SIDECARS, clock::now()).unwrap();
         let route = get(|Path(moment): Path<String>| std::future::ready(answer(&moment)));
         let routes = Router::new().route("/v1/selection/{moment}", route);
-        let (address, _server) = sidecar(&authorities, routes).await;
-        let server = client(address, &authorities);
+        let (address, _server) = sidecar(&ca, routes).await;
+        let server = client(address, &ca);
         let again = async |up_to: i64, digest: &str| {
             let time = "2026-11-24T03:10:00Z";
             let backup = json!({"id": "b", "manifestDigest": digest, "location": "s3://b", "revision": 20, "finishTime": time});

@@ -42,8 +42,8 @@ impl BackupContext<'_> {
         let present = variant(has_amounts, has_class);
         // The Deployment would delete a working pod before it learns that the next one is refused.
         let is_class_new = has_class && existing.and_then(priority_class) != class;
-        let is_in_doubt = is_class_new || existing.and_then(refusal).is_some();
-        if !is_in_doubt || self.is_pod_accepted(&present).await {
+        let may_be_refused = is_class_new || existing.and_then(refusal).is_some();
+        if !may_be_refused || self.is_pod_accepted(&present).await {
             return *present;
         }
         let alternatives = [

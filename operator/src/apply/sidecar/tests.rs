@@ -16,7 +16,7 @@ const CLUSTER: &str = "/apis/etcd.coreos.com/v1beta1/namespaces/shop/clusters/or
 const SECRETS: &str = "/api/v1/namespaces/shop/secrets";
 const CLAIMS: &str = "/api/v1/namespaces/shop/persistentvolumeclaims";
 const DEPLOYMENT: &str = "/apis/apps/v1/namespaces/shop/deployments/orders-backup-sidecar";
-const AUTHORITY: &str = "/api/v1/namespaces/ops/secrets/etcd-operator-ca";
+const CA: &str = "/api/v1/namespaces/ops/secrets/etcd-operator-ca";
 
 fn cluster(spec: &Value, finalizers: &[&str]) -> Value {
     json!({
@@ -103,12 +103,12 @@ async fn existing_objects_are_not_created_again() {
     let table = FakeApiServer::default();
     apply(cluster(&on_volume(), &[]), true, &table).await;
     let server = format!("{SECRETS}/orders-backup-server-tls");
-    let (certificate, authority) = (table.get(&server), table.get(AUTHORITY));
+    let (certificate, ca) = (table.get(&server), table.get(CA));
     table.changes();
     let marked = table.get(CLUSTER).unwrap();
     let state = apply(marked, true, &table).await;
     assert!(state.error.is_none(), "{:?}", state.error);
-    assert_eq!(table.get(AUTHORITY), authority);
+    assert_eq!(table.get(CA), ca);
     assert_eq!(table.get(&server), certificate);
     let changes = table.changes();
     assert!(!changes.iter().any(|change| change.contains(CLAIMS)), "{changes:?}");

@@ -1,4 +1,4 @@
-//! What steps do about corrupt members, and about the alarms and doubts that come back with a backup.
+//! What steps do about corrupt members, and about the alarms and warnings that come back with a backup.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use crate::apply::corrupt_members;
 use crate::apply::step::StepRunner;
 use crate::error::Error;
 use crate::observe::databases::database;
-use crate::observe::pods::restore::remark_about;
+use crate::observe::pods::restore::warning_about;
 use crate::observe::suspects;
 use crate::record::corrupt_members::{CorruptMember, read};
 
@@ -18,7 +18,7 @@ const WAS_FULL: &str =
     "the source etcd was full; its NOSPACE alarm was restored with the data and has been cleared";
 const IS_FULL: &str = "the source etcd was full (alarm NOSPACE), and so is the restored one: raise \
                        spec.etcd.quotaBackendBytes, or delete keys";
-const IS_DOUBTED: &str = "the data has a CORRUPT alarm and may be wrong, so etcd serves no clients: restore other data, \
+const MAY_BE_CORRUPT: &str = "the data has a CORRUPT alarm and may be wrong, so etcd serves no clients: restore other data, \
                           or accept this with `etcdctl alarm disarm`";
 /// etcd's own form for data that may be wrong on any member. The planner never clears it.
 const OF_UNKNOWN_MEMBER: Alarm = Alarm { member_id: MemberId(0), kind: AlarmKind::Corrupt };
@@ -38,13 +38,13 @@ impl StepRunner<'_> {
         Ok(())
     }
 
-    /// Deals with the alarms that restore-init has left in the data, and corrects its `remarks` about them.
+    /// Deals with the alarms that restore-init has left in the data, and corrects its `warnings` about them.
     ///
     /// etcd raises NOSPACE again if it applies, so that is cleared. Nothing would raise CORRUPT again, so that stays.
     pub async fn settle_restored_alarms(
         &self,
         number: u32,
-        remarks: &mut Vec<String>,
+        warnings: &mut Vec<String>,
     ) -> Result<(), Error> {
         let what = "handling alarms that came back with the data";
         let failed = |source| Error::Etcd { what, source };
@@ -62,17 +62,17 @@ impl StepRunner<'_> {
                 continue;
             }
             // It names a member of the old cluster, and would be cleared as that of a removed member.
-            if is_doubt(alarm) {
+            if is_real_corruption(alarm) {
                 etcd.raise(OF_UNKNOWN_MEMBER).await.map_err(failed)?;
             }
             etcd.disarm(alarm).await.map_err(failed)?;
         }
-        correct(remarks, &alarms, has_room, |alarm| remark_about(pod?, alarm));
+        correct(warnings, &alarms, has_room, |alarm| warning_about(pod?, alarm));
         Ok(())
     }
 
     /// Says so if the restored backup was taken from a corrupt member, or if newer ones were skipped for that reason.
-    pub async fn doubt_about_backup(&self) -> Vec<String> {
+    pub async fn corruption_warnings(&self) -> Vec<String> {
         let restore = self.current.cluster.status.as_ref().and_then(|it| it.restore.as_ref());
         let (Some(backup), Some(sidecar)) =
             (restore.and_then(|it| it.backup.as_ref()), &self.sidecar)
@@ -80,7 +80,9 @@ impl StepRunner<'_> {
             return Vec::new();
         };
         match suspects::ask(self.current, sidecar).await {
-            Ok(suspects) => doubts(&backup.id, &suspects, &read(&self.current.cluster)),
+            Ok(suspects) => {
+                warnings_about_suspects(&backup.id, &suspects, &read(&self.current.cluster))
+            }
             Err(error) => {
                 vec![format!(
                     "it is not known whether the backup was taken from a corrupt member: {error}"
@@ -90,35 +92,39 @@ impl StepRunner<'_> {
     }
 }
 
-fn is_doubt(alarm: Alarm) -> bool {
+fn is_real_corruption(alarm: Alarm) -> bool {
     alarm.kind == AlarmKind::Corrupt && alarm != FREEZE
 }
 
 /// restore-init advises users who run etcd themselves.
 fn correct(
-    remarks: &mut Vec<String>,
+    warnings: &mut Vec<String>,
     alarms: &[Alarm],
     has_room: bool,
     about: impl Fn(&str) -> Option<String>,
 ) {
     if alarms.iter().any(|alarm| alarm.kind == AlarmKind::NoSpace) {
-        remarks.retain(|remark| Some(remark) != about("NOSPACE").as_ref());
-        remarks.push(if has_room { WAS_FULL } else { IS_FULL }.to_owned());
+        warnings.retain(|warning| Some(warning) != about("NOSPACE").as_ref());
+        warnings.push(if has_room { WAS_FULL } else { IS_FULL }.to_owned());
     }
-    if alarms.iter().copied().any(is_doubt) {
-        remarks.retain(|remark| Some(remark) != about("CORRUPT").as_ref());
-        remarks.push(IS_DOUBTED.to_owned());
+    if alarms.iter().copied().any(is_real_corruption) {
+        warnings.retain(|warning| Some(warning) != about("CORRUPT").as_ref());
+        warnings.push(MAY_BE_CORRUPT.to_owned());
     }
 }
 
-fn doubts(restored: &str, suspects: &[SuspectBackup], corrupt: &[CorruptMember]) -> Vec<String> {
+fn warnings_about_suspects(
+    restored: &str,
+    suspects: &[SuspectBackup],
+    corrupt: &[CorruptMember],
+) -> Vec<String> {
     let name = |suspect: &SuspectBackup| {
         let known = corrupt.iter().find(|one| one.member.id == suspect.member);
         known.map_or(&suspect.member, |one| &one.member.name).clone()
     };
-    let mut remarks = Vec::new();
+    let mut warnings = Vec::new();
     if let Some(newest) = suspects.iter().find(|one| one.is_skipped && one.id.as_str() > restored) {
-        remarks.push(format!(
+        warnings.push(format!(
             "newer backups up to {} were skipped, because they were taken from the corrupt member {}",
             newest.id,
             name(newest)
@@ -130,12 +136,12 @@ fn doubts(restored: &str, suspects: &[SuspectBackup], corrupt: &[CorruptMember])
         } else {
             "and no drill has checked it, so some values may be wrong"
         };
-        remarks.push(format!(
+        warnings.push(format!(
             "the restored backup was taken from {}, which was later found corrupt, {state}",
             name(used)
         ));
     }
-    remarks
+    warnings
 }
 
 #[cfg(test)]
@@ -146,19 +152,19 @@ mod tests {
     #[test]
     fn the_remarks_about_alarms_say_what_the_operator_has_done() {
         let corrected = |alarm: Alarm, has_room| {
-            let mut remarks = vec!["no room".to_owned()];
-            let report =
-                serde_json::json!({"remarks": remarks, "alarmRemarks": {"NOSPACE": 0}}).to_string();
+            let mut warnings = vec!["no room".to_owned()];
+            let report = serde_json::json!({"remarks": warnings, "alarmRemarks": {"NOSPACE": 0}})
+                .to_string();
             let container = serde_json::json!({"name": RESTORE_CONTAINER, "state": {"terminated": {"message": report}}});
             let pod = serde_json::json!({"status": {"initContainerStatuses": [container]}});
             let pod = serde_json::from_value(pod).unwrap();
-            correct(&mut remarks, &[alarm], has_room, |alarm| remark_about(&pod, alarm));
-            remarks
+            correct(&mut warnings, &[alarm], has_room, |alarm| warning_about(&pod, alarm));
+            warnings
         };
         let full = Alarm { member_id: MemberId(7), kind: AlarmKind::NoSpace };
         assert_eq!(corrected(full, true), [WAS_FULL]);
         assert_eq!(corrected(full, false), [IS_FULL]);
-        assert_eq!(corrected(Alarm { kind: AlarmKind::Corrupt, ..full }, true)[1], IS_DOUBTED);
+        assert_eq!(corrected(Alarm { kind: AlarmKind::Corrupt, ..full }, true)[1], MAY_BE_CORRUPT);
         assert_eq!(corrected(FREEZE, true).len(), 1);
     }
 
@@ -171,10 +177,10 @@ mod tests {
         };
         let suspects = [suspect("3", true), suspect("2", false)];
         let corrupt = [CorruptMember { member: NamedMember::new(10, "kv-0001"), backed_up: false }];
-        let said = doubts("2", &suspects, &corrupt).join("; ");
+        let said = warnings_about_suspects("2", &suspects, &corrupt).join("; ");
         for words in ["up to 3 were skipped", "taken from kv-0001", "may be wrong"] {
             assert!(said.contains(words), "{said}");
         }
-        assert!(doubts("4", &suspects, &corrupt).is_empty());
+        assert!(warnings_about_suspects("4", &suspects, &corrupt).is_empty());
     }
 }

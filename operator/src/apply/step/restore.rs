@@ -121,7 +121,7 @@ impl StepRunner<'_> {
         let restored = self.current.pods.get(&number).map(|pod| report_of(pod));
         let mut restored = restored.unwrap_or_default();
         self.settle_restored_alarms(number, &mut restored.remarks).await?;
-        restored.remarks.extend(self.doubt_about_backup().await);
+        restored.remarks.extend(self.corruption_warnings().await);
         restored.remarks.extend(self.frozen_for());
         let kind = RestoreKind::of(self.current);
         let requested = spec::restore::requested(&self.current.cluster);
@@ -218,8 +218,8 @@ fn conclude(
     if let Some(loss) = loss {
         loss.record(status.records_mut(), has_change_log, &time);
     }
-    let remarks = restored.remarks.iter().filter(|remark| !parts.contains(remark));
-    let details: String = remarks.flat_map(|it| ["; ", it]).collect();
+    let warnings = restored.remarks.iter().filter(|warning| !parts.contains(warning));
+    let details: String = warnings.flat_map(|it| ["; ", it]).collect();
     let message = match kind {
         RestoreKind::Requested => format!("restored, as spec.restore asks: {what}"),
         RestoreKind::Copy => format!("copied, as spec.adopt asks: {what}"),
@@ -350,10 +350,10 @@ mod tests {
     #[test]
     fn a_restore_that_is_over_is_the_last_one_and_says_what_it_used_up() {
         let mut status = restoring(Some(1_000));
-        let remarks = vec!["its NOSPACE alarm has been cleared".to_owned()];
+        let warnings = vec!["its NOSPACE alarm has been cleared".to_owned()];
         conclude(
             &mut status,
-            &RestoreReport { remarks, ..RestoreReport::default() },
+            &RestoreReport { remarks: warnings, ..RestoreReport::default() },
             RestoreKind::Recovery,
             String::new(),
             true,

@@ -7,14 +7,14 @@ use serde_json::{Value, json};
 use testbed::sidecar::{FakeSidecar, mutual_tls};
 
 use super::*;
-use crate::certificates::x509::tests::new_authority;
+use crate::certificates::x509::tests::new_ca;
 use crate::clock;
 use crate::k8s::fake_api_server::FakeApiServer;
 use crate::sidecar::client::connect;
 use crate::spec::backup_defaults::{BackupDefaults, VolumeProvisioner};
 use crate::spec::{backup, validate};
 
-const AUTHORITY: &str = "/api/v1/namespaces/ops/secrets/etcd-operator-ca";
+const CA: &str = "/api/v1/namespaces/ops/secrets/etcd-operator-ca";
 const SERVER: &str = "/api/v1/namespaces/shop/secrets/orders-backup-server-tls";
 const CLIENT: &str = "/api/v1/namespaces/shop/secrets/orders-backup-client-tls";
 const DAY: SignedDuration = SignedDuration::from_hours(24);
@@ -65,13 +65,13 @@ fn certificate(table: &FakeApiServer, path: &str) -> String {
 async fn certificates_are_renewed_in_time_and_not_sooner() {
     let (table, begin) = (FakeApiServer::default(), clock::now());
     ensure(&table, &on_volume(), begin).await.unwrap();
-    let first = [SERVER, CLIENT, AUTHORITY].map(|path| certificate(&table, path));
+    let first = [SERVER, CLIENT, CA].map(|path| certificate(&table, path));
     table.changes();
     ensure(&table, &on_volume(), begin + DAY * 240).await.unwrap();
     assert_eq!(table.changes(), Vec::<String>::new(), "they hold for two thirds of a year");
     ensure(&table, &on_volume(), begin + DAY * 245).await.unwrap();
     assert_eq!(table.changes(), [format!("PATCH {SERVER}"), format!("PATCH {CLIENT}")]);
-    let second = [SERVER, CLIENT, AUTHORITY].map(|path| certificate(&table, path));
+    let second = [SERVER, CLIENT, CA].map(|path| certificate(&table, path));
     assert!(first[0] != second[0] && first[1] != second[1]);
     assert_eq!(first[2], second[2], "the authority is the same");
 }
@@ -95,14 +95,14 @@ async fn is_served(server: &Secret, identity: &ClientCertificate) -> bool {
 #[tokio::test]
 async fn a_change_of_the_authority_refuses_nobody_on_the_way() {
     let table = FakeApiServer::default();
-    // TLS uses the real clock, so the authority is made in the past: it has been due for nine days.
+    // TLS uses the real clock, so the CA is made in the past: it has been due for nine days.
     let due = clock::now() - DAY * 9;
     let made = due - SignedDuration::from_hours(10 * 365 * 24) * 2 / 3;
     ensure(&table, &on_volume(), made).await.unwrap();
     let mut steps = Vec::new();
     for now in [due - DAY, due + DAY / 24, clock::now()] {
         let identity = ensure(&table, &on_volume(), now).await.unwrap().identity;
-        steps.push((certificate(&table, AUTHORITY), secret(&table, SERVER), identity));
+        steps.push((certificate(&table, CA), secret(&table, SERVER), identity));
     }
     let [before, both, after] = steps.try_into().ok().unwrap();
     assert_eq!(before.0, both.0, "the successor is trusted before it signs");
@@ -129,7 +129,7 @@ async fn two_replicas_that_make_the_authority_at_once_end_with_the_same() {
     let made = "POST /api/v1/namespaces/ops/secrets".to_owned();
     assert_eq!(table.changes(), [made.clone(), made], "there was no race");
     assert_eq!(one.current.certificate, two.current.certificate);
-    assert_eq!(one.current.certificate, certificate(&table, AUTHORITY));
+    assert_eq!(one.current.certificate, certificate(&table, CA));
     assert!(one.current.key == two.current.key);
 }
 
@@ -146,7 +146,7 @@ async fn two_replicas_that_renew_the_authority_at_once_make_one_successor() {
     );
     let (won, lost) = if first.is_ok() { (first, second) } else { (second, first) };
     assert!(matches!(lost, Err(Error::Conflict { .. })), "the next reconcile reads it again");
-    let next = text(&secret(&table, AUTHORITY), "next.crt");
+    let next = text(&secret(&table, CA), "next.crt");
     assert_eq!(won.unwrap().next.map(|next| next.certificate), next);
 }
 
@@ -231,7 +231,7 @@ async fn the_store_s_authorities_are_found_and_their_change_restarts_the_sidecar
     );
     let mut versions = Vec::new();
     for name in ["old", "new"] {
-        put(&new_authority(name, clock::now()).certificate);
+        put(&new_ca(name, clock::now()).certificate);
         let access = ensure(&table, &backup, clock::now()).await.unwrap().access;
         assert_eq!(access.ca, Some((CaSource::ConfigMap("company".into()), "ca.crt".into())));
         versions.push(access.version);

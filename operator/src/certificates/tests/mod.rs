@@ -17,7 +17,7 @@ use crate::certificates::user::read;
 use crate::certificates::user_check::{CertificateCheck, UserCertificates};
 use crate::certificates::x509::CertifiedKey;
 use crate::certificates::x509::leaf::{CertificateRequest, Purpose};
-use crate::certificates::x509::tests::new_authority;
+use crate::certificates::x509::tests::new_ca;
 use crate::clock;
 use crate::error::Error;
 use crate::k8s::fake_api_server::FakeApiServer;
@@ -28,7 +28,7 @@ const SECRETS: &str = "/api/v1/namespaces/shop/secrets/";
 const DAY: SignedDuration = SignedDuration::from_hours(24);
 const LIFE: Validity = Validity {
     leaf: SignedDuration::from_hours(365 * 24),
-    authority: SignedDuration::from_hours(10 * 365 * 24),
+    ca: SignedDuration::from_hours(10 * 365 * 24),
 };
 
 fn cluster(tls: &Value) -> (api::cluster::Cluster, ValidatedCluster) {
@@ -84,8 +84,8 @@ fn leaves(table: &FakeApiServer) -> [String; 4] {
 fn is_accepted(table: &FakeApiServer, by: &str, certificate: &str, host: Option<&str>) -> bool {
     let content = |certificate: &str| SecretContent {
         secret: by.into(),
-        keys: tls::CUSTOMARY,
-        authorities: stored(table, by, "ca.crt"),
+        keys: tls::STANDARD_KEYS,
+        ca_bundle: stored(table, by, "ca.crt"),
         certificate: certificate.into(),
         key: Redacted::new(String::new()),
     };
@@ -133,7 +133,7 @@ async fn certificates_are_renewed_in_time_and_the_authorities_stay() {
     assert_eq!(renewed.tls.trusts.as_ref(), trusts.first(), "the authorities are the same");
 }
 
-/// etcd reads its authorities only when it starts.
+/// etcd reads its CAs only when it starts.
 #[tokio::test]
 async fn an_authority_gives_way_only_to_one_that_every_member_trusts_since_its_start() {
     let (table, begin) = (FakeApiServer::default(), clock::now());
@@ -146,8 +146,8 @@ async fn an_authority_gives_way_only_to_one_that_every_member_trusts_since_its_s
     let held = ensure(&table, &others, due).await.unwrap();
     assert_eq!(stored(&table, old, "tls.crt"), before);
     assert!(held.notice.unwrap().contains("are recreated one at a time"));
-    assert_eq!(held.next_authorities.len(), 2);
-    assert!(held.next_authorities.iter().all(|next| trusts.split(',').any(|one| one == next)));
+    assert_eq!(held.next_cas.len(), 2);
+    assert!(held.next_cas.iter().all(|next| trusts.split(',').any(|one| one == next)));
 
     let made = ensure(&table, &[trusts], due).await.unwrap();
     assert_eq!(stored(&table, old, "tls.crt"), next, "the successor signs");
@@ -227,12 +227,12 @@ fn secret(
     name: &str,
     family: usize,
     role: CertificateRole,
-    authority: &str,
+    ca: &str,
     pair: &CertifiedKey,
 ) -> (String, Value) {
     let keys = role.families()[family];
     let data: std::collections::BTreeMap<_, _> = [
-        (keys.authorities, authority),
+        (keys.ca_bundle, ca),
         (keys.certificate, &pair.certificate),
         (keys.key, pair.key.expose()),
     ]
@@ -249,14 +249,14 @@ fn leaf(names: &[&str], purpose: Purpose) -> CertificateRequest {
 /// Checks two Secrets, of which one may be replaced.
 async fn given(
     replaced: Option<(String, Value)>,
-    authority: &CertifiedKey,
+    ca: &CertifiedKey,
     now: Timestamp,
 ) -> UserCertificates {
-    let sign = |leaf: &CertificateRequest| leaf.sign(authority, now).unwrap();
+    let sign = |leaf: &CertificateRequest| leaf.sign(ca, now).unwrap();
     let hosts = ["*.orders.shop.svc.home.arpa"];
     let server = sign(&leaf(&hosts, Purpose::Server));
     let client = sign(&leaf(&[], Purpose::Client));
-    let of = |name, family, role, pair| secret(name, family, role, &authority.certificate, pair);
+    let of = |name, family, role, pair| secret(name, family, role, &ca.certificate, pair);
     let mut rows = vec![
         of("servers", 1, CertificateRole::Server, &server),
         of("operators", 0, CertificateRole::Operator, &client),
@@ -277,8 +277,8 @@ async fn given(
 
 #[tokio::test]
 async fn either_family_of_keys_is_taken_and_the_names_decide_how_members_are_called() {
-    let authority = new_authority("a user", clock::now());
-    let given = given(None, &authority, clock::now()).await;
+    let ca = new_ca("a user", clock::now());
+    let given = given(None, &ca, clock::now()).await;
     assert_eq!(given.problem, None);
     assert_eq!(given.tls.clients.domain.as_deref(), Some("home.arpa"));
     let server = given.tls.server.unwrap();
@@ -290,46 +290,45 @@ async fn either_family_of_keys_is_taken_and_the_names_decide_how_members_are_cal
 #[tokio::test]
 async fn a_problem_is_reported_in_one_sentence() {
     let now = clock::now();
-    let authority = new_authority("a user", now);
-    let other = new_authority("another", now);
+    let ca = new_ca("a user", now);
+    let other = new_ca("another", now);
     let good = ["*.orders.shop.svc"];
     let pair =
         |by: &CertifiedKey, names: &[&str], purpose, at| leaf(names, purpose).sign(by, at).unwrap();
-    let server = |pair: &CertifiedKey| {
-        secret("servers", 0, CertificateRole::Server, &authority.certificate, pair)
-    };
-    let mut keyless = server(&pair(&authority, &good, Purpose::Server, now));
+    let server =
+        |pair: &CertifiedKey| secret("servers", 0, CertificateRole::Server, &ca.certificate, pair);
+    let mut keyless = server(&pair(&ca, &good, Purpose::Server, now));
     keyless.1["data"].as_object_mut().unwrap().remove("server.key");
-    let mut mixed = pair(&authority, &good, Purpose::Server, now);
-    mixed.key = pair(&authority, &good, Purpose::Server, now).key;
+    let mut mixed = pair(&ca, &good, Purpose::Server, now);
+    mixed.key = pair(&ca, &good, Purpose::Server, now).key;
     let rows = [
         (keyless, "Secret servers lacks server.key: add it"),
         (server(&mixed), "does not match its key"),
         (
-            server(&pair(&authority, &["*.orders.other.svc"], Purpose::Server, now)),
+            server(&pair(&ca, &["*.orders.other.svc"], Purpose::Server, now)),
             "issue it for *.orders.shop.svc.home.arpa or *.orders.shop.svc",
         ),
         (
-            server(&pair(&authority, &["orders-0000.orders.shop.svc"], Purpose::Server, now)),
+            server(&pair(&ca, &["orders-0000.orders.shop.svc"], Purpose::Server, now)),
             "does not cover the members' names",
         ),
-        (server(&pair(&authority, &good, Purpose::Server, now - DAY * 400)), "it has expired"),
-        (server(&pair(&authority, &good, Purpose::Server, now + DAY)), "it is not valid yet"),
+        (server(&pair(&ca, &good, Purpose::Server, now - DAY * 400)), "it has expired"),
+        (server(&pair(&ca, &good, Purpose::Server, now + DAY)), "it is not valid yet"),
         (server(&pair(&other, &good, Purpose::Server, now)), "does not contain its CA"),
-        (server(&pair(&authority, &good, Purpose::Client, now)), "lacks server authentication"),
+        (server(&pair(&ca, &good, Purpose::Client, now)), "lacks server authentication"),
         (
             secret(
                 "operators",
                 2,
                 CertificateRole::Operator,
-                &authority.certificate,
+                &ca.certificate,
                 &pair(&other, &[], Purpose::Client, now),
             ),
             "etcd-client",
         ),
     ];
     for (row, expected) in rows {
-        let refused = given(Some(row), &authority, now).await.problem;
+        let refused = given(Some(row), &ca, now).await.problem;
         let sentence = refused.map(|problem| problem.message).unwrap_or_default();
         assert!(
             sentence.contains(expected)
@@ -343,11 +342,11 @@ async fn a_problem_is_reported_in_one_sentence() {
 #[tokio::test]
 async fn an_authority_that_only_the_operator_lacks_is_a_problem_of_the_operator() {
     let now = clock::now();
-    let authority = new_authority("a user", now);
-    let other = new_authority("another", now);
-    let client = leaf(&[], Purpose::Client).sign(&authority, now).unwrap();
+    let ca = new_ca("a user", now);
+    let other = new_ca("another", now);
+    let client = leaf(&[], Purpose::Client).sign(&ca, now).unwrap();
     let own = secret("operators", 0, CertificateRole::Operator, &other.certificate, &client);
-    let problem = given(Some(own), &authority, now).await.problem.unwrap();
+    let problem = given(Some(own), &ca, now).await.problem.unwrap();
     assert!(!problem.concerns_members, "{problem:?}");
     assert!(problem.message.contains("of Secret operators"), "{}", problem.message);
 }

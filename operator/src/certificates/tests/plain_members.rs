@@ -9,11 +9,11 @@ use crate::certificates::cache::{CertificateCache, Certificates};
 use crate::certificates::gateway::Gateway;
 use crate::certificates::secrets::SecretContent;
 use crate::certificates::x509::leaf::{CertificateRequest, Purpose};
-use crate::certificates::x509::tests::new_authority;
+use crate::certificates::x509::tests::new_ca;
 use crate::clock;
 use crate::k8s::fake_api_server::FakeApiServer;
 use crate::k8s::watches::{Caches, ReadFrom};
-use crate::spec::tls::{CUSTOMARY, TlsSettings};
+use crate::spec::tls::{STANDARD_KEYS, TlsSettings};
 
 const PLAIN_ENDPOINT: &str = "http://orders-client.shop.svc:2379";
 
@@ -67,14 +67,14 @@ async fn missing_certificates_are_reported_and_do_not_stop_plain_members() {
 /// The problem with such a server certificate, if etcd's only user is root.
 fn gateway_problem(common_name: &str, purpose: Purpose) -> Option<String> {
     let now = clock::now();
-    let ca = new_authority("a user", now);
+    let ca = new_ca("a user", now);
     let names = ["*.orders.shop.svc"];
     let request = CertificateRequest { common_name: common_name.into(), ..leaf(&names, purpose) };
     let pair = request.sign(&ca, now).unwrap();
     let server = SecretContent {
         secret: "servers".into(),
-        keys: CUSTOMARY,
-        authorities: ca.certificate,
+        keys: STANDARD_KEYS,
+        ca_bundle: ca.certificate,
         certificate: pair.certificate,
         key: pair.key,
     };

@@ -6,7 +6,7 @@ use super::*;
 use crate::certificates::authorities;
 use crate::certificates::sidecar_secrets::tests as sidecar;
 
-/// The Secrets at one time, that time, and what the pods of the members say of the authorities that they trust.
+/// The Secrets at one time, that time, and what the pods of the members say of the CAs that they trust.
 fn stored(name: &str) -> (FakeApiServer, Timestamp, [String; 1]) {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/dbf227e-secrets");
     let text = std::fs::read_to_string(folder.join(name).with_extension("json")).unwrap();
@@ -34,10 +34,10 @@ async fn what_the_first_release_has_stored_is_used_as_it_is() {
         let changed = ["server", "client"].map(|it| format!("PATCH {SECRETS}orders-{it}-tls"));
         assert_eq!(server.changes(), changed, "{name}");
         assert_eq!(issued.tls.trusts.as_ref(), trusts.first(), "{name}");
-        assert!(issued.next_authorities.is_empty() && issued.notice.is_none(), "{name}");
+        assert!(issued.next_cas.is_empty() && issued.notice.is_none(), "{name}");
         let (client, _serving) = server.serve();
-        let authority = authorities::of_sidecars(&client, "ops", now).await.unwrap();
-        assert_eq!(authority.next.is_some(), has_successor, "{name}");
+        let ca = authorities::of_sidecars(&client, "ops", now).await.unwrap();
+        assert_eq!(ca.next.is_some(), has_successor, "{name}");
     }
 }
 
@@ -68,7 +68,7 @@ async fn an_authority_without_a_successor_gets_one_and_no_certificate_is_issued_
     let successor = super::stored(&server, "orders-peer-ca", "next.crt");
     assert!(super::stored(&server, "orders-peer-tls", "ca.crt").contains(&successor));
     assert_eq!(others(), before);
-    assert!(issued.next_authorities.is_empty(), "members trust it long before it signs");
+    assert!(issued.next_cas.is_empty(), "members trust it long before it signs");
 }
 
 #[tokio::test]

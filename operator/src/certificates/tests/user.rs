@@ -1,9 +1,9 @@
-//! The user's certificates: what still works with wrong ones, reminders, and a certificate that is its own authority.
+//! The user's certificates: what still works with wrong ones, reminders, and a certificate that is its own CA.
 
 use rcgen::{BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair};
 
 use super::*;
-use crate::certificates::x509::authority;
+use crate::certificates::x509::ca;
 use crate::clock;
 
 /// Checks these Secrets for a cluster with this `spec.TLS.static`.
@@ -52,10 +52,10 @@ async fn members_may_share_one_certificate_that_is_its_own_authority() {
 #[tokio::test]
 async fn what_is_wrong_with_the_operator_s_certificate_alone_leaves_the_members_theirs() {
     let now = clock::now();
-    let authority = new_authority("a user", now);
+    let ca = new_ca("a user", now);
     let of = |name, role, purpose, names: &[&str], at| {
-        let pair = leaf(names, purpose).sign(&authority, at).unwrap();
-        secret(name, 0, role, &authority.certificate, &pair)
+        let pair = leaf(names, purpose).sign(&ca, at).unwrap();
+        secret(name, 0, role, &ca.certificate, &pair)
     };
     let hosts = ["*.orders.shop.svc.home.arpa"];
     let server = || of("servers", CertificateRole::Server, Purpose::Server, &hosts, now);
@@ -94,9 +94,9 @@ async fn every_secret_that_is_missing_is_named() {
 #[tokio::test]
 async fn a_new_operator_asks_members_although_a_secret_of_theirs_is_missing() {
     let now = clock::now();
-    let authority = new_authority("a user", now);
-    let client = leaf(&[], Purpose::Client).sign(&authority, now).unwrap();
-    let own = secret("operators", 0, CertificateRole::Operator, &authority.certificate, &client);
+    let ca = new_ca("a user", now);
+    let client = leaf(&[], Purpose::Client).sign(&ca, now).unwrap();
+    let own = secret("operators", 0, CertificateRole::Operator, &ca.certificate, &client);
     let tls = json!({"member": {"clientSecret": "servers"}, "operatorSecret": "operators"});
     let given = found(vec![own], tls).await;
     assert!(given.problem.unwrap().concerns_members);
@@ -106,12 +106,12 @@ async fn a_new_operator_asks_members_although_a_secret_of_theirs_is_missing() {
 #[tokio::test]
 async fn the_user_is_reminded_three_weeks_before_a_certificate_ends() {
     let now = clock::now();
-    let authority = new_authority("a user", now);
+    let ca = new_ca("a user", now);
     let notice = async |left: i32| {
         let wanted = leaf(&["*.orders.shop.svc"], Purpose::Server);
-        let pair = wanted.sign(&authority, now - DAY * (365 - left)).unwrap();
+        let pair = wanted.sign(&ca, now - DAY * (365 - left)).unwrap();
         // This certificate is refused, since members need one for both uses. The reminder comes nevertheless.
-        let row = secret("peers", 0, CertificateRole::Peer, &authority.certificate, &pair);
+        let row = secret("peers", 0, CertificateRole::Peer, &ca.certificate, &pair);
         found(vec![row], json!({"member": {"peerSecret": "peers"}})).await.notice
     };
     assert_eq!(notice(22).await, None);
@@ -133,13 +133,13 @@ fn peers(by: &CertifiedKey, trusted: &str, host: &str) -> (String, Value) {
 
 const HOST: &str = "*.orders.shop.svc";
 
-/// webpki does not check when an authority ends, and etcd refuses every connection from then on.
+/// webpki does not check when a CA ends, and etcd refuses every connection from then on.
 #[tokio::test]
 async fn an_authority_that_ends_is_reported_and_one_that_has_ended_starts_nothing() {
     let (now, year) = (clock::now(), DAY * 365);
     let of = async |left: SignedDuration| {
-        let authority = ca::make("a user", year, now + left - year).unwrap();
-        let row = peers(&authority, &authority.certificate, HOST);
+        let ca = ca::make("a user", year, now + left - year).unwrap();
+        let row = peers(&ca, &ca.certificate, HOST);
         found(vec![row], json!({"member": {"peerSecret": "peers"}})).await
     };
     let given = of(DAY * 30).await;
@@ -155,7 +155,7 @@ async fn an_authority_that_ends_is_reported_and_one_that_has_ended_starts_nothin
 /// etcd knows the others by the URLs with which they were added.
 #[tokio::test]
 async fn a_new_certificate_is_for_the_names_by_which_the_members_that_run_know_each_other() {
-    let authority = new_authority("a user", clock::now());
+    let ca = new_ca("a user", clock::now());
     let started = |domain: Option<&str>| MemberTrust {
         name: "orders-0001".into(),
         domain: domain.map(str::to_owned),
@@ -169,7 +169,7 @@ async fn a_new_certificate_is_for_the_names_by_which_the_members_that_run_know_e
         (&*long, Some("home.arpa"), true),
         (&*long, None, false),
     ] {
-        let row = peers(&authority, &authority.certificate, host);
+        let row = peers(&ca, &ca.certificate, host);
         let tls = json!({"member": {"peerSecret": "peers"}});
         let given = found_by(&[started(known_by)], vec![row], tls).await;
         match given.problem {
@@ -181,12 +181,12 @@ async fn a_new_certificate_is_for_the_names_by_which_the_members_that_run_know_e
     }
 }
 
-/// The members have started with a certificate of the old authority.
+/// The members have started with a certificate of the old CA.
 #[tokio::test]
 async fn members_that_do_not_know_the_authority_of_a_new_certificate_are_named() {
     let now = clock::now();
-    let old = new_authority("a user", now);
-    let new = new_authority("a user", now);
+    let old = new_ca("a user", now);
+    let new = new_ca("a user", now);
     let both = format!("{}{}", old.certificate, new.certificate);
     let tls = || json!({"member": {"peerSecret": "peers"}});
     let annotation = async |trusted: &str| {

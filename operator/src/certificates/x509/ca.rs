@@ -24,27 +24,27 @@ use crate::error::CertificateError;
 const WEEK: SignedDuration = SignedDuration::from_hours(7 * 24);
 const WHAT: &str = "a CA";
 
-/// The authority of the operator, which signs for sidecars.
-pub const OF_SIDECARS: AuthorityOptions<'static> = AuthorityOptions {
+/// The CA of the operator, which signs for sidecars.
+pub const OF_SIDECARS: CaOptions<'static> = CaOptions {
     name: "etcd-operator",
     life: SignedDuration::from_hours(10 * 365 * 24),
     trusted_by: TrustedBy::Sidecars,
 };
 
-/// An authority with its successor, as a Secret holds them.
+/// A CA with its successor, as a Secret holds them.
 #[derive(Clone, PartialEq, Eq)]
 pub struct CertificateAuthority {
     /// Signs now.
     pub current: CertifiedKey,
     /// Signs next. It is trusted already.
     pub next: Option<CertifiedKey>,
-    /// All trusted certificates, as PEM. They include the previous authority, whose signatures are still in use.
+    /// All trusted certificates, as PEM. They include the previous CA, whose signatures are still in use.
     pub trusted: String,
 }
 
-/// What an authority is made with.
+/// What a CA is made with.
 #[derive(Clone, Copy, Debug)]
-pub struct AuthorityOptions<'a> {
+pub struct CaOptions<'a> {
     /// Common name in the certificate.
     pub name: &'a str,
     /// How long the certificate is valid.
@@ -58,12 +58,12 @@ pub struct AuthorityOptions<'a> {
 pub enum TrustedBy<'a> {
     /// Sidecars and the operator read a changed bundle while they run. So they trust a successor after a week.
     Sidecars,
-    /// etcd reads its bundle only when it starts. So the successor is made together with the authority, years before
+    /// etcd reads its bundle only when it starts. So the successor is made together with the CA, years before
     /// it signs. Here are the annotations [`TRUSTS`](api::annotations::TRUSTS) of the members' pods.
     Members(&'a [String]),
 }
 
-impl AuthorityOptions<'_> {
+impl CaOptions<'_> {
     /// Whether every program trusts this successor.
     fn is_trusted(&self, next: &CertifiedKey, now: Timestamp) -> Result<bool, CertificateError> {
         match self.trusted_by {
@@ -80,8 +80,8 @@ impl AuthorityOptions<'_> {
 }
 
 impl CertificateAuthority {
-    /// The first authority.
-    pub fn first(options: &AuthorityOptions<'_>, now: Timestamp) -> Result<Self, CertificateError> {
+    /// The first CA.
+    pub fn first(options: &CaOptions<'_>, now: Timestamp) -> Result<Self, CertificateError> {
         let current = make(options.name, options.life, now)?;
         let first = Self { trusted: current.certificate.clone(), current, next: None };
         Ok(first.rotated(options, now)?.unwrap_or(first))
@@ -92,11 +92,11 @@ impl CertificateAuthority {
         Ok(is_due(life(WHAT, &self.current.certificate)?, now))
     }
 
-    /// The authority with the successor that it lacks, or with the one that signs from now on. `None` if nothing
+    /// The CA with the successor that it lacks, or with the one that signs from now on. `None` if nothing
     /// changes.
     pub fn rotated(
         &self,
-        options: &AuthorityOptions<'_>,
+        options: &CaOptions<'_>,
         now: Timestamp,
     ) -> Result<Option<Self>, CertificateError> {
         let is_due = self.is_due(now)?;
@@ -104,7 +104,7 @@ impl CertificateAuthority {
             let life = match options.trusted_by {
                 TrustedBy::Sidecars if !is_due => return Ok(None),
                 TrustedBy::Sidecars => options.life,
-                // It signs when most of this authority's life is over.
+                // It signs when most of this CA's life is over.
                 TrustedBy::Members(_) => options.life * 2,
             };
             let next = make(options.name, life, now)?;
@@ -133,7 +133,7 @@ impl CertificateAuthority {
     }
 }
 
-/// Makes the certificate of an authority, signed by itself.
+/// Makes the certificate of a CA, signed by itself.
 pub fn make(
     name: &str,
     life: SignedDuration,

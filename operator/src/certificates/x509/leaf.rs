@@ -1,4 +1,4 @@
-//! Certificates of servers and clients, signed by an authority.
+//! Certificates of servers and clients, signed by a CA.
 
 use std::net::IpAddr;
 
@@ -43,17 +43,17 @@ impl CertificateRequest {
     #[cfg(test)]
     pub fn sign(
         &self,
-        authority: &CertifiedKey,
+        ca: &CertifiedKey,
         now: Timestamp,
     ) -> Result<CertifiedKey, CertificateError> {
-        self.sign_for(LIFE, authority, now)
+        self.sign_for(LIFE, ca, now)
     }
 
     /// Signs a certificate with a new key.
     pub fn sign_for(
         &self,
         life: SignedDuration,
-        authority: &CertifiedKey,
+        ca: &CertifiedKey,
         now: Timestamp,
     ) -> Result<CertifiedKey, CertificateError> {
         let mut params = CertificateParams::default();
@@ -77,27 +77,22 @@ impl CertificateRequest {
         params.use_authority_key_identifier_extension = true;
         set_life(&mut params, now, life)?;
         let key = KeyPair::generate()?;
-        let certificate = params.signed_by(&key, &authority.issuer()?)?.pem();
+        let certificate = params.signed_by(&key, &ca.issuer()?)?.pem();
         Ok(CertifiedKey { certificate, key: Secret::new(key.serialize_pem()) })
     }
 
-    /// Whether a stored certificate can stay: this authority has signed it for these names, its key fits, and less than
+    /// Whether a stored certificate can stay: this CA has signed it for these names, its key fits, and less than
     /// two thirds of its life are over. A certificate that cannot be read is issued again.
-    pub fn is_met_by(
-        &self,
-        stored: &CertifiedKey,
-        authority: &CertifiedKey,
-        now: Timestamp,
-    ) -> bool {
+    pub fn is_met_by(&self, stored: &CertifiedKey, ca: &CertifiedKey, now: Timestamp) -> bool {
         let pem = &stored.certificate;
         let is_fresh = life("a certificate", pem).is_ok_and(|life| !is_due(life, now));
-        is_fresh && has_its_key(stored) && self.is_signed(pem, authority).unwrap_or(false)
+        is_fresh && has_its_key(stored) && self.is_signed(pem, ca).unwrap_or(false)
     }
 
     /// `None` if one of the two cannot be read.
-    fn is_signed(&self, pem: &str, authority: &CertifiedKey) -> Option<bool> {
+    fn is_signed(&self, pem: &str, ca: &CertifiedKey) -> Option<bool> {
         let (_, leaf) = parse_x509_pem(pem.as_bytes()).ok()?;
-        let (_, issuer) = parse_x509_pem(authority.certificate.as_bytes()).ok()?;
+        let (_, issuer) = parse_x509_pem(ca.certificate.as_bytes()).ok()?;
         let (leaf, issuer) = (leaf.parse_x509().ok()?, issuer.parse_x509().ok()?);
         let names = match leaf.subject_alternative_name().ok()? {
             Some(names) => names.value.general_names.iter().map(name).collect(),
@@ -107,7 +102,7 @@ impl CertificateRequest {
         let canonical =
             |name: &String| name.parse().map_or(name.clone(), |it: IpAddr| it.to_string());
         let wanted: Vec<_> = self.names.iter().map(canonical).collect();
-        let is_same_key = authority_key(&leaf) == subject_key(&issuer);
+        let is_same_key = ca_key(&leaf) == subject_key(&issuer);
         let has_unwanted_user =
             self.common_name.is_empty() && leaf.subject().iter_common_name().next().is_some();
         Some(
@@ -139,14 +134,14 @@ fn has_its_key(CertifiedKey { certificate, key }: &CertifiedKey) -> bool {
 }
 
 /// The key that has signed a certificate, as the certificate names it.
-pub(crate) fn authority_key<'a>(leaf: &'a X509Certificate<'a>) -> Option<&'a [u8]> {
+pub(crate) fn ca_key<'a>(leaf: &'a X509Certificate<'a>) -> Option<&'a [u8]> {
     leaf.iter_extensions().find_map(|extension| match extension.parsed_extension() {
         ParsedExtension::AuthorityKeyIdentifier(id) => Some(id.key_identifier.as_ref()?.0),
         _ => None,
     })
 }
 
-/// The key of an authority, as its certificate names it.
+/// The key of a CA, as its certificate names it.
 pub(crate) fn subject_key<'a>(issuer: &'a X509Certificate<'a>) -> Option<&'a [u8]> {
     issuer.iter_extensions().find_map(|extension| match extension.parsed_extension() {
         ParsedExtension::SubjectKeyIdentifier(id) => Some(id.0),

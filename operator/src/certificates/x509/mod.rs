@@ -1,4 +1,4 @@
-//! Certificates that the operator makes: an authority, and what it signs.
+//! Certificates that the operator makes: a CA, and what it signs.
 //!
 //! Pure: the time is an argument, and nothing is read or written. A certificate is renewed once two thirds of its life
 //! are over. So an operator that does not run for a month does no harm.
@@ -28,7 +28,7 @@ pub struct CertifiedKey {
 }
 
 impl CertifiedKey {
-    /// Signs with the certificate and key of an authority.
+    /// Signs with the certificate and key of a CA.
     pub fn issuer(&self) -> Result<Issuer<'static, KeyPair>, CertificateError> {
         let unreadable = |error: rcgen::Error| CertificateError::Read {
             what: "a CA",

@@ -11,8 +11,8 @@ fn now() -> Timestamp {
     "2026-11-24T03:00:00Z".parse().unwrap()
 }
 
-/// The certificate of a new authority, with its key.
-pub fn new_authority(name: &str, now: Timestamp) -> CertifiedKey {
+/// The certificate of a new CA, with its key.
+pub fn new_ca(name: &str, now: Timestamp) -> CertifiedKey {
     ca::make(name, YEAR * 10, now).unwrap()
 }
 
@@ -26,46 +26,46 @@ fn leaf() -> CertificateRequest {
 
 #[test]
 fn a_stored_authority_signs_as_the_one_that_was_made() {
-    let made = new_authority("etcd-operator", now());
+    let made = new_ca("etcd-operator", now());
     let pair = leaf().sign(&made, now()).unwrap();
     assert!(leaf().is_met_by(&pair, &made, now()));
 }
 
 #[test]
 fn a_certificate_is_renewed_after_two_thirds_of_its_life() {
-    let authority = CertificateAuthority::first(&OF_SIDECARS, now()).unwrap();
-    let pair = leaf().sign(&authority.current, now()).unwrap();
-    let met = |at| leaf().is_met_by(&pair, &authority.current, at);
+    let ca = CertificateAuthority::first(&OF_SIDECARS, now()).unwrap();
+    let pair = leaf().sign(&ca.current, now()).unwrap();
+    let met = |at| leaf().is_met_by(&pair, &ca.current, at);
     assert!(met(now() + YEAR * 6 / 10));
     assert!(!met(now() + YEAR * 7 / 10));
     assert!(!met(now() - SignedDuration::from_hours(2)), "it does not hold yet");
-    assert!(!authority.is_due(now() + YEAR).unwrap());
-    assert!(authority.is_due(now() + YEAR * 7).unwrap());
+    assert!(!ca.is_due(now() + YEAR).unwrap());
+    assert!(ca.is_due(now() + YEAR * 7).unwrap());
 }
 
 #[test]
 fn another_authority_or_other_names_are_not_met() {
-    let authority = new_authority("etcd-operator", now());
-    let other = new_authority("etcd-operator", now());
-    let pair = leaf().sign(&authority, now()).unwrap();
+    let ca = new_ca("etcd-operator", now());
+    let other = new_ca("etcd-operator", now());
+    let pair = leaf().sign(&ca, now()).unwrap();
     assert!(!leaf().is_met_by(&pair, &other, now()));
     let fewer = CertificateRequest { names: vec!["kv-backup-sidecar.shop".into()], ..leaf() };
-    assert!(!fewer.is_met_by(&pair, &authority, now()));
+    assert!(!fewer.is_met_by(&pair, &ca, now()));
     let broken = CertifiedKey { certificate: "no certificate".into(), ..pair.clone() };
-    assert!(!leaf().is_met_by(&broken, &authority, now()));
-    let other = leaf().sign(&authority, now()).unwrap();
+    assert!(!leaf().is_met_by(&broken, &ca, now()));
+    let other = leaf().sign(&ca, now()).unwrap();
     let mixed = CertifiedKey { key: other.key, ..pair };
-    assert!(!leaf().is_met_by(&mixed, &authority, now()), "etcd could not use it");
+    assert!(!leaf().is_met_by(&mixed, &ca, now()), "etcd could not use it");
 }
 
 /// Go compares the IP address that a client dials only with IP addresses in the certificate.
 #[test]
 fn an_ip_address_is_in_the_certificate_as_an_address() {
-    let authority = new_authority("etcd-operator", now());
+    let ca = new_ca("etcd-operator", now());
     let names = ["etcd.example.com", "192.0.2.7", "2001:DB8:0::7"].map(str::to_owned);
     let request = CertificateRequest { names: names.into(), ..leaf() };
-    let pair = request.sign(&authority, now()).unwrap();
-    assert!(request.is_met_by(&pair, &authority, now()));
+    let pair = request.sign(&ca, now()).unwrap();
+    assert!(request.is_met_by(&pair, &ca, now()));
     let (_, pem) = parse_x509_pem(pair.certificate.as_bytes()).unwrap();
     let parsed = pem.parse_x509().unwrap();
     let found = &parsed.subject_alternative_name().unwrap().unwrap().value.general_names;
@@ -75,7 +75,7 @@ fn an_ip_address_is_in_the_certificate_as_an_address() {
 
 #[test]
 fn a_key_of_another_certificate_is_refused() {
-    let one = new_authority("etcd-operator", now());
+    let one = new_ca("etcd-operator", now());
     let broken = CertifiedKey { certificate: "-".into(), ..one };
     let error = broken.issuer().err().unwrap().to_string();
     assert!(error.contains("delete its Secret"), "{error}");

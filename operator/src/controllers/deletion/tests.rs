@@ -89,7 +89,7 @@ async fn start_sidecar(table: &FakeApiServer, answers: Answers) -> FakeSidecar {
     let [.., high, low] = std::process::id().to_be_bytes();
     // The operator calls a fixed port, so each test has an address of its own.
     let ip = Ipv4Addr::new(127, high, low, NUMBER.fetch_add(1, Ordering::Relaxed));
-    let authorities = CertificateAuthority::first(&OF_SIDECARS, clock::now()).unwrap();
+    let ca = CertificateAuthority::first(&OF_SIDECARS, clock::now()).unwrap();
     let routes = Router::new().fallback(move |request: Request| async move {
         let (code, body) = answers(&method_and_path(&request));
         (code, body.to_string())
@@ -100,11 +100,11 @@ async fn start_sidecar(table: &FakeApiServer, answers: Answers) -> FakeSidecar {
     service.spec.as_mut().unwrap().cluster_ip = Some(ip.to_string());
     table.put(SERVICE, serde_json::to_value(&service).unwrap());
     table.put(DEPLOYMENT, json!({}));
-    let own = pair(&authorities, "orders-backup-client.shop.svc", Purpose::Client);
-    let data = secrets::data(&authorities.trusted, [(secrets::CURRENT, &own)]);
+    let own = pair(&ca, "orders-backup-client.shop.svc", Purpose::Client);
+    let data = secrets::data(&ca.trusted, [(secrets::CURRENT, &own)]);
     let secret = secrets::secret(&cluster, "orders-backup-client-tls", secrets::TLS, data);
     table.put(SECRET, serde_json::to_value(&secret).unwrap());
-    FakeSidecar::start_at((ip, api::ports::SIDECAR).into(), server_tls(&authorities), routes).await
+    FakeSidecar::start_at((ip, api::ports::SIDECAR).into(), server_tls(&ca), routes).await
 }
 
 fn method_and_path<B>(request: &Request<B>) -> String {

@@ -9,14 +9,14 @@ use planner::version::{LOWEST, Version};
 use crate::observe::member_answer::OldMemberAnswer;
 
 /// A running etcd cluster all of whose members answer, with the version of each.
-pub(super) struct Found<'a> {
+pub(super) struct AnsweringCluster<'a> {
     pub(super) list: &'a MemberList,
     pub(super) members: Vec<(&'a Member, Version)>,
     /// The size of the largest database.
     pub(super) size: u64,
 }
 
-impl Found<'_> {
+impl AnsweringCluster<'_> {
     pub(super) fn running(&self) -> RunningCluster {
         let name = |(member, _): &(&Member, Version)| (member.id.0, member.name.clone());
         let versions = self.members.iter().map(|(_, version)| version);
@@ -38,7 +38,7 @@ fn lowest() -> Version {
 pub(super) fn found<'a>(
     answers: &'a [OldMemberAnswer],
     list: Option<&'a MemberList>,
-) -> Result<Found<'a>, String> {
+) -> Result<AnsweringCluster<'a>, String> {
     let statuses: Vec<(&str, &MemberStatus)> = answers
         .iter()
         .filter_map(|one| Some((one.url.as_str(), one.answer.status.as_ref().ok()?)))
@@ -111,5 +111,5 @@ pub(super) fn found<'a>(
         });
     }
     let size = statuses.iter().map(|(_, status)| status.db_size).max().unwrap_or_default();
-    Ok(Found { list, members, size })
+    Ok(AnsweringCluster { list, members, size })
 }

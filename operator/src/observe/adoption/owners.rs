@@ -10,14 +10,14 @@ use kube::ResourceExt;
 use kube::runtime::reflector::ObjectRef;
 use planner::names::ClusterName;
 
-use super::{health::Found, peers::connect};
+use super::{health::AnsweringCluster, peers::connect};
 use crate::k8s::watches::{Caches, GuardedCluster};
 use crate::observe::old_members::{is_own, without_slash};
 use crate::spec::ValidatedCluster;
 
 /// Checks that no other Cluster manages these members, and that their names are not those of new members.
 pub(super) fn is_free(
-    found: &Found<'_>,
+    found: &AnsweringCluster<'_>,
     name: &ClusterName,
     is_there: impl Fn(&ClusterName) -> bool,
 ) -> Result<(), String> {
@@ -68,7 +68,7 @@ pub(super) fn owner(
 /// Checks that no older Cluster is about to join these members. Two that are created together would both find them free, and
 /// then remove the members of each other.
 pub(super) fn is_first(
-    found: &Found<'_>,
+    found: &AnsweringCluster<'_>,
     own: &Cluster,
     all: &[Arc<GuardedCluster>],
 ) -> Result<(), String> {

@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::Obstacle;
-use super::health::Found;
+use super::health::AnsweringCluster;
 use crate::certificates::check::readable;
 use crate::certificates::secrets::{SecretContent, read as read_secret};
 use crate::observe::short_names;
@@ -22,7 +22,7 @@ const CONNECT: Duration = Duration::from_secs(2);
 
 /// Checks that new members can talk to these, and have room for their data.
 pub(super) fn fits(
-    found: &Found<'_>,
+    found: &AnsweringCluster<'_>,
     cluster: &ValidatedCluster,
     tls: Option<&TlsPolicy>,
 ) -> Result<(), String> {

@@ -68,14 +68,14 @@ pub fn report_of(pod: &Pod) -> RestoreReport {
     end_of_restore(pod).and_then(report).unwrap_or_default()
 }
 
-/// The remark of that report about an alarm, such as `NOSPACE`.
-pub fn remark_about(pod: &Pod, alarm: &str) -> Option<String> {
+/// The warning of that report about an alarm, such as `NOSPACE`.
+pub fn warning_about(pod: &Pod, alarm: &str) -> Option<String> {
     let message: serde_json::Value =
         serde_json::from_str(end_of_restore(pod)?.message.as_deref()?).ok()?;
-    let mut remarks = report_of(pod).remarks.into_iter();
+    let mut warnings = report_of(pod).remarks.into_iter();
     match message.get("alarmRemarks") {
-        Some(positions) => remarks.nth(positions.get(alarm)?.as_u64()?.try_into().ok()?),
-        None => remarks.find(|remark| legacy::is_of_alarm(remark, alarm)),
+        Some(positions) => warnings.nth(positions.get(alarm)?.as_u64()?.try_into().ok()?),
+        None => warnings.find(|warning| legacy::is_of_alarm(warning, alarm)),
     }
 }
 

@@ -16,7 +16,7 @@ use crate::resources::sidecar::mode::SidecarMode;
 use crate::resources::sidecar::store::value;
 use crate::resources::sidecar::{store, volumes};
 use crate::spec::backup::ValidatedBackup;
-use crate::spec::tls::CUSTOMARY;
+use crate::spec::tls::STANDARD_KEYS;
 
 const API_PORT: &str = "backup-service";
 const HEALTH_PORT: &str = "http";
@@ -89,9 +89,9 @@ fn copy_env(mode: &SidecarMode) -> Vec<EnvVar> {
     env.push(value("ETCDCTL_ENDPOINTS", &mode.copied.join(",")));
     if mode.etcd.client.is_some() {
         let file = |name| format!("{}/{name}", paths::ETCD_TLS);
-        env.push(value("ETCDCTL_CACERT", &file(CUSTOMARY.authorities)));
-        env.push(value("ETCDCTL_CERT", &file(CUSTOMARY.certificate)));
-        env.push(value("ETCDCTL_KEY", &file(CUSTOMARY.key)));
+        env.push(value("ETCDCTL_CACERT", &file(STANDARD_KEYS.ca_bundle)));
+        env.push(value("ETCDCTL_CERT", &file(STANDARD_KEYS.certificate)));
+        env.push(value("ETCDCTL_KEY", &file(STANDARD_KEYS.key)));
     }
     if let Some(secret) = &mode.etcd.user {
         for (name, key) in [("ETCDCTL_USER", "username"), ("ETCDCTL_PASSWORD", "password")] {

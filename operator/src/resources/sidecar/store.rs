@@ -1,4 +1,4 @@
-//! Credentials and certificate authorities with which a sidecar opens the store, as variables and files.
+//! Credentials and CAs with which a sidecar opens the store, as variables and files.
 
 use api::sidecar::paths;
 use k8s_openapi::api::core::v1::{

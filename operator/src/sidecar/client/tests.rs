@@ -26,45 +26,38 @@ fn now() -> Timestamp {
     clock::now()
 }
 
-pub(crate) fn pair(
-    authorities: &CertificateAuthority,
-    name: &str,
-    purpose: Purpose,
-) -> CertifiedKey {
+pub(crate) fn pair(ca: &CertificateAuthority, name: &str, purpose: Purpose) -> CertifiedKey {
     let leaf = CertificateRequest { common_name: name.into(), names: vec![name.into()], purpose };
-    leaf.sign(&authorities.current, now()).unwrap()
+    leaf.sign(&ca.current, now()).unwrap()
 }
 
-/// The TLS of a sidecar, for clients that this authority has signed.
-pub(crate) fn server_tls(authorities: &CertificateAuthority) -> TlsAcceptor {
-    let own = pair(authorities, HOST, Purpose::Server);
-    mutual_tls(&authorities.trusted, &own.certificate, own.key.expose())
+/// The TLS of a sidecar, for clients that this CA has signed.
+pub(crate) fn server_tls(ca: &CertificateAuthority) -> TlsAcceptor {
+    let own = pair(ca, HOST, Purpose::Server);
+    mutual_tls(&ca.trusted, &own.certificate, own.key.expose())
 }
 
-/// A sidecar with these routes, for clients that this authority has signed.
-pub async fn sidecar(
-    authorities: &CertificateAuthority,
-    routes: Router,
-) -> (SocketAddr, FakeSidecar) {
-    let server = FakeSidecar::start(server_tls(authorities), routes).await;
+/// A sidecar with these routes, for clients that this CA has signed.
+pub async fn sidecar(ca: &CertificateAuthority, routes: Router) -> (SocketAddr, FakeSidecar) {
+    let server = FakeSidecar::start(server_tls(ca), routes).await;
     (server.address, server)
 }
 
-pub(crate) fn client(address: SocketAddr, authorities: &CertificateAuthority) -> SidecarClient {
-    let own = pair(authorities, "orders-backup-client.shop.svc", Purpose::Client);
-    connect(address, HOST, &authorities.trusted, &own).unwrap()
+pub(crate) fn client(address: SocketAddr, ca: &CertificateAuthority) -> SidecarClient {
+    let own = pair(ca, "orders-backup-client.shop.svc", Purpose::Client);
+    connect(address, HOST, &ca.trusted, &own).unwrap()
 }
 
 #[tokio::test]
 async fn a_call_waits_for_a_status_with_another_number() {
-    let authorities = CertificateAuthority::first(&OF_SIDECARS, now()).unwrap();
+    let ca = CertificateAuthority::first(&OF_SIDECARS, now()).unwrap();
     let status = |RawQuery(query): RawQuery| async move {
         let sequence = if query.as_deref() == Some("after=7&wait=30s") { 8 } else { 7 };
         json!({"backups": 3, "backupSize": 1.5, "sequence": sequence}).to_string()
     };
     let routes = Router::new().route("/v1/status", get(status));
-    let (address, _server) = sidecar(&authorities, routes).await;
-    let client = client(address, &authorities);
+    let (address, _server) = sidecar(&ca, routes).await;
+    let client = client(address, &ca);
     let first = client.status(None).await.unwrap();
     assert_eq!((first.sequence, first.backups), (7, 3));
     assert_eq!(client.status(Some(7)).await.unwrap().sequence, 8);
@@ -105,7 +98,7 @@ async fn a_poll_keeps_its_connection_as_long_as_it_may_and_reports_refusals() {
 
 #[tokio::test]
 async fn an_order_has_its_reason_and_a_refusal_its_message() {
-    let authorities = CertificateAuthority::first(&OF_SIDECARS, now()).unwrap();
+    let ca = CertificateAuthority::first(&OF_SIDECARS, now()).unwrap();
     let order = |Path(id): Path<String>, body: String| async move {
         assert_eq!(body, r#"{"reason":"final"}"#);
         json!({"id": id, "state": "Uploading", "received": 5}).to_string()
@@ -119,8 +112,8 @@ async fn an_order_has_its_reason_and_a_refusal_its_message() {
         .route("/v1/requests/{id}", put(order))
         .route("/v1/archive", delete(gone))
         .route("/v1/backups/{id}", delete(locked));
-    let (address, _server) = sidecar(&authorities, routes).await;
-    let client = client(address, &authorities);
+    let (address, _server) = sidecar(&ca, routes).await;
+    let client = client(address, &ca);
     let wanted = BackupOrder { reason: "final".into(), ..BackupOrder::default() };
     let request = client.order("final-u-1", &wanted, Duration::from_secs(3)).await.unwrap();
     assert_eq!((request.state, request.received), (RequestState::Uploading, 5));
@@ -131,7 +124,7 @@ async fn an_order_has_its_reason_and_a_refusal_its_message() {
 
 #[tokio::test]
 async fn a_long_list_is_read_in_pages() {
-    let authorities = CertificateAuthority::first(&OF_SIDECARS, now()).unwrap();
+    let ca = CertificateAuthority::first(&OF_SIDECARS, now()).unwrap();
     let page = |RawQuery(query): RawQuery| async move {
         let row = |id: &str| {
             json!({
@@ -149,16 +142,15 @@ async fn a_long_list_is_read_in_pages() {
         };
         json!({"store": "s3://plums", "backups": rows, "next": next}).to_string()
     };
-    let (address, _server) =
-        sidecar(&authorities, Router::new().route("/v1/backups", get(page))).await;
-    let list = client(address, &authorities).all_backups().await.unwrap();
+    let (address, _server) = sidecar(&ca, Router::new().route("/v1/backups", get(page))).await;
+    let list = client(address, &ca).all_backups().await.unwrap();
     let ids: Vec<_> = list.backups.iter().map(|backup| backup.id.as_str()).collect();
     assert_eq!((list.store.as_str(), ids), ("s3://plums", vec!["a", "b", "c", "d"]));
 }
 
 #[tokio::test]
 async fn an_unknown_order_is_none() {
-    let authorities = CertificateAuthority::first(&OF_SIDECARS, now()).unwrap();
+    let ca = CertificateAuthority::first(&OF_SIDECARS, now()).unwrap();
     let known = |Path(id): Path<String>| async move {
         if id == "lost" {
             return (StatusCode::NOT_FOUND, String::new());
@@ -166,18 +158,18 @@ async fn an_unknown_order_is_none() {
         (StatusCode::OK, json!({"id": id, "state": "Pending"}).to_string())
     };
     let routes = Router::new().route("/v1/requests/{id}", get(known));
-    let (address, _server) = sidecar(&authorities, routes).await;
-    let client = client(address, &authorities);
+    let (address, _server) = sidecar(&ca, routes).await;
+    let client = client(address, &ca);
     assert_eq!(client.request("lost").await.unwrap(), None);
     assert_eq!(client.request("given").await.unwrap().unwrap().state, RequestState::Pending);
 }
 
 #[tokio::test]
 async fn a_server_with_another_name_or_authority_is_refused() {
-    let authorities = CertificateAuthority::first(&OF_SIDECARS, now()).unwrap();
-    let (address, _server) = sidecar(&authorities, Router::new()).await;
-    let own = pair(&authorities, "orders-backup-client.shop.svc", Purpose::Client);
-    let other_name = connect(address, "carts-backup-sidecar.shop.svc", &authorities.trusted, &own);
+    let ca = CertificateAuthority::first(&OF_SIDECARS, now()).unwrap();
+    let (address, _server) = sidecar(&ca, Router::new()).await;
+    let own = pair(&ca, "orders-backup-client.shop.svc", Purpose::Client);
+    let other_name = connect(address, "carts-backup-sidecar.shop.svc", &ca.trusted, &own);
     let error = other_name.unwrap().status(None).await.unwrap_err();
     assert!(matches!(error, SidecarError::Unreachable(_)), "{error:?}");
     let others = CertificateAuthority::first(&OF_SIDECARS, now()).unwrap();
@@ -187,20 +179,20 @@ async fn a_server_with_another_name_or_authority_is_refused() {
 
 #[tokio::test]
 async fn an_address_without_a_server_is_reported_at_once() {
-    let authorities = CertificateAuthority::first(&OF_SIDECARS, now()).unwrap();
+    let ca = CertificateAuthority::first(&OF_SIDECARS, now()).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     drop(listener);
-    let error = client(address, &authorities).status(None).await.unwrap_err();
+    let error = client(address, &ca).status(None).await.unwrap_err();
     assert!(error.to_string().contains("cannot be reached"), "{error}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_server_that_accepts_and_never_answers_ends_at_the_timeout() {
-    let authorities = CertificateAuthority::first(&OF_SIDECARS, now()).unwrap();
+    let ca = CertificateAuthority::first(&OF_SIDECARS, now()).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    let error = client(address, &authorities).status(None).await.unwrap_err();
+    let error = client(address, &ca).status(None).await.unwrap_err();
     assert!(error.to_string().contains("no connection within 5s"), "{error}");
     drop(listener);
 }
@@ -208,16 +200,16 @@ async fn a_server_that_accepts_and_never_answers_ends_at_the_timeout() {
 /// As when the node of the sidecar restarts while a call waits for a new status.
 #[tokio::test]
 async fn a_lost_connection_ends_the_call_at_once() {
-    let authorities = CertificateAuthority::first(&OF_SIDECARS, now()).unwrap();
+    let ca = CertificateAuthority::first(&OF_SIDECARS, now()).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    let tls = server_tls(&authorities);
+    let tls = server_tls(&ca);
     let server = async {
         let (stream, _) = listener.accept().await.unwrap();
         let mut stream = tls.accept(stream).await.unwrap();
         stream.read_u8().await.unwrap();
     };
-    let client = client(address, &authorities);
+    let client = client(address, &ca);
     let (answer, ()) =
         tokio::join!(tokio::time::timeout(Duration::from_secs(15), client.status(Some(7))), server);
     assert!(matches!(answer, Ok(Err(SidecarError::Unreachable(_)))), "{answer:?}");

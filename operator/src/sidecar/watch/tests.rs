@@ -34,7 +34,7 @@ fn unchanged() -> Router {
     Router::new().route("/v1/status", get(status)).route("/v1/backups", get(backups))
 }
 
-fn authorities() -> CertificateAuthority {
+fn sidecar_ca() -> CertificateAuthority {
     CertificateAuthority::first(&OF_SIDECARS, clock::now()).unwrap()
 }
 
@@ -44,9 +44,9 @@ async fn trigger(triggers: &mut mpsc::Receiver<ClusterKey>) -> ClusterKey {
 
 #[tokio::test]
 async fn a_new_status_triggers_a_reconcile_and_can_be_read() {
-    let authorities = authorities();
-    let (address, _server) = sidecar(&authorities, unchanged()).await;
-    let client = Arc::new(client(address, &authorities));
+    let ca = sidecar_ca();
+    let (address, _server) = sidecar(&ca, unchanged()).await;
+    let client = Arc::new(client(address, &ca));
     let (watches, mut triggers) = SidecarWatches::new();
     assert!(watches.watch(&key(), "u-1", &client, SidecarPods::default()).status.is_none());
     assert_eq!(trigger(&mut triggers).await, key());
@@ -60,10 +60,10 @@ async fn a_new_status_triggers_a_reconcile_and_can_be_read() {
 
 #[tokio::test]
 async fn a_sidecar_that_cannot_be_reached_triggers_one_reconcile_and_its_next_answer_another() {
-    let authorities = authorities();
-    let (address, server) = sidecar(&authorities, unchanged()).await;
+    let ca = sidecar_ca();
+    let (address, server) = sidecar(&ca, unchanged()).await;
     drop(server);
-    let down = Arc::new(client(address, &authorities));
+    let down = Arc::new(client(address, &ca));
     let (watches, mut triggers) = SidecarWatches::new();
     watches.watch(&key(), "u-1", &down, SidecarPods::default());
     trigger(&mut triggers).await;
@@ -71,8 +71,8 @@ async fn a_sidecar_that_cannot_be_reached_triggers_one_reconcile_and_its_next_an
         watches.watch(&key(), "u-1", &down, SidecarPods::default()).unreachable.unwrap();
     assert!(unreachable.why.contains("cannot be reached"), "{}", unreachable.why);
 
-    let (address, _server) = sidecar(&authorities, unchanged()).await;
-    let up = Arc::new(client(address, &authorities));
+    let (address, _server) = sidecar(&ca, unchanged()).await;
+    let up = Arc::new(client(address, &ca));
     watches.watch(&key(), "u-1", &up, SidecarPods::default());
     trigger(&mut triggers).await;
     assert_eq!(watches.watch(&key(), "u-1", &up, SidecarPods::default()).unreachable, None);
@@ -105,9 +105,9 @@ fn with_a_failing_store() -> Router {
 
 #[tokio::test]
 async fn while_the_store_fails_the_condition_stays_false() {
-    let authorities = authorities();
-    let (address, _server) = sidecar(&authorities, with_a_failing_store()).await;
-    let client = Arc::new(client(address, &authorities));
+    let ca = sidecar_ca();
+    let (address, _server) = sidecar(&ca, with_a_failing_store()).await;
+    let client = Arc::new(client(address, &ca));
     let (watches, mut triggers) = SidecarWatches::new();
     watches.watch(&key(), "u-1", &client, SidecarPods::default());
     let (mut before, mut conditions) = (ClusterStatus::default(), Vec::new());
@@ -133,9 +133,9 @@ async fn a_sidecar_whose_store_cannot_be_listed_is_reachable_and_lists_it_later(
     };
     let status = || async { json!({"backups": 1, "backupSize": 1.5, "sequence": 7}).to_string() };
     let routes = Router::new().route("/v1/status", get(status)).route("/v1/backups", get(backups));
-    let authorities = authorities();
-    let (address, _server) = sidecar(&authorities, routes).await;
-    let client = Arc::new(client(address, &authorities));
+    let ca = sidecar_ca();
+    let (address, _server) = sidecar(&ca, routes).await;
+    let client = Arc::new(client(address, &ca));
     let (watches, mut triggers) = SidecarWatches::new();
     watches.watch(&key(), "u-1", &client, SidecarPods::default());
     trigger(&mut triggers).await;
@@ -175,9 +175,9 @@ fn a_longer_log_causes_neither_a_reconcile_nor_a_listing() {
 
 #[tokio::test]
 async fn a_report_counts_for_a_new_configuration_only_once_the_sidecar_was_asked_again() {
-    let authorities = authorities();
-    let (address, _server) = sidecar(&authorities, unchanged()).await;
-    let client = Arc::new(client(address, &authorities));
+    let ca = sidecar_ca();
+    let (address, _server) = sidecar(&ca, unchanged()).await;
+    let client = Arc::new(client(address, &ca));
     let (watches, mut triggers) = SidecarWatches::new();
     let report = |config: &str| {
         let pods = SidecarPods { is_available: true, config: Some(config.into()) };

@@ -1,7 +1,7 @@
 //! Secrets in the form that other tools use.
 
 use super::*;
-use crate::certificates::x509::tests::new_authority;
+use crate::certificates::x509::tests::new_ca;
 use crate::clock;
 
 fn data(keys: &[&str]) -> Data {
@@ -104,7 +104,7 @@ fn keys_of_google_and_azure_are_found() {
 
 #[test]
 fn an_authority_is_ca_crt_or_the_only_key_and_has_to_be_a_certificate() {
-    let made = new_authority("a company", clock::now());
+    let made = new_ca("a company", clock::now());
     let pem = || ByteString(made.certificate.clone().into_bytes());
     let of = |keys: &[(&str, ByteString)]| {
         ca(&keys.iter().map(|(key, value)| ((*key).to_owned(), value.clone())).collect())

@@ -137,7 +137,7 @@ fn rollout(to: &str) -> Rollout {
 }
 
 /// What one reconcile has found.
-struct Found {
+struct Reconciled {
     cluster: ValidatedCluster,
     current: ClusterState,
     plan: Plan,
@@ -148,7 +148,7 @@ struct Found {
     backups: Option<&'static str>,
 }
 
-impl Found {
+impl Reconciled {
     fn new(facts: &[Fact]) -> Self {
         let current = current("");
         let (phase, requeue) = (Phase::Running, Requeue::Later);
@@ -280,8 +280,8 @@ struct Operator {
 
 impl Operator {
     /// Reports what was found at this minute, and returns whether that sets `Stalled`.
-    fn stalls(&mut self, found: &Found, minute: i64) -> bool {
-        let Found { cluster, current, plan, .. } = found;
+    fn stalls(&mut self, found: &Reconciled, minute: i64) -> bool {
+        let Reconciled { cluster, current, plan, .. } = found;
         let (before, now) = (&self.status, at(minute));
         let mut after = ClusterStatus::default();
         after.observed_generation = Some(self.generation);
@@ -329,7 +329,7 @@ fn pairs() -> impl Iterator<Item = [(Fact, Need); 2]> {
 
 /// Checks from this minute on that one of the causes in `winners` is reported as its need demands.
 fn check(operator: &mut Operator, facts: &[Fact], winners: &[Fact], need: Need, start: i64) {
-    let found = Found::new(facts);
+    let found = Reconciled::new(facts);
     for minute in [0, 9, 10, 600] {
         let expected = need == User || need == Arrival && minute >= 10;
         assert_eq!(operator.stalls(&found, start + minute), expected, "{facts:?} at {minute}");
@@ -356,7 +356,7 @@ fn of_every_pair_of_causes_the_higher_one_is_reported_with_its_own_remedy() {
 fn no_cause_inherits_the_time_of_the_one_before() {
     for [(first, _), (second, need)] in pairs().filter(|[a, b]| a.0.message() != b.0.message()) {
         let mut operator = Operator::default();
-        operator.stalls(&Found::new(&[first]), 0);
+        operator.stalls(&Reconciled::new(&[first]), 0);
         check(&mut operator, &[second], &[second], need, 60);
     }
 }
@@ -372,7 +372,7 @@ fn a_warning_neither_stalls_nor_hides_a_cause() {
         Backups("Denied"),
     ] {
         let mut operator = Operator::default();
-        assert!(!operator.stalls(&Found::new(&[warning]), 0));
+        assert!(!operator.stalls(&Reconciled::new(&[warning]), 0));
         assert!(find(&operator.status, RECONCILING).is_none());
         for &(cause, need) in CAUSES {
             check(&mut Operator::default(), &[warning, cause], &[cause], need, 0);
@@ -395,8 +395,8 @@ fn authentication_that_waits_for_the_members_leaves_the_status_to_their_cause() 
 fn the_longest_wait_stalls_across_a_restart_and_until_the_spec_changes() {
     let (old, new) =
         (Problem(STORAGE_READY, "VolumePending"), Problem(AUTH_READY, "SecretUnusable"));
-    let (mut operator, both) = (Operator::default(), Found::new(&[new, old]));
-    assert!(!operator.stalls(&Found::new(&[old]), 0));
+    let (mut operator, both) = (Operator::default(), Reconciled::new(&[new, old]));
+    assert!(!operator.stalls(&Reconciled::new(&[old]), 0));
     assert!(operator.stalls(&both, 10) && operator.names(STALLED, old));
     operator.waits = Waits::default();
     assert!(operator.stalls(&both, 11) && operator.names(STALLED, old));
@@ -406,16 +406,18 @@ fn the_longest_wait_stalls_across_a_restart_and_until_the_spec_changes() {
 
 #[test]
 fn a_cause_that_the_running_work_may_end_does_not_stall() {
-    let stalls = |found: &Found| Operator::default().stalls(found, 0);
+    let stalls = |found: &Reconciled| Operator::default().stalls(found, 0);
     let (going, upgrading) =
         (Problem(STORAGE_READY, "VolumeGoing"), Planned(Phase::Upgrading, Detail::Nothing));
-    assert!(stalls(&Found::new(&[going])) && !stalls(&Found::new(&[going, upgrading])));
+    assert!(stalls(&Reconciled::new(&[going])) && !stalls(&Reconciled::new(&[going, upgrading])));
 
-    let corrupt = |facts| Found { current: current("alarm:CORRUPT "), ..Found::new(facts) };
+    let corrupt =
+        |facts| Reconciled { current: current("alarm:CORRUPT "), ..Reconciled::new(facts) };
     assert!(stalls(&corrupt(&[])));
     assert!(!stalls(&corrupt(&[Planned(Phase::Healing, Detail::Nothing)])));
 
-    let mut next_step = Found::new(&[Problem(UNSUPPORTED_VERSION, "VersionChange"), upgrading]);
+    let mut next_step =
+        Reconciled::new(&[Problem(UNSUPPORTED_VERSION, "VersionChange"), upgrading]);
     next_step.current.observed.record.rollout = Some(rollout("3.6.16"));
     assert!(!stalls(&next_step));
 }
@@ -423,7 +425,7 @@ fn a_cause_that_the_running_work_may_end_does_not_stall() {
 #[test]
 fn an_invalid_backup_policy_stalls_a_cluster_that_is_ready() {
     let mut operator = Operator::default();
-    assert!(operator.stalls(&Found::new(&[Backups("InvalidPolicy")]), 0));
+    assert!(operator.stalls(&Reconciled::new(&[Backups("InvalidPolicy")]), 0));
     assert_eq!(find(&operator.status, READY).unwrap().status, "True");
 }
 
@@ -436,7 +438,7 @@ fn a_cluster_that_cannot_be_read_is_ranked_against_every_cause_from_before() {
     ] {
         for &(cause, need) in CAUSES {
             let mut operator = Operator::default();
-            operator.stalls(&Found::new(&[cause]), 0);
+            operator.stalls(&Reconciled::new(&[cause]), 0);
             for minute in [0, 9, 10] {
                 let expected = own == User || need == User || minute == 10;
                 assert_eq!(
@@ -463,7 +465,7 @@ fn a_cluster_that_cannot_be_read_is_ranked_against_every_cause_from_before() {
 #[test]
 fn a_failed_read_restarts_no_wait() {
     let mut operator = Operator::default();
-    let no_quorum = Found::new(&[Planned(Phase::NoQuorum, Detail::Nothing)]);
+    let no_quorum = Reconciled::new(&[Planned(Phase::NoQuorum, Detail::Nothing)]);
     assert!(!operator.stalls(&no_quorum, 0));
     assert!(!operator.stalls_undecided("KubernetesRefused", false, 5));
     assert!(operator.stalls(&no_quorum, 10));
@@ -482,6 +484,6 @@ fn an_unfit_etcd_needs_the_user_once_no_secret_is_missing() {
     let unfit = Planned(Phase::Failed, Detail::UnfitEtcd);
     let missing = Blocker(TLS_READY, "CertificateMissing");
     let mut operator = Operator::default();
-    assert!(!operator.stalls(&Found::new(&[unfit, missing]), 0));
-    assert!(operator.stalls(&Found::new(&[unfit]), 1));
+    assert!(!operator.stalls(&Reconciled::new(&[unfit, missing]), 0));
+    assert!(operator.stalls(&Reconciled::new(&[unfit]), 1));
 }

@@ -26,7 +26,7 @@ fn from_git(mut spec: Value, status: &Value) -> ClusterState {
 }
 
 /// What a reconcile has found besides the spec.
-struct Found {
+struct Inputs {
     status: Value,
     report: Report,
     listed: Option<Vec<StoredBackup>>,
@@ -35,7 +35,7 @@ struct Found {
     later: LaterData,
 }
 
-impl Found {
+impl Inputs {
     fn healthy() -> Self {
         let recent = json!({"creationTime": TIME, "size": 1, "version": "3.6.16", "timeTookInSecond": 1, "id": "b", "revision": 9});
         let service = json!({"backups": 1, "backupSize": 1, "recentBackup": recent});
@@ -93,7 +93,7 @@ fn condition(
     health: &str,
     listed: Option<&[StoredBackup]>,
 ) -> Option<Condition> {
-    let mut found = Found { listed: listed.map(<[_]>::to_vec), ..Found::healthy() };
+    let mut found = Inputs { listed: listed.map(<[_]>::to_vec), ..Inputs::healthy() };
     found.status["conditions"][0]["status"] = json!(health);
     found.condition(current)
 }
@@ -136,20 +136,22 @@ fn nothing_is_promised_without_a_healthy_backup_and_a_restart_changes_nothing() 
 
 #[test]
 fn each_doubt_alone_withholds_the_promise() {
-    let doubts = |words: &str, change: fn(&mut Found)| {
-        let mut found = Found::healthy();
+    let is_withheld = |words: &str, change: fn(&mut Inputs)| {
+        let mut found = Inputs::healthy();
         change(&mut found);
         found.says("Unknown", words);
     };
-    doubts("drill", |it| it.add("RestoreProven", "False", "DrillFailed"));
-    doubts("LaterData", |it| it.add("LaterData", "True", "LaterBackups"));
-    doubts("under this name", |it| it.later.other_data = None);
-    doubts("present Secrets", |it| it.report.files_changed = TIME.parse().ok());
-    doubts("present settings", |it| it.follows_spec = false);
-    doubts("where the bucket is", |it| it.sites = None);
-    doubts("no backup is listed", |it| it.listed.as_mut().unwrap()[0].cluster_uid = "u-2".into());
-    doubts("not checked", |it| it.report.store = StoreState::NotCheckedYet);
-    doubts("not checked", |it| {
+    is_withheld("drill", |it| it.add("RestoreProven", "False", "DrillFailed"));
+    is_withheld("LaterData", |it| it.add("LaterData", "True", "LaterBackups"));
+    is_withheld("under this name", |it| it.later.other_data = None);
+    is_withheld("present Secrets", |it| it.report.files_changed = TIME.parse().ok());
+    is_withheld("present settings", |it| it.follows_spec = false);
+    is_withheld("where the bucket is", |it| it.sites = None);
+    is_withheld("no backup is listed", |it| {
+        it.listed.as_mut().unwrap()[0].cluster_uid = "u-2".into()
+    });
+    is_withheld("not checked", |it| it.report.store = StoreState::NotCheckedYet);
+    is_withheld("not checked", |it| {
         let check =
             json!({"claim": "", "needsEtcd": false, "finding": {"unknown": {"since": TIME}}});
         let checks = json!({"all": [check], "started": TIME});
@@ -159,8 +161,8 @@ fn each_doubt_alone_withholds_the_promise() {
 
 #[test]
 fn later_data_ends_a_promise_also_before_the_sidecar_has_answered() {
-    let good = Found::healthy().condition(&from_git(json!({}), &json!({})));
-    let mut found = Found { listed: None, ..Found::healthy() };
+    let good = Inputs::healthy().condition(&from_git(json!({}), &json!({})));
+    let mut found = Inputs { listed: None, ..Inputs::healthy() };
     found.add("LaterData", "True", "LaterBackups");
     let current = from_git(json!({}), &json!({"conditions": [good]}));
     assert_eq!(found.condition(&current).unwrap().status, "Unknown");
@@ -179,7 +181,7 @@ fn a_backup_must_be_outside_this_kubernetes() {
         ([outside, outside], &[], "True", "would rebuild"),
         ([unknown, None], &[], "True", "the operator cannot tell"),
     ] {
-        let mut found = Found { sites: Some(sites), ..Found::healthy() };
+        let mut found = Inputs { sites: Some(sites), ..Inputs::healthy() };
         found.copy(copied);
         found.says(status, words);
     }
@@ -187,7 +189,7 @@ fn a_backup_must_be_outside_this_kubernetes() {
 
 #[test]
 fn the_condition_stays_true_while_a_routine_backup_is_copied() {
-    let mut found = Found { sites: Some([None, Some(Site::Outside)]), ..Found::healthy() };
+    let mut found = Inputs { sites: Some([None, Some(Site::Outside)]), ..Inputs::healthy() };
     found.copy(&["b"]);
     let good = found.condition(&from_git(json!({}), &json!({})));
     found.listed.as_mut().unwrap()[0].id = "c".into();

@@ -53,7 +53,7 @@ fn a_recreated_record_is_looked_up_unless_its_own_cluster_lists_it() {
 
 #[tokio::test]
 async fn it_finds_its_data_or_fails_and_a_failing_store_decides_nothing() {
-    let authorities = CertificateAuthority::first(&OF_SIDECARS, now()).unwrap();
+    let ca = CertificateAuthority::first(&OF_SIDECARS, now()).unwrap();
     let stored = |RawQuery(query): RawQuery| async move {
         assert_eq!(query.as_deref(), Some("uid=old"));
         json!({
@@ -67,8 +67,8 @@ async fn it_finds_its_data_or_fails_and_a_failing_store_decides_nothing() {
     let routes = Router::new()
         .route("/v1/backups/b-1", get(stored))
         .route("/v1/backups/b-3", get(|| async { StatusCode::SERVICE_UNAVAILABLE }));
-    let (address, _server) = sidecar(&authorities, routes).await;
-    let server = client(address, &authorities);
+    let (address, _server) = sidecar(&ca, routes).await;
+    let server = client(address, &ca);
     let found = look_up(StoredAs { uid: "old", id: "b-1" }, &server).await;
     assert_eq!((found.phase, found.revision), (Some(BackupPhase::Stored), Some(20)));
     for (uid, id, phase) in [
