@@ -4,94 +4,93 @@
 
 use jiff::Timestamp;
 
-use crate::circumstances::Circumstances;
-use crate::databases::Alarm;
-use crate::desired::Desired;
-use crate::in_place::InPlace;
-use crate::observed::{Members, Observed};
-use crate::plan::{Plan, RecordChange, Step};
-use crate::record::{FailedTemplate, Restore};
-use crate::revision::{Image, Rollout};
+use crate::values::circumstances::{Circumstances, InPlace};
+use crate::values::databases::Alarm;
+use crate::values::desired::Desired;
+use crate::values::observed::{Members, Observed};
+use crate::values::plan::{Plan, RecordChange, Step};
+use crate::values::record::{FailedTemplate, Restore};
+use crate::values::revision::{Image, Rollout};
 
 #[deprecated(note = "use `RestoreCause`")]
-pub type Cause = crate::record::RestoreCause;
+pub type Cause = crate::values::record::RestoreCause;
 #[deprecated(note = "use `ImageChange`")]
-pub type Change = crate::revision::ImageChange;
+pub type Change = crate::values::revision::ImageChange;
 #[deprecated(note = "use `RunningTask`")]
-pub type Chore = crate::databases::RunningTask;
+pub type Chore = crate::values::databases::RunningTask;
 #[deprecated(note = "use `MemberVolume`")]
-pub type Claim = crate::observed::MemberVolume;
+pub type Claim = crate::values::observed::MemberVolume;
 #[deprecated(note = "use `DataPosition`")]
-pub type Extent = crate::backups::DataPosition;
+pub type Extent = crate::values::backups::DataPosition;
 #[deprecated(note = "use `StartFailure`")]
-pub type Failing = crate::revision::StartFailure;
+pub type Failing = crate::values::revision::StartFailure;
 #[deprecated(note = "use `FailedTask`")]
-pub type Failure = crate::databases::FailedTask;
+pub type Failure = crate::values::databases::FailedTask;
 #[deprecated(note = "use `UnusableBackup`")]
-pub type Flawed = crate::backups::UnusableBackup;
+pub type Flawed = crate::values::backups::UnusableBackup;
 #[deprecated(note = "use `FailedTemplate`")]
-pub type GivenUp = crate::record::FailedTemplate;
+pub type GivenUp = crate::values::record::FailedTemplate;
 #[deprecated(note = "use `RecordedMember`")]
-pub type LastSeen = crate::record::RecordedMember;
+pub type LastSeen = crate::values::record::RecordedMember;
 #[deprecated(note = "use `OrderState`")]
-pub type Order = crate::backups::OrderState;
+pub type Order = crate::values::backups::OrderState;
 #[deprecated(note = "use `MemberPod`")]
-pub type Pod = crate::observed::MemberPod;
+pub type Pod = crate::values::observed::MemberPod;
 #[deprecated(note = "use `QuorumLossPolicy`")]
-pub type QuorumLoss = crate::desired::QuorumLossPolicy;
+pub type QuorumLoss = crate::values::desired::QuorumLossPolicy;
 #[deprecated(note = "use `Requeue`")]
-pub type Recheck = crate::plan::Requeue;
+pub type Recheck = crate::values::plan::Requeue;
 #[deprecated(note = "use `Restore`")]
-pub type RestoreRecord = crate::record::Restore;
+pub type RestoreRecord = crate::values::record::Restore;
 #[deprecated(note = "use `PodRole`")]
-pub type Role = crate::observed::PodRole;
+pub type Role = crate::values::observed::PodRole;
 #[deprecated(note = "use `MemberRevision`")]
-pub type Runs = crate::revision::MemberRevision;
+pub type Runs = crate::values::revision::MemberRevision;
 #[deprecated(note = "use `RestoreSource`")]
-pub type Source = crate::backups::RestoreSource;
+pub type Source = crate::values::backups::RestoreSource;
 #[deprecated(note = "use `DatabaseState`")]
-pub type Space = crate::databases::DatabaseState;
+pub type Space = crate::values::databases::DatabaseState;
 #[deprecated(note = "use `RestoreStage`")]
-pub type Stage = crate::record::RestoreStage;
+pub type Stage = crate::values::record::RestoreStage;
 #[deprecated(note = "use `MaintenanceTask`")]
-pub type Task = crate::databases::MaintenanceTask;
+pub type Task = crate::values::databases::MaintenanceTask;
 #[deprecated(note = "use `ImagePull`")]
-pub type Trial = crate::revision::ImagePull;
+pub type Trial = crate::values::revision::ImagePull;
 #[deprecated(note = "use `PullState`")]
-pub type TrialState = crate::revision::PullState;
+pub type TrialState = crate::values::revision::PullState;
 #[deprecated(note = "use `ImageFailure`")]
-pub type Trouble = crate::revision::ImageFailure;
+pub type Trouble = crate::values::revision::ImageFailure;
 #[deprecated(note = "use `Unschedulable`")]
-pub type Unplaced = crate::revision::Unschedulable;
+pub type Unplaced = crate::values::revision::Unschedulable;
 #[deprecated(note = "use `Rollout`")]
-pub type UpgradeRecord = crate::revision::Rollout;
+pub type UpgradeRecord = crate::values::revision::Rollout;
 
 #[deprecated(note = "use `names`")]
 pub mod name {
-    pub use crate::names::ClusterName;
+    pub use crate::values::names::ClusterName;
 
     #[deprecated(note = "use `names::UrlScheme`")]
-    pub type Reach = crate::names::UrlScheme;
+    pub type Reach = crate::values::names::UrlScheme;
 }
 
 #[deprecated(note = "use `image_for_new_pods`")]
 pub fn new_members(desired: &Desired, observed: &Observed) -> Option<Image> {
-    crate::rollout::image_for_new_pods(desired, observed)
+    crate::running::rollout::image_for_new_pods(desired, observed)
 }
 
 #[deprecated(note = "use `template_for_new_pods`")]
 pub fn new_pods<'a>(desired: &'a Desired, observed: &'a Observed) -> &'a str {
-    crate::cluster_view::template_for_new_pods(desired, observed)
+    crate::members::cluster_view::template_for_new_pods(desired, observed)
 }
 
 #[deprecated(note = "use `version_refusal`")]
 pub fn refused(desired: &Desired, observed: &Observed) -> Option<String> {
-    crate::rollout::version_refusal(desired, observed)
+    crate::running::rollout::version_refusal(desired, observed)
 }
 
 #[deprecated(note = "use `rollout_problem`")]
 pub fn trouble(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<String> {
-    crate::rollout::rollout_problem(desired, observed, now)
+    crate::running::rollout::rollout_problem(desired, observed, now)
 }
 
 #[deprecated(note = "use `plan_with`")]

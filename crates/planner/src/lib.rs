@@ -10,82 +10,46 @@
 //!
 //! A member is known by its number: `<cluster>-0007` is `7`. The operator makes names and URLs from it.
 
-mod adoption;
-mod authentication;
-mod backups;
-mod circumstances;
-mod cluster_view;
 mod compat;
-mod create;
-mod databases;
 mod decision;
-mod desired;
-mod hibernation;
-mod in_place;
 #[doc(hidden)]
 pub mod internal;
-mod kept_volumes;
-mod maintenance;
-mod member_health;
-mod member_states;
-mod modes;
-pub mod names;
-mod no_quorum;
-mod node;
-mod observed;
-mod plan;
-mod quorum_loss;
-mod quorum_wait;
-mod record;
-mod recovery;
-mod removal;
-mod replace;
-mod restore;
-mod return_on_volume;
-mod revision;
-mod rollout;
-mod scale_down;
-mod scale_up;
-mod serving;
-mod shutdown;
-mod spread;
-mod stalled_restore;
-mod tls_modes;
-mod unmanaged;
-mod unusable_backups;
-pub mod version;
-mod way;
-mod without_certificates;
+mod members;
+mod recovering;
+mod running;
+mod starting;
+mod stopping;
+mod values;
 
-pub use backups::{
+pub use compat::*;
+pub use decision::{plan, plan_with};
+pub use members::cluster_view::template_for_new_pods;
+pub use members::quorum_loss::{approval, is_all_lost};
+pub use running::rollout::{image_for_new_pods, rollout_problem, version_refusal};
+pub use running::shutdown::must_keep_running;
+pub use values::backups::{
     Archive, BackupRef, DataPosition, OrderRetry, OrderState, OrderStep, RestoreSource,
     UnusableBackup,
 };
-pub use circumstances::{Circumstances, UnusableCertificates};
-pub use cluster_view::template_for_new_pods;
-pub use compat::*;
-pub use databases::{
+pub use values::circumstances::{Circumstances, InPlace, UnusableCertificates};
+pub use values::databases::{
     Alarm, AlarmKind, AutoCompaction, Database, DatabaseState, FailedTask, MaintenanceTask,
     RunningTask,
 };
-pub use decision::{plan, plan_with};
-pub use desired::{APPROVAL, Desired, OldMembers, QuorumLossPolicy};
-pub use in_place::InPlace;
-pub use node::{NodeState, UNUSUAL_WAIT};
-pub use observed::{
+pub use values::desired::{APPROVAL, Desired, OldMembers, QuorumLossPolicy};
+pub use values::node::{NodeState, UNUSUAL_WAIT};
+pub use values::observed::{
     Member, MemberPod, MemberVolume, Members, Membership, Observed, PodRole, PodState, Sharing,
     quorum,
 };
-pub use plan::{ImageToPull, Phase, Plan, PodData, RecordChange, Requeue, Step};
-pub use quorum_loss::{approval, is_all_lost};
-pub use record::{
+pub use values::plan::{ImageToPull, Phase, Plan, PodData, RecordChange, Requeue, Step};
+pub use values::preflight::Way;
+pub use values::record::{
     FailedTemplate, Hibernation, InPlaceRestore, Record, RecordedMember, Restore, RestoreCause,
     RestoreStage, RunningCluster,
 };
-pub use revision::{
+pub use values::revision::{
     Image, ImageChange, ImageFailure, ImagePull, MemberRevision, NOT_STARTED, PullState, Refusal,
     Rollout, StartFailure, Unschedulable,
 };
-pub use rollout::{image_for_new_pods, rollout_problem, version_refusal};
-pub use shutdown::must_keep_running;
-pub use way::Way;
+pub use values::{names, version};

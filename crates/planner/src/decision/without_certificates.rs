@@ -1,0 +1,141 @@
+//! What is still changed while a cluster's certificates cannot be used.
+
+use crate::values::circumstances::UnusableCertificates;
+use crate::values::observed::{Membership, Observed};
+use crate::values::plan::{Phase, Plan, PodData, RecordChange, Requeue, Step};
+
+/// If certificates of members cannot be used, no member changes: one that starts with them would not come up. If only
+/// the operator's own certificate is wrong, members can start. A step that depends on etcd's answers is then planned only
+/// as long as etcd answers, by the earlier certificate. Without these answers, only those steps remain for which the
+/// state in Kubernetes is reason enough.
+///
+/// `is_stopping`: whether all members are to stop, for a hibernation or a restore in place.
+pub(crate) fn limit(
+    plan: Plan,
+    certificates: &UnusableCertificates,
+    is_stopping: bool,
+    observed: &Observed,
+) -> Plan {
+    if plan.phase == Phase::Paused {
+        return plan;
+    }
+    let is_answered = matches!(observed.membership, Membership::Known(_));
+    let may_go_on = |step: &Step| match certificates {
+        UnusableCertificates::OfMembers(_) => is_answered && resumes_writes(step, is_stopping),
+        UnusableCertificates::OfOperator(_) => is_answered || needs_no_answer(step, observed),
+    };
+    if plan.step.as_ref().is_some_and(may_go_on) {
+        return plan;
+    }
+    Plan { step: None, message: certificates.message().to_owned(), requeue: Requeue::Later, ..plan }
+}
+
+/// The steps on the way to the end of a freeze. None of them starts or stops a member.
+fn resumes_writes(step: &Step, is_stopping: bool) -> bool {
+    match step {
+        Step::SetFrozen(false)
+        | Step::SaveRecord(RecordChange::RecoveryCancelled | RecordChange::InPlace(None)) => true,
+        Step::SaveRecord(RecordChange::InPlace(Some(it))) => it.failure.is_some(),
+        Step::SaveRecord(RecordChange::Hibernation(_)) => !is_stopping,
+        _ => false,
+    }
+}
+
+/// A return on a volume changes no membership. An image is rolled back once its container was seen to fail. A member
+/// that is late is no reason, since the operator may only be unable to reach it. A recovery waits, since the operator
+/// could not see its end.
+fn needs_no_answer(step: &Step, observed: &Observed) -> bool {
+    let has_failed = |number: &u32| {
+        let change = observed.revisions.get(number).and_then(|runs| runs.change.as_ref());
+        change.is_some_and(|change| change.failure.is_some())
+    };
+    match step {
+        Step::CreatePod { data: PodData::Volume { .. }, .. } | Step::RecreatePod { .. } => true,
+        Step::SetImage { number, .. } => has_failed(number),
+        Step::SaveRecord(RecordChange::Rollout(_)) => observed.revisions.keys().any(has_failed),
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+    use crate::values::revision::{Image, ImageChange, ImageFailure, MemberRevision};
+
+    fn observed(failure: Option<ImageFailure>) -> Observed {
+        let image = |version: &str| Image {
+            reference: format!("etcd:{version}"),
+            version: version.parse().unwrap(),
+        };
+        let since = "2026-11-24T10:00:00Z".parse().unwrap();
+        let change = ImageChange {
+            from: image("3.6.15"),
+            since,
+            again: false,
+            back: false,
+            started: true,
+            failure,
+        };
+        let runs = MemberRevision {
+            image: image("3.6.16"),
+            reports: None,
+            storage_version: None,
+            lag: None,
+            change: Some(change),
+            pull: None,
+            template: None,
+            must_recreate: false,
+            unschedulable: None,
+            failure: None,
+        };
+        Observed { revisions: BTreeMap::from([(4, runs)]), ..Observed::default() }
+    }
+
+    /// The step that is left of a plan, and its message.
+    fn held(
+        step: &Step,
+        certificates: &UnusableCertificates,
+        observed: &Observed,
+    ) -> (Option<Step>, String) {
+        let (phase, requeue) = (Phase::Healing, Requeue::Soon);
+        let message = "as planned".to_owned();
+        let plan = Plan { phase, message, step: Some(step.clone()), image_to_pull: None, requeue };
+        let plan = limit(plan, certificates, false, observed);
+        (plan.step, plan.message)
+    }
+
+    fn returns() -> Step {
+        Step::CreatePod {
+            number: 4,
+            data: PodData::Volume { initial: [3, 4, 5].into(), marked: true },
+        }
+    }
+
+    #[test]
+    fn a_member_returns_on_its_volume_though_the_operator_has_no_certificate() {
+        let ours = UnusableCertificates::OfOperator("it has expired".into());
+        let theirs = UnusableCertificates::OfMembers("it has expired".into());
+        let observed = observed(None);
+        assert_eq!(held(&returns(), &ours, &observed), (Some(returns()), "as planned".into()));
+        assert_eq!(held(&returns(), &theirs, &observed), (None, "it has expired".into()));
+    }
+
+    #[test]
+    fn an_image_is_rolled_back_without_a_certificate_only_when_its_container_failed() {
+        let ours = UnusableCertificates::OfOperator("it has expired".into());
+        let image = Image { reference: "etcd:3.6.15".into(), version: "3.6.15".parse().unwrap() };
+        let back = Step::SetImage { number: 4, image, again: false };
+        let ended = ImageFailure { why: "etcd ended with 1".into(), ended: true };
+        assert_eq!(held(&back, &ours, &observed(Some(ended))).0, Some(back.clone()));
+        assert_eq!(held(&back, &ours, &observed(None)).0, None);
+    }
+
+    #[test]
+    fn no_recovery_begins_whose_end_the_operator_could_not_see() {
+        let ours = UnusableCertificates::OfOperator("Secret operators is missing".into());
+        let seed = Step::CreatePod { number: 7, data: PodData::Empty };
+        assert_eq!(held(&seed, &ours, &observed(None)).0, None);
+    }
+}

@@ -1,0 +1,185 @@
+//! The confirmed membership: voters, learners, the quorum, and the template of new pods.
+
+use std::collections::BTreeSet;
+
+use jiff::Timestamp;
+
+use crate::values::databases::AlarmKind;
+use crate::values::desired::Desired;
+use crate::values::modes::{Modes, UNCHANGED};
+use crate::values::observed::{Member, MemberPod, Members, Observed, PodRole, quorum};
+
+/// The membership that etcd confirmed, with all other observations.
+#[derive(Clone, Copy)]
+pub(crate) struct ClusterView<'a> {
+    pub(crate) desired: &'a Desired,
+    pub(crate) observed: &'a Observed,
+    pub(crate) members: &'a Members,
+    pub(crate) modes: &'a Modes,
+    pub(crate) now: Timestamp,
+}
+
+impl<'a> ClusterView<'a> {
+    /// A view in which every member keeps its mode.
+    pub(crate) fn new(
+        desired: &'a Desired,
+        observed: &'a Observed,
+        members: &'a Members,
+        now: Timestamp,
+    ) -> Self {
+        Self { desired, observed, members, modes: &UNCHANGED, now }
+    }
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = &'a Member> + use<'a> {
+        self.members.members.iter()
+    }
+
+    /// The members that the operator added.
+    pub(crate) fn managed(&self) -> impl Iterator<Item = &'a Member> + use<'a> {
+        self.all().filter(|member| member.number.is_some())
+    }
+
+    pub(crate) fn voters(&self) -> impl Iterator<Item = &'a Member> + use<'a> {
+        self.all().filter(|member| !member.learner)
+    }
+
+    pub(crate) fn learners(&self) -> impl Iterator<Item = &'a Member> + use<'a> {
+        self.all().filter(|member| member.learner)
+    }
+
+    /// Whether the member is to leave, since the spec adopts its etcd cluster. An old member may have another ID by
+    /// now: a chart can remove and add its members when they restart.
+    pub(crate) fn is_old(&self, member: &Member) -> bool {
+        member.number.is_none() && self.desired.adopts.is_some() && self.is_adopting()
+    }
+
+    /// Whether the adopted etcd cluster had members that are not known to be gone.
+    pub(crate) fn is_adopting(&self) -> bool {
+        !self.observed.record.old_members.is_empty()
+    }
+
+    /// The voters that the size counts: all but the old members of an adopted etcd cluster.
+    pub(crate) fn lasting_voters(&self) -> usize {
+        self.voters().filter(|voter| !self.is_old(voter)).count()
+    }
+
+    /// The number of members, without the old ones of an adopted etcd cluster.
+    pub(crate) fn count(&self) -> usize {
+        self.all().filter(|member| !self.is_old(member)).count()
+    }
+
+    pub(crate) fn numbers(&self) -> BTreeSet<u32> {
+        self.members.numbers()
+    }
+
+    /// The name of a member for messages.
+    pub(crate) fn name(&self, member: &Member) -> String {
+        if let Some(number) = member.number {
+            return self.desired.cluster.member(number);
+        }
+        match self.observed.record.old_members.get(&member.id) {
+            Some(name) => format!("old member {name} ({:x})", member.id),
+            None if self.is_old(member) => format!("old member {:x}", member.id),
+            None => format!("foreign member {:x}", member.id),
+        }
+    }
+
+    pub(crate) fn pod(&self, member: &Member) -> Option<&'a MemberPod> {
+        self.observed.pods.get(&member.number?)
+    }
+
+    /// Whether the member answers and its pod stays.
+    pub(crate) fn is_healthy(&self, member: &Member) -> bool {
+        let stays = self.pod(member).is_none_or(|pod| !pod.terminating);
+        member.healthy && stays
+    }
+
+    pub(crate) fn healthy_voters(&self) -> usize {
+        self.voters().filter(|voter| self.is_healthy(voter)).count()
+    }
+
+    /// Whether the healthy voters are a quorum.
+    pub(crate) fn has_healthy_quorum(&self) -> bool {
+        self.healthy_voters() >= quorum(self.voters().count())
+    }
+
+    /// Whether the quorum survives the removal of this member (safety rule 1).
+    ///
+    /// The remaining voters must hold a healthy quorum of the new membership. A member that is down is removed only
+    /// while the others hold a quorum of the current one.
+    pub(crate) fn keeps_quorum_without(&self, member: &Member) -> bool {
+        if member.learner {
+            return true;
+        }
+        let voters = self.voters().count();
+        let needed = if self.is_healthy(member) { voters.saturating_sub(1) } else { voters };
+        let left = self.healthy_voters() - usize::from(self.is_healthy(member));
+        voters > 1 && left >= quorum(needed)
+    }
+
+    /// Whether a CORRUPT alarm names this member.
+    pub(crate) fn is_corrupt(&self, member: &Member) -> bool {
+        let mut alarms = self.observed.space.alarms.iter();
+        alarms.any(|alarm| alarm.member == member.id && alarm.kind == AlarmKind::Corrupt)
+    }
+
+    /// Whether etcd would start in this pod with the current membership.
+    pub(crate) fn fits(&self, pod: &MemberPod) -> bool {
+        match &pod.role {
+            PodRole::Seed | PodRole::Restored(_) => true,
+            PodRole::Joiner(initial) => *initial == self.numbers(),
+        }
+    }
+}
+
+/// The hash of the template that new pods get: the spec's, or the last good one if that has failed.
+pub fn template_for_new_pods<'a>(desired: &'a Desired, observed: &'a Observed) -> &'a str {
+    let record = &observed.record;
+    let has_failed =
+        record.failed_template.as_ref().is_some_and(|it| it.template == desired.template);
+    record.last_good_template.as_ref().filter(|_| has_failed).unwrap_or(&desired.template)
+}
+
+/// Whether the member's data stays when its pod is deleted.
+pub(crate) fn has_volume(observed: &Observed, number: u32) -> bool {
+    observed.volumes.get(&number).is_some_and(|volume| !volume.terminating)
+}
+
+/// Whether the member needs another pod, or another member in its place.
+pub(crate) fn is_outdated(view: &ClusterView<'_>, number: u32) -> bool {
+    must_recreate(view, number) || needs_new_template(view, number)
+}
+
+/// Whether a rollout replaces this member, instead of restarting it on its volume. A new template comes first, since the
+/// old pod's anti-affinity may be what keeps the successor from a node.
+pub(crate) fn needs_successor(view: &ClusterView<'_>, number: u32) -> bool {
+    !has_volume(view.observed, number)
+        || view.modes.needs_new_member(number) && !needs_new_template(view, number)
+}
+
+/// Whether a new pod would be different from this one.
+pub(crate) fn differs_from_new_pods(view: &ClusterView<'_>, number: u32) -> bool {
+    must_recreate(view, number) || has_other_template(view, number)
+}
+
+/// While new pods get the last good template, running pods keep theirs.
+fn needs_new_template(view: &ClusterView<'_>, number: u32) -> bool {
+    let has_failed = template_for_new_pods(view.desired, view.observed) != view.desired.template;
+    !has_failed && has_other_template(view, number)
+}
+
+fn has_other_template(view: &ClusterView<'_>, number: u32) -> bool {
+    let revision = view.observed.revisions.get(&number);
+    let template = revision.and_then(|it| it.template.as_ref());
+    template.is_some_and(|it| it != template_for_new_pods(view.desired, view.observed))
+}
+
+fn must_recreate(view: &ClusterView<'_>, number: u32) -> bool {
+    view.modes.purpose(number).is_some()
+        || view.observed.revisions.get(&number).is_some_and(|revision| revision.must_recreate)
+}
+
+/// Whether the member answers and its pod is to end.
+pub(crate) fn is_leaving(view: &ClusterView<'_>, member: &Member) -> bool {
+    member.healthy && view.pod(member).is_some_and(|pod| pod.shutting_down && !pod.terminating)
+}

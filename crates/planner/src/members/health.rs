@@ -1,0 +1,235 @@
+//! Decides whether a member is healthy, may recover, or must be replaced.
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::members::cluster_view::{ClusterView, has_volume, is_leaving, template_for_new_pods};
+use crate::values::node::NodeState;
+use crate::values::observed::{Member, MemberPod, Observed, PodState};
+use crate::values::revision::Rollout;
+
+/// The majority of the members holds other data.
+const CORRUPT: &str = "etcd reports that its data differs from the other members' (CORRUPT alarm)";
+
+/// No majority holds the same data, so this member's may be right.
+const DISPUTED: &str = "etcd reports that its data differs from the other members' (CORRUPT alarm), and no majority \
+                        agrees";
+
+/// Clients with a user reach the member, and the operator does not.
+pub(crate) const AUTH_REQUIRED: &str = "its etcd requires a user and a password";
+
+/// A user changed the labels by which services find the pod.
+pub(crate) const UNLABELLED: &str = "its pod's labels app, etcd_cluster or etcd.coreos.com/cluster-uid were changed, \
+                                     so Services do not select it: revert them, or delete the pod to have it replaced";
+
+/// Time until a failed pod without data is recreated. Otherwise a node that refuses every pod would use up one member
+/// number a second.
+pub(crate) const FAILED_FOR: SignedDuration = SignedDuration::from_secs(10);
+
+/// A pod waits for a volume that only one node has.
+pub(crate) const FAR_FROM_ITS_VOLUME: &str =
+    "its pod is pending, because its volume is on a node that is unavailable";
+
+/// The state of a member, and what follows from it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum MemberHealth {
+    /// Nothing is wrong.
+    Healthy,
+    /// The member may recover by itself, so it is not replaced.
+    Waiting(String),
+    /// The member is replaced at this time unless it is healthy before.
+    ReplaceAt { why: String, until: Timestamp },
+    /// The pod does not come back, and the member returns on its volume.
+    Return(String),
+    /// The member does not come back and must be replaced.
+    Replace(String),
+    /// The operator did not add the member and does not change it.
+    Unmanaged,
+}
+
+impl ClusterView<'_> {
+    pub(crate) fn health(&self, member: &Member) -> MemberHealth {
+        let Some(number) = member.number else { return MemberHealth::Unmanaged };
+        if self.is_corrupt(member) {
+            if self.observed.space.is_disputed {
+                return MemberHealth::Waiting(DISPUTED.into());
+            }
+            // The member must not return on this data, whatever the state of its pod.
+            return MemberHealth::Replace(CORRUPT.into());
+        }
+        let Some(pod) = self.pod(member) else { return self.without_pod(member, number) };
+        if is_leaving(self, member) {
+            return MemberHealth::Waiting(shutdown_message(self, member));
+        }
+        if let Some(health) = self.on_volume(member, number, pod) {
+            return health;
+        }
+        if let Some(health) = self.of_node(&pod.node, "its node") {
+            return health;
+        }
+        if !member.started && !self.fits(pod) {
+            return MemberHealth::Replace("its pod was created for a different membership".into());
+        }
+        self.of_pod(member, pod)
+    }
+
+    /// Whether the container has not started with its new image yet. Its state is that of the old one.
+    fn image_is_changing(&self, member: &Member) -> bool {
+        let runs = member.number.and_then(|number| self.observed.revisions.get(&number));
+        runs.and_then(|runs| runs.change.as_ref()).is_some_and(|change| !change.started)
+    }
+
+    /// Whether the rollout recreates this member's pod on its volume. The pod of a new member would have the same
+    /// template.
+    fn is_recreated(&self, member: &Member) -> bool {
+        let is_as_wanted =
+            template_for_new_pods(self.desired, self.observed) == self.desired.template;
+        let upgrade = self.observed.record.rollout.as_ref();
+        let is_going = |it: &&Rollout| it.rolling && it.stopped.is_none() && is_as_wanted;
+        let upgrade = upgrade.filter(is_going);
+        let number = member.number.filter(|number| self.observed.volumes.contains_key(number));
+        let stays = number.is_some_and(|number| !self.modes.needs_new_member(number));
+        stays && upgrade.is_some_and(|upgrade| upgrade.is_recreating(member.number))
+    }
+
+    /// The health of a member with a volume whose pod has ended or waits for the volume.
+    fn on_volume(&self, member: &Member, number: u32, pod: &MemberPod) -> Option<MemberHealth> {
+        let volume = self.observed.volumes.get(&number).filter(|volume| !volume.terminating)?;
+        if member.healthy {
+            return None;
+        }
+        if return_step(self.observed, number, self.now).is_some() {
+            return Some(MemberHealth::Return(
+                "its pod has terminated, and its volume still exists".into(),
+            ));
+        }
+        if pod.node == NodeState::Gone {
+            let why = "its node is gone; it will return on its volume once its pod is gone";
+            return Some(MemberHealth::Waiting(why.into()));
+        }
+        let waits = matches!(pod.state, PodState::Pending(_)) && !pod.terminating;
+        let since = volume.node_away.filter(|_| waits)?;
+        // A volume's node has as much time to return as a pod's node.
+        Some(self.overdue(since, FAR_FROM_ITS_VOLUME.into()))
+    }
+
+    /// The health of a member without a pod. Without a volume its data is gone, unless a node that is away may still
+    /// run the pod.
+    fn without_pod(&self, member: &Member, number: u32) -> MemberHealth {
+        if member.healthy {
+            return MemberHealth::Waiting("it answers although its pod is gone".into());
+        }
+        if return_step(self.observed, number, self.now).is_some() {
+            return MemberHealth::Return("its pod is gone, and its volume still exists".into());
+        }
+        let volume = self.observed.volumes.get(&number);
+        if volume.is_some_and(|volume| volume.terminating) {
+            return MemberHealth::Waiting("its pod is gone and its volume is being deleted".into());
+        }
+        let lost = match volume {
+            None => "its pod and its data are gone",
+            Some(_) => {
+                "its pod is gone, and its volume may still be in use on a node that is not ready"
+            }
+        };
+        let node = self.observed.record.members.get(&number).map(|seen| &seen.node);
+        node.and_then(|node| self.of_node(node, "its pod is gone, but the node that ran it"))
+            .filter(|health| !matches!(health, MemberHealth::Replace(_)))
+            .unwrap_or_else(|| MemberHealth::Replace(lost.into()))
+    }
+
+    fn of_node(&self, node: &NodeState, whose: &str) -> Option<MemberHealth> {
+        match node {
+            NodeState::Ready | NodeState::Unknown => None,
+            NodeState::Gone => Some(MemberHealth::Replace("its node is gone".into())),
+            NodeState::Away(since) => Some(self.overdue(*since, format!("{whose} is not ready"))),
+        }
+    }
+
+    fn of_pod(&self, member: &Member, pod: &MemberPod) -> MemberHealth {
+        match &pod.state {
+            _ if pod.terminating || pod.shutting_down => {
+                MemberHealth::Waiting("its pod is being deleted".into())
+            }
+            PodState::DataLost | PodState::RestoreRefused(_) => {
+                MemberHealth::Replace("its data is gone".into())
+            }
+            PodState::Failed(since) => self.overdue(*since, "its pod failed".into()),
+            PodState::CrashLooping(_) if self.image_is_changing(member) => {
+                MemberHealth::Waiting("its image was changed and it is restarting".into())
+            }
+            PodState::CrashLooping(_) if self.is_recreated(member) => MemberHealth::Waiting(
+                "its new pod is crash-looping: see its log, and correct spec.pod".into(),
+            ),
+            PodState::CrashLooping(since) => self.overdue(*since, "it is crash-looping".into()),
+            PodState::Pending(why) => MemberHealth::Waiting(format!("its pod is pending: {why}")),
+            PodState::Outdated if !member.started => {
+                MemberHealth::Replace("its pod was created from an earlier spec".into())
+            }
+            PodState::Outdated => MemberHealth::Waiting(
+                "its pod is pending and was created from an earlier spec".into(),
+            ),
+            PodState::Gated => MemberHealth::Waiting("its pod is starting".into()),
+            PodState::AuthRequired { .. } => MemberHealth::Waiting(AUTH_REQUIRED.into()),
+            PodState::Unlabelled => MemberHealth::Waiting(UNLABELLED.into()),
+            PodState::Corrupt => MemberHealth::Replace(CORRUPT.into()),
+            PodState::Running { .. } if member.healthy => MemberHealth::Healthy,
+            // etcd does not answer before it has its snapshot, and often for seven seconds more.
+            PodState::Running { restarts: 0, .. } if member.learner => {
+                MemberHealth::Waiting("it is catching up with the leader".into())
+            }
+            PodState::Running { .. } => {
+                MemberHealth::Waiting("it is not responding properly".into())
+            }
+        }
+    }
+
+    /// To be replaced when [`replace_after`](Desired::replace_after) has passed.
+    fn overdue(&self, since: Timestamp, why: String) -> MemberHealth {
+        // `replace_after` can be too long for a timestamp.
+        let until = since.checked_add(self.desired.replace_after).unwrap_or(Timestamp::MAX);
+        if self.now >= until {
+            MemberHealth::Replace(why)
+        } else {
+            MemberHealth::ReplaceAt { why, until }
+        }
+    }
+}
+
+/// Why a member that is to end still runs.
+pub(crate) fn shutdown_message(view: &ClusterView<'_>, member: &Member) -> String {
+    let number = member.number.filter(|number| has_volume(view.observed, *number));
+    let until = match number {
+        Some(_) => "until the others have a healthy quorum without it",
+        None => "until a new member has taken its place",
+    };
+    format!("its pod is being deleted, but keeps running {until}")
+}
+
+/// What a member needs to return on its volume.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ReturnStep {
+    /// Create its pod.
+    CreatePod,
+    /// Delete its pod, which has ended or has an outdated template.
+    DeletePod,
+}
+
+/// The next step to let this member return on its volume; none if the volume is deleted or the old pod may still run.
+pub(crate) fn return_step(observed: &Observed, number: u32, now: Timestamp) -> Option<ReturnStep> {
+    observed.volumes.get(&number).filter(|volume| !volume.terminating)?;
+    let Some(pod) = observed.pods.get(&number) else {
+        let last = observed.record.members.get(&number).map(|seen| &seen.node);
+        let may_run =
+            matches!(last, Some(NodeState::Away(_))) || observed.still_running.contains(&number);
+        return (!may_run).then_some(ReturnStep::CreatePod);
+    };
+    let has_ended = match (&pod.node, &pod.state) {
+        // A member that answers is running, even if its node object is gone.
+        (NodeState::Gone, _) => !observed.leaderless.contains_key(&number),
+        (NodeState::Away(_), _) => false,
+        (_, PodState::Outdated) => true,
+        (_, PodState::Failed(since)) => now.duration_since(*since) >= FAILED_FOR,
+        _ => false,
+    };
+    (has_ended && !pod.terminating).then_some(ReturnStep::DeletePod)
+}

@@ -1,0 +1,234 @@
+//! Restores a backup into a new first member, for `spec.restore` and after a lost quorum.
+//!
+//! Old pods are deleted first, one at a time. A survivor is deleted only while a backup holds all of its data. No
+//! client reaches the first member before the restore is finished, so it may be recreated until then.
+
+mod cleanup;
+mod context;
+mod refused_backup;
+mod save_survivor;
+
+use std::cmp::Reverse;
+
+use jiff::Timestamp;
+
+use crate::members::authentication;
+use crate::recovering::restore::context::RestoreContext;
+use crate::recovering::restore::save_survivor::SurvivorOrder;
+use crate::recovering::unusable_backups;
+use crate::running::{return_on_volume, rollout};
+use crate::starting::create;
+use crate::values::backups::RestoreSource;
+use crate::values::desired::Desired;
+use crate::values::observed::{MemberPod, Members, Membership, Observed, PodRole, PodState};
+use crate::values::plan::{Phase, Plan, PodData, RecordChange, Requeue, Step};
+use crate::values::record::{Restore, RestoreCause, RestoreStage};
+
+/// Records which backup a new cluster gets.
+pub(crate) fn begin(observed: &Observed) -> Plan {
+    let wait = |phase, message| Plan::wait(phase, Requeue::Later, message);
+    let backup = match &observed.source {
+        RestoreSource::None | RestoreSource::Before(_) => {
+            let message = "nothing is created until the backup to restore is found".to_owned();
+            return wait(Phase::Creating, message);
+        }
+        RestoreSource::ToFreeze(is_frozen) => {
+            let why = if *is_frozen {
+                "freezing the running etcd: it now refuses writes, so that the copy holds all of them"
+            } else {
+                "ending the freeze of the running etcd, because the copy no longer asks for one"
+            };
+            return Plan::act(Phase::Creating, Step::SetSourceFrozen(*is_frozen), why);
+        }
+        RestoreSource::Unresolved(why) => {
+            let message = format!("nothing is created until it is known what to restore: {why}");
+            return wait(Phase::Creating, message);
+        }
+        RestoreSource::Missing(why) => {
+            let message = format!("nothing is restored, and nothing starts empty: {why}");
+            return wait(Phase::Failed, message);
+        }
+        RestoreSource::Found { backup } => backup.clone(),
+    };
+    let Some(first) = observed.next_number() else {
+        return wait(Phase::Failed, "all member numbers are used up".to_owned());
+    };
+    let why = format!("recording that backup {} is being restored", backup.id);
+    let stage = RestoreStage::Restoring { backup, saved: None };
+    let record = Restore { cause: RestoreCause::Manual, first, stage, refused: [].into() };
+    Plan::act(Phase::Creating, Step::SaveRecord(RecordChange::Restore(record)), why)
+}
+
+/// Goes on with a recorded restore.
+pub(crate) fn plan(
+    desired: &Desired,
+    observed: &Observed,
+    restore: &Restore,
+    now: Timestamp,
+) -> Plan {
+    if restore.cause != RestoreCause::Manual && quorum_is_back(observed, restore) {
+        let why = "the quorum is back: cancelling the recovery and removing what it created";
+        return Plan::act(Phase::Healing, Step::SaveRecord(RecordChange::RecoveryCancelled), why);
+    }
+    let returning = || return_on_volume::without_quorum(desired, observed, restore.first, now);
+    if restore.cause != RestoreCause::Manual
+        && let Some(plan) = returning()
+    {
+        return plan;
+    }
+    match &restore.stage {
+        RestoreStage::Saving { survivor, order } => {
+            let saving = SurvivorOrder { survivor: *survivor, order: *order };
+            save_survivor::plan(desired, observed, restore, saving, now)
+        }
+        RestoreStage::Restoring { backup, saved } => {
+            let saved = saved.as_ref();
+            let plan = RestoreContext { desired, observed, restore, backup, saved, now }.plan();
+            if is_no_longer_requested(desired, restore) { with_warning(plan) } else { plan }
+        }
+    }
+}
+
+/// Whether `spec.restore` was removed during the restore. The restore goes on, since an empty cluster would be worse.
+fn is_no_longer_requested(desired: &Desired, restore: &Restore) -> bool {
+    restore.cause == RestoreCause::Manual && !desired.from_backup
+}
+
+fn with_warning(plan: Plan) -> Plan {
+    let message = format!(
+        "{}; spec.restore was removed, and the restore continues from the running restore server; if that server \
+         fails, set spec.restore again, because nothing starts empty",
+        plan.message
+    );
+    Plan { message, ..plan }
+}
+
+/// Whether the old members have a quorum again. They hold all acknowledged writes, since no client has reached the new
+/// member.
+fn quorum_is_back(observed: &Observed, restore: &Restore) -> bool {
+    let is_old = |members: &Members| members.numbers().iter().any(|number| *number < restore.first);
+    observed.trusted_membership().is_ok_and(is_old)
+}
+
+impl<'a> RestoreContext<'a> {
+    fn plan(self) -> Plan {
+        let now = self.now;
+        let seed = self.first_member();
+        let (desired, observed, phase) = (self.desired, self.observed, self.phase());
+        let failed_template =
+            || rollout::fail_template_without_quorum(desired, observed, phase, now);
+        if let Some(plan) =
+            failed_template().or_else(|| self.other_backup()).or_else(|| self.newer_backup())
+        {
+            return plan;
+        }
+        if let Some(plan) = cleanup::leftover(self, seed.map(|(number, _)| number)) {
+            return plan;
+        }
+        let Some((number, pod)) = seed else {
+            return cleanup::survivor(self).unwrap_or_else(|| self.create());
+        };
+        if let Some(members) = self.answer(number) {
+            return self.finish(number, pod, members.cluster_id);
+        }
+        if let PodState::RestoreRefused(why) = &pod.state {
+            return refused_backup::plan(self, number, why);
+        }
+        if let Some(plan) = authentication::first_member(self.desired, self.observed, number) {
+            return plan;
+        }
+        match create::hopeless(self.desired, pod, now) {
+            Some(why) => self.delete(number, why),
+            None => self.wait(number, pod),
+        }
+    }
+
+    /// Starts again when `spec.restore` asks for another backup. That is possible until the first member is marked,
+    /// since no client has reached it before.
+    fn other_backup(self) -> Option<Plan> {
+        let observed = self.observed;
+        let is_kept = matches!(observed.source, RestoreSource::None | RestoreSource::Before(_));
+        let mut made = observed.pods.range(self.restore.first..);
+        let is_done = made.clone().any(|(_, pod)| pod.marked);
+        if self.restore.cause != RestoreCause::Manual || is_kept || is_done {
+            return None;
+        }
+        let Some((&number, _)) = made.find(|(_, pod)| !pod.terminating) else {
+            return Some(begin(observed));
+        };
+        let name = self.desired.cluster.member(number);
+        let why = format!("deleting pod {name}, because spec.restore now asks for another backup");
+        Some(Plan::act(self.phase(), Step::DeletePod { number }, why))
+    }
+
+    /// Restores a newer backup than the recorded one, if one was found. The stored data of a survivor comes first.
+    fn newer_backup(self) -> Option<Plan> {
+        let archive = &self.observed.archive;
+        let is_asked = self.restore.cause != RestoreCause::Manual && self.saved.is_none();
+        let newest = archive.newest(&self.restore.refused)?;
+        let is_newer = archive.holds(self.backup) && newest.is_newer(self.backup);
+        if !is_asked || !is_newer || unusable_backups::unread(archive, Some(newest)).is_some() {
+            return None;
+        }
+        let why = format!(
+            "recording that the newer backup {} is restored instead of {}{}",
+            newest.id,
+            self.backup.id,
+            unusable_backups::message(archive, Some(newest))
+        );
+        let stage = RestoreStage::Restoring { backup: newest.clone(), saved: None };
+        let step =
+            Step::SaveRecord(RecordChange::Restore(Restore { stage, ..self.restore.clone() }));
+        Some(Plan::act(self.phase(), step, why))
+    }
+
+    /// The first member of this restore. Of several, the one that is marked, then the one that answers.
+    fn first_member(self) -> Option<(u32, &'a MemberPod)> {
+        let is_from_it = |pod: &MemberPod| pod.role == PodRole::Restored(self.backup.id.clone());
+        let made = self.observed.pods.range(self.restore.first..);
+        let seeds = made.filter(|(_, pod)| !pod.terminating && is_from_it(pod));
+        let rank =
+            |number, pod: &MemberPod| (pod.marked, self.answer(number).is_some(), Reverse(number));
+        seeds.map(|(&number, pod)| (number, pod)).max_by_key(|(number, pod)| rank(*number, pod))
+    }
+
+    /// The membership of this first member: another etcd cluster than the lost one, without old members.
+    fn answer(self, number: u32) -> Option<&'a Members> {
+        let Membership::Known(members) = &self.observed.membership else { return None };
+        let numbers = members.numbers();
+        let is_new = numbers.iter().all(|number| *number >= self.restore.first)
+            && self.observed.record.cluster_id != Some(members.cluster_id);
+        (is_new && numbers.contains(&number)).then_some(members)
+    }
+
+    /// Finishes the restore. The pod is marked before that is recorded, as for any first member.
+    fn finish(self, number: u32, pod: &MemberPod, cluster_id: u64) -> Plan {
+        let name = self.desired.cluster.member(number);
+        if !pod.marked {
+            let why = format!("marking that {name} holds data");
+            return Plan::act(self.phase(), Step::MarkHasData { number }, why);
+        }
+        let why = format!("recording that {name} is serving the data of backup {}", self.backup.id);
+        Plan::act(self.phase(), Step::FinishRestore { cluster_id, number }, why)
+    }
+
+    fn create(self) -> Plan {
+        let backup = PodData::Backup(self.backup.clone());
+        let plan = create::create(self.desired, self.observed, backup);
+        let phase = if plan.phase == Phase::Creating { self.phase() } else { plan.phase };
+        Plan { phase, ..plan }
+    }
+
+    fn delete(self, number: u32, why: &str) -> Plan {
+        let name = self.desired.cluster.member(number);
+        let why = format!("deleting pod {name}, whose data is in the archive: {why}");
+        Plan::act(self.phase(), Step::DeletePod { number }, why)
+    }
+
+    fn wait(self, number: u32, pod: &MemberPod) -> Plan {
+        let (name, backup) = (self.desired.cluster.member(number), &self.backup.id);
+        let state = create::state(pod);
+        let message = format!("waiting for the first member {name} from backup {backup}: {state}");
+        Plan::wait(self.phase(), Requeue::Soon, message)
+    }
+}

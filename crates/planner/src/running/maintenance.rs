@@ -1,0 +1,168 @@
+//! Keeps the databases small, and makes room in a full one.
+//!
+//! ```text
+//! an alarm of a removed member ──> clear it
+//! NOSPACE ──> compact, as far as auto-compaction goes ──> defragment each member ──> clear the alarm
+//! much free space ──> defragment each member
+//! ```
+//!
+//! A member does not answer while it is defragmented. So only one member is defragmented at a time, and only while all
+//! others are healthy, no member joins and no image is changed. The leader hands over leadership and comes last.
+//! Nothing is recorded: after a restart the operator decides from the sizes of the databases.
+
+mod defragment;
+mod full;
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::members::cluster_view::ClusterView;
+use crate::members::health::MemberHealth;
+use crate::members::revisions::{MAX_LAG, is_changing};
+use crate::running::maintenance::defragment::{defragment, flaw, free, is_loose};
+use crate::values::databases::{Alarm, AlarmKind, Database, FailedTask, MaintenanceTask};
+use crate::values::observed::{Member, quorum};
+use crate::values::plan::{Decision, Phase, PlannedStep, Step};
+
+/// Time until a failed task is tried again. It doubles with each failure that follows.
+const RETRY_AFTER: SignedDuration = SignedDuration::from_mins(10);
+/// The longest time between two tries is 2⁷ times the first, which is most of a day.
+const DOUBLINGS: u32 = 7;
+
+/// Clears an alarm of a removed member. etcd refuses writes while any alarm is active.
+pub(crate) fn clear_old_alarm(view: &ClusterView<'_>) -> Option<PlannedStep> {
+    let is_old = |alarm: &&Alarm| {
+        // etcd reports member 0 when it does not know the member.
+        alarm.member != 0 && view.all().all(|member| member.id != alarm.member)
+    };
+    // On etcd 3.5, clearing a NOSPACE alarm ends a freeze, although the freeze stays listed.
+    let is_frozen = !view.observed.space.frozen.is_empty();
+    let mut old = view.observed.space.alarms.iter().filter(is_old);
+    let alarm = *old.find(|alarm| !is_frozen || alarm.kind != AlarmKind::NoSpace)?;
+    let why = format!("clearing {} of a removed member", alarm.kind.name());
+    Some((Step::ClearAlarm(alarm), why))
+}
+
+/// The next task for the databases.
+pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
+    let space = &view.observed.space;
+    if let Some(task) = &space.running {
+        let since = task.since.strftime("%H:%M:%SZ");
+        return Err(format!("{} since {since}", name(view, task.task)));
+    }
+    let obstacle = obstacle(view);
+    if full::is_full(view) {
+        return match obstacle {
+            None => full::next(view),
+            Some(why) => Err(format!("freeing space in the databases is postponed: {why}")),
+        };
+    }
+    if let Some(failure) = recent_failure(view) {
+        return Err(failure);
+    }
+    if !may_be_defragmented(view) {
+        return Ok(None);
+    }
+    let needs_it =
+        |number, database: &Database| is_loose(database, view.now) && flaw(view, number).is_none();
+    let why = |_, database: &Database| format!("{} % of its database is free", free(database));
+    let step = if obstacle.is_none() { defragment(view, needs_it, why) } else { None };
+    match step.is_none().then(|| left_alone(view)).flatten() {
+        Some(why) => Err(why),
+        None => Ok(step),
+    }
+}
+
+/// Whether free space alone is a reason to defragment now.
+fn may_be_defragmented(view: &ClusterView<'_>) -> bool {
+    let is_upgrading = view.observed.record.rollout.as_ref().is_some_and(|it| it.stopped.is_none());
+    // Clients need a quorum of the other members meanwhile.
+    !is_upgrading && view.healthy_voters() > quorum(view.voters().count())
+}
+
+/// The free space in a database that is not defragmented because of a bug in its etcd version.
+fn left_alone(view: &ClusterView<'_>) -> Option<String> {
+    let mut databases = view.observed.space.databases.iter();
+    let (&number, database) = databases.find(|(number, database)| {
+        is_loose(database, view.now) && flaw(view, **number).is_some()
+    })?;
+    let (version, fix) = flaw(view, number)?;
+    Some(format!(
+        "{} % of the database of {} is free, but it is not defragmented, because etcd {version} can lose data when it \
+         is defragmented; upgrade to {fix} or later (spec.version)",
+        free(database),
+        view.desired.cluster.member(number)
+    ))
+}
+
+/// The phase of a cluster in which only the member that is defragmented does not answer.
+pub(crate) fn phase(view: &ClusterView<'_>, phase: Phase) -> Phase {
+    let is_whole = view.voters().count() == view.desired.size && view.learners().next().is_none();
+    let is_expected =
+        view.all().all(|member| is_defragmenting(view, member) || is_healthy(view, member));
+    if phase == Phase::Healing && is_whole && is_expected { Phase::Running } else { phase }
+}
+
+/// Whether the member does not answer because it is defragmented, and for no other reason.
+pub(crate) fn is_defragmenting(view: &ClusterView<'_>, member: &Member) -> bool {
+    let is_defragmented = member.number.is_some_and(|it| view.observed.space.is_defragmenting(it));
+    is_defragmented && matches!(view.health(member), MemberHealth::Waiting(_))
+}
+
+/// Whether a task is running.
+pub(crate) fn is_running(view: &ClusterView<'_>) -> bool {
+    view.observed.space.running.is_some()
+}
+
+/// Why no task may begin now.
+fn obstacle(view: &ClusterView<'_>) -> Option<String> {
+    if let Some(failure) = recent_failure(view) {
+        return Some(failure);
+    }
+    if view.learners().next().is_some() {
+        return Some("a member is joining".into());
+    }
+    if is_changing(view) {
+        return Some("a member is being upgraded".into());
+    }
+    let is_ready = |member: &Member| is_healthy(view, member) && has_caught_up(view, member);
+    let member = view.all().find(|member| !is_ready(member))?;
+    Some(format!("{} is not healthy", view.name(member)))
+}
+
+/// The last failure, until the task is tried again.
+fn recent_failure(view: &ClusterView<'_>) -> Option<String> {
+    let failure = view.observed.space.failure.as_ref()?;
+    let at = retry_at(failure);
+    let time = at.strftime("%Y-%m-%d %H:%M:%SZ");
+    (view.now < at).then(|| {
+        format!(
+            "{} failed: {}; it will be retried at {time}",
+            name(view, failure.task),
+            failure.why
+        )
+    })
+}
+
+fn retry_at(failure: &FailedTask) -> Timestamp {
+    let doublings = failure.times.saturating_sub(1).min(DOUBLINGS);
+    let pause = RETRY_AFTER.checked_mul(1 << doublings).unwrap_or(RETRY_AFTER);
+    failure.at.checked_add(pause).unwrap_or(Timestamp::MAX)
+}
+
+fn is_healthy(view: &ClusterView<'_>, member: &Member) -> bool {
+    view.health(member) == MemberHealth::Healthy && view.is_healthy(member)
+}
+
+fn has_caught_up(view: &ClusterView<'_>, member: &Member) -> bool {
+    let revision = member.number.and_then(|number| view.observed.revisions.get(&number));
+    revision.and_then(|it| it.lag).is_some_and(|lag| lag <= MAX_LAG)
+}
+
+fn name(view: &ClusterView<'_>, task: MaintenanceTask) -> String {
+    match task {
+        MaintenanceTask::Compact { revision } => format!("compacting up to revision {revision}"),
+        MaintenanceTask::Defragment { number } => {
+            format!("defragmenting {}", view.desired.cluster.member(number))
+        }
+    }
+}

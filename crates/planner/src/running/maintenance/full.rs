@@ -1,0 +1,128 @@
+//! Makes room when a database has reached its quota. etcd refuses writes until its NOSPACE alarm is cleared.
+//!
+//! An alarm that is cleared too early returns with the next write. So the alarm stays until all databases have room
+//! again. Where defragmentation cannot make room, a person has to delete keys or raise the quota.
+
+use jiff::SignedDuration;
+
+use crate::members::cluster_view::ClusterView;
+use crate::running::maintenance::defragment::{PAUSE, defragment, flaw, free};
+use crate::values::databases::{Alarm, AlarmKind, AutoCompaction, Database};
+use crate::values::plan::{Decision, PlannedStep, Step};
+
+/// An alarm is cleared when each database is at most this large, in percent of its quota.
+const ROOM: u64 = 90;
+/// A database is defragmented if at most this much is in use, in percent of its quota. It is less than [`ROOM`], so that
+/// no database is defragmented twice for nothing.
+const GAIN: u64 = 85;
+/// The shortest time between two compactions, as between etcd's own by revisions.
+const COMPACT_AGAIN_AFTER: SignedDuration = SignedDuration::from_mins(5);
+
+/// Whether a NOSPACE alarm is active.
+pub(super) fn is_full(view: &ClusterView<'_>) -> bool {
+    alarm(view).is_some()
+}
+
+fn alarm(view: &ClusterView<'_>) -> Option<Alarm> {
+    let mut alarms = view.observed.space.alarms.iter();
+    alarms.find(|alarm| alarm.kind == AlarmKind::NoSpace).copied()
+}
+
+/// Compacts, then defragments, then clears the alarm.
+pub(super) fn next(view: &ClusterView<'_>) -> Decision {
+    if let Some(revision) = compactable(view) {
+        let why = format!("compacting up to revision {revision}, as auto-compaction would");
+        return Ok(Some((Step::Compact { revision }, why)));
+    }
+    if let Some((number, database)) = short(view) {
+        return Err(format!(
+            "{} % of the quota of {} is in use, so defragmentation will not help: delete keys{}, or raise \
+             spec.etcd.quotaBackendBytes",
+            percent(database.in_use, database.quota),
+            view.desired.cluster.member(number),
+            when_freed(view.desired.auto_compaction)
+        ));
+    }
+    let mut gaining = view.observed.space.databases.iter().filter(|(_, it)| may_gain(view, it));
+    if let Some((version, fix)) = gaining.find_map(|(&number, _)| flaw(view, number)) {
+        return Err(format!(
+            "the database is full, but it is not defragmented, because etcd {version} can lose data when it is \
+             defragmented; raise spec.etcd.quotaBackendBytes by a quarter, then upgrade to {fix} or later \
+             (spec.version)"
+        ));
+    }
+    let why = |_, database: &Database| {
+        format!("it is full, and at least {} % of its database is free", free(database))
+    };
+    Ok(defragment(view, |_, database| may_gain(view, database), why).or_else(|| clear(view)))
+}
+
+fn clear(view: &ClusterView<'_>) -> Option<PlannedStep> {
+    let databases = &view.observed.space.databases;
+    let has_room = |number| databases.get(&number).is_some_and(Database::has_room);
+    let is_over = view.all().all(|member| member.number.is_some_and(has_room));
+    let why = "clearing the NOSPACE alarm: there is free space again";
+    is_over.then_some((Step::ClearAlarm(alarm(view)?), why.to_owned()))
+}
+
+/// A database that is full although it was defragmented.
+fn short<'a>(view: &ClusterView<'a>) -> Option<(u32, &'a Database)> {
+    let databases = view.observed.space.databases.iter();
+    let is_short = |it: &Database| !it.has_room() && !may_gain(view, it);
+    databases.map(|(&number, database)| (number, database)).find(|(_, it)| is_short(it))
+}
+
+/// When a deleted key no longer uses room.
+fn when_freed(auto_compaction: AutoCompaction) -> String {
+    match auto_compaction {
+        AutoCompaction::Off => {
+            " and compact (`etcdctl compact REVISION`), since auto-compaction is off".into()
+        }
+        AutoCompaction::Periodic(period) => {
+            format!(" (auto-compaction frees their space after {period:#})")
+        }
+        AutoCompaction::Revision(kept) => {
+            format!(" (auto-compaction frees their space after {kept} more changes)")
+        }
+    }
+}
+
+/// Whether defragmenting this database may make room.
+///
+/// etcd may count what a compaction freed as in use until the next write, and a full database takes no writes.
+/// So the size in use counts only after a defragmentation that is newer than the last compaction. It counts for an
+/// hour, since a user may have compacted too.
+fn may_gain(view: &ClusterView<'_>, database: &Database) -> bool {
+    let compacted = view.observed.space.compacted.map(|(_, at)| at);
+    let is_old = |at| compacted >= Some(at) || view.now.duration_since(at) >= PAUSE;
+    let is_known = database.defragmented.is_some_and(|at| !is_old(at));
+    !database.has_room() && (!is_known || percent(database.in_use, database.quota) <= GAIN)
+}
+
+impl Database {
+    /// Whether the alarm may be cleared as far as this database goes. Otherwise it returns with the next write.
+    pub fn has_room(&self) -> bool {
+        percent(self.size, self.quota) <= ROOM
+    }
+}
+
+/// Rounded up.
+fn percent(part: u64, whole: u64) -> u64 {
+    let percent = (u128::from(part) * 100).div_ceil(u128::from(whole.max(1)));
+    u64::try_from(percent).unwrap_or(u64::MAX)
+}
+
+/// The revision up to which etcd's auto-compaction would go now, if it has not been compacted yet.
+fn compactable(view: &ClusterView<'_>) -> Option<i64> {
+    let space = &view.observed.space;
+    let revision = match view.desired.auto_compaction {
+        AutoCompaction::Off => None,
+        AutoCompaction::Periodic(_) => space.past,
+        AutoCompaction::Revision(kept) => space.revision.checked_sub(kept.max(0)),
+    };
+    let revision = revision.filter(|revision| *revision > 0 && *revision <= space.revision)?;
+    let is_due = space.compacted.is_none_or(|(last, at)| {
+        revision > last && view.now.duration_since(at).abs() >= COMPACT_AGAIN_AFTER
+    });
+    is_due.then_some(revision)
+}

@@ -1,0 +1,75 @@
+//! Replaces members that do not come back, and deletes pods and volumes that no member uses.
+
+use crate::members::cluster_view::{ClusterView, differs_from_new_pods};
+use crate::members::health::MemberHealth;
+use crate::running::scale_up;
+use crate::values::node::NodeState;
+use crate::values::observed::{MemberPod, PodRole, PodState};
+use crate::values::plan::{PlannedStep, Step};
+
+const OUTDATED: &str = "it was created from an earlier spec";
+
+/// Removes one member that does not come back, if the others keep a quorum. Then a new one joins.
+pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
+    view.managed().find_map(|member| {
+        let MemberHealth::Replace(why) = view.health(member) else { return None };
+        if !view.can_replace(member) {
+            return None;
+        }
+        view.remove(member, &why)
+    })
+}
+
+/// Deletes one pod that is not a member and cannot become one. Its data is not the last copy, since the healthy quorum
+/// holds all of it. That is not sure of a quorum of old members alone: an adopted etcd that was started empty again has
+/// the same IDs as before.
+pub(crate) fn leftover_pod(view: &ClusterView<'_>) -> Option<PlannedStep> {
+    if !view.has_healthy_quorum() {
+        return None;
+    }
+    let members = view.numbers();
+    let waiting = scale_up::waiting(view);
+    let (number, pod) = view.observed.pods.iter().find(|(number, pod)| {
+        let may_be_last = pod.marked && view.is_adopting();
+        let is_needed = members.contains(number) || waiting.contains(number) || may_be_last;
+        !pod.terminating && !is_needed
+    })?;
+    let is_outdated = !pod.marked && differs_from_new_pods(view, *number);
+    let reason = if is_outdated { OUTDATED } else { reason(pod) };
+    let why = format!("deleting pod {}: {reason}", view.desired.cluster.member(*number));
+    Some((Step::DeletePod { number: *number }, why))
+}
+
+/// Deletes the PVC of one volume that neither a member nor a pod uses.
+pub(crate) fn leftover_volume(view: &ClusterView<'_>) -> Option<PlannedStep> {
+    if !view.has_healthy_quorum() {
+        return None;
+    }
+    let members = view.numbers();
+    let (&number, _) = view.observed.volumes.iter().find(|(number, volume)| {
+        let may_be_last = volume.holds.is_some() && view.is_adopting();
+        let is_used = members.contains(number) || view.observed.pods.contains_key(number);
+        let is_needed = is_used || may_be_last;
+        !volume.terminating && !is_needed
+    })?;
+    let name = view.desired.cluster.member(number);
+    let why = format!("deleting the volume of {name}, which is no longer a member");
+    Some((Step::DeleteVolume { number }, why))
+}
+
+fn reason(pod: &MemberPod) -> &'static str {
+    match (&pod.role, &pod.state, &pod.node) {
+        _ if pod.marked => "it is no longer a member",
+        (_, PodState::Failed(_), _) => "it failed before it joined",
+        (_, PodState::Outdated, _) => OUTDATED,
+        (_, PodState::CrashLooping(_), _) => "it is crash-looping and has not joined",
+        (_, _, NodeState::Away(_) | NodeState::Gone) => {
+            "its node is unreachable and it has not joined"
+        }
+        (PodRole::Joiner(_), PodState::Pending(_) | PodState::Gated, _) => {
+            "the membership that it was created for is out of date"
+        }
+        (PodRole::Seed | PodRole::Restored(_), _, _) => "the cluster already has its first member",
+        _ => "it is no longer a member",
+    }
+}

@@ -1,0 +1,196 @@
+//! Brings all members to one image and one pod template.
+//!
+//! | state | in the record | what comes next |
+//! |---|---|---|
+//! | none | no [`Rollout`] | A member has another image or template, and all are healthy: record a rollout. |
+//! | preparing | `rolling: false` | The image is pulled, and a backup is stored if the version changes. |
+//! | rolling | `rolling: true` | One member after the other is changed. Then the rollout is finished. |
+//! | failed | `stopped` | The image has failed. No other member is changed until the spec changes. |
+//!
+//! The next member is changed only while the membership is full and every member is healthy. A member that does not start
+//! goes back ([`roll_back`]). The spec may change meanwhile ([`change_target`]). All that an operator needs after a
+//! restart is in the record.
+
+mod failure;
+mod next;
+mod prepare;
+mod problem;
+mod refusal;
+mod rollback;
+mod target;
+
+use std::collections::BTreeSet;
+
+use crate::members::cluster_view::ClusterView;
+use crate::members::health::MemberHealth;
+use crate::members::revisions::{has_other_image, is_changing, needs_change, revision};
+use crate::running::rollout::target::{Target, target};
+use crate::values::observed::Member;
+use crate::values::plan::{Decision, Phase, PlannedStep, RecordChange, Step};
+use crate::values::revision::{Image, MemberRevision, Rollout, TEMPLATE_CHANGE};
+
+pub(crate) use crate::running::rollout::next::being_replaced;
+pub(crate) use crate::running::rollout::prepare::image_to_pull;
+pub(crate) use crate::running::rollout::problem::failed_template;
+pub use crate::running::rollout::problem::{rollout_needs_user, rollout_problem};
+pub use crate::running::rollout::refusal::refusal_needs_user;
+pub(crate) use crate::running::rollout::rollback::{
+    fail_template, fail_template_without_quorum, roll_back, roll_back_without_quorum,
+};
+pub use crate::running::rollout::target::{image_for_new_pods, version_refusal};
+
+/// The next step, or what the rollout waits for. `is_healthy`: the membership is full and every member is healthy.
+pub(crate) fn next(view: &ClusterView<'_>, is_healthy: bool) -> Decision {
+    let step = next::confirm_image(view).or_else(|| next::remove_replaced(view));
+    if step.is_some() {
+        return Ok(step);
+    }
+    let Some(rollout) = &view.observed.record.rollout else { return begin(view, is_healthy) };
+    let waits = match is_healthy.then(|| go_on(view, rollout)) {
+        Some(Ok(Some(step))) => return Ok(Some(step)),
+        Some(Ok(None)) => rollout.name(),
+        Some(Err(why)) => format!("{}: {why}", rollout.name()),
+        None if rollout.from == rollout.to => until_all_are_healthy(TEMPLATE_CHANGE),
+        None => until_all_are_healthy(&format!("the upgrade to {}", rollout.short(&rollout.to))),
+    };
+    let changing = || {
+        let member = view.managed().find(|member| is_being_changed(view, member, rollout))?;
+        Some(next::progress(view, member, rollout))
+    };
+    let problem = problem::problem(view.desired, view.observed, view.now);
+    Err(problem.or_else(changing).unwrap_or(waits))
+}
+
+fn go_on(view: &ClusterView<'_>, rollout: &Rollout) -> Decision {
+    if let Some(step) = finish(view, rollout) {
+        return Ok(Some(step));
+    }
+    match rollout {
+        Rollout { stopped: Some(_), .. } => Ok(None),
+        Rollout { rolling: true, .. } => next::next(view, rollout),
+        Rollout { rolling: false, .. } => prepare::next(view, rollout),
+    }
+}
+
+fn until_all_are_healthy(what: &str) -> String {
+    format!("{what} is waiting until every member is healthy")
+}
+
+fn is_being_changed(view: &ClusterView<'_>, member: &Member, rollout: &Rollout) -> bool {
+    let revision = revision(view, member);
+    let has_new_image = |it: &MemberRevision| it.change.is_some() && it.image == rollout.to;
+    revision.is_some_and(has_new_image)
+        || rollout.is_recreating(member.number)
+            && (revision.is_none() || needs_change(view, member, None))
+}
+
+/// The phase of the cluster: `Upgrading` from the moment at which the spec asks for another revision, unless a member is
+/// down for another reason.
+pub(crate) fn phase(view: &ClusterView<'_>, phase: Phase) -> Phase {
+    let Some(rollout) = &view.observed.record.rollout else {
+        let is_needed =
+            phase == Phase::Running && is_needed(view, &target(view.desired, view.observed));
+        return if is_needed { Phase::Upgrading } else { phase };
+    };
+    if rollout.stopped.is_some() {
+        return phase;
+    }
+    if phase == Phase::Running {
+        return Phase::Upgrading;
+    }
+    let is_changing = |member: &Member| {
+        rollout.is_recreating(member.number)
+            || revision(view, member).is_some_and(|it| it.change.is_some())
+    };
+    let is_healthy =
+        |member: &Member| view.health(member) == MemberHealth::Healthy && view.is_healthy(member);
+    let is_replaced = being_replaced(view).is_some();
+    let is_joining = |member: &Member| is_replaced && member.learner;
+    let is_whole = view.voters().count() == view.desired.size && view.learners().next().is_none();
+    let is_expected = |member| is_healthy(member) || is_changing(member) || is_joining(member);
+    if (is_whole || is_replaced) && view.all().all(is_expected) { Phase::Upgrading } else { phase }
+}
+
+fn is_needed(view: &ClusterView<'_>, target: &Target) -> bool {
+    view.managed().any(|member| needs_change(view, member, target.to.as_ref()))
+}
+
+/// Records a rollout if a member has another image or template than it should.
+fn begin(view: &ClusterView<'_>, is_healthy: bool) -> Decision {
+    let target = target(view.desired, view.observed);
+    if !is_needed(view, &target) {
+        return Ok(None);
+    }
+    if !is_healthy {
+        let has_other = |to: &Image| view.managed().any(|it| has_other_image(view, it, to));
+        let to = target.to.filter(has_other);
+        let what = to.map(|to| format!("the upgrade to {}", to.version));
+        return Err(until_all_are_healthy(what.as_deref().unwrap_or(TEMPLATE_CHANGE)));
+    }
+    let Some(from) = current_image(view) else { return Ok(None) };
+    let rollout = Rollout {
+        to: target.to.unwrap_or_else(|| from.clone()),
+        from,
+        template: Some(view.desired.template.clone()),
+        began: view.now,
+        attempt: 0,
+        backup: None,
+        rolling: false,
+        again: BTreeSet::new(),
+        replaced: BTreeSet::new(),
+        recreating: None,
+        stopped: None,
+    };
+    let why = format!("beginning {}", rollout.name());
+    Ok(Some((Step::SaveRecord(RecordChange::Rollout(rollout)), why)))
+}
+
+/// The recorded version, with the image of a member that runs it.
+fn current_image(view: &ClusterView<'_>) -> Option<Image> {
+    let version = view.observed.record.version.clone()?;
+    let images = view.managed().filter_map(|member| Some(&revision(view, member)?.image));
+    let reference = images.min_by_key(|image| image.version != version)?.reference.clone();
+    Some(Image { reference, version })
+}
+
+/// Records another target when the spec has changed and etcd can go there. New pods are made as the record says, so this
+/// comes before a member returns or joins. A member whose image is being changed comes first: the record says what to roll
+/// it back to.
+pub(crate) fn change_target(view: &ClusterView<'_>) -> Option<PlannedStep> {
+    let rollout = view.observed.record.rollout.as_ref()?;
+    let to = target(view.desired, view.observed).to.unwrap_or_else(|| rollout.to.clone());
+    let template = &view.desired.template;
+    let is_same_image = rollout.to == to;
+    let is_same = is_same_image && rollout.template.as_ref().is_none_or(|it| it == template);
+    if is_same || is_changing(view) && !is_same_image {
+        return None;
+    }
+    let mut changed = Rollout {
+        to,
+        template: Some(template.clone()),
+        rolling: rollout.rolling && is_same_image && rollout.stopped.is_none(),
+        again: BTreeSet::new(),
+        replaced: BTreeSet::new(),
+        recreating: None,
+        stopped: None,
+        ..rollout.clone()
+    };
+    if changed.to.version != rollout.to.version || rollout.stopped.is_some() {
+        // The last backup may be weeks old.
+        (changed.began, changed.attempt, changed.backup) = (view.now, 0, None);
+    }
+    let why = format!("the spec has changed: {}", changed.name());
+    Some((Step::SaveRecord(RecordChange::Rollout(changed)), why))
+}
+
+fn finish(view: &ClusterView<'_>, rollout: &Rollout) -> Option<PlannedStep> {
+    let is_done = |member: &Member| {
+        revision(view, member).is_some_and(|it| it.image == rollout.to && it.change.is_none())
+            && !needs_change(view, member, None)
+    };
+    let version = rollout.to.version.clone();
+    let why = format!("all members run {version} in pods with the right template");
+    view.managed()
+        .all(is_done)
+        .then_some((Step::SaveRecord(RecordChange::RolloutFinished(version)), why))
+}

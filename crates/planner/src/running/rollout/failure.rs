@@ -1,0 +1,190 @@
+//! What fails when a member does not start with its new revision, and after which time.
+//!
+//! | seen | after | what has failed |
+//! |---|---|---|
+//! | the image cannot be pulled, or etcd ends with a new image | at once | the image |
+//! | etcd reports another version than the new image should have | at once | the image |
+//! | the member does not answer with a new image | `replaceAfter` | the image |
+//! | the same, and the spec no longer asks for this image | 15 seconds | the image |
+//! | etcd ends with an image that has run before | at once | the template |
+//! | the container cannot be created | 1 minute | the template |
+//! | no node takes the pod | `replaceAfter` | the template |
+//! | the API server refuses the pod of a missing member | at once | the template |
+//!
+//! `replaceAfter` is [`Desired::replace_after`]. If image and template are new, the image counts first: it goes back in
+//! the same pod, and the pod shows then whether the template works.
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::members::authentication;
+use crate::members::cluster_view::template_for_new_pods;
+use crate::members::revisions::is_interrupted;
+use crate::running::rollout::refusal::Refused;
+use crate::running::rollout::target;
+use crate::values::desired::Desired;
+use crate::values::observed::{MemberPod, MemberVolume, Observed, PodState};
+use crate::values::revision::{ImageChange, ImageFailure, MemberRevision, Rollout, Unschedulable};
+use crate::values::version::Version;
+
+/// Time for a member to start with an image that the spec no longer asks for. etcd takes a few seconds.
+const UNWANTED_AFTER: SignedDuration = SignedDuration::from_secs(15);
+/// Time for a container to be created: a Secret may be created a moment later, or a registry may be down.
+const NOT_CREATED_AFTER: SignedDuration = SignedDuration::from_mins(1);
+/// After this time without a node for a new pod, the status says so.
+const UNSCHEDULABLE_AFTER: SignedDuration = SignedDuration::from_secs(10);
+/// The same if another member's pod may soon make room.
+const CROWDED_AFTER: SignedDuration = SignedDuration::from_mins(1);
+
+/// A member whose image was changed and which has not come back.
+pub(super) struct ChangedMember<'a> {
+    pub(super) rollout: &'a Rollout,
+    pub(super) number: u32,
+    pub(super) change: &'a ImageChange,
+    /// When the member could have come back: after the change, and after its container last started.
+    since: Timestamp,
+    /// The member reports the version of its new image.
+    pub(super) answers: bool,
+    /// The member reports another version, with its new image.
+    other_version: Option<&'a Version>,
+    /// The spec no longer asks for this image.
+    pub(super) is_unwanted: bool,
+}
+
+impl<'a> ChangedMember<'a> {
+    /// None if the image was not changed or was rolled back, if the node or the scheduler keeps the pod from starting,
+    /// and if etcd runs but refuses the operator's user.
+    pub(super) fn of(
+        desired: &Desired,
+        observed: &'a Observed,
+        number: u32,
+        revision: &'a MemberRevision,
+    ) -> Option<Self> {
+        let rollout = observed.record.rollout.as_ref()?;
+        let pod = observed.pods.get(&number)?;
+        if authentication::is_required(observed, number)
+            || is_interrupted(pod)
+            || revision.unschedulable.is_some()
+        {
+            return None;
+        }
+        let change = revision.change.as_ref().filter(|change| {
+            change.from != revision.image && (!change.back || is_below(change, revision))
+        })?;
+        let since = match pod.state {
+            PodState::Running { since, .. } => change.since.max(since),
+            _ => change.since,
+        };
+        let reports = revision.reports.as_ref();
+        // An answer with the old version may come from the container before.
+        let is_other = |it: &&Version| {
+            change.started && !it.is_of(&revision.image.version) && !it.is_of(&change.from.version)
+        };
+        Some(Self {
+            rollout,
+            number,
+            change,
+            since,
+            answers: reports.is_some_and(|it| it.is_of(&revision.image.version)),
+            other_version: reports.filter(is_other),
+            is_unwanted: target::is_elsewhere(desired, rollout) || revision.image != rollout.to,
+        })
+    }
+
+    /// Why the image has failed.
+    pub(super) fn failure(&self, desired: &Desired, now: Timestamp) -> Option<ImageFailure> {
+        let longest = desired.replace_after;
+        let limit = if self.is_unwanted { longest.min(UNWANTED_AFTER) } else { longest };
+        let is_late = now.duration_since(self.since) >= limit;
+        let late = || ImageFailure { why: format!("not ready after {limit:#}"), ended: false };
+        let other = |it: &Version| ImageFailure {
+            why: format!("its etcd reports version {it}"),
+            ended: false,
+        };
+        let failure = self.change.failure.clone().or_else(|| self.other_version.map(other));
+        failure.or_else(|| is_late.then(late))
+    }
+}
+
+/// Whether the member was rolled back below etcd's cluster version. A single member raises that as soon as it leads with
+/// the new image. The old one then refuses to start (`invalid downgrade`), and the new one is needed.
+fn is_below(change: &ImageChange, revision: &MemberRevision) -> bool {
+    let has_ended = change.failure.as_ref().is_some_and(|failure| failure.ended);
+    has_ended && change.from.version.minor > revision.image.version.minor
+}
+
+/// Why the template of this member's pod has failed.
+pub(super) fn of_template(
+    desired: &Desired,
+    observed: &Observed,
+    number: u32,
+    revision: &MemberRevision,
+    now: Timestamp,
+) -> Option<String> {
+    let pod = observed.pods.get(&number).filter(|pod| !is_interrupted(pod))?;
+    if is_image_tried(revision, pod) {
+        return None;
+    }
+    let is_over = |since: Timestamp, limit| now.duration_since(since) >= limit;
+    // No pod can run where the volume is.
+    let is_kept_out = |volume: &MemberVolume| volume.node_away.is_some() || volume.is_closed;
+    let is_kept_out = observed.volumes.get(&number).is_some_and(is_kept_out);
+    // An autoscaler adds a node only while the pod waits.
+    let unschedulable = revision.unschedulable.as_ref().filter(|_| !is_kept_out);
+    if let Some(it) = unschedulable.filter(|it| is_over(it.since, desired.replace_after)) {
+        return Some(format!("it cannot be scheduled: {}", it.why));
+    }
+    let failure = revision.failure.as_ref()?;
+    (failure.ended || is_over(failure.since, NOT_CREATED_AFTER)).then(|| failure.why.clone())
+}
+
+/// Whether the container runs, or has just run, with an image that may be the reason of the failure.
+fn is_image_tried(revision: &MemberRevision, pod: &MemberPod) -> bool {
+    let has_run = revision.unschedulable.is_none() && !matches!(pod.state, PodState::Failed(_));
+    let change = revision.change.as_ref().filter(|it| has_run && it.from != revision.image);
+    change.is_some_and(|change| !change.back || !change.started)
+}
+
+/// The pods with the spec's template.
+pub(super) fn with_desired_template<'a>(
+    desired: &'a Desired,
+    observed: &'a Observed,
+) -> impl Iterator<Item = (u32, &'a MemberRevision)> {
+    let all = observed.revisions.iter().map(|(&number, revision)| (number, revision));
+    all.filter(|(_, revision)| {
+        revision.template.as_ref() == Some(&desired.template) && !revision.must_recreate
+    })
+}
+
+/// The member whose new pod does not start yet, and why. The next member waits for it.
+pub(super) fn blocked_by(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> Option<(u32, String)> {
+    let rollout = observed.record.rollout.as_ref();
+    let recreating = rollout.filter(|it| it.rolling && it.stopped.is_none())?.recreating?;
+    if template_for_new_pods(desired, observed) != desired.template {
+        return None;
+    }
+    if let Some(why) = &observed.pod_refusal {
+        let object = Refused::of(why).object();
+        return Some((recreating, format!("Kubernetes refuses {object}: {why}")));
+    }
+    let why = |number, revision: &MemberRevision| {
+        let unschedulable = revision.unschedulable.as_ref().filter(|it| is_late(it, now));
+        let unschedulable = unschedulable.map(|it| format!("it cannot be scheduled: {}", it.why));
+        let failure = || revision.failure.as_ref().map(|it| it.why.clone());
+        let state = &observed.pods.get(&number)?.state;
+        let crashes =
+            || matches!(state, PodState::CrashLooping(_)).then(|| "it is crash-looping".into());
+        unschedulable.or_else(failure).or_else(crashes)
+    };
+    with_desired_template(desired, observed)
+        .find_map(|(number, revision)| Some((number, why(number, revision)?)))
+}
+
+fn is_late(unschedulable: &Unschedulable, now: Timestamp) -> bool {
+    let is_crowded = unschedulable.kept_apart_from > 0;
+    let limit = if is_crowded { CROWDED_AFTER } else { UNSCHEDULABLE_AFTER };
+    now.duration_since(unschedulable.since) >= limit
+}

@@ -1,0 +1,197 @@
+//! Changes one member after the other: followers first, the leader last.
+//!
+//! | what differs | how the member is changed |
+//! |---|---|
+//! | the image only | The image in the pod is changed, and the kubelet restarts the container. |
+//! | the template; the member has a volume | The pod is deleted, and the member returns on its volume with template and image. |
+//! | the template; no volume | A new member joins. When it votes and has caught up, the old one is removed. |
+//! | the TLS mode, with the same peer URL | As for the template. |
+//! | the storage or the peer URL | A new member joins, even if the old one has a volume. |
+//!
+//! Kubernetes can also change the resources of a running pod. The operator does not use that: some nodes refuse it, and
+//! a lower memory limit is often refused.
+
+use jiff::SignedDuration;
+
+use crate::members::cluster_view::{ClusterView, has_volume, is_outdated, needs_successor};
+use crate::members::revisions::{
+    MAX_LAG, has_caught_up, has_other_image, is_changing, needs_change, revision, runs_its_image,
+};
+use crate::running::rollout::failure::blocked_by;
+use crate::running::rollout::prepare;
+use crate::values::observed::Member;
+use crate::values::plan::{Decision, PlannedStep, RecordChange, Step};
+use crate::values::revision::{MemberRevision, Rollout, Unschedulable};
+
+/// After this time without a node for the new member, the old member leaves first if that makes room.
+const UNSCHEDULABLE_AFTER: SignedDuration = SignedDuration::from_secs(10);
+
+/// Records at the pod that the change of its image is over.
+pub(super) fn confirm_image(view: &ClusterView<'_>) -> Option<PlannedStep> {
+    let is_done = |member: &&Member| {
+        let is_changed = revision(view, member).is_some_and(|it| it.change.is_some());
+        is_changed && has_caught_up(view, member)
+    };
+    let member = view.managed().find(is_done)?;
+    let version = &revision(view, member)?.image.version;
+    let why = format!("{} runs {version} and has caught up", view.name(member));
+    Some((Step::ConfirmImage { number: member.number? }, why))
+}
+
+/// Changes the next member. All members are healthy.
+pub(super) fn next(view: &ClusterView<'_>, rollout: &Rollout) -> Decision {
+    if let Some(why) = behind(view).or_else(|| old_storage_version(view, rollout)) {
+        return Err(why);
+    }
+    let Some(leader) = view.members.leader.filter(|_| !is_changing(view)) else { return Ok(None) };
+    // A new pod that does not start must not keep other members from a new image.
+    let is_blocked = blocked_by(view.desired, view.observed, view.now).is_some();
+    let is_recreated = |member: &Member| !is_blocked && needs_new_pod(view, member);
+    let is_left = |member: &&Member| {
+        (is_recreated(member) || has_other_image(view, member, &rollout.to))
+            && runs_its_image(view, member)
+    };
+    let mut left: Vec<&Member> = view.managed().filter(is_left).collect();
+    left.sort_by_key(|member| (member.id == leader, member.number));
+    let Some(member) = left.first().copied() else { return Ok(None) };
+    if member.number.is_some_and(|number| rollout.replaced.contains(&number)) {
+        let why = format!("it does not start with {} on its data", rollout.to.version);
+        return Ok(view.remove(member, &why));
+    }
+    let has_other_image = has_other_image(view, member, &rollout.to);
+    if has_other_image {
+        prepare::pull(view, member, rollout)?;
+    }
+    if member.id == leader && view.voters().count() > 1 {
+        return Ok(hand_over(view, member));
+    }
+    if is_recreated(member) {
+        return Ok(recreate(view, member, rollout));
+    }
+    let Some(number) = member.number else { return Ok(None) };
+    let again = rollout.again.contains(&number);
+    let step = Step::SetImage { number, image: rollout.to.clone(), again };
+    Ok(Some((step, progress(view, member, rollout))))
+}
+
+/// Moves leadership to the voter that has most of the log. etcd refuses writes until the next leader has all of it.
+fn hand_over(view: &ClusterView<'_>, leader: &Member) -> Option<PlannedStep> {
+    let can_lead = |voter: &&Member| {
+        voter.id != leader.id && view.is_healthy(voter) && revision(view, voter).is_some()
+    };
+    let lag = |voter: &Member| revision(view, voter).and_then(|it| it.lag).unwrap_or(u64::MAX);
+    let next = view.voters().filter(can_lead).min_by_key(|voter| (lag(voter), voter.number))?;
+    let step = Step::MoveLeader { to: next.id, number: next.number? };
+    let (next, name) = (view.name(next), view.name(leader));
+    Some((step, format!("moving leadership from {name} to {next}: {name} is next")))
+}
+
+fn behind(view: &ClusterView<'_>) -> Option<String> {
+    let is_behind = |member: &&Member| {
+        revision(view, member).and_then(|it| it.lag).is_some_and(|lag| lag > MAX_LAG)
+    };
+    let member = view.managed().find(is_behind)?;
+    Some(format!("waiting until {} has caught up", view.name(member)))
+}
+
+/// 3.7 needs a snapshot of 3.6 that was written after the storage version had become 3.6.
+fn old_storage_version(view: &ClusterView<'_>, rollout: &Rollout) -> Option<String> {
+    let (from, to) = (&rollout.from.version, &rollout.to.version);
+    if to.minor <= from.minor || !from.admits_more_learners() {
+        return None;
+    }
+    let is_current = |member: &Member| {
+        let storage = revision(view, member).and_then(|it| it.storage_version.as_ref());
+        storage.is_some_and(|it| (it.major, it.minor) >= (from.major, from.minor))
+    };
+    let member = view.managed().find(|member| !is_current(member))?;
+    let name = view.name(member);
+    Some(format!("waiting until the storage version of {name} is {}.{}", from.major, from.minor))
+}
+
+fn needs_new_pod(view: &ClusterView<'_>, member: &Member) -> bool {
+    member.number.is_some_and(|number| is_outdated(view, number))
+}
+
+/// Records that this member gets a new pod, then deletes the old one. If it needs a successor, that joins instead.
+fn recreate(view: &ClusterView<'_>, member: &Member, rollout: &Rollout) -> Option<PlannedStep> {
+    let number = member.number?;
+    let why = progress(view, member, rollout);
+    if !rollout.is_recreating(member.number) {
+        let record = Rollout { recreating: Some(number), ..rollout.clone() };
+        return Some((Step::SaveRecord(RecordChange::Rollout(record)), why));
+    }
+    let step = Step::RecreatePod { number, image: Some(rollout.to.clone()) };
+    (!needs_successor(view, number)).then_some((step, why))
+}
+
+/// The member that stays until a new one has taken its place.
+pub(crate) fn being_replaced<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
+    let rollout = view.observed.record.rollout.as_ref();
+    let rollout = rollout.filter(|rollout| rollout.rolling && rollout.stopped.is_none())?;
+    let number = rollout.recreating.filter(|_| view.observed.pod_refusal.is_none())?;
+    // A missing member is replaced first.
+    let is_whole = view.voters().count() >= view.desired.size;
+    let old = view.managed().find(|member| member.number == Some(number) && !member.learner)?;
+    // A member that restarts on its volume returns before its successor joins.
+    let is_restarting = has_volume(view.observed, number) && !view.is_healthy(old);
+    let has_to_wait = !is_whole || is_restarting && view.count() <= view.desired.size;
+    (!has_to_wait && needs_successor(view, number) && is_outdated(view, number)).then_some(old)
+}
+
+/// Removes the old member when the new one has taken its place.
+///
+/// With `antiAffinity` the only free node may be the old member's own. Then the old member leaves first, if the others
+/// hold a quorum. A member with a volume never does, because its successor may get none.
+pub(super) fn remove_replaced(view: &ClusterView<'_>) -> Option<PlannedStep> {
+    let old = being_replaced(view)?;
+    let is_ready = |member: &Member| has_caught_up(view, member) && !member.learner;
+    let mut others = view.all().filter(|member| member.id != old.id);
+    let voters = view.voters().count();
+    let may_leave_first = voters >= 3 && !has_volume(view.observed, old.number?);
+    let why = if voters > view.desired.size {
+        "a new member has taken its place"
+    } else if may_leave_first && needs_node_of_member(view, voters) {
+        "the new member cannot be scheduled on another node"
+    } else {
+        return None;
+    };
+    (view.keeps_quorum_without(old) && others.all(is_ready)).then(|| view.remove(old, why))?
+}
+
+/// Whether only other members keep the new one from so many nodes. If a node is unfit for another reason, that may be the
+/// node that would become free.
+fn needs_node_of_member(view: &ClusterView<'_>, voters: usize) -> bool {
+    let members = view.numbers();
+    let mut new = view.observed.revisions.iter().filter(|(number, _)| !members.contains(number));
+    new.any(|(_, revision)| {
+        let is_late = |it: &Unschedulable| view.now.duration_since(it.since) >= UNSCHEDULABLE_AFTER;
+        let unschedulable = revision.unschedulable.as_ref();
+        unschedulable.is_some_and(|it| it.kept_apart_from >= voters && is_late(it))
+    })
+}
+
+/// `upgrading kv-0002 from 3.6.16 to 3.7.3 (2 of 3)`, or how its pod is replaced.
+pub(super) fn progress(view: &ClusterView<'_>, member: &Member, rollout: &Rollout) -> String {
+    let all = view.desired.size;
+    let others = view.managed().filter(|other| other.id != member.id);
+    let left = others.filter(|other| needs_change(view, other, Some(&rollout.to))).count();
+    let count = format!("({} of {all})", all.saturating_sub(left).max(1));
+    let (name, revision) = (view.name(member), revision(view, member));
+    let keeps_image = |revision: &MemberRevision| {
+        revision.change.as_ref().is_none_or(|change| change.from == revision.image)
+    };
+    let is_recreated = rollout.is_recreating(member.number) && revision.is_none_or(keeps_image);
+    if is_recreated || needs_new_pod(view, member) {
+        let purpose = member.number.and_then(|number| view.modes.purpose(number));
+        let purpose = purpose.unwrap_or("from the new template");
+        return if member.number.is_none_or(|number| needs_successor(view, number)) {
+            format!("replacing {name} with a new member {purpose} {count}")
+        } else {
+            format!("recreating the pod of {name} {purpose} {count}")
+        };
+    }
+    let from = revision.map(|it| it.change.as_ref().map_or(&it.image, |change| &change.from));
+    let from = from.map_or_else(String::new, |it| format!(" from {}", rollout.short(it)));
+    format!("upgrading {name}{from} to {} {count}", rollout.short(&rollout.to))
+}

@@ -1,0 +1,135 @@
+//! Before a member is changed: its node has the new image, and a backup is stored.
+//!
+//! A kubelet stops the old container before it pulls the new image. So a pod pulls the image on the member's node before
+//! and runs `etcd --version`. If Kubernetes refuses that pod, the rollout goes on without it after a minute: a member
+//! that does not start is rolled back.
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::members::cluster_view::ClusterView;
+use crate::members::revisions::{has_other_image, revision, runs_its_image};
+use crate::values::backups::{Archive, OrderRetry, OrderStep};
+use crate::values::desired::Desired;
+use crate::values::observed::{Member, Observed};
+use crate::values::plan::{Decision, ImageToPull, RecordChange, Step};
+use crate::values::revision::{PullState, Refusal, Rollout};
+
+/// Time until a failed backup is ordered again.
+const ORDER_AGAIN_AFTER: SignedDuration = SignedDuration::from_secs(30);
+/// Time in which a pod that Kubernetes refuses may still be accepted, for example under a quota.
+const REFUSED_FOR: SignedDuration = SignedDuration::from_mins(1);
+
+/// Pulls the image for the first member, then stores a backup, then lets the rollout begin.
+pub(super) fn next(view: &ClusterView<'_>, rollout: &Rollout) -> Decision {
+    if let Some(member) = next_to_upgrade(view, rollout) {
+        pull(view, member, rollout)?;
+    }
+    backup(view, rollout)
+}
+
+/// The image that the next member gets.
+pub(crate) fn image_to_pull(view: &ClusterView<'_>) -> Option<ImageToPull> {
+    let rollout = view.observed.record.rollout.as_ref().filter(|it| it.stopped.is_none())?;
+    let number = next_to_upgrade(view, rollout)?.number?;
+    Some(ImageToPull { number, image: rollout.to.clone() })
+}
+
+/// The next member that gets the image. The leader comes last.
+fn next_to_upgrade<'a>(view: &ClusterView<'a>, rollout: &Rollout) -> Option<&'a Member> {
+    let left = view.managed().filter(|member| has_other_image(view, member, &rollout.to));
+    let left = left.filter(|member| runs_its_image(view, member));
+    left.min_by_key(|member| (Some(member.id) == view.members.leader, member.number))
+}
+
+/// Waits until the node of this member has the image.
+pub(super) fn pull(
+    view: &ClusterView<'_>,
+    member: &Member,
+    rollout: &Rollout,
+) -> Result<(), String> {
+    let pull = revision(view, member).and_then(|it| it.pull.as_ref());
+    let pull = pull.filter(|pull| pull.reference == rollout.to.reference);
+    let is_done = pull.is_some_and(|pull| pull.state == PullState::Done);
+    let refusal = match pull.map(|pull| &pull.state) {
+        Some(PullState::Refused(refusal)) => Some(refusal),
+        Some(_) => None,
+        None => view.observed.pull_refusal.as_ref(),
+    };
+    if is_done || refusal.is_some_and(|refusal| !may_be_accepted(refusal, view.now)) {
+        return Ok(());
+    }
+    Err(format!("pulling {} on the node of {}", rollout.to.reference, view.name(member)))
+}
+
+fn may_be_accepted(refusal: &Refusal, now: Timestamp) -> bool {
+    now.duration_since(refusal.since) < REFUSED_FOR
+}
+
+/// Why the image cannot be pulled on the node of a member.
+pub(super) fn pull_problem(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> Option<String> {
+    let rollout = observed.record.rollout.as_ref()?;
+    let reference = &rollout.to.reference;
+    let mut left = observed.revisions.iter().filter(|(_, it)| it.image.reference != *reference);
+    left.find_map(|(&number, revision)| {
+        let pull = revision.pull.as_ref().filter(|pull| pull.reference == *reference);
+        let refusal = || observed.pull_refusal.as_ref().filter(|it| may_be_accepted(it, now));
+        let why = match pull.map(|pull| &pull.state) {
+            Some(PullState::Fails(why)) => why.clone(),
+            Some(PullState::Refused(refusal)) if may_be_accepted(refusal, now) => {
+                format!("the node refuses the pod that pulls it: {}", refusal.why)
+            }
+            Some(_) => return None,
+            None => format!("Kubernetes refuses the pod that pulls it: {}", refusal()?.why),
+        };
+        let member = desired.cluster.member(number);
+        Some(format!("{reference} does not run on the node of {member}: {why}"))
+    })
+}
+
+/// Stores a backup if the version changes and there is a backup policy. Then members may be changed.
+fn backup(view: &ClusterView<'_>, rollout: &Rollout) -> Decision {
+    let roll = |rollout: Rollout| {
+        let why = format!("continuing with {}", rollout.name());
+        Ok(Some((
+            Step::SaveRecord(RecordChange::Rollout(Rollout { rolling: true, ..rollout })),
+            why,
+        )))
+    };
+    if !rollout.wants_backup() {
+        return roll(rollout.clone());
+    }
+    let wait = |why: &str| Err(format!("no member is changed until a backup is stored: {why}"));
+    let order = match &view.observed.archive {
+        Archive::NoPolicy => return roll(rollout.clone()),
+        Archive::Unknown(why) => {
+            return wait(&format!("the backup sidecar does not answer: {why}"));
+        }
+        Archive::Known { order, .. } => order,
+    };
+    let retry = OrderRetry { after: Some(ORDER_AGAIN_AFTER), until: None };
+    match OrderStep::next(Some(order), &retry, view.now) {
+        OrderStep::Order => {
+            let order = |id| {
+                (
+                    Step::OrderBackup { id, member: None },
+                    "storing a backup before the upgrade".into(),
+                )
+            };
+            Ok(view.observed.record.order_id().map(order))
+        }
+        OrderStep::Done(stored) => {
+            roll(Rollout { backup: Some(stored.id.clone()), ..rollout.clone() })
+        }
+        OrderStep::TryAgain => {
+            let attempt = rollout.attempt.saturating_add(1);
+            let step =
+                Step::SaveRecord(RecordChange::Rollout(Rollout { attempt, ..rollout.clone() }));
+            Ok(Some((step, "requesting the backup before the upgrade again".to_owned())))
+        }
+        OrderStep::Wait | OrderStep::GiveUp => wait(&order.message()),
+    }
+}

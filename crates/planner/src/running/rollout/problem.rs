@@ -1,0 +1,84 @@
+//! Why a rollout does not go on, and whether only a person can help.
+
+use jiff::Timestamp;
+
+use crate::members::cluster_view::{has_volume, template_for_new_pods};
+use crate::running::rollout::failure::blocked_by;
+use crate::running::rollout::prepare::pull_problem;
+use crate::running::rollout::refusal::{Refused, refusal_needs_user};
+use crate::running::rollout::target::target;
+use crate::values::desired::Desired;
+use crate::values::observed::Observed;
+
+/// Why the members do not get the spec's image or template.
+pub fn rollout_problem(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<String> {
+    let all = [problem(desired, observed, now), failed_template(desired, observed)];
+    let all: Vec<String> = all.into_iter().flatten().collect();
+    (!all.is_empty()).then(|| all.join("; "))
+}
+
+/// Whether the [`rollout_problem`] stays until a person acts. A node, a volume or an image may still arrive, and the
+/// failure of an earlier spec is about to be forgotten.
+pub fn rollout_needs_user(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
+    let has_stopped = observed.record.rollout.as_ref().is_some_and(|rollout| {
+        rollout.stopped.is_some()
+            && target(desired, observed).to.is_none_or(|to| to == rollout.to)
+            && rollout.template.as_ref().is_none_or(|it| *it == desired.template)
+    });
+    let is_refused = observed.pod_refusal.as_deref().is_some_and(refusal_needs_user)
+        && blocked_by(desired, observed, now).is_some();
+    has_stopped || is_refused || failed_template(desired, observed).is_some()
+}
+
+/// Why new pods do not get the spec's template.
+pub(crate) fn failed_template(desired: &Desired, observed: &Observed) -> Option<String> {
+    let failed = observed.record.failed_template.as_ref();
+    let failed = failed.filter(|_| template_for_new_pods(desired, observed) != desired.template)?;
+    Some(format!(
+        "new pods get the last good template, because the last change to spec.pod or spec.etcd failed: {}; correct \
+         it, or to retry, revert it and apply it again",
+        failed.why
+    ))
+}
+
+/// Why the rollout does not go on.
+pub(super) fn problem(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<String> {
+    let rollout = observed.record.rollout.as_ref()?;
+    let name = rollout.name();
+    if let Some(why) = &rollout.stopped {
+        return Some(format!(
+            "{name} stopped: {why}; set another version, or to retry, set {} and then this version again",
+            rollout.from.version
+        ));
+    }
+    if let Some((number, why)) = blocked_by(desired, observed, now) {
+        return Some(format!("{name} is waiting: {}", advice(desired, observed, number, &why)));
+    }
+    let kept =
+        if rollout.rolling { "it is not changed until then" } else { "no member was changed" };
+    let why = pull_problem(desired, observed, now)?;
+    Some(format!("{name} is waiting: {why}; {kept}"))
+}
+
+/// What a person can do when the new pod with this number does not start.
+fn advice(desired: &Desired, observed: &Observed, number: u32, why: &str) -> String {
+    let new = desired.cluster.member(number);
+    if let Some(refusal) = &observed.pod_refusal {
+        return format!("{new} keeps its current pod ({why}): {}", Refused::of(refusal).remedy());
+    }
+    let recreating = observed.record.rollout.as_ref().and_then(|rollout| rollout.recreating);
+    let is_there = |old: &u32| *old != number && observed.pods.contains_key(old);
+    let Some(old) = recreating.filter(is_there) else {
+        return format!("{new} is down ({why}) and no other member is changed: correct spec.pod");
+    };
+    let unschedulable = observed.revisions.get(&number).and_then(|it| it.unschedulable.as_ref());
+    let remedy = if !has_volume(observed, number) {
+        "correct spec.pod, or make room for one more pod"
+    } else if unschedulable.is_some_and(|it| it.kept_apart_from > 0) {
+        "add a node, or set spec.pod.antiAffinity to false"
+    } else {
+        "correct spec.storage or spec.pod, or make room for one more pod"
+    };
+    let old = desired.cluster.member(old);
+    format!("{new} is meant to replace {old} ({why}), and all members stay until it does: {remedy}")
+}

@@ -1,0 +1,196 @@
+//! The way back for a member that does not start with its new revision.
+//!
+//! The failure is recorded first. Then a failed image is changed back in the pod. After a failed template, new pods get
+//! the last good one, so the member returns on its volume or is replaced. Members that serve keep their pods. No
+//! quorum is needed, since one or two members have none while one of them is down.
+//!
+//! An image that fails stops the rollout, with one exception. etcd 3.7 cannot read log entries that 3.5 has written,
+//! and 3.6 keeps them until it takes a snapshot. The operator triggers one before it changes the image, but its earlier
+//! releases did not. A start with 3.6 takes that snapshot too, since the cluster version has changed. So a member that
+//! exits goes back to 3.6 and is tried once more. If it fails again, a new member replaces it.
+//! (etcd 3.6.16 `server/etcdserver/apply/uber_apply.go` and `server.go`, `ForceSnapshot`.)
+
+use jiff::Timestamp;
+
+use crate::members::cluster_view::{ClusterView, has_volume, template_for_new_pods};
+use crate::members::health::return_step;
+use crate::members::quorum_loss::QuorumLoss;
+use crate::members::revisions::{revision, serves_with_image};
+use crate::running::rollout::failure;
+use crate::running::rollout::failure::{ChangedMember, with_desired_template};
+use crate::running::rollout::problem::problem;
+use crate::values::desired::Desired;
+use crate::values::modes::Modes;
+use crate::values::observed::{Member, MemberPod, Observed, PodState};
+use crate::values::plan::{Phase, Plan, PlannedStep, RecordChange, Requeue, Step};
+use crate::values::record::FailedTemplate;
+use crate::values::revision::{ImageFailure, Rollout};
+
+/// Rolls back the image of a member that does not come back with it.
+pub(crate) fn roll_back(view: &ClusterView<'_>) -> Option<PlannedStep> {
+    let voters = view.voters().count();
+    view.managed().filter(|member| !serves_with_image(view, member)).find_map(|member| {
+        let revision = revision(view, member)?;
+        let changed = ChangedMember::of(view.desired, view.observed, member.number?, revision)?;
+        Some(step(view.desired, &changed, voters, &changed.failure(view.desired, view.now)?))
+    })
+}
+
+/// The same while no quorum answers, unless the quorum is lost for good.
+pub(crate) fn roll_back_without_quorum(
+    desired: &Desired,
+    observed: &Observed,
+    modes: &Modes,
+    loss: &QuorumLoss,
+    now: Timestamp,
+) -> Option<Plan> {
+    let rollout = observed.record.rollout.as_ref().filter(|_| !loss.is_lost())?;
+    let all = observed.revisions.iter();
+    let changed = all.filter_map(|(&number, it)| ChangedMember::of(desired, observed, number, it));
+    let changed: Vec<ChangedMember<'_>> = changed.collect();
+    // With three voters or more, others are missing too. One that reports its version may wait for those.
+    let failure = |changed: &ChangedMember<'_>| match loss.voters {
+        3.. if changed.answers => changed.change.failure.clone(),
+        _ => changed.failure(desired, now),
+    };
+    let failed = changed.iter().find_map(|it| Some((it, failure(it)?)));
+    if let Some((changed, failure)) = failed {
+        let (step, why) = step(desired, changed, loss.voters, &failure);
+        return Some(Plan::act(Phase::Upgrading, step, why));
+    }
+    let message = if let Some(changed) = changed.first() {
+        let to = rollout.short(&rollout.to);
+        format!("upgrading {} to {to}: it is starting", desired.cluster.member(changed.number))
+    } else {
+        let name = desired.cluster.member(recreated(observed, modes)?);
+        let recreating = || format!("recreating the pod of {name} from the new template");
+        problem(desired, observed, now).unwrap_or_else(recreating)
+    };
+    (loss.voters <= 2).then(|| Plan::wait(Phase::Upgrading, Requeue::Soon, message))
+}
+
+/// The member that does not run because its pod is recreated.
+fn recreated(observed: &Observed, modes: &Modes) -> Option<u32> {
+    let rollout = observed.record.rollout.as_ref();
+    let number = rollout.filter(|it| it.rolling && it.stopped.is_none())?.recreating?;
+    let runs = |pod: &MemberPod| {
+        !pod.terminating && matches!(pod.state, PodState::Running { ready: true, .. })
+    };
+    let is_down = !observed.pods.get(&number).is_some_and(runs);
+    // A member with a successor may have been removed already. Then its template is not why it crashes.
+    let crashes = |pod: &MemberPod| matches!(pod.state, PodState::CrashLooping(_));
+    let may_be_removed =
+        modes.needs_new_member(number) && observed.pods.get(&number).is_some_and(crashes);
+    (has_volume(observed, number) && is_down && !may_be_removed).then_some(number)
+}
+
+fn step(
+    desired: &Desired,
+    changed: &ChangedMember<'_>,
+    voters: usize,
+    failure: &ImageFailure,
+) -> PlannedStep {
+    let ChangedMember { rollout, number, change, is_unwanted, .. } = *changed;
+    let (name, why) = (desired.cluster.member(number), &failure.why);
+    let back = || {
+        let image = change.from.clone();
+        let why = format!("rolling {name} back to {}: {why}", rollout.short(&image));
+        (Step::SetImage { number, image, again: false }, why)
+    };
+    if is_unwanted {
+        return back();
+    }
+    let may_need_snapshot = failure.ended && is_from_3_6_to_3_7(rollout);
+    let (is_first, is_second) =
+        (may_need_snapshot && !change.again, may_need_snapshot && change.again);
+    let mut record = Rollout::clone(rollout);
+    if is_first && record.again.insert(number) {
+        let why = format!("{name} did not start ({why}): rolling it back to try once more");
+        return (Step::SaveRecord(RecordChange::Rollout(record)), why);
+    }
+    // The other members need a quorum while this one is replaced.
+    if is_second && voters >= 3 && record.replaced.insert(number) {
+        let why = format!("{name} failed to start again ({why}): rolling it back to replace it");
+        return (Step::SaveRecord(RecordChange::Rollout(record)), why);
+    }
+    let goes_on = is_first || rollout.replaced.contains(&number);
+    if !goes_on && rollout.stopped.is_none() {
+        let message = format!("{name} did not start with {}: {why}", rollout.to.reference);
+        record.stopped = Some(message.clone());
+        return (
+            Step::SaveRecord(RecordChange::Rollout(record)),
+            format!("stopping the upgrade: {message}"),
+        );
+    }
+    back()
+}
+
+fn is_from_3_6_to_3_7(rollout: &Rollout) -> bool {
+    (rollout.from.version.minor, rollout.to.version.minor) == (6, 7)
+}
+
+/// Records that the spec's template has failed, if a member is missing because of it. A member may have lost its pod
+/// after the spec was changed, so this does not depend on a rollout.
+pub(crate) fn fail_template(view: &ClusterView<'_>) -> Option<PlannedStep> {
+    let is_whole = view.lasting_voters() >= view.desired.size;
+    // No member is missing when a new one does not start, but its pod would be created again and again.
+    let has_ended = |number| {
+        let revision = view.observed.revisions.get(&number);
+        revision.and_then(|it| it.failure.as_ref()).is_some_and(|failure| failure.ended)
+    };
+    let is_missing = |number: u32| match view.managed().find(|it| it.number == Some(number)) {
+        Some(member) => !view.is_healthy(member),
+        None => !is_whole || has_ended(number),
+    };
+    let needs_pod = |member: &Member| {
+        member.number.is_some_and(|number| needs_pod(view.observed, number, view.now))
+    };
+    let needs_pods = !is_whole || view.managed().any(needs_pod);
+    record_failed_template(view.desired, view.observed, view.now, needs_pods, is_missing)
+}
+
+/// The same while no quorum answers. The plan has this phase.
+pub(crate) fn fail_template_without_quorum(
+    desired: &Desired,
+    observed: &Observed,
+    phase: Phase,
+    now: Timestamp,
+) -> Option<Plan> {
+    let mut members = observed.record.members.keys();
+    let needs_pods = members.any(|number| needs_pod(observed, *number, now));
+    let (step, why) = record_failed_template(desired, observed, now, needs_pods, |_| true)?;
+    Some(Plan::act(phase, step, why))
+}
+
+/// Whether the member has no pod, or one that has ended for good.
+fn needs_pod(observed: &Observed, number: u32, now: Timestamp) -> bool {
+    !observed.pods.contains_key(&number) || return_step(observed, number, now).is_some()
+}
+
+fn record_failed_template(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+    needs_pods: bool,
+    is_missing: impl Fn(u32) -> bool,
+) -> Option<PlannedStep> {
+    let last_good = observed.record.last_good_template.as_ref()?;
+    if *last_good == desired.template || template_for_new_pods(desired, observed) == last_good {
+        return None;
+    }
+    let refusal = observed.pod_refusal.as_ref().filter(|_| needs_pods);
+    let refusal = refusal.map(|why| format!("Kubernetes refuses a pod with this template: {why}"));
+    let failure = || {
+        let mut new = with_desired_template(desired, observed);
+        new.find_map(|(number, revision)| {
+            let why = failure::of_template(desired, observed, number, revision, now)
+                .filter(|_| is_missing(number))?;
+            let name = desired.cluster.member(number);
+            Some(format!("{name} does not start in a pod with this template: {why}"))
+        })
+    };
+    let why = refusal.or_else(failure)?;
+    let message = format!("new pods get the last good template: {why}");
+    let failed = FailedTemplate { template: desired.template.clone(), why };
+    Some((Step::SaveRecord(RecordChange::FailedTemplate(failed)), message))
+}

@@ -1,0 +1,199 @@
+//! A cluster whose quorum answers: which of its needs comes first.
+//!
+//! The order follows from these facts:
+//! - The data of a member is recorded before all else, since it must never be forgotten.
+//! - A member that does not start with a new image needs no quorum to go back.
+//! - Leftover pods go before the next member is removed.
+//! - Members are removed before learners are promoted: etcd refuses to promote a learner that lags, for as long as it does.
+//! - New members come last. Only a learner that may join beside another one joins before that one is promoted.
+//! - Databases are defragmented before a rollout begins.
+
+use jiff::Timestamp;
+
+use crate::members::cluster_view::ClusterView;
+use crate::members::descriptions::list;
+use crate::members::health::MemberHealth;
+use crate::running::shutdown::wanted_members;
+use crate::running::{
+    maintenance, replace, return_on_volume, rollout, scale_down, scale_up, shutdown, spread,
+};
+use crate::starting::adoption;
+use crate::values::desired::Desired;
+use crate::values::modes::Modes;
+use crate::values::observed::{Member, Members, Observed, quorum};
+use crate::values::plan::{Decision, Phase, Plan, PlannedStep, RecordChange, Requeue, Step};
+
+pub(crate) fn plan(
+    desired: &Desired,
+    observed: &Observed,
+    members: &Members,
+    modes: &Modes,
+    now: Timestamp,
+) -> Plan {
+    let view = ClusterView { desired, observed, members, modes, now };
+    let phase = phase(&view);
+    let is_healthy = phase == Phase::Running && !maintenance::is_running(&view);
+    let phase = rollout::phase(&view, maintenance::phase(&view, phase));
+    let mut waits = problems(&view);
+    let mut step_of = |decision: Decision| {
+        decision.unwrap_or_else(|why| {
+            waits.push(why);
+            None
+        })
+    };
+    let image_to_pull = rollout::image_to_pull(&view);
+    let step = record_served(&view)
+        .or_else(|| mark(&view))
+        .or_else(|| rollout::roll_back(&view))
+        .or_else(|| maintenance::clear_old_alarm(&view))
+        .or_else(|| rollout::change_target(&view))
+        .or_else(|| rollout::fail_template(&view))
+        .or_else(|| replace::leftover_pod(&view))
+        .or_else(|| replace::leftover_volume(&view))
+        .or_else(|| step_of(scale_down::next(&view)))
+        .or_else(|| return_on_volume::step(&view))
+        .or_else(|| replace::step(&view))
+        .or_else(|| shutdown::step(&view))
+        .or_else(|| scale_up::beside(&view))
+        .or_else(|| promote(&view))
+        .or_else(|| step_of(scale_up::next(&view)))
+        .or_else(|| step_of(adoption::next(&view)))
+        .or_else(|| spread::step(&view, is_healthy))
+        .or_else(|| step_of(maintenance::next(&view)))
+        .or_else(|| step_of(rollout::next(&view, is_healthy)));
+    if let Some((step, mut why)) = step {
+        // An older etcd refuses learners for as long as any voter is down.
+        if matches!(step, Step::AddLearner { .. })
+            && let Some(cause) = needs_user(&view)
+        {
+            why = format!("{cause}; {why}");
+        }
+        return Plan { image_to_pull, ..Plan::act(phase, step, why) };
+    }
+    waits.extend(rollout::failed_template(desired, observed));
+    Plan { image_to_pull, ..wait(&view, phase, &waits) }
+}
+
+/// The record lacks this if the status was lost, or if the operator ended after it had marked the pod.
+fn record_served(view: &ClusterView<'_>) -> Option<PlannedStep> {
+    let cluster_id = view.members.cluster_id;
+    let known = view.observed.record.served && view.observed.record.cluster_id.is_some();
+    let why = "recording that the cluster is serving";
+    (!known).then(|| (Step::SaveRecord(RecordChange::Served(cluster_id)), why.to_owned()))
+}
+
+/// A member holds data as soon as its etcd starts, and its guard must know.
+fn mark(view: &ClusterView<'_>) -> Option<PlannedStep> {
+    let is_unmarked = |member: &&Member| {
+        // A pod that ends does not start again.
+        let pod = view.pod(member).filter(|pod| !pod.terminating && !pod.shutting_down);
+        let volume = member.number.and_then(|number| view.observed.volumes.get(&number));
+        let volume = volume.filter(|volume| !volume.terminating);
+        pod.is_some_and(|pod| !pod.marked) || volume.is_some_and(|volume| volume.holds.is_none())
+    };
+    let member = view.managed().filter(|member| member.started).find(is_unmarked)?;
+    let why = format!("marking that {} holds data", view.name(member));
+    Some((Step::MarkHasData { number: member.number? }, why))
+}
+
+fn promote(view: &ClusterView<'_>) -> Option<PlannedStep> {
+    let (voters, healthy) = (view.voters().count(), view.healthy_voters());
+    let is_useless =
+        view.lasting_voters() >= wanted_members(view) || healthy + 1 < quorum(voters + 1);
+    if is_useless || scale_up::delays_votes(view) {
+        return None;
+    }
+    let ready = |member: &&Member| member.started && view.health(member) == MemberHealth::Healthy;
+    let member = view.learners().find(ready)?;
+    let why = format!("promoting {} to a voter once it is in sync", view.name(member));
+    Some((Step::PromoteLearner { id: member.id, number: member.number? }, why))
+}
+
+fn phase(view: &ClusterView<'_>) -> Phase {
+    let reached = view.observed.record.reached_size;
+    let whole = view.voters().count() == view.desired.size && view.learners().count() == 0;
+    let healthy = |member| view.health(member) == MemberHealth::Healthy && view.is_healthy(member);
+    if whole && view.all().all(healthy) {
+        Phase::Running
+    } else if reached == 0 {
+        Phase::Creating
+    } else if reached == view.desired.size && !scale_down::is_too_many(view) {
+        Phase::Healing
+    } else {
+        Phase::Scaling
+    }
+}
+
+fn wait(view: &ClusterView<'_>, phase: Phase, waits: &[String]) -> Plan {
+    let (voters, size) = (view.lasting_voters(), view.desired.size);
+    if waits.is_empty() && phase == Phase::Running {
+        let all = if size == 1 { "the only member is" } else { &format!("all {size} members are") };
+        let sharing = view.observed.sharing.message.iter().map(|message| format!("; {message}"));
+        let message = format!("{all} healthy{}", sharing.collect::<String>());
+        return Plan::wait(phase, Requeue::AtRest, message);
+    }
+    let message = match waits {
+        [] => format!("{voters} of {size} members are voting"),
+        waits => waits.join("; "),
+    };
+    let is_joining = view.count() < size || view.learners().next().is_some();
+    let is_short = phase == Phase::Upgrading || maintenance::is_running(view) || is_joining;
+    Plan::wait(phase, if is_short { Requeue::Soon } else { Requeue::Later }, message)
+}
+
+/// What the user must do about a member that the operator does not manage.
+fn needs_user(view: &ClusterView<'_>) -> Option<String> {
+    let mut unmanaged = view.all().filter(|member| view.health(member) == MemberHealth::Unmanaged);
+    unmanaged.find_map(|member| problem(view, member, &view.name(member)))
+}
+
+/// What is wrong with the members. Those with the same problem are named together.
+fn problems(view: &ClusterView<'_>) -> Vec<String> {
+    let mut groups: Vec<(String, &Member, Vec<String>)> = Vec::new();
+    for member in view.all() {
+        let Some(words) = problem(view, member, "") else { continue };
+        match groups.iter_mut().find(|(other, ..)| *other == words) {
+            Some((.., names)) => names.push(view.name(member)),
+            None => groups.push((words, member, vec![view.name(member)])),
+        }
+    }
+    let said = groups.iter().filter_map(|(_, member, names)| {
+        let each = if names.len() > 1 { "each of " } else { "" };
+        problem(view, member, &format!("{each}{}", list(names)))
+    });
+    said.collect()
+}
+
+/// What is wrong with a member that is called `name`, and what happens next.
+fn problem(view: &ClusterView<'_>, member: &Member, name: &str) -> Option<String> {
+    match view.health(member) {
+        MemberHealth::Healthy => None,
+        MemberHealth::Waiting(_) if maintenance::is_defragmenting(view, member) => None,
+        MemberHealth::Waiting(_) if member.learner && !member.started => {
+            let advice = adoption::advice_for_learner(view, member).unwrap_or_default();
+            Some(format!("waiting for {name} to start{advice}"))
+        }
+        MemberHealth::Waiting(why) | MemberHealth::Return(why) => Some(format!("{name}: {why}")),
+        MemberHealth::ReplaceAt { why, until } => Some(format!(
+            "{name}: {why}; it will be replaced at {} unless it recovers",
+            until.strftime("%H:%M:%SZ")
+        )),
+        MemberHealth::Replace(why) => Some(format!(
+            "{name}: {why}; it will be replaced as soon as the other members have a healthy quorum"
+        )),
+        MemberHealth::Unmanaged if view.is_old(member) => (!member.healthy).then(|| {
+            if adoption::old_members_may_stop(view) {
+                return format!("{name} does not answer");
+            }
+            format!(
+                "{name} does not answer: start it again, or remove it with `etcdctl member remove {:x}`",
+                member.id
+            )
+        }),
+        MemberHealth::Unmanaged => Some(format!(
+            "{name} was not added by the operator, so no other member is added: remove it with `etcdctl member remove \
+             {:x}`",
+            member.id
+        )),
+    }
+}

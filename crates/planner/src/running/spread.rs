@@ -1,0 +1,60 @@
+//! Moves a member to another node if it shares its node and another one has room.
+//!
+//! After nodes were drained one after the other, one node often runs most members. If that node fails, the quorum is
+//! lost.
+
+use crate::members::cluster_view::{ClusterView, has_volume};
+use crate::members::health::MemberHealth;
+use crate::members::revisions::has_caught_up;
+use crate::values::observed::Member;
+use crate::values::plan::{PlannedStep, Step};
+
+/// The member without a volume that moves. A new member joins on another node first.
+pub(crate) fn leaving<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
+    moving(view).filter(|member| !is_on_volume(view, member) && view.observed.pod_refusal.is_none())
+}
+
+/// Lets a member with a volume return on another node. `is_healthy`: the membership is full and every member is
+/// healthy.
+pub(crate) fn step(view: &ClusterView<'_>, is_healthy: bool) -> Option<PlannedStep> {
+    let member = moving(view)?;
+    let voters = view.voters().count();
+    if !is_on_volume(view, member) {
+        // The new member votes on the other node.
+        let has_data = |other: &Member| other.id == member.id || has_caught_up(view, other);
+        let is_there = voters > view.desired.size && view.keeps_quorum_without(member);
+        let why = "a new member on another node has taken its place";
+        return (is_there && view.voters().all(has_data)).then(|| view.remove(member, why))?;
+    }
+    if !is_healthy || voters < 3 {
+        return None;
+    }
+    if view.members.leader == Some(member.id) {
+        let (successor, number) = view.next_leader(member)?;
+        let why = format!(
+            "moving leadership to {}: {} is moving",
+            view.name(successor),
+            view.name(member)
+        );
+        return Some((Step::MoveLeader { to: successor.id, number }, why));
+    }
+    let why = format!(
+        "moving {} to another node: it shares its node with another member",
+        view.name(member)
+    );
+    Some((Step::RecreatePod { number: member.number?, image: None }, why))
+}
+
+/// The member that moves. It moves only while all members are healthy and no rollout is under way.
+fn moving<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
+    let number = view.observed.sharing.moves?;
+    let is_fine =
+        |member: &Member| view.health(member) == MemberHealth::Healthy && view.is_healthy(member);
+    let is_whole = view.voters().count() >= view.desired.size && view.voters().all(is_fine);
+    let is_free = view.observed.record.rollout.is_none() && is_whole;
+    view.voters().find(|member| is_free && member.number == Some(number))
+}
+
+fn is_on_volume(view: &ClusterView<'_>, member: &Member) -> bool {
+    member.number.is_some_and(|number| has_volume(view.observed, number))
+}

@@ -1,0 +1,130 @@
+//! Creates the first member of a cluster that has never served.
+//!
+//! The cluster holds no data yet, so a first member that hangs is deleted with its volume. etcd never starts again when
+//! it was killed between creating its log and its first save (seen with 3.6: `switched to configuration voters=()`).
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::members::health::{AUTH_REQUIRED, FAILED_FOR};
+use crate::values::desired::Desired;
+use crate::values::node::NodeState;
+use crate::values::observed::{MemberPod, MemberVolume, Members, Observed, PodRole, PodState};
+use crate::values::plan::{Phase, Plan, PodData, RecordChange, Requeue, Step};
+
+/// A restarted first member that does not answer for this long hangs. With an empty directory etcd answers within a
+/// second.
+const WEDGED_AFTER: SignedDuration = SignedDuration::from_secs(15);
+
+/// Creates, deletes or waits for the first member while none answers.
+pub(crate) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
+    let mut alive = observed.pods.iter().filter(|(_, pod)| !pod.terminating);
+    let Some((&number, pod)) = alive.next() else {
+        return unused(desired, observed)
+            .unwrap_or_else(|| create(desired, observed, PodData::Empty));
+    };
+    if let Some((&other, _)) = alive.next() {
+        return delete(desired, other, "there is an earlier first member");
+    }
+    match hopeless(desired, pod, now) {
+        Some(why) => delete(desired, number, why),
+        None => wait(desired, number, pod),
+    }
+}
+
+/// Creates a first member, empty or from a backup.
+pub(crate) fn create(desired: &Desired, observed: &Observed, data: PodData) -> Plan {
+    let Some(number) = observed.next_number() else {
+        let message = "all member numbers are used up; create the cluster under another name";
+        return Plan::wait(Phase::Failed, Requeue::AtRest, message);
+    };
+    let mut why = format!("creating the first member {}", desired.cluster.member(number));
+    if let PodData::Backup(backup) = &data {
+        why = format!("{why} from backup {}", backup.id);
+    }
+    Plan::act(Phase::Creating, Step::CreatePod { number, data }, why)
+}
+
+/// Deletes the volume of an earlier first member.
+fn unused(desired: &Desired, observed: &Observed) -> Option<Plan> {
+    let is_unused = |number: &u32, volume: &MemberVolume| {
+        !volume.terminating && !observed.pods.contains_key(number)
+    };
+    let (&number, _) =
+        observed.volumes.iter().find(|(number, volume)| is_unused(number, volume))?;
+    let name = desired.cluster.member(number);
+    let why = format!("deleting the volume of {name}, which never held data");
+    Some(Plan::act(Phase::Creating, Step::DeleteVolume { number }, why))
+}
+
+fn delete(desired: &Desired, number: u32, why: &str) -> Plan {
+    let name = desired.cluster.member(number);
+    let why = format!("deleting pod {name}, which never held data: {why}");
+    Plan::act(Phase::Creating, Step::DeletePod { number }, why)
+}
+
+fn wait(desired: &Desired, number: u32, pod: &MemberPod) -> Plan {
+    let name = desired.cluster.member(number);
+    let message = format!("waiting for the first member {name}: {}", state(pod));
+    Plan::wait(Phase::Creating, Requeue::Soon, message)
+}
+
+/// The state of a first member that does not answer yet.
+pub(crate) fn state(pod: &MemberPod) -> String {
+    match &pod.state {
+        _ if matches!(pod.node, NodeState::Away(_)) => "its node is not ready".to_owned(),
+        PodState::Pending(why) => format!("its pod is pending: {why}"),
+        PodState::CrashLooping(_) => "it is crash-looping; see its log".to_owned(),
+        PodState::Failed(_) => "its pod failed and is being recreated".to_owned(),
+        PodState::AuthRequired { .. } => AUTH_REQUIRED.to_owned(),
+        PodState::Running { ready: true, .. } => "it is ready but does not answer yet".to_owned(),
+        _ => "it starts".to_owned(),
+    }
+}
+
+/// Records that the first member serves.
+///
+/// Any other pod is deleted before, since two first members would be two clusters. The pod is marked before the record
+/// is written, and the client service exists only after that. So no client can write to a member whose guard does not
+/// know that it holds data.
+pub(crate) fn serves(desired: &Desired, observed: &Observed, members: &Members) -> Plan {
+    let numbers = members.numbers();
+    let mut alive = observed.pods.iter().filter(|(_, pod)| !pod.terminating);
+    if let Some((&other, _)) = alive.clone().find(|(number, _)| !numbers.contains(number)) {
+        return delete(desired, other, "another first member is serving");
+    }
+    if let Some((&number, _)) = alive.find(|(_, pod)| !pod.marked) {
+        let why = format!("marking that {} holds data", desired.cluster.member(number));
+        return Plan::act(Phase::Creating, Step::MarkHasData { number }, why);
+    }
+    let step = Step::SaveRecord(RecordChange::Served(members.cluster_id));
+    Plan::act(Phase::Creating, step, "recording that the cluster is serving")
+}
+
+/// Why this first member will not start by itself.
+pub(crate) fn hopeless(desired: &Desired, pod: &MemberPod, now: Timestamp) -> Option<&'static str> {
+    let past = |since: Timestamp, limit| now.duration_since(since) >= limit;
+    // A member with data reads its log first, which may take long.
+    let is_empty = pod.role == PodRole::Seed;
+    let wedged_after = if is_empty { WEDGED_AFTER } else { desired.replace_after };
+    match (&pod.node, &pod.state) {
+        (NodeState::Gone, _) => Some("its node is gone"),
+        (NodeState::Away(since), _) if past(*since, desired.replace_after) => {
+            Some("its node is unreachable")
+        }
+        (_, PodState::Failed(since)) if past(*since, FAILED_FOR) => Some("it failed"),
+        (_, PodState::DataLost) => Some("its guard refused it"),
+        (_, PodState::Outdated) => Some("it was created from an earlier spec"),
+        (_, PodState::CrashLooping(since)) if past(*since, desired.replace_after) => {
+            Some("it is crash-looping")
+        }
+        (_, PodState::Running { ready: false, restarts: 1.., since })
+            if past(*since, wedged_after) =>
+        {
+            Some("it was killed during its first start and cannot start again")
+        }
+        (..) if matches!(pod.role, PodRole::Joiner(_)) => {
+            Some("it is waiting for a cluster that never existed")
+        }
+        _ => None,
+    }
+}

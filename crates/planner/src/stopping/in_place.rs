@@ -1,0 +1,280 @@
+//! A restore in place: a running cluster gets the data of an earlier moment.
+//!
+//! It is a hibernation that returns from another backup. etcd is frozen, a last backup stores everything, the members are
+//! stopped, and a recovery restores the target on a new volume. Until clients reach the new first member, the restore
+//! can be given up. Then the cluster returns as from any hibernation, with all of its data: on the old volumes if enough
+//! of them are left ([`kept_volumes`]), and otherwise from the last backup.
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::members::cluster_view::ClusterView;
+use crate::recovering::restore;
+use crate::starting::create;
+use crate::stopping::hibernation::{self, Purpose};
+use crate::stopping::kept_volumes;
+use crate::values::backups::{Archive, BackupRef, OrderState};
+use crate::values::circumstances::InPlace;
+use crate::values::desired::Desired;
+use crate::values::node::NodeState;
+use crate::values::observed::{Observed, PodRole, PodState};
+use crate::values::plan::{Phase, Plan, RecordChange, Step};
+use crate::values::preflight::Way;
+use crate::values::record::{InPlaceRestore, Record, Restore, RestoreStage};
+
+/// Clients cannot write while the present data is stored, so the restore does not wait longer for that to start.
+const START_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
+/// The same for a backup that is under way.
+const SAVE_TIMEOUT: SignedDuration = SignedDuration::from_hours(1);
+/// How long etcd may crash on the restored data.
+const CRASH_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
+/// How many first members may fail to start.
+const ATTEMPTS: u32 = 3;
+
+/// How far a recorded restore has come. `saved` is the backup with all data that the cluster had before.
+#[derive(Clone, Copy)]
+enum Stage<'a> {
+    /// No hibernation is recorded: it has not begun, or was called off.
+    Running,
+    /// The hibernation has begun, and its last backup is not recorded yet.
+    Saving,
+    /// The present data is stored, and the members are stopping or have stopped.
+    Stopping { saved: &'a BackupRef },
+    /// A new first member restores the requested data.
+    RestoringTarget { restore: &'a Restore, saved: &'a BackupRef },
+    /// Other data than the target is being restored, as on the way back to `saved`.
+    RestoringOther { restore: &'a Restore, saved: &'a BackupRef },
+    /// The quorum was lost before the present data was stored, and an ordinary recovery is under way.
+    Recovering { restore: &'a Restore },
+}
+
+impl<'a> Stage<'a> {
+    fn of(record: &'a Record, target: &BackupRef) -> Self {
+        let saved = record.hibernation.as_ref().and_then(|hibernation| hibernation.backup.as_ref());
+        let Some(restore) = &record.restore else {
+            return match saved {
+                Some(saved) => Self::Stopping { saved },
+                None if record.hibernation.is_some() => Self::Saving,
+                None => Self::Running,
+            };
+        };
+        let Some(saved) = saved else { return Self::Recovering { restore } };
+        if matches!(&restore.stage, RestoreStage::Restoring { backup, .. } if backup == target) {
+            Self::RestoringTarget { restore, saved }
+        } else {
+            Self::RestoringOther { restore, saved }
+        }
+    }
+}
+
+/// Records the requested restore. Until that is possible, the cluster follows the plan that it has `without_request`.
+/// If that plan has no step, its message also says why the request waits.
+pub(crate) fn begin(
+    desired: &Desired,
+    observed: &Observed,
+    requested: &InPlaceRestore,
+    way_forward: &Way,
+    now: Timestamp,
+    without_request: Plan,
+) -> Plan {
+    // A refusal does not pass by itself, so the restore is recorded and fails before it changes anything.
+    match obstacle(desired, observed, now).or_else(|| way_forward.failure.clone()) {
+        None => record(Some(requested.clone()), "recording the request to restore in place"),
+        Some(_) if without_request.step.is_some() => without_request,
+        Some(why) => Plan {
+            message: format!("{}; an EtcdRestore is waiting: {why}", without_request.message),
+            ..without_request
+        },
+    }
+}
+
+/// Why the restore cannot begin yet.
+fn obstacle(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<String> {
+    let record = &observed.record;
+    if desired.hibernated || record.hibernation.is_some() {
+        return Some("the cluster hibernates".into());
+    }
+    let members = observed.trusted_membership().ok();
+    let Some(members) = members.filter(|_| record.served && record.restore.is_none()) else {
+        return Some("the present data can only be stored while there is a quorum".into());
+    };
+    // Once members stop, only the status says whether those that are left can be a quorum.
+    let numbers = members.numbers();
+    if record.members.iter().any(|(number, member)| member.voter && !numbers.contains(number)) {
+        return Some("a member is being removed".into());
+    }
+    match &observed.archive {
+        Archive::NoPolicy => Some("set spec.backup, so that the present data can be stored".into()),
+        Archive::Unknown(why) => Some(format!("the backup sidecar does not answer: {why}")),
+        Archive::Known { .. } => {
+            hibernation::obstacle(&ClusterView::new(desired, observed, members, now))
+                .or_else(|| unreachable(desired, observed, now))
+        }
+    }
+}
+
+/// A member that cannot be stopped. The cluster would be down until its node returns.
+fn unreachable(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<String> {
+    let pods = observed.pods.iter().map(|(number, pod)| (number, &pod.node));
+    let mut all =
+        pods.chain(observed.record.members.iter().map(|(number, member)| (number, &member.node)));
+    let (number, node) = all.find(|(_, node)| matches!(node, NodeState::Away(_)))?;
+    Some(format!(
+        "{} cannot be stopped, because its node is not ready{}",
+        desired.cluster.member(*number),
+        node.advice(now)
+    ))
+}
+
+/// Goes on with the `recorded` restore of `in_place`. `desired` is that of [`InPlace::desired`]. `keep_running` plans
+/// for a cluster whose members are to run.
+pub(crate) fn plan(
+    desired: &Desired,
+    observed: &Observed,
+    in_place: &InPlace,
+    recorded: &InPlaceRestore,
+    way_forward: &Way,
+    now: Timestamp,
+    keep_running: impl FnOnce() -> Plan,
+) -> Plan {
+    let target = &recorded.target;
+    let stage = Stage::of(&observed.record, target);
+    let is_given_up = recorded.failure.is_some();
+    if !is_given_up
+        && let Some(why) =
+            why_give_up(desired, observed, in_place, recorded, stage, way_forward, now)
+    {
+        return give_up(recorded, why);
+    }
+    if is_given_up && let Some(plan) = kept_volumes::go_back(desired, observed) {
+        return plan;
+    }
+    // Once the restore is given up, `desired` asks for members again, so this ends the hibernation.
+    let plan_hibernation =
+        || hibernation::plan(desired, observed, Purpose::Restore, way_forward, now, keep_running);
+    match stage {
+        Stage::Running if is_given_up => {
+            record(None, "recording that the restore in place has changed nothing")
+        }
+        Stage::Running | Stage::Saving => plan_hibernation(),
+        Stage::Stopping { saved } => {
+            let stopping = plan_hibernation();
+            if stopping.phase != Phase::Hibernated {
+                return stopping;
+            }
+            let why = format!(
+                "all members are stopped: restoring the requested data from backup {}",
+                target.id
+            );
+            hibernation::restore(observed, target, saved, why).unwrap_or(stopping)
+        }
+        Stage::RestoringTarget { restore, saved } if is_given_up && saved != target => {
+            go_back(restore, saved)
+        }
+        Stage::RestoringTarget { restore, saved } | Stage::RestoringOther { restore, saved } => {
+            kept_volumes::restore_beside(desired, observed, (restore, saved), way_forward, now)
+        }
+        Stage::Recovering { restore } => restore::plan(desired, observed, restore, now),
+    }
+}
+
+/// Records why the restore has failed. The cluster then returns to the data that it had.
+pub(crate) fn give_up(recorded: &InPlaceRestore, why: String) -> Plan {
+    let message = format!("giving up the restore in place: {why}");
+    record(Some(InPlaceRestore { failure: Some(why), ..recorded.clone() }), &message)
+}
+
+/// Why the restore is given up now.
+fn why_give_up(
+    desired: &Desired,
+    observed: &Observed,
+    in_place: &InPlace,
+    recorded: &InPlaceRestore,
+    stage: Stage<'_>,
+    way_forward: &Way,
+    now: Timestamp,
+) -> Option<String> {
+    if in_place.requested.as_ref().is_none_or(|requested| requested.id != recorded.id) {
+        return Some("its EtcdRestore was deleted".into());
+    }
+    match stage {
+        Stage::Running | Stage::Saving => unreachable(desired, observed, now)
+            .or_else(|| way_forward.closed())
+            .or_else(|| unsaved(observed, now.duration_since(recorded.began))),
+        // No member is stopped while Kubernetes would refuse its replacement.
+        Stage::Stopping { .. } if observed.pods.values().any(|pod| !pod.terminating) => {
+            way_forward.closed()
+        }
+        // No pod stays, so going back needs new pods too.
+        Stage::Stopping { .. } => None,
+        Stage::RestoringTarget { restore, .. } => {
+            let why = in_place.failing.clone().or_else(|| without_member(observed, way_forward));
+            why.or_else(|| unusable(desired, observed, restore, recorded, now))
+        }
+        // The way back begins only after giving up, so any other restore is a recovery.
+        Stage::RestoringOther { .. } | Stage::Recovering { .. } => {
+            Some("the cluster has lost its quorum, and is recovered instead".into())
+        }
+    }
+}
+
+/// Why no first member can be created, if going back helps. A member with the data from before would fail in the same way.
+fn without_member(observed: &Observed, way_forward: &Way) -> Option<String> {
+    if !kept_volumes::are_quorum(observed) {
+        return None;
+    }
+    way_forward.closed().or_else(|| way_forward.unbound.clone())
+}
+
+/// Why the restore waits no longer for the present data to be stored.
+fn unsaved(observed: &Observed, waited: SignedDuration) -> Option<String> {
+    let (limit, why) = match &observed.archive {
+        Archive::NoPolicy => return Some("spec.backup was removed".into()),
+        Archive::Unknown(why) => {
+            (START_TIMEOUT, format!("the backup sidecar does not answer: {why}"))
+        }
+        Archive::Known {
+            order: order @ (OrderState::Uploading | OrderState::Stored(_)), ..
+        } => (SAVE_TIMEOUT, order.message()),
+        Archive::Known { order, .. } => (START_TIMEOUT, order.message()),
+    };
+    (waited >= limit)
+        .then(|| format!("the present data is still not stored after {limit:#}: {why}"))
+}
+
+/// Why the first member will never serve the target.
+fn unusable(
+    desired: &Desired,
+    observed: &Observed,
+    restore: &Restore,
+    recorded: &InPlaceRestore,
+    now: Timestamp,
+) -> Option<String> {
+    let role = PodRole::Restored(recorded.target.id.clone());
+    let mut made = observed.pods.range(restore.first..).filter(|(_, pod)| pod.role == role);
+    made.find_map(|(number, pod)| match &pod.state {
+        PodState::RestoreRefused(why) => Some(format!("the backup was refused: {why}")),
+        PodState::AuthRequired { ready: true } => Some(
+            "the restored data needs a login, and the operator's credentials are not valid in it"
+                .into(),
+        ),
+        PodState::CrashLooping(since) if now.duration_since(*since) >= CRASH_TIMEOUT => {
+            Some("etcd crashes on the restored data".into())
+        }
+        _ if number - restore.first < ATTEMPTS - 1 => None,
+        _ => create::hopeless(desired, pod, now).map(|why| {
+            format!("{ATTEMPTS} members did not start on the restored data; the last: {why}")
+        }),
+    })
+}
+
+/// Restores the data from before instead of the target.
+fn go_back(restore: &Restore, saved: &BackupRef) -> Plan {
+    let stage = RestoreStage::Restoring { backup: saved.clone(), saved: Some(saved.clone()) };
+    let step = Step::SaveRecord(RecordChange::Restore(Restore { stage, ..restore.clone() }));
+    let why = format!("returning to backup {}, which has all data from before", saved.id);
+    Plan::act(Phase::Recovering, step, why)
+}
+
+fn record(recorded: Option<InPlaceRestore>, why: &str) -> Plan {
+    Plan::act(Phase::Recovering, Step::SaveRecord(RecordChange::InPlace(recorded)), why)
+}

@@ -1,0 +1,103 @@
+//! The old members' volumes during a restore in place.
+//!
+//! No dry run shows whether a new PVC will get a volume. So the old volumes stay until the restored member serves, and
+//! a restore that is given up returns to them. One is deleted earlier only to make room in a quota.
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::members::cluster_view::has_volume;
+use crate::recovering::restore;
+use crate::values::backups::BackupRef;
+use crate::values::desired::Desired;
+use crate::values::observed::{Observed, quorum};
+use crate::values::plan::{Phase, Plan, RecordChange, Requeue, Step};
+use crate::values::preflight::Way;
+use crate::values::record::{Hibernation, Restore};
+
+/// A quota still counts a deleted PVC for a moment.
+const RECOUNTED_AFTER: SignedDuration = SignedDuration::from_secs(30);
+
+/// Whether enough of the old voters have their volumes to serve again.
+pub(crate) fn are_quorum(observed: &Observed) -> bool {
+    let voters = || observed.record.members.iter().filter(|(_, seen)| seen.voter);
+    let kept = voters().filter(|(number, _)| has_volume(observed, **number));
+    kept.count() >= quorum(voters().count())
+}
+
+/// Goes on with the restore beside the old volumes. `saved` holds all of their data.
+pub(crate) fn restore_beside(
+    desired: &Desired,
+    observed: &Observed,
+    (restore, saved): (&Restore, &BackupRef),
+    way: &Way,
+    now: Timestamp,
+) -> Plan {
+    // A recovery would let the old members return on them.
+    let mut without = observed.clone();
+    without.volumes.retain(|number, _| *number >= restore.first);
+    let plan = restore::plan(desired, &without, restore, now);
+    let creates = plan.step.as_ref().is_some_and(Step::creates_member);
+    let Some(since) = way.no_room_since.filter(|_| creates) else { return plan };
+    let is_untouched = observed.next_number() == Some(restore.first)
+        && observed.record.members.keys().all(|number| has_volume(observed, *number));
+    let is_recounted = is_untouched || now.duration_since(since) >= RECOUNTED_AFTER;
+    make_room(desired, observed, saved, is_recounted).unwrap_or(plan)
+}
+
+/// Deletes one volume, if possible one on which no old member could return. None if there is no volume.
+fn make_room(
+    desired: &Desired,
+    observed: &Observed,
+    saved: &BackupRef,
+    is_recounted: bool,
+) -> Option<Plan> {
+    let wait = |why: &str| {
+        Plan::wait(Phase::Recovering, Requeue::Soon, format!("restoring in place: {why}"))
+    };
+    let is_voter = |number: &u32| observed.record.members.get(number).is_some_and(|it| it.voter);
+    let number = *observed.volumes.keys().min_by_key(|number| is_voter(number))?;
+    let id = &saved.id;
+    if !is_recounted || observed.volumes.values().any(|volume| volume.terminating) {
+        return Some(wait("waiting until the quota has room for a new volume"));
+    }
+    if !observed.archive.holds(saved) {
+        return Some(wait(&format!(
+            "no volume is deleted until backup {id} is listed in the store"
+        )));
+    }
+    let why = format!(
+        "deleting the volume of {}, because the quota has no room for a new one: its data is in backup {id}",
+        desired.cluster.member(number)
+    );
+    Some(Plan::act(Phase::Recovering, Step::DeleteVolume { number }, why))
+}
+
+/// Removes what the restore has created, and leaves the record of a hibernation on volumes. The members return as from
+/// that. None if they do so already, or if too few volumes are left.
+pub(crate) fn go_back(desired: &Desired, observed: &Observed) -> Option<Plan> {
+    let stopped = observed.record.hibernation.as_ref()?;
+    if stopped.backup.is_none() || !are_quorum(observed) {
+        return None;
+    }
+    let act = |step, what: &str| {
+        Some(Plan::act(Phase::Recovering, step, format!("giving up the restore in place: {what}")))
+    };
+    let Some(restore) = &observed.record.restore else {
+        let on_volumes = Hibernation { backup: None, ..stopped.clone() };
+        let step = Step::SaveRecord(RecordChange::Hibernation(Some(on_volumes)));
+        return act(step, "the members return on their volumes");
+    };
+    match observed.pods.range(restore.first..).find(|(_, pod)| !pod.terminating) {
+        Some((&number, _)) => {
+            let name = desired.cluster.member(number);
+            act(
+                Step::DeletePod { number },
+                &format!("deleting {name}, which no client has reached"),
+            )
+        }
+        None => act(
+            Step::SaveRecord(RecordChange::RecoveryCancelled),
+            "the old volumes have all data from before",
+        ),
+    }
+}

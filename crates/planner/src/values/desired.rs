@@ -1,0 +1,78 @@
+//! What the spec asks for, after validation.
+
+use jiff::SignedDuration;
+
+use crate::values::databases::AutoCompaction;
+use crate::values::names::ClusterName;
+use crate::values::revision::Image;
+
+/// The annotation on the Cluster by which a person approves a recovery. The status names its value
+/// ([`crate::approval`]).
+pub const APPROVAL: &str = "etcd.coreos.com/recover";
+
+/// The part of the spec on which decisions depend.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Desired {
+    /// Name and namespace of the cluster, for messages.
+    pub cluster: ClusterName,
+    /// The number of voters, 1 to 7.
+    pub size: usize,
+    /// Whether nothing may be changed.
+    pub paused: bool,
+    /// Whether all members end, with their data kept (`spec.hibernated`).
+    pub hibernated: bool,
+    /// How long a member may be down before it is replaced (`spec.recovery.replaceAfter`).
+    pub replace_after: SignedDuration,
+    /// A new cluster gets its data from a backup (`spec.restore`). It has no effect on a cluster that has served.
+    pub from_backup: bool,
+    /// The members of a new cluster join a running etcd cluster (`spec.adopt`), and this becomes of its members. It has no
+    /// effect on a cluster that served before.
+    pub adopts: Option<OldMembers>,
+    /// Whether a recovery begins without a person (`spec.recovery.quorumLoss`).
+    pub quorum_loss: QuorumLossPolicy,
+    /// The value of the annotation [`APPROVAL`].
+    pub approved: Option<String>,
+    /// The image of the members; none to keep the current ones.
+    pub image: Option<Image>,
+    /// Which old revisions etcd deletes by itself.
+    pub auto_compaction: AutoCompaction,
+    /// The hash of the pod template: all that cannot be changed in a running pod.
+    pub template: String,
+    /// The Secret with a client certificate, if members ask for one. For messages.
+    pub client_secret: Option<String>,
+}
+
+impl Desired {
+    /// An etcdctl command for one member, for the middle of a sentence. The member's name does not resolve outside of
+    /// the Kubernetes cluster, and its certificate is also valid for `localhost`.
+    pub(crate) fn etcdctl(&self, member: &str, words: &str) -> String {
+        let forward =
+            format!("`kubectl -n {} port-forward pod/{member} 2379`", self.cluster.namespace);
+        match &self.client_secret {
+            None => format!("{forward} and `etcdctl --endpoints=127.0.0.1:2379 {words}`"),
+            Some(secret) => format!(
+                "{forward} and `etcdctl --endpoints=https://localhost:2379 --cacert=ca.crt --cert=tls.crt \
+                 --key=tls.key {words}` with the files from Secret {secret}"
+            ),
+        }
+    }
+}
+
+/// What becomes of the members that an adopted etcd cluster had before.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum OldMembers {
+    /// They stay beside the new ones until a person has looked.
+    Stay,
+    /// They are removed when all new members vote.
+    Leave,
+}
+
+/// Whether a recovery needs an approval.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub enum QuorumLossPolicy {
+    /// The operator.
+    #[default]
+    Automatic,
+    /// The operator, after a person has approved it.
+    Manual,
+}

@@ -1,0 +1,16 @@
+//! The planner's inputs and its output. `desired`, `observed` and `circumstances` go in, and a `plan` comes out.
+
+pub(crate) mod backups;
+pub(crate) mod circumstances;
+pub(crate) mod databases;
+pub(crate) mod desired;
+pub(crate) mod modes;
+pub mod names;
+pub(crate) mod node;
+pub(crate) mod observed;
+pub(crate) mod plan;
+pub(crate) mod preflight;
+pub(crate) mod record;
+pub(crate) mod revision;
+pub(crate) mod tls_modes;
+pub mod version;

@@ -1,0 +1,66 @@
+//! A member's mode: where it keeps its data, and whether it uses TLS. A rollout changes the members whose mode differs.
+
+use std::collections::BTreeMap;
+
+use crate::values::tls_modes::TlsMode;
+
+/// Where a member keeps its data.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Storage {
+    /// The data is lost with the pod.
+    Pod,
+    /// With the class and the access modes that were requested for the volume.
+    Volume(String),
+}
+
+/// The mode of one member.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Mode {
+    /// What it serves.
+    pub tls: TlsMode,
+    /// Where it keeps its data.
+    pub storage: Storage,
+}
+
+/// The modes that members have and should get. The default changes no member.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Modes {
+    /// For each number with a pod or a volume. The pod's mode counts if there are both.
+    pub members: BTreeMap<u32, Mode>,
+    /// `None` leaves each member its TLS mode.
+    pub wanted_tls: Option<TlsMode>,
+    /// `None` leaves each member its storage.
+    pub wanted_storage: Option<Storage>,
+}
+
+/// For decisions that start no rollout.
+pub(crate) static UNCHANGED: Modes =
+    Modes { members: BTreeMap::new(), wanted_tls: None, wanted_storage: None };
+
+impl Modes {
+    /// Whether this member must move to other storage.
+    pub fn has_other_storage(&self, number: u32) -> bool {
+        let both = self.members.get(&number).zip(self.wanted_storage.as_ref());
+        both.is_some_and(|(mode, wanted)| mode.storage != *wanted)
+    }
+
+    /// Whether a restart on its volume would not give this member the wanted mode.
+    pub(crate) fn needs_new_member(&self, number: u32) -> bool {
+        let tls = self.members.get(&number).zip(self.wanted_tls);
+        self.has_other_storage(number)
+            || tls.is_some_and(|(mode, wanted)| mode.tls.after_restart(wanted) != wanted)
+    }
+
+    /// Why this member is changed, for the end of a message. `None` if it has the wanted mode.
+    pub(crate) fn purpose(&self, number: u32) -> Option<&'static str> {
+        if self.has_other_storage(number) {
+            return Some("to follow spec.storage");
+        }
+        let present = self.members.get(&number)?.tls;
+        Some(match self.wanted_tls.filter(|wanted| *wanted != present)? {
+            TlsMode::Plain => "to turn TLS off",
+            TlsMode::Both => "to serve clients with and without TLS",
+            TlsMode::Secure => "to refuse plain clients",
+        })
+    }
+}

@@ -1,0 +1,279 @@
+//! What the operator observed of a cluster: the record in its status, its pods, its etcd membership, its backups.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::Timestamp;
+
+use crate::values::backups::{Archive, DataPosition, RestoreSource};
+use crate::values::databases::DatabaseState;
+use crate::values::node::NodeState;
+use crate::values::record::{Record, RunningCluster};
+use crate::values::revision::{MemberRevision, Refusal};
+
+/// All that a decision depends on. The default is a Cluster that was just created. For a real one every field is given,
+/// since what was not read is not known to be missing.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Observed {
+    /// What earlier reconciles recorded.
+    pub record: Record,
+    /// The cluster's pods by member number, including those that are being deleted.
+    pub pods: BTreeMap<u32, MemberPod>,
+    /// The PVCs of the members by member number; empty if the data is in the pods.
+    pub volumes: BTreeMap<u32, MemberVolume>,
+    /// The membership.
+    pub membership: Membership,
+    /// How far the data of each member goes that answers and sees no leader. A member that sees a leader is not listed,
+    /// since a quorum may serve that only the operator cannot reach.
+    pub leaderless: BTreeMap<u32, DataPosition>,
+    /// Members without a pod that still answer at their last address. Kubernetes does not end the processes of a pod
+    /// that is deleted by force.
+    pub still_running: BTreeSet<u32>,
+    /// There are objects that are created only after the cluster has served.
+    pub has_traces: bool,
+    /// The backups, as the sidecar lists them.
+    pub archive: Archive,
+    /// The backup from which a new cluster gets its data.
+    pub source: RestoreSource,
+    /// The running etcd cluster that a new Cluster takes over, or why it cannot. None if it was not asked for.
+    pub running: Option<Result<RunningCluster, String>>,
+    /// The revision of each member, by number.
+    pub revisions: BTreeMap<u32, MemberRevision>,
+    /// The members' databases.
+    pub space: DatabaseState,
+    /// Why the API server refused a pod with the spec's template, if that was less than a minute ago.
+    pub pod_refusal: Option<String>,
+    /// Why the API server refused the pod that pulls the new image, if that was less than a minute ago.
+    pub pull_refusal: Option<Refusal>,
+    /// Members that share a node.
+    pub sharing: Sharing,
+}
+
+/// Members that share a node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Sharing {
+    /// The member that should move to another node with room.
+    pub moves: Option<u32>,
+    /// What the status says about it.
+    pub message: Option<String>,
+}
+
+impl Observed {
+    /// Whether the cluster may hold data. Without a status, marked pods and volumes, backups and later objects still
+    /// say so.
+    pub fn has_served(&self) -> bool {
+        let recorded = self.record.served || self.record.cluster_id.is_some();
+        let is_stored = !self.archive.backups().is_empty();
+        let is_on_a_volume = self.volumes.values().any(|volume| volume.holds.is_some());
+        let recorded = recorded || self.has_traces;
+        recorded || is_stored || is_on_a_volume || self.pods.values().any(|pod| pod.marked)
+    }
+
+    /// The membership, or why there is none. An answer that is not trusted must neither be acted on nor recorded.
+    pub fn trusted_membership(&self) -> Result<&Members, String> {
+        match &self.membership {
+            Membership::Unknown => Err("no member answers a linearizable read".into()),
+            Membership::Known(members) => distrust(self, members).map_or(Ok(members), Err),
+        }
+    }
+
+    /// The node of this member's pod, or else the one that its pod was on.
+    pub(crate) fn node_of(&self, number: u32) -> Option<&NodeState> {
+        let recorded = self.record.members.get(&number).map(|seen| &seen.node);
+        self.pods.get(&number).map(|pod| &pod.node).or(recorded)
+    }
+
+    /// The lowest member number that was never used. None if there is no higher number, which only an unmanaged member
+    /// can cause.
+    pub fn next_number(&self) -> Option<u32> {
+        let members = match &self.membership {
+            Membership::Known(members) => members.numbers(),
+            Membership::Unknown => BTreeSet::new(),
+        };
+        let there = self.pods.keys().chain(self.volumes.keys());
+        let used = there.chain(self.record.members.keys()).chain(&members).max();
+        let after = used.map_or(Some(0), |highest| highest.checked_add(1))?;
+        Some(after.max(self.record.next_number))
+    }
+}
+
+/// The PVC of a member. While it exists, its data counts as there. A person deletes it to declare the
+/// data lost.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct MemberVolume {
+    /// It is deleted as soon as no pod uses it.
+    pub terminating: bool,
+    /// The ID of the etcd cluster whose data it holds, if any.
+    pub holds: Option<u64>,
+    /// Since when the only node that can use the volume is away, if a pod waits for it.
+    pub node_away: Option<Timestamp>,
+    /// That node takes no pods now, for example because it is being drained.
+    pub is_closed: bool,
+}
+
+/// A member's pod.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "each is seen for itself")]
+pub struct MemberPod {
+    /// How its etcd starts.
+    pub role: PodRole,
+    /// The pod is being deleted and ends at any moment.
+    pub terminating: bool,
+    /// The pod is deleted with a long grace period, or its node shuts down. Its etcd runs until the operator lets it
+    /// end, or until the grace period is over.
+    pub shutting_down: bool,
+    /// The pod has the annotation that its member has held data. The guard reads it.
+    pub marked: bool,
+    /// The headless Service publishes the pod's name in DNS.
+    pub published: bool,
+    /// The state of the pod's node.
+    pub node: NodeState,
+    /// The state of its containers.
+    pub state: PodState,
+}
+
+/// How the etcd in a pod starts. It cannot change, since a pod's arguments are immutable.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum PodRole {
+    /// The first member of a new cluster.
+    Seed,
+    /// The first member, from the backup with this id.
+    Restored(String),
+    /// Joins the members with these numbers, including its own. etcd refuses to start if the membership is another one.
+    Joiner(BTreeSet<u32>),
+}
+
+/// The state of a pod's containers.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum PodState {
+    /// Not scheduled, pulling an image, or starting; with the reason from Kubernetes.
+    Pending(String),
+    /// Its etcd does not run, and the pod has an outdated template. Unless the member has a volume, its etcd never ran.
+    Outdated,
+    /// The guard runs, so etcd has not started.
+    Gated,
+    /// The guard found that the member's data is gone, or the pod waits for a volume whose PVC is
+    /// gone.
+    DataLost,
+    /// The backup cannot be restored, for this reason.
+    RestoreRefused(String),
+    /// etcd runs.
+    Running {
+        /// The readiness probe passes.
+        ready: bool,
+        /// How often the container was restarted.
+        restarts: u32,
+        /// When the container started.
+        since: Timestamp,
+    },
+    /// etcd runs and refuses the operator, since its authentication is on.
+    AuthRequired {
+        /// The readiness probe passes. It needs a quorum and no user.
+        ready: bool,
+    },
+    /// etcd runs, but a user changed the labels by which services and the operator find the pod.
+    Unlabelled,
+    /// etcd runs and reports that this member's data differs from the others'.
+    Corrupt,
+    /// A container fails again and again, since this time.
+    CrashLooping(Timestamp),
+    /// The pod has ended for good at this time, for example by an eviction.
+    Failed(Timestamp),
+}
+
+/// The etcd membership.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Membership {
+    /// No member gave a linearizable answer.
+    #[default]
+    Unknown,
+    /// A linearizable answer.
+    Known(Members),
+}
+
+/// A member list that the quorum has confirmed, with the state of each member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Members {
+    /// The etcd cluster ID.
+    pub cluster_id: u64,
+    /// The leader's member ID.
+    pub leader: Option<u64>,
+    /// How many learners may join side by side. It is 1 unless every member runs 3.6 or later: 3.5 has a constant, and
+    /// each member checks the limit.
+    pub learner_limit: usize,
+    /// Voters and learners.
+    pub members: Vec<Member>,
+}
+
+impl Members {
+    /// The numbers of the managed members.
+    pub fn numbers(&self) -> BTreeSet<u32> {
+        self.members.iter().filter_map(|member| member.number).collect()
+    }
+}
+
+/// An etcd member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Member {
+    /// The etcd member ID.
+    pub id: u64,
+    /// Its number, from its peer URL; none for an unmanaged member.
+    pub number: Option<u32>,
+    /// It has published its name, so it has started.
+    pub started: bool,
+    /// It has no vote.
+    pub learner: bool,
+    /// It answers and follows the cluster's leader.
+    pub healthy: bool,
+}
+
+/// Why this answer is not trusted.
+///
+/// Members are asked by pod IP, and another cluster's pod may have that IP now. If the operator trusted its answer, it
+/// would delete all pods that the answer does not name.
+fn distrust(observed: &Observed, members: &Members) -> Option<String> {
+    let id = members.cluster_id;
+    match observed.record.cluster_id {
+        Some(recorded) if recorded != id => Some(format!(
+            "the answers come from a different etcd cluster ({id:x}): compare status.clusterId with what is running \
+             in these pods"
+        )),
+        None if !is_ours(observed, members) => Some(format!(
+            "the etcd cluster that answers ({id:x}) is not known to hold this cluster's data"
+        )),
+        _ if members.members.iter().all(|member| member.learner) => {
+            Some("the member list contains no voter, which should be impossible".into())
+        }
+        _ => None,
+    }
+}
+
+/// Whether these may be this cluster's members although no cluster ID is recorded. One of them must run in a pod of the
+/// cluster, and in a marked one if there is any.
+fn is_ours(observed: &Observed, members: &Members) -> bool {
+    let numbers = members.numbers();
+    // A cluster with backups or later objects has served, and the pods that served are marked.
+    let has_backups = observed.has_traces || !observed.archive.backups().is_empty();
+    let any_held = observed.volumes.values().any(|volume| volume.holds.is_some());
+    let any_marked = has_backups || any_held || observed.pods.values().any(|pod| pod.marked);
+    observed.pods.iter().any(|(number, pod)| {
+        let volume = observed.volumes.get(number).and_then(|volume| volume.holds);
+        let is_marked = pod.marked || volume == Some(members.cluster_id);
+        numbers.contains(number) && !pod.terminating && (is_marked || !any_marked)
+    })
+}
+
+/// How many of these voters are a quorum.
+pub fn quorum(voters: usize) -> usize {
+    voters / 2 + 1
+}
+
+#[cfg(test)]
+mod tests {
+    use super::quorum;
+
+    #[test]
+    fn quorum_is_a_majority() {
+        let got: Vec<usize> = (1..=7).map(quorum).collect();
+        assert_eq!(got, [1, 2, 2, 3, 3, 4, 4]);
+    }
+}

@@ -1,0 +1,176 @@
+//! What the status records. The operator writes it before it acts and remembers nothing else.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::Timestamp;
+
+use crate::values::backups::BackupRef;
+use crate::values::node::NodeState;
+use crate::values::revision::Rollout;
+use crate::values::version::Version;
+
+/// What the status records.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Record {
+    /// The lowest member number that was never used.
+    pub next_number: u32,
+    /// The cluster has served, so it may hold data.
+    pub served: bool,
+    /// The etcd cluster ID since it first served, or since the last restore.
+    pub cluster_id: Option<u64>,
+    /// The last size at which all members were healthy; 0 before the first time.
+    pub reached_size: usize,
+    /// The members of the last confirmed membership.
+    pub members: BTreeMap<u32, RecordedMember>,
+    /// The etcd member IDs of unmanaged members, and whether they vote.
+    pub unmanaged: BTreeMap<u64, bool>,
+    /// The members that an adopted etcd cluster had before, by their etcd member ID, with their names. Empty once all
+    /// of them are removed.
+    pub old_members: BTreeMap<u64, String>,
+    /// How many recoveries have begun.
+    pub recoveries: u32,
+    /// The restore that is under way.
+    pub restore: Option<Restore>,
+    /// The hibernation that has begun and from which the cluster is not back.
+    pub hibernation: Option<Hibernation>,
+    /// The version that all members run, or ran when the rollout began.
+    pub version: Option<Version>,
+    /// The rollout that is under way.
+    pub rollout: Option<Rollout>,
+    /// The hash of the last template with which all members were healthy.
+    pub last_good_template: Option<String>,
+    /// The template with which a member did not start.
+    pub failed_template: Option<FailedTemplate>,
+}
+
+/// A hibernation.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Hibernation {
+    /// When it began. It is part of the ids of its backups.
+    pub began: Timestamp,
+    /// How many orders of the last backup have failed.
+    pub order: u32,
+    /// The members may end.
+    pub ending: bool,
+    /// The backup with all data, from which members without volumes return.
+    pub backup: Option<BackupRef>,
+    /// The revision of etcd's users and roles before the last backup was ordered, if known.
+    pub auth_revision: Option<u64>,
+}
+
+/// A restore of a running cluster to an earlier moment.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct InPlaceRestore {
+    /// The identity of the request, which is carried out once.
+    pub id: String,
+    /// The backup from which the requested data is restored.
+    pub target: BackupRef,
+    /// When it began.
+    pub began: Timestamp,
+    /// Why it was given up. The cluster then returns to the data that it had.
+    pub failure: Option<String>,
+}
+
+impl InPlaceRestore {
+    /// A restore that has not failed.
+    pub fn new(id: String, target: BackupRef, began: Timestamp) -> Self {
+        Self { id, target, began, failure: None }
+    }
+}
+
+/// A running etcd cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct RunningCluster {
+    /// The etcd cluster ID.
+    pub cluster_id: u64,
+    /// The lowest version that a member runs. New members start with it.
+    pub version: Version,
+    /// The names of the members, by their etcd member ID.
+    pub members: BTreeMap<u64, String>,
+}
+
+/// A template that has failed. It is not used until the spec changes it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct FailedTemplate {
+    /// Its hash.
+    pub template: String,
+    /// Which member did not start, and why.
+    pub why: String,
+}
+
+/// A member in the status.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RecordedMember {
+    /// It was a voter.
+    pub voter: bool,
+    /// The current state of the node that its pod was on.
+    pub node: NodeState,
+}
+
+/// A restore: the next first member gets its data from a backup. New clusters with `spec.restore` and clusters without
+/// a quorum use the same way.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Restore {
+    /// Why.
+    pub cause: RestoreCause,
+    /// Pods with this number or a higher one belong to this restore. Those below were there before.
+    pub first: u32,
+    /// How far it came.
+    pub stage: RestoreStage,
+    /// The ids of the backups that could not be restored.
+    pub refused: BTreeSet<String>,
+}
+
+/// Why data is restored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum RestoreCause {
+    /// A new cluster gets it (`spec.restore`).
+    Manual,
+    /// The quorum is lost for good. The number of the recovery counts from 1.
+    Recovery(u32),
+}
+
+/// The stage of a restore.
+///
+/// There is no stage for the deletion of old members. It may begin when the backup is recorded, and each deletion
+/// checks the evidence again.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[expect(clippy::large_enum_variant, reason = "there is at most one in a cluster")]
+pub enum RestoreStage {
+    /// The data of a survivor is being stored. Nothing is deleted yet.
+    Saving {
+        /// The survivor's number.
+        survivor: u32,
+        /// How many orders of the backup have failed.
+        order: u32,
+    },
+    /// The backup of the first member is recorded.
+    Restoring {
+        /// That backup.
+        backup: BackupRef,
+        /// The backup of the survivor's data. Without it no survivor is deleted.
+        saved: Option<BackupRef>,
+    },
+}
+
+impl Record {
+    /// The id of the backup that this recovery, hibernation or rollout waits for. No two orders have the same id: numbers of members
+    /// and recoveries are used once. If the status was lost, a restored cluster still has another etcd cluster ID.
+    pub fn order_id(&self) -> Option<String> {
+        let Some(restore) = &self.restore else {
+            if let Some(it) = self.hibernation.as_ref().filter(|it| !it.ending) {
+                let (cluster, began) = (self.cluster_id.unwrap_or_default(), it.began.as_second());
+                return Some(format!("hibernation-{cluster:x}-{began}-{}", it.order));
+            }
+            return self.rollout.as_ref()?.order_id(self.cluster_id.unwrap_or_default());
+        };
+        let (RestoreCause::Recovery(attempt), RestoreStage::Saving { survivor, order }) =
+            (restore.cause, &restore.stage)
+        else {
+            return None;
+        };
+        let cluster = self.cluster_id.unwrap_or_default();
+        Some(format!("recovery-{cluster:x}-{attempt}-{survivor:04}-{order}"))
+    }
+}

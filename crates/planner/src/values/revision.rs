@@ -1,0 +1,202 @@
+//! The revision of a member: its image and its pod template.
+
+use std::collections::BTreeSet;
+
+use jiff::Timestamp;
+
+use crate::values::version::Version;
+
+/// The name of a rollout that changes the template alone.
+pub(crate) const TEMPLATE_CHANGE: &str = "the change of the members' pods";
+
+/// The reasons that Kubernetes gives when it cannot create or start a container.
+pub const NOT_STARTED: [&str; 9] = [
+    "ErrImagePull",
+    "ImagePullBackOff",
+    "ErrImageNeverPull",
+    "ImageInspectError",
+    "InvalidImageName",
+    "CreateContainerConfigError",
+    "CreateContainerError",
+    "RunContainerError",
+    "StartError",
+];
+
+/// An image of etcd and its version.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Image {
+    /// The reference, as in a pod.
+    pub reference: String,
+    /// The version of etcd that its tag names.
+    pub version: Version,
+}
+
+/// The revision of a member, and how a change of it goes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MemberRevision {
+    /// The image that the operator gave its pod.
+    pub image: Image,
+    /// The version that its etcd reports.
+    pub reports: Option<Version>,
+    /// The storage version. It follows the cluster version and exists since etcd 3.6.
+    pub storage_version: Option<Version>,
+    /// How many log entries of the leader the member has not applied.
+    pub lag: Option<u64>,
+    /// The change of its image, until that is over.
+    pub change: Option<ImageChange>,
+    /// The pod that pulls an image on its node.
+    pub pull: Option<ImagePull>,
+    /// The hash of its pod's template. None counts as up to date.
+    pub template: Option<String>,
+    /// Its pod must be recreated whatever its template: it has flags that the next etcd does not know, or does not trust
+    /// the next certificate authority.
+    pub must_recreate: bool,
+    /// Why no node takes its pod.
+    pub unschedulable: Option<Unschedulable>,
+    /// Why its etcd does not start in this pod; none after etcd has run for a while.
+    pub failure: Option<StartFailure>,
+}
+
+/// Why etcd does not start in a pod.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StartFailure {
+    /// The message.
+    pub why: String,
+    /// Since when.
+    pub since: Timestamp,
+    /// etcd started and ended.
+    pub ended: bool,
+}
+
+/// Why Kubernetes finds no node for a pod.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unschedulable {
+    /// The scheduler's message.
+    pub why: String,
+    /// Since when.
+    pub since: Timestamp,
+    /// The number of nodes that would take the pod if no other member ran there.
+    pub kept_apart_from: usize,
+}
+
+/// A change of a member's image.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ImageChange {
+    /// The image before.
+    pub from: Image,
+    /// When the image was changed, or since when the node has been ready if that was later.
+    pub since: Timestamp,
+    /// The member was rolled back before and is tried once more.
+    pub again: bool,
+    /// The member is rolled back to an earlier image.
+    pub back: bool,
+    /// Its etcd has restarted since. Until then the old one answers.
+    pub started: bool,
+    /// Why the new image does not run.
+    pub failure: Option<ImageFailure>,
+}
+
+/// Why an image does not run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ImageFailure {
+    /// The message.
+    pub why: String,
+    /// etcd started and ended.
+    pub ended: bool,
+}
+
+/// The pod that pulls an image and runs `etcd --version`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ImagePull {
+    /// The image.
+    pub reference: String,
+    /// The result.
+    pub state: PullState,
+}
+
+/// The result of pulling an image.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PullState {
+    /// The pod has not ended yet.
+    Waiting,
+    /// The image is on the node and runs.
+    Done,
+    /// The image does not run, for this reason. Kubernetes keeps trying.
+    Fails(String),
+    /// The node refused the pod, which says nothing about the image.
+    Refused(Refusal),
+}
+
+/// That Kubernetes refuses a pod.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refusal {
+    /// Its reason.
+    pub why: String,
+    /// Since when.
+    pub since: Timestamp,
+}
+
+/// A rollout: all members get this image and template.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Rollout {
+    /// The image when the rollout began.
+    pub from: Image,
+    /// The new image.
+    pub to: Image,
+    /// The hash of the new template. None in records of earlier releases.
+    pub template: Option<String>,
+    /// When the rollout began. It is part of the ids of its backups.
+    pub began: Timestamp,
+    /// How many orders of the backup have failed.
+    pub attempt: u32,
+    /// The backup from before the first change.
+    pub backup: Option<String>,
+    /// Members are being changed.
+    pub rolling: bool,
+    /// Members that were rolled back and are tried once more.
+    pub again: BTreeSet<u32>,
+    /// Members that do not start with the new image on their data, and are replaced.
+    pub replaced: BTreeSet<u32>,
+    /// The member that gets a new pod: it returns on its volume, or a new member takes its place.
+    pub recreating: Option<u32>,
+    /// Why the new image has failed.
+    pub stopped: Option<String>,
+}
+
+impl Rollout {
+    /// From what to what, in a few words.
+    pub(crate) fn name(&self) -> String {
+        if self.from == self.to {
+            return TEMPLATE_CHANGE.to_owned();
+        }
+        if self.from.version == self.to.version {
+            return format!("the change to image {}", self.to.reference);
+        }
+        format!("the upgrade from {} to {}", self.from.version, self.to.version)
+    }
+
+    /// The part in which the images of this rollout differ: the version or the reference.
+    pub(crate) fn short(&self, image: &Image) -> String {
+        if self.from.version == self.to.version {
+            image.reference.clone()
+        } else {
+            image.version.to_string()
+        }
+    }
+
+    /// Whether this member gets a new pod now.
+    pub(crate) fn is_recreating(&self, member: Option<u32>) -> bool {
+        self.recreating.is_some() && self.recreating == member
+    }
+
+    /// Whether a backup must be stored first. A change of the repository or the template needs none.
+    pub(crate) fn wants_backup(&self) -> bool {
+        self.from.version != self.to.version && self.backup.is_none() && !self.rolling
+    }
+
+    /// The id of the backup that the rollout waits for.
+    pub(crate) fn order_id(&self, cluster: u64) -> Option<String> {
+        let (began, order) = (self.began.as_second(), self.attempt);
+        self.wants_backup().then(|| format!("upgrade-{cluster:x}-{began}-{order}"))
+    }
+}
