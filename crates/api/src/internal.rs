@@ -1,9 +1,9 @@
 //! What only our own crates share. It may change in any release.
 
-pub use crate::decisions::progress::{Progress, Setback};
+pub use crate::decisions::progress::{Progress, Regression};
 pub use crate::decisions::rebuild;
 pub use crate::decisions::recoverability::case::{Case, Members, Writer};
-pub use crate::decisions::recoverability::judge::{Verdict, judge};
+pub use crate::decisions::recoverability::judge::{Recoverability, judge};
 pub use crate::decisions::recoverability::limits::{
     ATTEMPTS, LOG_DELAY, SLOW_STORE, allowed_lag, recent_loss, refuses_any_write,
 };

@@ -10,7 +10,7 @@ pub struct Progress {
 /// The counter that has gone back. Its text continues a sentence such as "the newest backup has".
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{counter} {before}, but etcd has {now}")]
-pub struct Setback {
+pub struct Regression {
     counter: &'static str,
     before: u64,
     now: u64,
@@ -26,9 +26,9 @@ impl Progress {
     }
 
     /// `earlier` must have been read first, or it may be ahead for no other reason.
-    pub fn gone_back_from(self, earlier: Self) -> Option<Setback> {
+    pub fn gone_back_from(self, earlier: Self) -> Option<Regression> {
         let lower =
-            |counter, now, before| (now < before).then_some(Setback { counter, before, now });
+            |counter, now, before| (now < before).then_some(Regression { counter, before, now });
         lower("revision", self.revision, earlier.revision)
             .or_else(|| lower("raft index", self.raft_index?, earlier.raft_index?))
     }

@@ -14,7 +14,7 @@ use planner::version::Version;
 pub use self::backup::BackupFacts;
 pub use self::finding::{Finding, NeededSecret, SecretSource};
 pub use self::site::{Address, Site, lost_with_kubernetes};
-pub use self::unproven::{is_copied, needs_copy, rebuild_doubt, restore_doubt};
+pub use self::unproven::{is_copied, needs_copy, why_rebuild_is_unproven, why_restore_is_unproven};
 use crate::names::objects;
 use crate::resources::quantity;
 use crate::resources::spec::ClusterSpec;

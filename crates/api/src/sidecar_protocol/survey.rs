@@ -17,7 +17,7 @@ pub struct Survey {
     /// The first store, then the copy.
     pub stores: Vec<Holding>,
     /// The clusters of the name that have left objects in any store.
-    pub clusters: Vec<Namesake>,
+    pub clusters: Vec<SurveyedCluster>,
     /// The data that a new cluster would get.
     pub selection: Selection,
     /// Whether the selected backup is encrypted.
@@ -44,7 +44,7 @@ pub enum Holding {
 /// One of the clusters that have had the name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Namesake {
+pub struct SurveyedCluster {
     /// Its UID.
     pub uid: String,
     /// The age of the last piece of its change log, by the clock of the store. `None` without a change log, or if the

@@ -5,7 +5,7 @@ use crate::names::condition::{BACKUP_HEALTHY, LATER_DATA, reason, status};
 use crate::resources::status::ClusterStatus;
 
 /// Why no restore at all can be promised.
-pub fn restore_doubt(cluster: &ClusterStatus) -> Option<&'static str> {
+pub fn why_restore_is_unproven(cluster: &ClusterStatus) -> Option<&'static str> {
     if !holds(cluster, BACKUP_HEALTHY) {
         Some("BackupHealthy is not true")
     } else if cluster.backup_service_status.as_ref().is_none_or(|it| it.recent_backup.is_none()) {
@@ -18,10 +18,13 @@ pub fn restore_doubt(cluster: &ClusterStatus) -> Option<&'static str> {
 }
 
 /// Why no rebuild in another Kubernetes can be promised, given the sites of the first store and the copy.
-pub fn rebuild_doubt(cluster: &ClusterStatus, sites: [Option<Site>; 2]) -> Option<&'static str> {
+pub fn why_rebuild_is_unproven(
+    cluster: &ClusterStatus,
+    sites: [Option<Site>; 2],
+) -> Option<&'static str> {
     let lacks_copy = needs_copy(sites) && !is_copied(cluster);
     let has_later_data = holds(cluster, LATER_DATA);
-    restore_doubt(cluster)
+    why_restore_is_unproven(cluster)
         .or(lacks_copy.then_some("the copy is not up to date"))
         .or(has_later_data.then_some("another cluster of this name has left data (see LaterData)"))
 }

@@ -13,8 +13,9 @@ use crate::sidecar_protocol::report::{CheckResults, StoreState};
 /// The time that a check gets if it has not failed. It may wait for a backup, or download two.
 const LONGEST_CHECK: SignedDuration = SignedDuration::from_hours(1);
 
+/// What keeps a recovery from working now, if anything.
 #[derive(Clone, Debug)]
-pub struct Verdict {
+pub struct Recoverability {
     /// The most urgent first.
     pub problems: Vec<Gap>,
     /// What is unknown or broken, but still within its delay.
@@ -23,7 +24,7 @@ pub struct Verdict {
     pub is_undecided: bool,
 }
 
-pub fn judge(mut case: Case<'_>, now: Timestamp) -> Verdict {
+pub fn judge(mut case: Case<'_>, now: Timestamp) -> Recoverability {
     if case.report.checks == CheckResults::NotReported {
         // Such a sidecar does not say what it has checked, so only these problems can outlast its restart.
         let lasting = [NOT_RECOVERABLE, reason::HISTORY_DIVERGED, reason::SECRETS_NOT_SAVED];
@@ -51,7 +52,7 @@ pub fn judge(mut case: Case<'_>, now: Timestamp) -> Verdict {
     }
     let is_unchecked = case.report.unlisted || case.report.store == StoreState::NotCheckedYet;
     let is_open = is_unchecked || pending.iter().any(|gap| gap.rule <= Rule::Keys);
-    Verdict {
+    Recoverability {
         is_undecided: is_open && problems.is_empty() && case.before.is_some(),
         problems,
         pending,
@@ -60,7 +61,7 @@ pub fn judge(mut case: Case<'_>, now: Timestamp) -> Verdict {
 
 /// A restart resets the delays, so a problem that was already reported gets none.
 fn was_reported(gap: &Gap, before: Option<&str>) -> bool {
-    // These may have taken the place of any problem. A gap of the first rules leaves the verdict undecided instead.
+    // These may have taken the place of any problem. A gap of the first rules leaves the result undecided instead.
     let was_blind = matches!(before, Some(reason::SIDECAR_UNREACHABLE | reason::FAILED_CREATE));
     before == Some(&gap.problem.reason) || was_blind && gap.rule > Rule::Keys
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::same_name::Namesakes;
+use super::same_name::SameNameClusters;
 use crate::sidecar_protocol::backups::StoredBackup;
 use crate::sidecar_protocol::moments::RestorePoint;
 use crate::sidecar_protocol::selection::answer::{Selected, Selection};
@@ -43,8 +43,8 @@ impl<'a> Selector<'a> {
         purpose: Purpose,
         resolve: impl FnOnce(String) -> F,
     ) -> Result<Option<Selection>, E> {
-        let namesakes = Namesakes::new(self.cluster, &self.backups, &self.unsigned);
-        let meant = match uid.map_or_else(|| namesakes.meant(wanted), |uid| Ok(Some(uid))) {
+        let clusters = SameNameClusters::new(self.cluster, &self.backups, &self.unsigned);
+        let meant = match uid.map_or_else(|| clusters.meant(wanted), |uid| Ok(Some(uid))) {
             Ok(Some(meant)) => meant,
             Ok(None) => return Ok(Some(Selection::Nothing)),
             Err(why) => return Ok(Some(Selection::Ambiguous { why })),
@@ -59,7 +59,7 @@ impl<'a> Selector<'a> {
             && purpose.accepts_inexact()
             && uid.is_none()
             && !has_existed(point.as_ref(), time)
-            && let Some(why) = namesakes.unknown_at(meant, time)
+            && let Some(why) = clusters.unknown_at(meant, time)
         {
             return Ok(Some(Selection::Ambiguous { why }));
         }
@@ -71,7 +71,8 @@ impl<'a> Selector<'a> {
 
     fn by_point(&self, uid: &str, point: RestorePoint) -> Option<Selection> {
         let mut backups = self.backups.iter();
-        let backup = backups.find(|one| one.id == point.backup && one.cluster_uid == uid)?;
+        let backup =
+            backups.find(|backup| backup.id == point.backup && backup.cluster_uid == uid)?;
         let mut selected = self.selected(backup);
         selected.point = Some(point);
         Some(Selection::Found(Box::new(selected)))
@@ -79,16 +80,17 @@ impl<'a> Selector<'a> {
 
     /// Only the backups of one cluster count: revisions of different clusters cannot be compared.
     fn by_list(&self, uid: &str, wanted: Wanted<'_>) -> Selection {
-        let is_meant = |one: &&StoredBackup| {
-            one.cluster_uid == uid && !matches!(wanted, Wanted::Backup(id) if id != one.id)
+        let is_meant = |backup: &&StoredBackup| {
+            backup.cluster_uid == uid && !matches!(wanted, Wanted::Backup(id) if id != backup.id)
         };
         let meant = || self.backups.iter().copied().filter(is_meant);
         let Some(oldest) = meant().next_back() else { return Selection::Nothing };
-        let mut in_time = meant().filter(|one| has_finished_by(one, wanted));
+        let mut in_time = meant().filter(|backup| has_finished_by(backup, wanted));
         let Some(backup) = in_time.next() else {
             return Selection::TooEarly { oldest: Box::new(oldest.clone()) };
         };
-        let previous = in_time.find(|one| one.damaged.is_none()).map(|one| one.id.clone());
+        let previous =
+            in_time.find(|backup| backup.damaged.is_none()).map(|backup| backup.id.clone());
         if backup.damaged.is_some() {
             return Selection::Unusable { backup: Box::new(backup.clone()), previous };
         }
@@ -99,9 +101,9 @@ impl<'a> Selector<'a> {
 
     fn selected(&self, backup: &StoredBackup) -> Selected {
         let mut selected = Selected::new(backup.clone());
-        let revisions = self.backups.iter().map(|one| one.revision);
+        let revisions = self.backups.iter().map(|backup| backup.revision);
         selected.highest_revision = revisions.max().unwrap_or_default();
-        let uids: BTreeSet<_> = self.backups.iter().map(|one| &one.cluster_uid).collect();
+        let uids: BTreeSet<_> = self.backups.iter().map(|backup| &backup.cluster_uid).collect();
         let others = uids.into_iter().filter(|uid| **uid != backup.cluster_uid);
         selected.other_uids = others.cloned().collect();
         selected

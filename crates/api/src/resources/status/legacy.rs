@@ -57,9 +57,9 @@ pub fn is_of_deletion(message: &str) -> bool {
         || message.starts_with("abandoned uploads cannot be removed")
 }
 
-/// Whether a remark of restore-init is about this alarm, such as `NOSPACE`.
-pub fn is_of_alarm(remark: &str, alarm: &str) -> bool {
-    remark.contains(&format!("alarm {alarm}"))
+/// Whether a warning in the `remarks` of restore-init is about this alarm, such as `NOSPACE`.
+pub fn is_of_alarm(warning: &str, alarm: &str) -> bool {
+    warning.contains(&format!("alarm {alarm}"))
 }
 
 /// Whether the message of a `Backup` says that it was lost with its volume.
