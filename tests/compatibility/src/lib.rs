@@ -12,10 +12,10 @@
 //!
 //! # When an exhaustive released type must grow
 //!
-//! Leave the type unchanged. Copy it, and the types that contain it, into a new module, and re-export all other types
-//! there. Make the copies non-exhaustive, with `Default` or a constructor, and use only them in the binaries and the
-//! CRDs. Test that the released types still read today's JSON, and say in docs/compatibility.md that writing a whole
-//! object through them drops newer fields.
+//! Move the type, and the exhaustive types that contain it, unchanged into `compat`, and keep their released paths. Put
+//! non-exhaustive copies in their place, with `Default` or a constructor, and export them under a new path. Use only the
+//! copies in the binaries and the CRDs. Test that the released types still read today's JSON, and say in
+//! docs/compatibility.md that writing a whole object through them drops newer fields.
 
 mod calls;
 mod crds;
