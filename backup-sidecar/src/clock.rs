@@ -1,6 +1,9 @@
 //! The wall clock of this machine.
 //!
 //! [`now`] always reads the real time. Code whose tests must set the time takes a [`Clock`] or a timestamp instead.
+//! [`latch`] lets tasks wait for an event instead of a time.
+
+pub(crate) mod latch;
 
 use std::fmt;
 use std::sync::Arc;

@@ -7,16 +7,16 @@ use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use tokio_util::sync::CancellationToken;
 
 use crate::clock::Clock;
+use crate::clock::latch::Latch;
 use crate::metrics::Metrics;
 
 #[derive(Clone)]
 pub(crate) struct Health {
     /// Cancelled once the backups are listed, or once that has failed and the status says why. If the store fails
     /// later, the sidecar stays ready: the API reports the failure and takes orders.
-    pub(crate) ready: CancellationToken,
+    pub(crate) ready: Latch,
     pub(crate) metrics: Metrics,
     pub(crate) registry: Arc<telemetry::Metrics>,
     pub(crate) clock: Clock,
@@ -42,7 +42,7 @@ impl Health {
 }
 
 async fn readyz(State(health): State<Health>) -> impl IntoResponse {
-    if health.ready.is_cancelled() {
+    if health.ready.is_done() {
         (StatusCode::OK, "ok\n")
     } else {
         (StatusCode::SERVICE_UNAVAILABLE, "starting: waiting for the store to respond\n")

@@ -51,7 +51,7 @@ pub(super) async fn run(
         ending = writing => ending,
         () = announce(&shared) => Ending::Crashed,
     };
-    ended.cancel();
+    ended.mark_done();
     if stop.is_cancelled() {
         pending::<()>().await;
     }

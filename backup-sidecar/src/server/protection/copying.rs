@@ -226,7 +226,7 @@ impl Copying {
         let mut own = catalog.backups.iter().filter(|one| one.archive == *first.path());
         // A copy without backups may just have been added.
         let Some(copied) = own.find(|one| one.is_good()) else { return Ok(()) };
-        _ = timeout(CHECK_TIMEOUT, self.shared.ready.cancelled()).await;
+        _ = timeout(CHECK_TIMEOUT, self.shared.ready.wait()).await;
         let backups = self.shared.backups.borrow();
         let missing = backups.iter().filter(|one| one.is_good() && one.id > copied.id);
         self.complete_until =

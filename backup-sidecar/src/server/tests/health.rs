@@ -54,7 +54,7 @@ async fn it_is_ready_once_the_store_has_answered() {
     world.start();
     let address = serve(&world).await;
     let ready = world.shared.ready.clone();
-    testbed::within("it is ready", ready.cancelled()).await;
+    testbed::within("it is ready", ready.wait()).await;
     assert_eq!(get(address, "/readyz").await.0, 200);
 }
 
@@ -65,7 +65,7 @@ async fn a_dead_store_does_not_keep_it_unready() {
     world.start();
     let address = serve(&world).await;
     let ready = world.shared.ready.clone();
-    testbed::within("it is ready", ready.cancelled()).await;
+    testbed::within("it is ready", ready.wait()).await;
     assert_eq!(get(address, "/readyz").await.0, 200);
     assert!(world.status().failing.is_some());
 }
