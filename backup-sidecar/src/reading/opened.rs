@@ -13,11 +13,17 @@ use archive_reader::internal::{ScratchFolder, with_directions};
 use archive_reader::{Backup, FileOptions, FileSource, Reader, Scope, StoreSource};
 use encryption::Keys;
 
-use crate::cluster_archive::both::combined_store::add_copy;
+use crate::cluster_archive::both::combined_store::{CombinedStore, copy_fails};
+use crate::cluster_archive::both::substitutes::Substitutes;
 use crate::flags::args::{ScopeArgs, SourceArgs, StoreArgs};
 use crate::flags::config;
 use crate::terminal::output;
 use crate::terminal::progress::Bar;
+
+/// The variable with the URL of the sidecar's first store.
+const STORE: &str = "ETCD_BACKUP_STORE";
+/// The variable with the URL of the copy of that store.
+const COPY: &str = "ETCD_BACKUP_COPY";
 
 pub(crate) struct OpenStore {
     pub location: StoreUrl,
@@ -28,6 +34,8 @@ pub(crate) struct OpenStore {
     pub reader: Reader,
     /// Whether progress bars are left out.
     pub is_quiet: bool,
+    /// What is read from the copy because it is damaged in the first store.
+    pub substitutes: Arc<Substitutes>,
 }
 
 impl OpenStore {
@@ -51,8 +59,14 @@ impl OpenStore {
         let location = config::location(&args.store)?;
         let keys = config::keys(&args.key, &[])?;
         let first = location.open(config::store_timeouts()?).await?;
-        let keyed = with_keys(Box::pin(add_copy(&args.store, first)).await?, keys);
-        Ok(Self::of(location, keyed, args, scope))
+        let Some(copy) = Box::pin(open_copy(&args.store)).await? else {
+            return Ok(Self::of(location, with_keys(first, keys), args, scope));
+        };
+        // Even with a UID, commands look for later data in the other clusters of the name.
+        let name = Scope::new(scope.namespace.as_deref(), scope.cluster.as_deref(), None);
+        let both = Box::pin(CombinedStore::open(first, copy, &keys, &name, output::warn)).await?;
+        let substitutes = both.substitutes.clone();
+        Ok(Self { substitutes, ..Self::of(location, with_keys(Arc::new(both), keys), args, scope) })
     }
 
     fn of(location: StoreUrl, keyed: Keyed, args: &StoreArgs, scope: &ScopeArgs) -> Self {
@@ -68,6 +82,7 @@ impl OpenStore {
             reader: Reader::new(source.clone()),
             source,
             is_quiet: args.json,
+            substitutes: Arc::default(),
         }
     }
 
@@ -76,6 +91,7 @@ impl OpenStore {
             reader: self.reader.clone(),
             store: Some(self.store.clone()),
             is_quiet: self.is_quiet,
+            substitutes: self.substitutes.clone(),
         }
     }
 }
@@ -87,6 +103,8 @@ pub(crate) struct Opened {
     pub store: Option<Arc<dyn Store>>,
     /// Whether progress bars are left out.
     pub is_quiet: bool,
+    /// What is read from the copy because it is damaged in the first store.
+    pub substitutes: Arc<Substitutes>,
 }
 
 impl Opened {
@@ -105,7 +123,7 @@ impl Opened {
         };
         let options = FileOptions::new(args.key.key_file.as_deref(), allows_previous);
         let reader = Reader::new(open_file(file, options, args.json).await?);
-        Ok(Self { reader, store: None, is_quiet: args.json })
+        Ok(Self { reader, store: None, is_quiet: args.json, substitutes: Arc::default() })
     }
 
     /// The backup with this ID, or the newest one for `latest`.
@@ -148,6 +166,17 @@ impl Opened {
 
 pub(crate) async fn open_store(url: &StoreUrl, keys: Keys) -> anyhow::Result<Keyed> {
     Ok(with_keys(url.open(config::store_timeouts()?).await?, keys))
+}
+
+/// Opens the copy of the store at `url`, if the environment names one. A copy that fails only causes a warning.
+async fn open_copy(url: &str) -> anyhow::Result<Option<Arc<dyn Store>>> {
+    let is_first_store = std::env::var(STORE).is_ok_and(|first| first == url);
+    let copy = std::env::var(COPY).unwrap_or_default();
+    if !is_first_store || copy.is_empty() {
+        return Ok(None);
+    }
+    let opened = config::location(&copy)?.open(config::store_timeouts()?).await;
+    Ok(opened.inspect_err(|error| output::warn(copy_fails(error))).ok())
 }
 
 /// The store warns of each folder that it cannot list, and continues.

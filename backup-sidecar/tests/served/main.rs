@@ -13,6 +13,7 @@ mod api;
 mod both;
 mod changed_spec;
 mod client;
+mod damaged_original;
 mod ends;
 mod failures;
 mod families;

@@ -1,5 +1,7 @@
 //! `show`: prints everything that is known about one backup, or the changes around a moment.
 
+use std::sync::Arc;
+
 use anyhow::ensure;
 use archive::{
     internal::Extensions,
@@ -57,7 +59,13 @@ pub(super) async fn run(args: ShowArgs) -> anyhow::Result<()> {
         let at = moment::combined(args.id.as_deref(), args.revision, args.time)?;
         return changes(&opened, args.choice.lenient(at)?, &args).await;
     }
-    let backup = opened.backup(args.id.as_deref().unwrap_or(LATEST)).await?;
+    let mut backup = opened.backup(args.id.as_deref().unwrap_or(LATEST)).await?;
+    // The output has the URL of the data in the first store, so it must describe that data.
+    if let Some(damage) = opened.substitutes.damage_in_first_store(&backup) {
+        let stored = &mut Arc::make_mut(&mut backup).stored;
+        stored.damaged = Some(damage.to_owned());
+        stored.verified = None;
+    }
     let committed = opened.reader.source().manifest(&backup.archive, backup.id).await?;
     let manifest = &committed.manifest;
     let extensions = Extensions::of(manifest);

@@ -1,4 +1,7 @@
-//! In a sidecar's pod, commands that only read also see what the first store has lost and the copy still has.
+//! Presents the first store and its copy as one [`Store`], for the commands that read keys and backups.
+//!
+//! The copy supplies the objects that the first store lacks, and the [`Substitutes`] for what is damaged there. This
+//! hides the state of the first store, so commands that check or change a store, such as `verify`, must not use it.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -7,115 +10,168 @@ use std::time::Duration;
 use archive::{
     Error, Result,
     key::Key,
-    store::{Entry, Hidden, Put, Reading, Span, Store, Unfinished, Upload},
+    store::{Entry, Hidden, Keyed, Put, Reading, Span, Store, Unfinished, Upload},
 };
+use archive_reader::Scope;
 use async_trait::async_trait;
 use bytes::Bytes;
+use encryption::Keys;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryFutureExt, TryStreamExt};
 use jiff::Timestamp;
 use tokio::time::{Instant, timeout};
 
-use crate::cluster_archive::both::{empty_if_gone, is_absent};
-use crate::flags::config;
-use crate::terminal::output;
+use super::preference::{empty_if_gone, is_absent};
+use super::substitutes::Substitutes;
+use crate::cluster_archive::with_timeout;
 
-/// The URL of the copy of the store in [`STORE`].
-const COPY: &str = "ETCD_BACKUP_COPY";
-const STORE: &str = "ETCD_BACKUP_STORE";
+/// How long a command waits for the copy's list before it continues without the copy.
 const LIST_TIMEOUT: Duration = Duration::from_secs(15);
+/// Comparing the stores reads every manifest, which takes seconds for thousands of backups.
+const COMPARE_TIMEOUT: Duration = Duration::from_secs(30);
 /// After a failure, the copy is left out for this long.
 const PAUSE: Duration = Duration::from_mins(1);
 
-/// `first`, whose URL is `url`, together with its copy if it has one.
-pub(crate) async fn add_copy(url: &str, first: Arc<dyn Store>) -> anyhow::Result<Arc<dyn Store>> {
-    let is_own_store = std::env::var(STORE).is_ok_and(|own| own == url);
-    let copy = std::env::var(COPY).unwrap_or_default();
-    if !is_own_store || copy.is_empty() {
-        return Ok(first);
-    }
-    match config::location(&copy)?.open(config::store_timeouts()?).await {
-        Ok(copy) => Ok(Arc::new(WithCopy { first, copy, failed: Arc::default() })),
-        Err(error) => {
-            warn_of_copy(&error);
-            Ok(first)
-        }
-    }
-}
-
-fn warn_of_copy(error: &Error) {
-    output::warn(format_args!("only the first store is read, because the copy fails: {error}"));
-}
-
 /// Reads two stores as one, and writes only to the first. The first store may hold newer data, so it must answer.
 #[derive(Clone, Debug)]
-struct WithCopy {
+pub(crate) struct CombinedStore {
     first: Arc<dyn Store>,
     copy: Arc<dyn Store>,
-    /// When the copy could not be listed.
-    failed: Arc<Mutex<Option<Instant>>>,
+    pub(crate) substitutes: Arc<Substitutes>,
+    /// When a listing of the copy last failed.
+    last_failure: Arc<Mutex<Option<Instant>>>,
+    /// Shows a warning to the user.
+    warn: fn(String),
 }
 
-impl WithCopy {
-    fn failed(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.failed.lock().unwrap_or_else(PoisonError::into_inner)
+/// The warning for a command that continues without the copy.
+pub(crate) fn copy_fails(error: &Error) -> String {
+    format!("only the first store is read, because the copy fails: {error}")
+}
+
+impl CombinedStore {
+    /// Compares the stores once, to find the substitutes for the clusters in `scope`. `keys` authenticate the manifests.
+    /// If the comparison fails, this warns, and the copy supplies only what the first store lacks.
+    pub(crate) async fn open(
+        first: Arc<dyn Store>,
+        copy: Arc<dyn Store>,
+        keys: &Keys,
+        scope: &Scope,
+        warn: fn(String),
+    ) -> Result<Self> {
+        let mut store =
+            Self { first, copy, substitutes: Arc::default(), last_failure: Arc::default(), warn };
+        // This also pauses a copy that is down, so that the command waits for it only once.
+        if store.list_copy(&scope.folder()?).await.is_empty() {
+            return Ok(store);
+        }
+        let first = Keyed::new(store.first.clone(), keys.clone());
+        let copy = Keyed::new(store.copy.clone(), keys.clone());
+        let comparing = Box::pin(Substitutes::find(&first, &copy, scope));
+        match with_timeout(COMPARE_TIMEOUT, "comparing the stores", comparing).await {
+            Ok(substitutes) => store.substitutes = Arc::new(substitutes),
+            Err(error) => warn(format!("cannot compare the first store with the copy: {error}")),
+        }
+        Ok(store)
     }
 
-    fn is_paused(&self) -> bool {
-        self.failed().is_some_and(|time| time.elapsed() < PAUSE)
+    fn last_failure(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.last_failure.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn is_copy_paused(&self) -> bool {
+        self.last_failure().is_some_and(|time| time.elapsed() < PAUSE)
+    }
+
+    /// Lists each object below `folder` once, as the store that supplies it describes it.
     async fn entries(self, folder: Key) -> Result<Vec<Entry>> {
         let (first, copied) =
-            tokio::join!(self.first.list(&folder).try_collect::<Vec<_>>(), self.copied(&folder));
+            tokio::join!(self.first.list(&folder).try_collect::<Vec<_>>(), self.list_copy(&folder));
         let mut entries = empty_if_gone(first)?;
-        let keys: BTreeSet<_> = entries.iter().map(|entry| &entry.key).collect();
-        let manifests = keys.iter().filter(|key| key.as_str().contains("/manifest-"));
-        let backups: BTreeSet<_> = manifests.filter_map(|key| key.folder()).collect();
-        // What is known about an object in the copy, such as its damage, does not hold for the one in the first store.
-        let is_lacking = |Entry { key, .. }: &Entry| {
-            !keys.contains(key)
-                && key.folder().is_none_or(|folder| !backups.contains(&folder))
-                && !key.as_str().contains("/damaged-pieces/")
-        };
-        let lacking: Vec<_> = copied.into_iter().filter(is_lacking).collect();
-        entries.extend(lacking);
+        if !self.is_copy_paused() {
+            self.remove_substituted(&mut entries, &copied);
+        }
+        entries.extend(only_in_copy(&entries, copied));
         Ok(entries)
     }
 
-    async fn copied(&self, folder: &Key) -> Vec<Entry> {
-        if self.is_paused() {
+    /// Removes the first store's entries whose substitutes the copy still lists, and the records of their damage.
+    fn remove_substituted(&self, first: &mut Vec<Entry>, copied: &[Entry]) {
+        let substitute_of = |entry: &Entry| Some(&self.substitutes.of_object(&entry.key)?.key);
+        let available: BTreeSet<_> = copied.iter().filter_map(substitute_of).collect();
+        first.retain(|entry| {
+            let is_substituted = substitute_of(entry).is_some_and(|key| available.contains(key));
+            !is_substituted && !self.substitutes.is_damage_record(&entry.key)
+        });
+    }
+
+    /// Lists the copy. A failure causes a warning, and the copy then counts as empty for [`PAUSE`].
+    async fn list_copy(&self, folder: &Key) -> Vec<Entry> {
+        if self.is_copy_paused() {
             return Vec::new();
         }
         let listed = timeout(LIST_TIMEOUT, self.copy.list(folder).try_collect::<Vec<_>>()).await;
         let listed = listed.unwrap_or_else(|_| Err(Error::Timeout("listing the copy".into())));
         listed.unwrap_or_else(|error| {
-            warn_of_copy(&error);
-            *self.failed() = Some(Instant::now());
+            (self.warn)(copy_fails(&error));
+            *self.last_failure() = Some(Instant::now());
             Vec::new()
         })
     }
 
-    /// The first store's answer, or the copy's if only that has the object.
-    async fn or_copy<T>(
+    /// Sends a request for an object to the store that supplies it, and to the other store if the object is not there.
+    async fn read<T>(
         &self,
-        first: Result<T>,
-        copied: impl Future<Output = Result<T>>,
+        key: &Key,
+        from_first: impl Future<Output = Result<T>>,
+        from_copy: impl Future<Output = Result<T>>,
     ) -> Result<T> {
-        let error = match first {
+        if let Some(substitute) = self.substitutes.of_object(key)
+            && !self.is_copy_paused()
+        {
+            substitute.warning.call_once(|| {
+                (self.warn)(format!(
+                    "reading {} from the copy; the problem in the first store: {}",
+                    substitute.key, substitute.damage
+                ));
+            });
+            return match from_copy.await {
+                Err(error) if is_absent(&error) => from_first.await,
+                answer => answer,
+            };
+        }
+        let error = match from_first.await {
+            // A bucket that no longer exists counts as empty.
             Err(Error::NoBucket(bucket)) => Error::NotFound(bucket),
+            // An inaccessible object is in an archive tier, or its KMS key is disabled.
             Err(error) if is_absent(&error) || error.is_inaccessible() => error,
-            first => return first,
+            answer => return answer,
         };
-        if self.is_paused() {
+        if self.is_copy_paused() {
             return Err(error);
         }
-        copied.await.map_err(|of_copy| if is_absent(&of_copy) { error } else { of_copy })
+        from_copy.await.map_err(|of_copy| if is_absent(&of_copy) { error } else { of_copy })
     }
 }
 
+/// Returns the copy's entries that `first` lacks.
+///
+/// Verifications leave their results as objects, in the backup's folder or in `damaged-pieces`. The copy's results say
+/// nothing about the first store. So `damaged-pieces` is left out, and so is the folder of each backup that `first` has.
+fn only_in_copy(first: &[Entry], mut copied: Vec<Entry>) -> Vec<Entry> {
+    let keys: BTreeSet<_> = first.iter().map(|entry| &entry.key).collect();
+    let manifests = keys.iter().filter(|key| key.as_str().contains("/manifest-"));
+    let backup_folders: BTreeSet<_> = manifests.filter_map(|key| key.folder()).collect();
+    copied.retain(|Entry { key, .. }| {
+        !keys.contains(key)
+            && key.folder().is_none_or(|folder| !backup_folders.contains(&folder))
+            && !key.as_str().contains("/damaged-pieces/")
+    });
+    copied
+}
+
 #[async_trait]
-impl Store for WithCopy {
+impl Store for CombinedStore {
     fn name(&self) -> String {
         self.first.name()
     }
@@ -138,13 +194,11 @@ impl Store for WithCopy {
     }
 
     async fn get(&self, key: &Key, span: Span) -> Result<Reading> {
-        let first = self.first.get(key, span).await;
-        self.or_copy(first, self.copy.get(key, span)).await
+        self.read(key, self.first.get(key, span), self.copy.get(key, span)).await
     }
 
     async fn head(&self, key: &Key) -> Result<Entry> {
-        let first = self.first.head(key).await;
-        self.or_copy(first, self.copy.head(key)).await
+        self.read(key, self.first.head(key), self.copy.head(key)).await
     }
 
     fn list(&self, folder: &Key) -> BoxStream<'static, Result<Entry>> {
