@@ -1,5 +1,6 @@
 //! The backups of one cluster: listing, reading and deleting them.
 
+pub(crate) mod activity;
 pub(crate) mod both;
 #[cfg(test)]
 mod both_tests;

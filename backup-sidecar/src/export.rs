@@ -6,8 +6,8 @@ mod args;
 mod choice;
 mod key_ring;
 mod manifests;
-mod same_name;
 mod references;
+mod same_name;
 mod saved;
 mod silence;
 mod sink;
@@ -39,8 +39,8 @@ pub(crate) async fn run(args: ExportArgs) -> anyhow::Result<()> {
     let chosen = Box::pin(choice::choose(&args, &url)).await.map_err(for_reader)?;
     let plan = &chosen.plan;
     let silence = Silence::of(&chosen).await?;
-    if args.wants_cluster() && !args.check {
-        silence.check(args.allow_running_source)?;
+    if args.wants_cluster() && !args.check && !args.allow_running_source {
+        silence.ensure_stopped()?;
     }
     let mut notes = vec![summary(plan, &silence)];
     notes.extend(chosen.namesakes.notes());

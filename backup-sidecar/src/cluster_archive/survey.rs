@@ -6,13 +6,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use api::internal::survey::{Holding, Namesake, SHUTDOWN, Survey};
+use api::internal::survey::{Holding, Namesake, Survey};
 use api::selection::{Purpose, Selection};
 use archive::{Error, Result, inventory, key::Key, layout::ArchivePath, store::Store};
 use archive_reader::{Catalog, Inventory, Target};
 use futures::TryStreamExt;
 use jiff::Timestamp;
 
+use super::activity::{Activity, InStore, LastBackup};
 use super::{ClusterArchive, both::Stores, branches, stored_spec, with_timeout};
 use crate::clock;
 
@@ -87,7 +88,7 @@ pub(crate) async fn survey(
     let archives: BTreeSet<_> = listed.iter().flat_map(|it| it.inventory.archives.keys()).collect();
     Ok(Survey {
         stores: listed.iter().map(|store| store.holding).collect(),
-        clusters: archives.into_iter().map(|it| namesake(it, listed, &catalog)).collect(),
+        clusters: archives.into_iter().map(|it| describe_cluster(it, listed, &catalog)).collect(),
         selection,
         spec_error: spec_error.map(|error| error.to_string()),
         is_encrypted: selected.is_some_and(|one| one.encryption.is_some()),
@@ -124,28 +125,38 @@ async fn select(
     Ok(selection)
 }
 
-fn namesake(archive: &ArchivePath, listed: &[Listed], catalog: &Catalog) -> Namesake {
-    let (mut ages, mut last_piece, mut last_data) = (Vec::new(), None, None);
-    for store in listed {
-        let Some(contents) = store.inventory.archives.get(archive) else { continue };
-        let pieces = || contents.runs.iter().flat_map(|stored| &stored.run.pieces);
-        let written = pieces().map(|piece| piece.modified).max();
-        ages.extend(written.map(|time| store.now.duration_since(time).as_secs().max(0)));
-        last_piece = last_piece.max(pieces().map(|piece| piece.name.time).max());
-        let changes = pieces().filter(|piece| !piece.name.is_empty()).map(|piece| piece.name.time);
-        last_data = last_data.max(changes.chain(contents.incomplete.iter().copied()).max());
-    }
-    let newest = catalog.backups.iter().find(|one| one.archive == *archive).map(|one| &one.stored);
-    let closing = newest.filter(|backup| {
-        last_piece.is_none_or(|time| time.duration_since(backup.finish_time) <= SHUTDOWN)
+/// Tells whether one cluster of the name has stopped, and whether it has left data that cannot be restored.
+fn describe_cluster(archive: &ArchivePath, listed: &[Listed], catalog: &Catalog) -> Namesake {
+    let stores = listed.iter().filter_map(|store| {
+        Some(InStore { contents: store.inventory.archives.get(archive)?, now: store.now })
     });
-    let reason = closing.map(|backup| backup.reason.as_str());
-    let has_ended = matches!(reason, Some("final" | "before-hibernation"));
-    let restorable = newest.and_then(|backup| last_piece.max(Some(backup.start_time)));
+    let stores: Vec<_> = stores.collect();
+    let newest = catalog.backups.iter().find(|backup| backup.archive == *archive);
+    let newest = newest.map(|backup| &backup.stored);
+    let last_backup =
+        newest.map(|backup| LastBackup { reason: &backup.reason, finished: backup.finish_time });
+    let activity = Activity::of(&stores, last_backup);
     Namesake {
         uid: archive.uid().to_owned(),
-        silent_seconds: ages.into_iter().min().filter(|_| !has_ended),
-        is_deleted: reason == Some("final"),
-        remains: last_data.filter(|_| last_data > restorable),
+        silent_seconds: activity.silence().map(|silence| silence.as_secs()),
+        is_deleted: activity == Activity::Deleted,
+        remains: unrestorable_data_time(&stores, newest.map(|backup| backup.start_time)),
     }
+}
+
+/// Returns the time of a cluster's latest data if no restore reaches it. That data is a backup without a manifest, or
+/// a change log without any backup.
+fn unrestorable_data_time(
+    stores: &[InStore<'_>],
+    newest_backup_start: Option<Timestamp>,
+) -> Option<Timestamp> {
+    let runs = stores.iter().flat_map(|store| &store.contents.runs);
+    let pieces = runs.flat_map(|stored| &stored.run.pieces).map(|piece| piece.name);
+    // An empty piece has no changes. It only shows that the log was running.
+    let changes = pieces.clone().filter(|piece| !piece.is_empty()).map(|piece| piece.time);
+    let without_manifest = stores.iter().flat_map(|store| &store.contents.incomplete).copied();
+    let last_data = changes.chain(without_manifest).max()?;
+    let Some(backup_start) = newest_backup_start else { return Some(last_data) };
+    let restorable_until = pieces.map(|piece| piece.time).fold(backup_start, Timestamp::max);
+    (last_data > restorable_until).then_some(last_data)
 }

@@ -1,75 +1,94 @@
-//! Whether the lost cluster has stopped, and every cluster that was rebuilt from it. Two clusters with the same data and
-//! credentials would split their clients.
+//! Keeps `export` from rebuilding a cluster that may still be running. Two clusters with the same data and credentials
+//! would split their clients.
+//!
+//! The check covers all *related* clusters: the chosen cluster, and those of its name that the same keys open, such as
+//! an earlier rebuild. [`Activity`] judges each of them by its *archive*, the folder with its backups and the pieces
+//! (stored objects) of its change log.
 
 use std::fmt;
 
 use anyhow::{Context, bail};
-use api::internal::survey::{SHUTDOWN, STOPPED_AFTER};
-use archive::{catalogue, layout::ArchivePath, manifest::Reason};
+use api::internal::survey::STOPPED_AFTER;
+use archive::{catalogue, layout::ArchivePath};
+use archive_reader::reason_name;
 use jiff::{SignedDuration, Timestamp};
 
 use super::choice::Chosen;
 use crate::clock;
+use crate::cluster_archive::activity::{Activity, InStore, LastBackup};
 
-/// The ages are by the clock of the store.
+/// How long the related clusters have stored nothing, by the clock of the store.
 pub(super) struct Silence {
-    uid: String,
     /// The age of the last backup or piece of any related cluster.
-    stored: SignedDuration,
-    /// The age of the last piece of the change log.
-    logged: Option<SignedDuration>,
-    /// Whether the cluster has ended with a backup for its deletion or hibernation.
-    has_ended: bool,
+    since_last_write: SignedDuration,
+    /// The related cluster that is most likely to be running.
+    uid: String,
+    /// The activity of that cluster.
+    activity: Activity,
 }
 
 impl Silence {
-    /// Of a related cluster that may be running, or else of the one that has stored last.
+    /// Returns how long the related clusters have stored nothing. The result names a cluster that may be running, or
+    /// else the cluster that has written last.
     pub(super) async fn of(chosen: &Chosen) -> anyhow::Result<Self> {
-        let probe = chosen.plan.archive.folder()?.join("clock")?;
-        // A folder has no clock that can be read without writing.
-        let now = chosen.store.now(&probe).await?.unwrap_or_else(clock::now);
-        let mut all = Vec::new();
+        // A bucket tells its time when it is asked for a missing object. For a folder, the local clock is used.
+        let missing_object = chosen.plan.archive.folder()?.join("clock")?;
+        let now = chosen.store.now(&missing_object).await?.unwrap_or_else(clock::now);
+        let mut clusters = Vec::new();
         for archive in &chosen.namesakes.related {
-            all.extend(Box::pin(Self::of_archive(chosen, archive, now)).await);
+            clusters.extend(Box::pin(Self::of_archive(chosen, archive, now)).await);
         }
-        let stored = all.iter().map(|it| it.stored).min();
-        let first = all.into_iter().min_by_key(|it| (it.running().is_none(), it.stored));
-        let (first, stored) = first.zip(stored).context("the store has no backup")?;
-        Ok(Self { stored, ..first })
+        clusters.sort_by_key(|cluster| cluster.since_last_write);
+        let last_writer = clusters.first().context("the store has no backup")?;
+        let running = clusters.iter().find(|cluster| cluster.log_age_if_running().is_some());
+        let named = running.unwrap_or(last_writer);
+        Ok(Self {
+            since_last_write: last_writer.since_last_write,
+            uid: named.uid.clone(),
+            activity: named.activity,
+        })
     }
 
-    /// `None` if it has neither a backup nor a piece.
+    /// Returns the silence of one cluster, or `None` if it has neither a backup nor a piece.
     async fn of_archive(chosen: &Chosen, archive: &ArchivePath, now: Timestamp) -> Option<Self> {
         let Chosen { store, listing, plan, .. } = chosen;
-        let age = |time| now.duration_since(time).max(SignedDuration::ZERO);
-        let runs = listing.archives.get(archive).into_iter().flat_map(|contents| &contents.runs);
-        let pieces: Vec<_> = runs.flat_map(|stored| &stored.run.pieces).collect();
-        let backups: Vec<_> = listing.backups.iter().filter(|it| it.archive == *archive).collect();
-        let logged = pieces.iter().map(|piece| piece.modified).max();
-        let stored = backups.iter().map(|one| one.committed).chain(logged).max()?;
-        let newest = match backups.first() {
+        let contents = listing.archives.get(archive)?;
+        let pieces = contents.runs.iter().flat_map(|stored| &stored.run.pieces);
+        let backups: Vec<_> =
+            listing.backups.iter().filter(|backup| backup.archive == *archive).collect();
+        let backup_times = backups.iter().map(|backup| backup.committed);
+        let last_write = backup_times.chain(pieces.map(|piece| piece.modified)).max()?;
+        let manifest = match backups.first() {
             None => None,
-            Some(one) if one.id != plan.manifest.id || *archive != plan.archive => {
-                catalogue::read(&**store, archive, one.id).await.ok().map(|it| it.manifest)
+            // The plan has already read this manifest.
+            Some(newest) if newest.id == plan.manifest.id && *archive == plan.archive => {
+                Some(plan.manifest.clone())
             }
-            Some(_) => Some(plan.manifest.clone()),
+            // If the manifest cannot be read, the change log alone decides.
+            Some(newest) => {
+                catalogue::read(&**store, archive, newest.id).await.ok().map(|read| read.manifest)
+            }
         };
-        let has_ended = newest.is_some_and(|last| {
-            matches!(last.reason, Reason::Final | Reason::BeforeHibernation)
-                && pieces.iter().all(|it| it.name.time.duration_since(last.finished) <= SHUTDOWN)
+        let last_backup = manifest.map(|manifest| LastBackup {
+            reason: reason_name(manifest.reason),
+            finished: manifest.finished,
         });
-        let uid = archive.uid().to_owned();
-        Some(Self { uid, stored: age(stored), logged: logged.map(age), has_ended })
+        Some(Self {
+            since_last_write: now.duration_since(last_write).max(SignedDuration::ZERO),
+            uid: archive.uid().to_owned(),
+            activity: Activity::of(&[InStore { contents, now }], last_backup),
+        })
     }
 
-    /// The age of the last piece, if the cluster may still be running.
-    fn running(&self) -> Option<SignedDuration> {
-        self.logged.filter(|age| *age < STOPPED_AFTER && !self.has_ended)
+    /// Returns the age of the last piece, if it is so recent that the cluster may still be running.
+    fn log_age_if_running(&self) -> Option<SignedDuration> {
+        self.activity.silence().filter(|age| *age < STOPPED_AFTER)
     }
 
-    pub(super) fn check(&self, allows_running: bool) -> anyhow::Result<()> {
-        match self.running() {
-            Some(age) if !allows_running => bail!(
+    /// Fails if the cluster may still be running.
+    pub(super) fn ensure_stopped(&self) -> anyhow::Result<()> {
+        match self.log_age_if_running() {
+            Some(age) => bail!(
                 "the cluster with UID {} may still be running, because its change log was written {} seconds ago; if \
                  you have just rebuilt it and want to keep it, do nothing; otherwise stop it and wait {} seconds, or \
                  pass --allow-running-source",
@@ -77,18 +96,19 @@ impl Silence {
                 age.as_secs(),
                 STOPPED_AFTER.as_secs() - age.as_secs()
             ),
-            _ => Ok(()),
+            None => Ok(()),
         }
     }
 
+    /// Returns a note that asks the user to make sure that the cluster has stopped, unless its last backup proves that.
     pub(super) fn caveat(&self) -> Option<String> {
-        let why = match self.logged {
-            _ if self.has_ended => return None,
-            None => "without a change log, the store does not show that",
-            Some(age) if age < STOPPED_AFTER => {
+        let why = match self.activity {
+            Activity::Deleted | Activity::Hibernated => return None,
+            Activity::Unknown => "without a change log, the store does not show that",
+            Activity::SilentFor(_) if self.log_age_if_running().is_some() => {
                 "its change log was written in the last three minutes"
             }
-            Some(_) => "it may only be cut off from the store",
+            Activity::SilentFor(_) => "it may only be cut off from the store",
         };
         Some(format!("make sure that the old cluster is stopped: {why}"))
     }
@@ -96,10 +116,10 @@ impl Silence {
 
 impl fmt::Display for Silence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (number, unit) = match self.stored.as_secs() {
+        let (number, unit) = match self.since_last_write.as_secs() {
             seconds @ ..120 => (seconds, 's'),
-            120..7200 => (self.stored.as_mins(), 'm'),
-            _ => (self.stored.as_hours(), 'h'),
+            120..7200 => (self.since_last_write.as_mins(), 'm'),
+            _ => (self.since_last_write.as_hours(), 'h'),
         };
         write!(f, "nothing has been stored for {number}{unit}")
     }
@@ -113,13 +133,14 @@ mod tests {
     fn a_source_counts_as_stopped_after_three_minutes_or_its_last_backup() {
         let silence = |seconds, has_ended| {
             let age = SignedDuration::from_secs(seconds);
-            Silence { uid: "u-1".to_owned(), stored: age, logged: Some(age), has_ended }
+            let activity = if has_ended { Activity::Deleted } else { Activity::SilentFor(age) };
+            Silence { uid: "u-1".to_owned(), since_last_write: age, activity }
         };
-        let refusal = silence(179, false).check(false).unwrap_err().to_string();
+        let refusal = silence(179, false).ensure_stopped().unwrap_err().to_string();
         assert!(refusal.contains("wait 1 seconds"), "{refusal}");
         assert!(silence(55, false).caveat().unwrap().ends_with("in the last three minutes"));
-        assert!(silence(180, false).check(false).is_ok());
-        assert!(silence(0, true).check(false).is_ok() && silence(0, true).caveat().is_none());
+        assert!(silence(180, false).ensure_stopped().is_ok());
+        assert!(silence(0, true).ensure_stopped().is_ok() && silence(0, true).caveat().is_none());
         assert_eq!(silence(1600, false).to_string(), "nothing has been stored for 26m");
     }
 }
