@@ -1,8 +1,10 @@
-//! The backups of a cluster, as its sidecar lists them, in the form that the planner reads.
+//! Reads a cluster's backups from its backup sidecar, and converts them to the planner's [`Archive`].
 //!
-//! Most reconciles use the sidecar's last report. Before and during a recovery the sidecar is asked
-//! again: first for the state of the order and then for the list, so that a backup that is reported
-//! as stored is in the list.
+//! An *order* is a backup that the operator has requested and waits for, before a recovery, a hibernation or a
+//! rollout goes on. The *record* is the operator's memory in the Cluster's status, and has the ID of that order.
+//!
+//! A background task polls each sidecar, and most reconciles use its last *report*. The sidecar is called directly
+//! only while an order is open, or if [`needs_fresh_list`] says so.
 
 use api::sidecar::{BackupRequest, RequestState, StoredBackup};
 use jiff::Timestamp;
@@ -18,111 +20,137 @@ use crate::sidecar::client::SidecarClient;
 use crate::sidecar::watch::{SidecarReport, SidecarWatches};
 use crate::spec::in_place;
 
-/// The archive of this cluster, or why it is unknown.
+/// Returns the backups that a recovery of this cluster may use, and the state of its order.
 pub async fn archive(current: &ClusterState, watches: &SidecarWatches, from: ReadFrom) -> Archive {
     if current.cluster.spec.backup.is_none() {
         return Archive::NoPolicy;
     }
+    read_archive(current, watches, from).await.unwrap_or_else(Archive::Unknown)
+}
+
+/// Reads the archive of a cluster that has `spec.backup`. The error says why the backups are unknown.
+async fn read_archive(
+    current: &ClusterState,
+    watches: &SidecarWatches,
+    from: ReadFrom,
+) -> Result<Archive, String> {
     let uid = current.cluster.uid().unwrap_or_default();
-    let order = current.observed.record.order_id();
+    let order_id = current.observed.record.order_id();
     let reported = last_report(&watches.report(&uid), &uid);
-    let archive = match watches.client(&uid) {
-        Some(sidecar) if order.is_some() || must_ask(current, from, &reported) => {
-            ask(&sidecar, order.as_deref()).await.map(|(order, all)| (order, own(&all, &uid)))
+    let (order, ClusterBackups { mut usable, unusable }) = match watches.client(&uid) {
+        Some(sidecar) if order_id.is_some() || needs_fresh_list(current, from, &reported) => {
+            let fetched = fetch_order_and_list(&sidecar, order_id.as_deref()).await;
+            let (order, listed) = fetched.map_err(|error| error.to_string())?;
+            (order, backups_of_cluster(&listed, &uid))
         }
-        _ => reported.map(|own| (OrderState::None, own)),
+        _ => (OrderState::None, reported?),
     };
-    let archive = match (archive, watches.client(&uid)) {
-        (Ok((order, own)), Some(sidecar)) if chooses_a_backup(current) => {
-            without_suspects(own, current, &sidecar).await.map(|own| (order, own))
-        }
-        (archive, _) => archive,
-    };
-    match archive {
-        Ok((order, OwnBackups { backups, unusable })) => {
-            let undone = current.cluster.status.as_ref().and_then(in_place::undone);
-            Archive::Known { backups, unusable, order }.after(undone)
-        }
-        Err(why) => Archive::Unknown(why),
+    if let Some(sidecar) = watches.client(&uid)
+        && may_choose_a_backup(current)
+    {
+        remove_skipped_suspects(&mut usable, current, &sidecar).await?;
     }
+    // A recovery must not bring back the changes that a rollback by an `EtcdRestore` has undone. So only backups
+    // after the last undone revision count.
+    let last_undone_revision = current.cluster.status.as_ref().and_then(in_place::undone);
+    Ok(Archive::Known { backups: usable, unusable, order }.after(last_undone_revision))
 }
 
-/// The planner may change its choice until a restore is finished.
-fn chooses_a_backup(current: &ClusterState) -> bool {
-    current.observed.has_served()
-        && (current.members().is_none() || current.observed.record.restore.is_some())
+/// Whether the cluster may hold data, and its member list cannot be read. Reading that list needs a quorum.
+fn may_have_lost_quorum(current: &ClusterState) -> bool {
+    current.observed.has_served() && current.members().is_none()
 }
 
-/// Leaves out the backups of corrupt members whose writes are also stored elsewhere. They are not listed as unusable,
-/// because the planner would never return to them.
-async fn without_suspects(
-    mut own: OwnBackups,
+/// Whether the planner may choose one of the cluster's backups in this reconcile. It chooses when the quorum is lost,
+/// and may change its choice until the restore is finished.
+fn may_choose_a_backup(current: &ClusterState) -> bool {
+    let is_restoring = current.observed.record.restore.is_some();
+    may_have_lost_quorum(current) || (current.observed.has_served() && is_restoring)
+}
+
+/// Removes the suspect backups that a recovery does not need.
+///
+/// A backup is *suspect* if it was taken from a member that was found corrupt. The sidecar marks it as skipped if an
+/// earlier backup and the change log have the same writes. It is not listed as unusable, because the planner must be
+/// able to return to it if that earlier backup cannot be restored.
+async fn remove_skipped_suspects(
+    usable: &mut Vec<BackupRef>,
     current: &ClusterState,
     sidecar: &SidecarClient,
-) -> Result<OwnBackups, String> {
+) -> Result<(), String> {
     let suspects = suspects::ask(current, sidecar).await.map_err(|error| error.to_string())?;
-    own.backups.retain(|backup| !suspects.iter().any(|it| it.is_skipped && it.id == backup.id));
-    Ok(own)
+    usable.retain(|backup| {
+        !suspects.iter().any(|suspect| suspect.is_skipped && suspect.id == backup.id)
+    });
+    Ok(())
 }
 
-/// Whether the last report is not enough. That is so before a change without a quorum, during a
-/// restore, while no backup is stored, since the user may copy one into the store, and while members
-/// end whose data is only in a backup.
-fn must_ask(current: &ClusterState, from: ReadFrom, reported: &Result<OwnBackups, String>) -> bool {
-    let is_lost = current.observed.has_served() && current.members().is_none();
-    let restores = current.observed.record.restore.is_some();
-    let has_none = reported.as_ref().is_ok_and(|own| own.backups.is_empty());
-    let hibernation = current.observed.record.hibernation.as_ref();
-    hibernation.is_some_and(|it| it.backup.is_some())
-        || is_lost && (from == ReadFrom::Fresh || restores || has_none)
+/// Whether the backups must be listed again, because an outdated report could lead to a wrong step.
+fn needs_fresh_list(
+    current: &ClusterState,
+    from: ReadFrom,
+    reported: &Result<ClusterBackups, String>,
+) -> bool {
+    let record = &current.observed.record;
+    // Members that hibernate without volumes leave their data only in this backup, so it must still exist.
+    if record.hibernation.as_ref().is_some_and(|hibernation| hibernation.backup.is_some()) {
+        return true;
+    }
+    // A reconcile bypasses its caches just before it changes something.
+    let is_about_to_act = from == ReadFrom::Fresh;
+    let is_restoring = record.restore.is_some();
+    // The user may copy a backup into the store at any time.
+    let awaits_a_backup = reported.as_ref().is_ok_and(|backups| backups.usable.is_empty());
+    may_have_lost_quorum(current) && (is_about_to_act || is_restoring || awaits_a_backup)
 }
 
-async fn ask(
+/// Asks the sidecar for the state of the order, and then for the backups. In this sequence, an order that is reported
+/// as stored is always in the list.
+async fn fetch_order_and_list(
     sidecar: &SidecarClient,
-    order: Option<&str>,
-) -> Result<(OrderState, Vec<StoredBackup>), String> {
-    let why = |error: SidecarError| error.to_string();
-    let order = match order {
-        Some(id) => {
-            let request = sidecar.request(id).await.map_err(why)?;
-            request.as_ref().map_or(OrderState::None, order_state)
-        }
-        None => OrderState::None,
+    order_id: Option<&str>,
+) -> Result<(OrderState, Vec<StoredBackup>), SidecarError> {
+    let request = match order_id {
+        Some(id) => sidecar.request(id).await?,
+        None => None,
     };
-    Ok((order, sidecar.backups().await.map_err(why)?))
+    let order = request.as_ref().map_or(OrderState::None, order_state);
+    Ok((order, sidecar.backups().await?))
 }
 
-/// The backups in the sidecar's last report, or why there are none.
-fn last_report(seen: &SidecarReport, uid: &str) -> Result<OwnBackups, String> {
-    if let Some(unreachable) = &seen.unreachable {
+/// Returns the cluster's backups from the sidecar's last report. Fails if the sidecar is unreachable or could not list
+/// the store, because the list in the report may then be outdated.
+fn last_report(report: &SidecarReport, uid: &str) -> Result<ClusterBackups, String> {
+    if let Some(unreachable) = &report.unreachable {
         return Err(unreachable.why.clone());
     }
-    if let Some(why) = &seen.unlisted {
-        return Err(why.clone());
+    if let Some(listing_error) = &report.unlisted {
+        return Err(listing_error.clone());
     }
-    let all = seen.backups.as_ref().ok_or("it has not listed the backups yet")?;
-    Ok(own(&all.backups, uid))
+    let list = report.backups.as_ref().ok_or("it has not listed the backups yet")?;
+    Ok(backups_of_cluster(&list.backups, uid))
 }
 
 /// The backups of one cluster.
 #[derive(Debug)]
-struct OwnBackups {
-    backups: Vec<BackupRef>,
+struct ClusterBackups {
+    usable: Vec<BackupRef>,
     unusable: Vec<UnusableBackup>,
 }
 
-/// Selects the backups of the cluster with this UID. The store may hold those of earlier clusters
-/// of the same name.
-fn own(all: &[StoredBackup], uid: &str) -> OwnBackups {
-    let own = || all.iter().filter(|backup| backup.cluster_uid == uid);
-    let sound = own().filter(|backup| backup.damaged.is_none());
-    OwnBackups {
-        backups: sound.map(reference).collect(),
-        unusable: own().filter_map(unusable).collect(),
+/// Selects the backups of the cluster with this UID. The store may also hold those of earlier clusters of the same name.
+fn backups_of_cluster(listed: &[StoredBackup], uid: &str) -> ClusterBackups {
+    let with_uid = listed.iter().filter(|backup| backup.cluster_uid == uid);
+    let intact = with_uid.clone().filter(|backup| backup.damaged.is_none());
+    ClusterBackups {
+        usable: intact.map(reference).collect(),
+        unusable: with_uid.filter_map(as_unusable).collect(),
     }
 }
 
-fn unusable(stored: &StoredBackup) -> Option<UnusableBackup> {
+/// Converts a backup that cannot be restored, and returns `None` for a usable one. `damaged` has the reason, even if
+/// the backup may be intact and merely cannot be read (`is_unread`), for example without its key.
+fn as_unusable(stored: &StoredBackup) -> Option<UnusableBackup> {
     Some(UnusableBackup {
         id: stored.id.clone(),
         revision: stored.revision,
@@ -132,7 +160,8 @@ fn unusable(stored: &StoredBackup) -> Option<UnusableBackup> {
     })
 }
 
-/// Names one backup in the form that the planner and the status use.
+/// Converts a listed backup to the form that the planner and the status use. The status stores whole seconds, so the
+/// time drops its fraction: the listed and the recorded backup must compare equal.
 pub fn reference(stored: &StoredBackup) -> BackupRef {
     BackupRef {
         id: stored.id.clone(),
@@ -140,21 +169,23 @@ pub fn reference(stored: &StoredBackup) -> BackupRef {
         location: stored.location.clone(),
         revision: stored.revision,
         applied: stored.raft_applied_index,
+        // The sidecar writes the ID in hexadecimal.
         cluster_id: stored.etcd_cluster_id.as_deref().and_then(restore::number),
         finished: restore::whole_seconds(stored.finish_time),
     }
 }
 
-/// The state of an order, as the sidecar reports it.
+/// Converts the sidecar's state of an order to the planner's.
 pub fn order_state(request: &BackupRequest) -> OrderState {
     let message = request.message.clone();
     match (request.state, &request.backup) {
         (RequestState::Stored, Some(backup)) => OrderState::Stored(reference(backup)),
         (RequestState::Pending, _) => OrderState::Pending { why: message },
-        // The sidecar names a backup together with the state `Stored`.
+        // The sidecar always sends the backup with `Stored`. Without it, the order counts as unfinished.
         (RequestState::Uploading | RequestState::Stored, _) => OrderState::Uploading,
         (RequestState::Failed, _) => OrderState::Failed {
             why: message.unwrap_or_else(|| "the backup sidecar gave no reason".into()),
+            // A failure without a time counts as long past.
             at: request.failed.unwrap_or(Timestamp::MIN),
         },
     }
@@ -195,11 +226,12 @@ mod tests {
             stored("c", &json!({"damaged": "read back and found damaged"})),
             stored("d", &json!({"damaged": "it has format 2", "isUnread": true})),
         ];
-        let own = own(&all, "u-1");
-        assert_eq!(ids(&own.backups), ["a"]);
-        let flaws: Vec<_> = own.unusable.iter().map(|one| (&one.id[..], one.is_unread)).collect();
-        assert_eq!(flaws, [("c", false), ("d", true)]);
-        assert_eq!(own.unusable[0].why, "read back and found damaged");
+        let backups = backups_of_cluster(&all, "u-1");
+        assert_eq!(ids(&backups.usable), ["a"]);
+        let unusable: Vec<_> =
+            backups.unusable.iter().map(|one| (&one.id[..], one.is_unread)).collect();
+        assert_eq!(unusable, [("c", false), ("d", true)]);
+        assert_eq!(backups.unusable[0].why, "read back and found damaged");
     }
 
     #[test]
@@ -216,7 +248,7 @@ mod tests {
         let list = BackupList { backups: vec![stored("a", &json!({}))], ..BackupList::default() };
         let backups = Some(Arc::new(list));
         let mut seen = SidecarReport { backups, ..SidecarReport::default() };
-        assert_eq!(ids(&last_report(&seen, "u-1").unwrap().backups), ["a"]);
+        assert_eq!(ids(&last_report(&seen, "u-1").unwrap().usable), ["a"]);
         let why = "it cannot be reached".to_owned();
         seen.unreachable = Some(Unreachable { since: Timestamp::UNIX_EPOCH, why });
         assert_eq!(last_report(&seen, "u-1").unwrap_err(), "it cannot be reached");

@@ -1,4 +1,9 @@
-//! Finds the data that an `EtcdRestore` asks for, and lets the sidecar read all of it.
+//! Selects and verifies the data that an `EtcdRestore` (the *request*) asks for, before the running cluster is
+//! touched.
+//!
+//! The cluster's backup sidecar reads all of the data: a backup, and the *change log* (the stored stream of etcd's
+//! writes) up to the target. *External* data, from another cluster or location, is read by the *restore server*, a
+//! temporary sidecar.
 
 use std::sync::Arc;
 
@@ -8,7 +13,8 @@ use api::v1beta1::{EtcdRestore, SelectedData};
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 
-use crate::apply::restore_source::selection::{self, Unselected};
+use crate::apply::restore_source::differences::Intent;
+use crate::apply::restore_source::selection::{self, SelectionError};
 use crate::apply::restore_source::{differences, in_place::query, server, volume};
 use crate::apply::sidecar::BackupContext;
 use crate::error::SidecarError;
@@ -19,33 +25,37 @@ use crate::sidecar::pins;
 use crate::spec::in_place;
 use crate::spec::restore::{BackupQuery, BackupTarget, CLOCK_SKEW};
 
-/// A `Backup` object, or the mark of a time in the change log, may come this much later than the request.
-const LATE: SignedDuration = SignedDuration::from_secs(30);
+/// How long the check waits for something that may be on its way: a `Backup` object that is created together with the
+/// request, or the part of the change log that covers a very recent target time.
+const GRACE_PERIOD: SignedDuration = SignedDuration::from_secs(30);
 
-const UNPROTECTED: &str = "so anybody could read the restored data; choose a later moment, or set withoutPasswords: \
+/// Ends a message that refuses data in which etcd's authentication is off.
+const NO_PASSWORDS_ADVICE: &str = "so anybody could read the restored data; choose a later moment, or set withoutPasswords: \
                            true in another EtcdRestore";
 
-/// Why there is no data to restore.
+/// Why the check has not passed. Each variant has the message for the request's status.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Unchecked {
-    /// It may be found later.
+pub enum CheckError {
+    /// The check may pass later, and is retried.
     Waiting(String),
-    /// It cannot be restored.
+    /// The data cannot be restored, so the request fails.
     Refused(String),
 }
 
-impl From<SidecarError> for Unchecked {
+impl From<SidecarError> for CheckError {
     fn from(error: SidecarError) -> Self {
         match error {
+            // The store has no data for exactly the target. The message says what it has instead.
             SidecarError::Refused { reason, message, .. } if reason == "Inexact" => {
                 Self::Refused(format!(
                     "{message}; to restore that, set allowInexact: true in another EtcdRestore"
                 ))
             }
             SidecarError::Refused { reason, message, .. } if reason == "WithoutPasswords" => {
-                Self::Refused(format!("{message}, {UNPROTECTED}"))
+                Self::Refused(format!("{message}, {NO_PASSWORDS_ADVICE}"))
             }
-            // The sidecar of an earlier release is being replaced.
+            // Other HTTP errors are final, with two exceptions: 503 is temporary, and `NoRoute` comes from a sidecar
+            // of an earlier release, which is being replaced.
             SidecarError::Refused { status, reason, message }
                 if status != hyper::StatusCode::SERVICE_UNAVAILABLE && reason != "NoRoute" =>
             {
@@ -56,99 +66,115 @@ impl From<SidecarError> for Unchecked {
     }
 }
 
-impl From<Unselected> for Unchecked {
-    fn from(unselected: Unselected) -> Self {
-        match unselected {
-            Unselected::Failed(error) => error.into(),
-            Unselected::Refused(why) => Self::Refused(in_place::own_fields(&why)),
+impl From<SelectionError> for CheckError {
+    fn from(error: SelectionError) -> Self {
+        match error {
+            SelectionError::Failed(error) => error.into(),
+            // `own_fields` rewrites `spec.restore.x` in a message to the request's field `spec.x`.
+            SelectionError::Refused(why) => Self::Refused(in_place::own_fields(&why)),
         }
     }
 }
 
-/// The requested data, if it is intact and fits the cluster. It is not pruned for a day.
+/// Returns the requested data if it is intact, if the cluster's etcd version can start on it, and if it does not
+/// switch authentication off by accident. The backup is then pinned, which keeps retention from deleting it for a
+/// day.
 pub async fn check(
     cluster: &Cluster,
     request: &EtcdRestore,
-    at: &BackupContext<'_>,
+    ctx: &BackupContext<'_>,
     now: Timestamp,
-) -> Result<SelectedData, Unchecked> {
-    let is_new = in_place::age(request, now) < LATE;
-    let query = query(cluster, request, at)
-        .map_err(|why| if is_new { Unchecked::Waiting(why) } else { Unchecked::Refused(why) })?;
+) -> Result<SelectedData, CheckError> {
+    let is_new = in_place::age(request, now) < GRACE_PERIOD;
+    let query = query(cluster, request, ctx)
+        .map_err(|why| if is_new { CheckError::Waiting(why) } else { CheckError::Refused(why) })?;
     refuse_future(request, query.target)?;
-    let own = at.sidecar().await.map_err(|error| Unchecked::Waiting(error.message()))?;
-    let own = own.ok_or_else(|| Unchecked::Waiting("waiting for the backup sidecar".into()))?;
-    let own_backups = own.backups().await?;
-    let newest = own_backups.iter().find(|it| !it.is_unread);
-    let has_passwords = newest.is_some_and(|newest| newest.auth_enabled)
+    let sidecar = ctx.sidecar().await.map_err(|error| CheckError::Waiting(error.message()))?;
+    let sidecar =
+        sidecar.ok_or_else(|| CheckError::Waiting("waiting for the backup sidecar".into()))?;
+    let cluster_backups = sidecar.backups().await?;
+    // The list is newest first. A backup that the sidecar cannot read does not show whether authentication was on.
+    let newest_readable = cluster_backups.iter().find(|backup| !backup.is_unread);
+    let has_passwords = newest_readable.is_some_and(|backup| backup.auth_enabled)
         || cluster.spec.auth.as_ref().is_some_and(|auth| auth.enabled == Some(true));
     let external = in_place::is_external(cluster, request, &query);
     let server = if external {
-        Box::pin(restore_server(&query, at)).await?
+        Box::pin(restore_server(&query, ctx)).await?
     } else {
-        // A store that fails shows in the check.
-        drop(own.flush_log().await);
-        own
+        // Store the latest changes, which the target may need. An error is ignored, because a failing store also
+        // fails the calls below.
+        drop(sidecar.flush_log().await);
+        sidecar
     };
     let selected = selection::select(&server, &query, Purpose::InPlace).await?;
     let stored = &selected.backup;
-    let (moment, uid) = (selection::moment(&query), &stored.cluster_uid);
+    let moment = selection::moment(&query);
+    let uid = &stored.cluster_uid;
     let version = cluster.status.as_ref().and_then(|status| status.current_version.as_deref());
-    let version = version.unwrap_or(&at.cluster.version);
-    let is_open = request.spec.without_passwords
+    let version = version.unwrap_or(&ctx.cluster.version);
+    let accepts_no_passwords = request.spec.without_passwords
         || cluster.spec.auth.as_ref().is_some_and(|auth| auth.enabled == Some(false));
-    let checked =
-        match server.check(&moment, uid, version, request.spec.allow_inexact, is_open).await {
-            Err(SidecarError::Refused { reason, message, .. })
-                if reason == "Inexact" && !external && may_be_logged_soon(cluster, &query, now) =>
-            {
-                return Err(Unchecked::Waiting(format!("waiting for the change log: {message}")));
-            }
-            checked => checked?,
-        };
+    let checked = match server
+        .check(&moment, uid, version, request.spec.allow_inexact, accepts_no_passwords)
+        .await
+    {
+        Err(SidecarError::Refused { reason, message, .. })
+            if reason == "Inexact" && !external && may_be_logged_soon(cluster, &query, now) =>
+        {
+            return Err(CheckError::Waiting(format!("waiting for the change log: {message}")));
+        }
+        checked => checked?,
+    };
+    // The sidecar resolves the target again for its check. If that led to another backup, start over.
     if checked.point.backup != stored.id {
-        return Err(Unchecked::Waiting("checking a backup that was stored meanwhile".into()));
+        return Err(CheckError::Waiting("checking a backup that was stored meanwhile".into()));
     }
+    // etcd's users are part of the data, so a backup without authentication would switch it off.
     if has_passwords && !stored.auth_enabled && !request.spec.without_passwords {
-        return Err(Unchecked::Refused(format!(
-            "the cluster has authentication and backup {} has none, {UNPROTECTED}",
+        return Err(CheckError::Refused(format!(
+            "the cluster has authentication and backup {} has none, {NO_PASSWORDS_ADVICE}",
             stored.id
         )));
     }
     let backup = reference(stored);
-    pins::pin(&server, &backup).await.map_err(Unchecked::Waiting)?;
-    let warnings = differences::warnings(cluster, &selected, false);
+    pins::pin(&server, &backup).await.map_err(CheckError::Waiting)?;
+    let warnings = differences::warnings(cluster, &selected, Intent::Restore);
     let message = differences::with_warnings(checked.message, &warnings);
-    let mut data = SelectedData::new(pinned(&backup), checked.point.revision, message);
+    let backup_for_status = pinned(&backup);
+    let mut data = SelectedData::new(backup_for_status, checked.point.revision, message);
+    // The restored cluster continues above every revision in the backups of its source, so that clients never see one
+    // revision for two changes.
     data.highest_revision = if external {
         data.revision.max(selected.highest_revision)
     } else {
-        own_backups.iter().map(|it| it.revision).fold(data.revision, i64::max)
+        cluster_backups.iter().map(|backup| backup.revision).fold(data.revision, i64::max)
     };
     data.external = external;
     Ok(data)
 }
 
-/// The restore server, which the cluster's reconcile starts.
+/// Returns a client of the restore server. The Cluster's controller starts that server, so this only waits for it.
 async fn restore_server(
     query: &BackupQuery,
-    at: &BackupContext<'_>,
-) -> Result<Arc<SidecarClient>, Unchecked> {
-    if let Some(problem) = volume::missing_volume(query, at).await {
-        return Err(Unchecked::Refused(in_place::own_fields(&problem)));
+    ctx: &BackupContext<'_>,
+) -> Result<Arc<SidecarClient>, CheckError> {
+    if let Some(problem) = volume::missing_volume_problem(query, ctx).await {
+        return Err(CheckError::Refused(in_place::own_fields(&problem)));
     }
-    let access = at.with_restore_access(&query.place).await;
-    access.map_err(|error| Unchecked::Waiting(error.message()))?;
-    server::server_for(query, at).await.map_err(Unchecked::Waiting)
+    // Load the store's credentials into the cache. `client_for` needs them there to tell whether the server is up to
+    // date.
+    let access = ctx.with_restore_access(&query.place).await;
+    access.map_err(|error| CheckError::Waiting(error.message()))?;
+    server::client_for(query, ctx).await.map_err(CheckError::Waiting)
 }
 
-/// A time in the future is usually a local time written as UTC.
-fn refuse_future(request: &EtcdRestore, target: BackupTarget) -> Result<(), Unchecked> {
+/// Refuses a target time that is later than the creation of the request. That is usually a local time written as UTC.
+fn refuse_future(request: &EtcdRestore, target: BackupTarget) -> Result<(), CheckError> {
     match (target, request.creation_timestamp()) {
         (BackupTarget::Time(time), Some(created))
             if time.duration_since(created.0) > CLOCK_SKEW =>
         {
-            Err(Unchecked::Refused(format!(
+            Err(CheckError::Refused(format!(
                 "spec.target.time {time} was in the future when it was set: check its time zone (Z means UTC)"
             )))
         }
@@ -156,7 +182,9 @@ fn refuse_future(request: &EtcdRestore, target: BackupTarget) -> Result<(), Unch
     }
 }
 
+/// Whether the target is so recent a time that the change log may not have stored it yet.
 fn may_be_logged_soon(cluster: &Cluster, query: &BackupQuery, now: Timestamp) -> bool {
     let has_log = cluster.spec.backup.as_ref().is_some_and(|policy| policy.change_log.is_some());
-    has_log && matches!(query.target, BackupTarget::Time(time) if now.duration_since(time) < LATE)
+    has_log
+        && matches!(query.target, BackupTarget::Time(time) if now.duration_since(time) < GRACE_PERIOD)
 }

@@ -1,35 +1,50 @@
-//! The copy of a running etcd (`spec.adopt.mode: Copy`): when that etcd is frozen, and the query for the backup that the
-//! restore server takes of it.
+//! Prepares the copy of a running etcd, the *source*, into a new cluster (`spec.adopt.mode: Copy`).
+//!
+//! The *restore server*, a temporary backup sidecar, takes one backup of the source, and the new cluster restores it.
+//! With `spec.adopt.freeze`, the source is first *frozen*: an etcd alarm makes it refuse writes, so that the copy
+//! misses none. The Cluster's status records the freeze, with the `spec.adopt` that asked for it.
+//!
+//! `spec.copied()` is `spec.adopt` in this mode, and `current.copied` is what this reconcile has learned from the
+//! source.
 
 use api::v1beta1::AdoptPolicy;
-use planner::{BackupRef, Observed};
+use planner::BackupRef;
 
 use crate::observe::copy_source::frozen;
 use crate::observe::state::ClusterState;
 use crate::spec::restore::{BackupQuery, CopiedEtcd, copy};
 
-/// Whether the running etcd has to refuse writes first, or to accept them again. None if it is as the spec says.
-pub(super) fn to_freeze(current: &ClusterState) -> Option<bool> {
-    let Observed { running, .. } = &current.observed;
+/// What must happen to the source before it is copied.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum FreezeChange {
+    Freeze,
+    Unfreeze,
+}
+
+/// Returns the change that brings the source in line with the spec, if one is needed and possible. Once the new cluster
+/// has served clients, the copy is over and there is no change.
+pub(super) fn freeze_change(current: &ClusterState) -> Option<FreezeChange> {
     if current.observed.has_served() {
         return None;
     }
     let wanted = current.cluster.spec.copied().filter(|policy| policy.freeze);
+    // A change of `freezeTimeout` alone must not end the freeze.
     let wanted = wanted.map(AdoptPolicy::without_timeout);
-    match (frozen(&current.cluster), wanted.as_ref()) {
-        (Some(frozen), wanted) if wanted != Some(&frozen.policy) => Some(false),
-        // A person may have ended the freeze.
-        (_, Some(_)) if !is_frozen(current) && matches!(running, Some(Ok(_))) => Some(true),
-        _ => None,
+    if frozen(&current.cluster).is_some_and(|recorded| wanted.as_ref() != Some(&recorded.policy)) {
+        // The spec no longer asks for the freeze that the status has recorded.
+        return Some(FreezeChange::Unfreeze);
     }
+    let can_be_copied = matches!(current.observed.running, Some(Ok(_)));
+    (wanted.is_some() && !is_frozen(current) && can_be_copied).then_some(FreezeChange::Freeze)
 }
 
+/// Whether the status records a freeze and the source confirms it. A person may have cleared the alarm.
 fn is_frozen(current: &ClusterState) -> bool {
-    let copied = current.copied.as_ref().and_then(|copied| copied.as_ref().ok());
-    copied.is_some_and(|copied| copied.is_frozen) && frozen(&current.cluster).is_some()
+    let refuses_writes = matches!(&current.copied, Some(Ok(source)) if source.is_frozen);
+    refuses_writes && frozen(&current.cluster).is_some()
 }
 
-/// The query for the copy. The error says why none is taken yet.
+/// Returns the query that makes the restore server take a backup of the source. The error says why that must wait.
 pub(super) fn query(current: &ClusterState) -> Result<BackupQuery, String> {
     let policy = current.cluster.spec.copied().ok_or("spec.adopt was removed")?;
     let copied = match &current.copied {
@@ -40,15 +55,19 @@ pub(super) fn query(current: &ClusterState) -> Result<BackupQuery, String> {
     if policy.freeze && !is_frozen(current) {
         return Err("the running etcd is not frozen yet".into());
     }
-    let since = frozen(&current.cluster).map(|frozen| frozen.since.0.to_string());
-    let (endpoints, tls) = (policy.endpoints.clone(), copied.tls.clone());
-    Ok(copy(&current.cluster, CopiedEtcd { endpoints, tls, frozen_since: since }))
+    let source = CopiedEtcd {
+        endpoints: policy.endpoints.clone(),
+        tls: copied.tls.clone(),
+        // Clients may have written between two freezes, so each freeze gets another query and another backup.
+        frozen_since: frozen(&current.cluster).map(|recorded| recorded.since.0.to_string()),
+    };
+    Ok(copy(&current.cluster, source))
 }
 
-/// What the status says of the copy.
+/// Describes the copied data for the status. Returns `None` if the spec asks for no copy.
 pub(super) fn message(current: &ClusterState, backup: &BackupRef) -> Option<String> {
     let policy = current.cluster.spec.copied()?;
-    let (revision, finished) = (backup.revision, backup.finished);
+    let BackupRef { revision, finished, .. } = backup;
     let endpoints = policy.endpoints.join(", ");
     Some(format!(
         "everything up to revision {revision} of the etcd at {endpoints}, finished at {finished}"

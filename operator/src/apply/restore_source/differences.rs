@@ -1,4 +1,7 @@
-//! How a restored cluster differs from the one that was backed up. Pure.
+//! Compares a Cluster's spec with the backup that it is about to restore, and words the warnings. Makes no calls.
+//!
+//! Each [`Finding`] is one difference or requirement, such as TLS that the old cluster had and the spec lacks, or a
+//! Secret that the data needs.
 
 use api::cluster::Cluster;
 use api::internal::rebuild::{BackupFacts, Finding, compare};
@@ -10,30 +13,43 @@ use kube::ResourceExt;
 use crate::k8s::watches::Caches;
 use crate::observe::earlier_cluster::EarlierCluster;
 
-/// Compares the spec with the backup that `ifNoBackup` would restore.
-pub(super) fn of_survey(cluster: &Cluster, survey: &Survey) -> Vec<Finding> {
+/// What the user expects of the restored cluster.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Intent {
+    /// The same cluster comes back after a loss (`spec.restore.ifNoBackup`).
+    Rebuild,
+    /// Only the data comes back. Other settings may differ on purpose.
+    Restore,
+}
+
+/// Returns all findings for the backup that a rebuild would restore, or none if no backup is selected. The survey is
+/// the sidecar's report on the stores. It also says whether that backup is encrypted, and which Secrets are saved in
+/// it as attached files.
+pub(super) fn findings_for_survey(cluster: &Cluster, survey: &Survey) -> Vec<Finding> {
     let Selection::Found(selected) = &survey.selection else { return Vec::new() };
     let is_saved = |secret: &SavedSecret| {
         secret.attachments().iter().any(|file| survey.attachments.contains(file))
     };
     let secrets = SavedSecret::ALL.into_iter().filter(is_saved).collect();
-    let backup = BackupFacts { is_encrypted: survey.is_encrypted, secrets, ..facts(selected) };
+    let backup =
+        BackupFacts { is_encrypted: survey.is_encrypted, secrets, ..backup_facts(selected) };
     compare(&cluster.name_any(), &cluster.spec, &backup)
 }
 
-/// The differences that do not stop a restore. Only a rebuild is meant to bring back the same cluster, so other restores
-/// warn of fewer.
-pub(super) fn warnings(cluster: &Cluster, selected: &Selected, is_rebuild: bool) -> Vec<String> {
+/// Returns the differences that the user should know of, although the restore goes ahead.
+pub(super) fn warnings(cluster: &Cluster, selected: &Selected, intent: Intent) -> Vec<String> {
     let is_warning = |finding: &&Finding| match finding {
+        // Data that was served only over TLS would be served without it.
         Finding::WithoutTls | Finding::AllowsPlainClients => true,
+        // These matter only if the cluster should be the same as before.
         Finding::TlsUnknown
         | Finding::TooSmall { .. }
         | Finding::OtherVersion { .. }
         | Finding::NoUsers
-        | Finding::NoClientPassword => is_rebuild,
+        | Finding::NoClientPassword => intent == Intent::Rebuild,
         _ => false,
     };
-    let findings = compare(&cluster.name_any(), &cluster.spec, &facts(selected));
+    let findings = compare(&cluster.name_any(), &cluster.spec, &backup_facts(selected));
     findings.iter().filter(is_warning).map(ToString::to_string).collect()
 }
 
@@ -42,13 +58,16 @@ pub(super) fn with_warnings(message: String, warnings: &[String]) -> String {
     warnings.iter().fold(message, |message, warning| message + "; warning: " + warning)
 }
 
-fn facts(selected: &Selected) -> BackupFacts {
+/// Returns what a selection says about the old cluster: how its clients connected, and the backup's entry in the
+/// list.
+fn backup_facts(selected: &Selected) -> BackupFacts {
     BackupFacts { clients: selected.clients, ..BackupFacts::default() }
         .with_listed(&selected.backup)
 }
 
-/// Warns of the source's kept volumes. Members accept writes until they stop, which is after their final backup.
-pub(super) fn unused_volumes(
+/// Returns a warning if the cluster that was backed up has left PVCs or pods under this name. They may hold writes
+/// that the backup lacks, because members accept writes between their final backup and their stop.
+pub(super) fn kept_volumes_warning(
     cluster: &Cluster,
     selected: &Selected,
     caches: &Caches,

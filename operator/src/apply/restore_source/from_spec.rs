@@ -1,103 +1,148 @@
-//! Selects the data that the spec names.
+//! Selects the backup that a Cluster's spec names, and *pins* it, which keeps retention from deleting it.
+//!
+//! The *restore server* is a temporary backup sidecar that reads backups for one restore. It is asked in one of three
+//! ways:
+//!
+//! - Normally it selects what `spec.restore` names, or the backup that it took of a running etcd for `spec.adopt`.
+//! - In a *rebuild* (`spec.restore.ifNoBackup` is set), it reports all that the stores hold under the cluster's name,
+//!   and [`start`] decides whether to restore, to wait or to start empty.
+//! - In a *repeat*, the cluster has lost everything before its first backup. It gets the same data as in its
+//!   *origin*, the restore that created it.
 
+use api::cluster::Cluster;
 use api::selection::Purpose;
 use api::v1beta1::{LastRestoreStatus, PinnedBackup};
 use planner::{BackupRef, RestoreSource};
 
 use crate::apply::restore_server::RestoreServer;
+use crate::apply::restore_source::differences::Intent;
 use crate::apply::restore_source::no_data::NoData;
-use crate::apply::restore_source::selection::Unselected;
-use crate::apply::restore_source::server::server_for;
-use crate::apply::restore_source::spec_query::{query, with_what_is_left};
-use crate::apply::restore_source::volume::missing_volume;
+use crate::apply::restore_source::selection::{DataToRestore, SelectionError};
+use crate::apply::restore_source::server::client_for;
+use crate::apply::restore_source::spec_query::{query, without_missing_parts};
+use crate::apply::restore_source::volume::missing_volume_problem;
 use crate::apply::restore_source::{copy, differences, repeat, selection, start};
 use crate::apply::sidecar::BackupContext;
 use crate::clock;
 use crate::error::SidecarError;
 use crate::observe::backups::reference;
 use crate::observe::history::History;
+use crate::observe::start::StartCheck;
 use crate::observe::state::{ClusterState, SelectedBackup};
+use crate::sidecar::client::SidecarClient;
 use crate::sidecar::pins;
+use crate::spec::restore::BackupQuery;
 use crate::spec::{if_no_backup, restore};
 
-/// What the spec names, or else the data of `origin` in the same place.
+/// Returns the backup for the planner and its details for the status, or why there is no backup. `origin` is set only
+/// in a repeat.
 pub(super) async fn from_spec(
     current: &ClusterState,
     origin: Option<&LastRestoreStatus>,
-    at: &BackupContext<'_>,
+    ctx: &BackupContext<'_>,
     history: &mut History,
 ) -> (RestoreSource, Option<SelectedBackup>) {
-    match (Box::pin(select(current, origin, at, history)).await, origin) {
+    match (Box::pin(select_and_pin(current, origin, ctx, history)).await, origin) {
         (Ok((backup, selected)), _) => (RestoreSource::Found { backup }, Some(selected)),
-        (Err(NoData::Yet(why)), _) => (RestoreSource::Unresolved(why), None),
-        (Err(NoData::Missing(why)), None) => (RestoreSource::Missing(why), None),
-        (Err(NoData::Missing(why)), Some(origin)) => {
+        (Err(NoData::Waiting(why)), _) => (RestoreSource::Unresolved(why), None),
+        (Err(NoData::NeedsUser(why)), None) => (RestoreSource::Missing(why), None),
+        (Err(NoData::NeedsUser(why)), Some(origin)) => {
             (RestoreSource::Missing(origin_problem(origin, &why)), None)
         }
     }
 }
 
-/// Selects a backup, which from now on is not pruned.
-async fn select(
+/// Selects the backup and pins it. `history` remembers the pin for later reconciles.
+async fn select_and_pin(
     current: &ClusterState,
     origin: Option<&LastRestoreStatus>,
-    at: &BackupContext<'_>,
+    ctx: &BackupContext<'_>,
     history: &mut History,
 ) -> Result<(BackupRef, SelectedBackup), NoData> {
-    let query = query(current, at).map_err(NoData::Missing)?;
-    let query = Box::pin(with_what_is_left(query, current, at)).await;
-    let query = query.map_err(|error| NoData::Yet(error.message()))?;
-    let is_from_git = if_no_backup::policy(&current.cluster).is_some();
-    if let Some(mut problem) = missing_volume(&query, at).await {
-        if is_from_git {
+    let query = query(current, ctx).map_err(NoData::NeedsUser)?;
+    // A rebuild must list the stores even if the backup volume or the encryption key is missing.
+    let query = Box::pin(without_missing_parts(query, current, ctx)).await;
+    let query = query.map_err(|error| NoData::Waiting(error.message()))?;
+    let is_rebuild = if_no_backup::policy(&current.cluster).is_some();
+    if let Some(mut problem) = missing_volume_problem(&query, ctx).await {
+        if is_rebuild {
             problem.push_str(
                 "; bring it back, or remove spec.restore until the cluster has started empty",
             );
         }
-        return Err(NoData::Missing(problem));
+        return Err(NoData::NeedsUser(problem));
     }
-    let server = server_for(&query, at).await.map_err(NoData::Yet)?;
-    let no_data = |unselected| match unselected {
-        Unselected::Refused(why) => NoData::Missing(why),
-        Unselected::Failed(SidecarError::Refused { message, .. }) => NoData::Yet(message),
-        Unselected::Failed(error) => {
-            NoData::Yet(RestoreServer { backups: at }.problem(&error.to_string()))
+    let server = client_for(&query, ctx).await.map_err(NoData::Waiting)?;
+    let DataToRestore { selected, last_revision, message } = match origin {
+        Some(origin) => {
+            let repeated = Box::pin(repeat::select(&server, &query, origin)).await;
+            repeated.map_err(|error| no_data(error, ctx))?
         }
-    };
-    let (selected, revision, message) = if let Some(origin) = origin {
-        let repeated = Box::pin(repeat::select(&server, &query, origin)).await;
-        let (selected, revision, message) = repeated.map_err(no_data)?;
-        (selected, Some(revision), message)
-    } else {
-        let selected = if is_from_git {
-            let survey = start::survey(&server, &query).await.map_err(no_data)?;
-            Box::pin(start::select(&current.cluster, &query, &survey, at, &mut history.start))
-                .await?
-        } else {
-            selection::select(&server, &query, Purpose::NewCluster).await.map_err(no_data)?
-        };
-        let revision = selection::last_revision(&query, &selected);
-        let message = if is_from_git {
-            selection::message_with_source(&query, &selected)
-        } else {
-            selection::message(&query, &selected)
-        };
-        let mut warnings = differences::warnings(&current.cluster, &selected, is_from_git);
-        if revision.is_none() {
-            warnings.extend(differences::unused_volumes(&current.cluster, &selected, at.caches));
+        None => {
+            select_first_data(&current.cluster, &server, &query, ctx, &mut history.start).await?
         }
-        let message = differences::with_warnings(message, &warnings);
-        history.start.warnings = warnings;
-        (selected, revision, message)
     };
     let backup = reference(&selected.backup);
-    pins::pin(&server, &backup).await.map_err(NoData::Yet)?;
+    pins::pin(&server, &backup).await.map_err(NoData::Waiting)?;
     history.pinned_backup.pinned(&backup.id, selected.previous, clock::now());
-    let message = copy::message(current, &backup).unwrap_or(message);
-    let asked = restore::asked(&current.cluster, &at.memory.defaults);
-    Ok((backup, SelectedBackup { message, highest: selected.highest_revision, asked, revision }))
+    let details = SelectedBackup {
+        // For the copy of a running etcd, the message names that etcd instead of the backup.
+        message: copy::message(current, &backup).unwrap_or(message),
+        // The restored cluster continues above this revision, so that clients never see one twice.
+        highest: selected.highest_revision,
+        // A hash of the request, by which later reconciles notice a changed spec.
+        asked: restore::asked(&current.cluster, &ctx.memory.defaults),
+        revision: last_revision,
+    };
+    Ok((backup, details))
 }
 
+/// Selects the data of a new cluster. `check` receives the warnings, and what a rebuild must write to the status.
+async fn select_first_data(
+    cluster: &Cluster,
+    server: &SidecarClient,
+    query: &BackupQuery,
+    ctx: &BackupContext<'_>,
+    check: &mut StartCheck,
+) -> Result<DataToRestore, NoData> {
+    let (selected, message, mut warnings);
+    if if_no_backup::policy(cluster).is_some() {
+        let survey = start::survey(server, query).await.map_err(|error| no_data(error, ctx))?;
+        selected = Box::pin(start::select(cluster, query, &survey, ctx, check)).await?;
+        message = selection::message_with_source(query, &selected);
+        warnings = differences::warnings(cluster, &selected, Intent::Rebuild);
+    } else {
+        let answer = selection::select(server, query, Purpose::NewCluster).await;
+        selected = answer.map_err(|error| no_data(error, ctx))?;
+        message = selection::message(query, &selected);
+        warnings = differences::warnings(cluster, &selected, Intent::Restore);
+    }
+    let last_revision = selection::last_revision(query, &selected);
+    // Later writes on the old cluster's volumes matter only if the user wants the latest data.
+    let wants_latest = last_revision.is_none();
+    if wants_latest {
+        warnings.extend(differences::kept_volumes_warning(cluster, &selected, ctx.caches));
+    }
+    let message = differences::with_warnings(message, &warnings);
+    check.warnings = warnings;
+    Ok(DataToRestore { selected, last_revision, message })
+}
+
+/// Decides whether a failed selection needs the user, or may succeed later.
+fn no_data(error: SelectionError, ctx: &BackupContext<'_>) -> NoData {
+    match error {
+        // The store does not have the requested data in a usable form.
+        SelectionError::Refused(why) => NoData::NeedsUser(why),
+        // The server has answered with an HTTP error, for example because the store is unreachable.
+        SelectionError::Failed(SidecarError::Refused { message, .. }) => NoData::Waiting(message),
+        // There was no usable answer. `problem` looks for the cause in the server's pod.
+        SelectionError::Failed(error) => {
+            NoData::Waiting(RestoreServer { backups: ctx }.problem(&error.to_string()))
+        }
+    }
+}
+
+/// Returns the message for a repeat whose data is no longer available.
 fn origin_problem(origin: &LastRestoreStatus, why: &str) -> String {
     let PinnedBackup { id, location, .. } = &origin.backup;
     format!(

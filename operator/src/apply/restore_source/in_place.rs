@@ -1,5 +1,9 @@
-//! The source of a restore in place. The data is checked before the cluster is touched. It is needed once more if the
-//! restored cluster loses everything before it has a backup of its own.
+//! Finds the data of a restore *in place*, which replaces the data of a running cluster. An `EtcdRestore` *requests*
+//! it.
+//!
+//! The data is selected and checked before the cluster is touched, and then recorded in the Cluster's
+//! `status.inPlaceRestores`. It is *external* if it is from another cluster or location. A temporary backup sidecar,
+//! the *restore server*, then reads it in place of the cluster's own sidecar.
 
 use api::cluster::Cluster;
 use api::v1beta1::{Backup, EtcdRestore, InPlaceRestoreStatus};
@@ -14,61 +18,82 @@ use crate::record::restore::backup;
 use crate::spec::in_place;
 use crate::spec::restore::BackupQuery;
 
-/// The Backup of this name in the cluster's namespace, unless it is malformed.
-pub(super) fn cached_backup(at: &BackupContext<'_>, name: &str) -> Option<Backup> {
-    at.caches.backups.get(&ObjectRef::new(name).within(&at.cluster.name.namespace))?.0.clone().ok()
+/// Returns the `Backup` object of this name in the cluster's namespace, or `None` if it is missing or malformed.
+pub(super) fn cached_backup(ctx: &BackupContext<'_>, name: &str) -> Option<Backup> {
+    let cached =
+        ctx.caches.backups.get(&ObjectRef::new(name).within(&ctx.cluster.name.namespace))?;
+    // The cache wraps the result of parsing each object.
+    cached.0.clone().ok()
 }
 
-/// Where the data of a request is.
+/// Returns the store and the backup that a request names. The error says what is wrong with the request.
 pub fn query(
     cluster: &Cluster,
     request: &EtcdRestore,
-    at: &BackupContext<'_>,
+    ctx: &BackupContext<'_>,
 ) -> Result<BackupQuery, String> {
-    let found = request.spec.backup.as_ref().and_then(|name| cached_backup(at, name));
-    let backup = |_: &str| found.as_ref();
-    in_place::query(cluster, request, &at.memory.defaults, backup)
+    let backup_object = request.spec.backup.as_ref().and_then(|name| cached_backup(ctx, name));
+    // `in_place::query` looks up only the `Backup` object that the request names.
+    let find_backup = |_name: &str| backup_object.as_ref();
+    in_place::query(cluster, request, &ctx.memory.defaults, find_backup)
 }
 
-/// What the restore server must serve for an `EtcdRestore`, if anything.
-pub(super) fn served(
+/// Returns the query of the cluster's request if the restore server must run for it now.
+pub(super) fn query_for_restore_server(
     current: &ClusterState,
     kind: RestoreKind<'_>,
-    at: &BackupContext<'_>,
+    ctx: &BackupContext<'_>,
 ) -> Option<BackupQuery> {
-    let (cluster, request) = (&current.cluster, current.restore_request.as_deref()?);
+    let cluster = &current.cluster;
+    let request = current.restore_request.as_deref()?;
     let is_needed = match in_place::row(cluster, request) {
+        // The restore is not in the status yet. An accepted, unfinished request needs the server for its check.
         None => is_open(request, cluster),
-        Some(row) => row.finished.is_none() || kind.server() == Server::ForRequest,
+        // The restore is running, or it has finished and its external data is needed again for [`repeat`].
+        Some(recorded) => recorded.finished.is_none() || kind.server() == Server::ForRequest,
     };
-    let query = is_needed.then(|| query(cluster, request, at).ok())??;
+    if !is_needed {
+        return None;
+    }
+    let query = query(cluster, request, ctx).ok()?;
     in_place::is_external(cluster, request, &query).then_some(query)
 }
 
-/// The data that was checked before the restore began.
-pub(super) fn selected(row: &InPlaceRestoreStatus) -> SelectedBackup {
-    let data = &row.selected;
-    let (message, highest) = (data.message.clone(), data.highest_revision);
-    SelectedBackup { message, highest, asked: None, revision: Some(data.revision) }
+/// Returns the details of the data that was selected before the restore began.
+pub(super) fn recorded_selection(recorded: &InPlaceRestoreStatus) -> SelectedBackup {
+    let data = &recorded.selected;
+    SelectedBackup {
+        message: data.message.clone(),
+        highest: data.highest_revision,
+        // This hash detects changes of `spec.restore`, which a restore in place does not use.
+        asked: None,
+        revision: Some(data.revision),
+    }
 }
 
-/// The same data once more.
-pub(super) fn again(
+/// Returns the data of a finished restore again, for a cluster that has lost everything before its next backup.
+/// External data can be read only while the request exists, because the restore server is configured from it.
+pub(super) fn repeat(
     current: &ClusterState,
-    row: &InPlaceRestoreStatus,
+    recorded: &InPlaceRestoreStatus,
 ) -> (RestoreSource, Option<SelectedBackup>) {
-    if row.selected.external && current.restore_request.is_none() {
+    if recorded.selected.external && current.restore_request.is_none() {
         let why = format!(
             "its data came from {}, which cannot be read since EtcdRestore {} was deleted",
-            row.selected.backup.location, row.name
+            recorded.selected.backup.location, recorded.name
         );
         return (RestoreSource::Missing(why), None);
     }
-    (RestoreSource::Found { backup: backup(&row.selected.backup) }, Some(selected(row)))
+    (
+        RestoreSource::Found { backup: backup(&recorded.selected.backup) },
+        Some(recorded_selection(recorded)),
+    )
 }
 
-/// For a recovery that finds no backup: why those from before a restore in place do not count.
-pub(super) fn undone(current: &ClusterState) -> RestoreSource {
+/// Explains why a cluster that has lost all members does not use the backups from before its last restore in place.
+/// The planner shows this message only if it finds no later backup. Returns [`RestoreSource::None`] if there is
+/// nothing to explain.
+pub(super) fn explain_excluded_backups(current: &ClusterState) -> RestoreSource {
     match in_place::last_succeeded(&current.cluster) {
         Some(last) if is_all_lost(&current.observed) => RestoreSource::Missing(format!(
             "backups from before EtcdRestore {} are not used, because they have the changes that it undid",

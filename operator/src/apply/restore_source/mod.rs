@@ -1,13 +1,19 @@
-//! Finds the data of each [`RestoreKind`] that does not simply use the cluster's newest backup, and runs the restore
-//! server for it.
+//! Finds the data for each restore that does not simply use the cluster's newest backup.
+//!
+//! - A new cluster gets the data that `spec.restore` names, or a *copy* of a running etcd (`spec.adopt.mode: Copy`).
+//! - A restore *in place* gives a running cluster the data that an `EtcdRestore` names.
+//! - A *repeat* restores such data again, if the cluster loses everything before its first backup since that restore.
+//!
+//! The operator opens no store. It reads another cluster's backups through the *restore server*, a temporary backup
+//! sidecar:
 //!
 //! ```text
 //! spec.restore ──> query ──> restore server ──> its selection ──> RestoreSource
 //!                                └── the first member's restore-init downloads the backup from it
 //! ```
 //!
-//! The operator opens no store. The restore server runs in the new cluster's namespace, with the volume or the
-//! credentials that the spec names there, and serves only this cluster. It is deleted once the cluster serves.
+//! The planner then *records* the backup in `status.restore`, and later reconciles keep to that backup. It is
+//! *pinned* meanwhile, which keeps retention from deleting it.
 
 pub mod check;
 mod copy;
@@ -27,8 +33,9 @@ mod volume;
 
 use planner::RestoreSource;
 
+use crate::apply::restore_source::copy::FreezeChange;
 use crate::apply::restore_source::from_spec::from_spec;
-use crate::apply::restore_source::recorded::{asks_for_another, has_lost_copy, keep_recorded};
+use crate::apply::restore_source::recorded::{has_lost_copy, renew_pin, spec_asks_for_other_data};
 use crate::apply::sidecar::BackupContext;
 use crate::observe::history::History;
 use crate::observe::restore_kind::{Origin, RestoreKind};
@@ -36,54 +43,68 @@ use crate::observe::start::StartCheck;
 use crate::observe::state::{ClusterState, SelectedBackup};
 use crate::spec::if_no_backup;
 
-/// The backup to restore, and how it was selected. Once a backup is recorded, this only keeps it from being pruned, unless
-/// the spec asks for another one.
+/// Returns what the planner must know about the data to restore, and the details of a selected backup for the status.
+///
+/// [`RestoreSource::None`] means that there is nothing new to tell: the planner needs no backup, has one already, or
+/// chooses among the cluster's own. `history` is what the operator remembers of this cluster between reconciles.
 pub async fn find(
     current: &ClusterState,
-    backups: &BackupContext<'_>,
+    ctx: &BackupContext<'_>,
     history: &mut History,
 ) -> (RestoreSource, Option<SelectedBackup>) {
+    // Forget the last result of `spec.restore.ifNoBackup`. A selection below sets it again.
     history.start = StartCheck::default();
     let is_recorded = current.observed.record.restore.is_some();
     match RestoreKind::of(current) {
         RestoreKind::Requested | RestoreKind::Copy => {
-            Box::pin(for_new_cluster(current, backups, history)).await
+            Box::pin(for_new_cluster(current, ctx, history)).await
         }
+        // The origin is the restore that is repeated. `Requested` stands for `spec.restore`.
         RestoreKind::Repeat(Origin::Requested(_)) if is_recorded => {
-            (keep_recorded(current, backups, &mut history.pinned_backup).await, None)
+            (renew_pin(current, ctx, &mut history.pinned_backup).await, None)
         }
         RestoreKind::Repeat(Origin::Requested(origin)) => {
-            Box::pin(from_spec(current, Some(origin), backups, history)).await
+            Box::pin(from_spec(current, Some(origin), ctx, history)).await
         }
-        RestoreKind::InPlace(row) => (RestoreSource::None, Some(in_place::selected(row))),
-        RestoreKind::Repeat(Origin::InPlace(row)) if !is_recorded => in_place::again(current, row),
+        // The backup was selected and recorded when the `EtcdRestore` began.
+        RestoreKind::InPlace(restore) => {
+            (RestoreSource::None, Some(in_place::recorded_selection(restore)))
+        }
+        RestoreKind::Repeat(Origin::InPlace(restore)) if !is_recorded => {
+            in_place::repeat(current, restore)
+        }
+        // A recorded repeat keeps its backup. A cancelled restore in place (`GivenUp`), a return from hibernation
+        // (`Waking`) and a recovery from a lost quorum use one of the cluster's own backups.
         RestoreKind::Repeat(Origin::InPlace(_))
         | RestoreKind::GivenUp(_)
         | RestoreKind::Waking
-        | RestoreKind::Recovery => (in_place::undone(current), None),
+        | RestoreKind::Recovery => (in_place::explain_excluded_backups(current), None),
     }
 }
 
+/// Does the work of [`find`] for a cluster that gets its first data, from `spec.restore` or from a running etcd.
 async fn for_new_cluster(
     current: &ClusterState,
-    backups: &BackupContext<'_>,
+    ctx: &BackupContext<'_>,
     history: &mut History,
 ) -> (RestoreSource, Option<SelectedBackup>) {
-    let asks_for_another = !current.observed.has_served()
-        && (asks_for_another(&current.cluster, &backups.memory.defaults)
-            || copy::to_freeze(current) == Some(true)
-            || has_lost_copy(current, backups).await);
-    if current.observed.record.restore.is_some() && !asks_for_another {
-        return (keep_recorded(current, backups, &mut history.pinned_backup).await, None);
+    // The recorded backup can be replaced only until clients reach the cluster. An etcd that still has to be frozen
+    // (made to refuse writes) may have changed since it was copied.
+    let must_select_again = !current.observed.has_served()
+        && (spec_asks_for_other_data(&current.cluster, &ctx.memory.defaults)
+            || copy::freeze_change(current) == Some(FreezeChange::Freeze)
+            || has_lost_copy(current, ctx).await);
+    if current.observed.record.restore.is_some() && !must_select_again {
+        return (renew_pin(current, ctx, &mut history.pinned_backup).await, None);
     }
-    if let Some(is_frozen) = copy::to_freeze(current) {
-        return (RestoreSource::ToFreeze(is_frozen), None);
+    if let Some(change) = copy::freeze_change(current) {
+        // `ToFreeze(false)` asks the planner to unfreeze.
+        return (RestoreSource::ToFreeze(change == FreezeChange::Freeze), None);
     }
     let spec = &current.cluster.spec;
-    if spec.restore.is_none() && spec.copied().is_none()
-        || if_no_backup::starts_empty(&current.cluster)
-    {
+    let names_data = spec.restore.is_some() || spec.copied().is_some();
+    if !names_data || if_no_backup::starts_empty(&current.cluster) {
         return (RestoreSource::None, None);
     }
-    from_spec(current, None, backups, history).await
+    from_spec(current, None, ctx, history).await
 }

@@ -1,10 +1,15 @@
-//! The backup that the status has recorded.
+//! Looks after the backup that `status.restore` has recorded, until the first member has restored it.
+//!
+//! The backup stays *pinned*: a pin keeps retention from deleting it for a day, and a member may wait longer for a
+//! node. It must be selected again if the spec has changed, or if it was a temporary copy that is gone.
+//!
+//! The *restore server* is a temporary backup sidecar that reads backups for one restore.
 
 use api::cluster::Cluster;
 use api::v1beta1::RestoreCause;
 use planner::{BackupRef, RestoreSource};
 
-use crate::apply::restore_source::server::{client, server_for};
+use crate::apply::restore_source::server::{client, client_for};
 use crate::apply::restore_source::spec_query::query;
 use crate::apply::sidecar::BackupContext;
 use crate::clock;
@@ -17,61 +22,73 @@ use crate::spec::restore;
 /// The name that `--log` filters use for this code.
 const LOG_TARGET: &str = "etcd_operator::apply::restore_source";
 
-/// Whether the spec asks for something else than what is recorded. A backup can be exchanged until clients reach the
-/// cluster. A removed `spec.restore` asks for nothing.
-pub(super) fn asks_for_another(cluster: &Cluster, defaults: &BackupDefaults) -> bool {
+/// Whether the user has changed which data a new cluster should get, since its backup was recorded. Removing
+/// `spec.restore` is no such change.
+pub(super) fn spec_asks_for_other_data(cluster: &Cluster, defaults: &BackupDefaults) -> bool {
     let recorded = cluster.status.as_ref().and_then(|status| status.restore.as_ref());
+    // `Manual` is the restore of a new cluster. A recovery does not follow changes of the spec.
     let recorded = recorded.filter(|restore| restore.cause == RestoreCause::Manual);
-    let Some(recorded) = recorded.and_then(|restore| restore.asked.as_ref()) else { return false };
-    // Earlier releases have left the version out of the hash.
+    // `asked` is a hash of the settings that select the data.
+    let Some(recorded_hash) = recorded.and_then(|restore| restore.asked.as_ref()) else {
+        return false;
+    };
+    let hash_differs =
+        |cluster| restore::asked(cluster, defaults).is_some_and(|hash| hash != *recorded_hash);
+    // Earlier releases left `spec.version` out of the hash, so a hash without it matches too.
     let mut without_version = cluster.clone();
     without_version.spec.version = None;
-    let differs = |it| restore::asked(it, defaults).is_some_and(|asked| asked != *recorded);
-    differs(cluster) && differs(&without_version)
+    hash_differs(cluster) && hash_differs(&without_version)
 }
 
-/// Whether the copy of a running etcd that is recorded is gone with the pod that had it.
-pub(super) async fn has_lost_copy(current: &ClusterState, at: &BackupContext<'_>) -> bool {
-    let restore = current.observed.record.restore.as_ref().map(|restore| &restore.stage);
-    let Some(planner::RestoreStage::Restoring { backup, .. }) = restore else { return false };
-    let Ok(query) = query(current, at) else { return false };
+/// Whether the recorded backup is a copy of a running etcd (`spec.adopt.mode: Copy`) that no longer exists. Returns
+/// false if that cannot be determined.
+///
+/// Such a backup exists only in the restore server's pod. If the pod is replaced, the new one takes another backup.
+pub(super) async fn has_lost_copy(current: &ClusterState, ctx: &BackupContext<'_>) -> bool {
+    let stage = current.observed.record.restore.as_ref().map(|restore| &restore.stage);
+    let Some(planner::RestoreStage::Restoring { backup, .. }) = stage else { return false };
+    let Ok(query) = query(current, ctx) else { return false };
     if query.copied.is_none() {
         return false;
     }
-    let Ok(server) = server_for(&query, at).await else { return false };
+    let Ok(server) = client_for(&query, ctx).await else { return false };
     let Ok(all) = server.all_backups().await else { return false };
-    !all.backups.is_empty() && all.backups.iter().all(|it| it.id != backup.id)
+    // While the list is empty, there is no other backup to select.
+    !all.backups.is_empty() && all.backups.iter().all(|listed| listed.id != backup.id)
 }
 
-/// Pins the recorded backup again and again until it is read.
-pub(super) async fn keep_recorded(
+/// Pins the recorded backup again if that is due. `pin_state` remembers when the next attempt is due.
+///
+/// Both results tell the planner to keep the recorded backup. [`RestoreSource::Before`] adds the ID of the previous
+/// backup, which the status suggests if the recorded one cannot be restored.
+pub(super) async fn renew_pin(
     current: &ClusterState,
-    at: &BackupContext<'_>,
-    pinned: &mut BackupPin,
+    ctx: &BackupContext<'_>,
+    pin_state: &mut BackupPin,
 ) -> RestoreSource {
     let stage = current.observed.record.restore.as_ref().map(|restore| &restore.stage);
     let Some(planner::RestoreStage::Restoring { backup, .. }) = stage else {
         return RestoreSource::None;
     };
     let now = clock::now();
-    if pinned.is_due(&backup.id, now) {
-        match pin_recorded(backup, at).await {
-            Ok(before) => pinned.pinned(&backup.id, before, now),
+    if pin_state.is_due(&backup.id, now) {
+        match pin_recorded(backup, ctx).await {
+            Ok(previous_id) => pin_state.pinned(&backup.id, previous_id, now),
             Err(why) => {
                 tracing::debug!(target: LOG_TARGET, namespace = current.name.namespace, name = current.name.name, why);
-                pinned.failed(&backup.id, now);
+                pin_state.failed(&backup.id, now);
             }
         }
     }
-    pinned.before(&backup.id).map_or(RestoreSource::None, RestoreSource::Before)
+    pin_state.before(&backup.id).map_or(RestoreSource::None, RestoreSource::Before)
 }
 
-/// Pins the backup and returns the ID of the one before it.
+/// Pins the backup on the restore server. Returns the ID of the previous usable backup of the same cluster, if any.
 async fn pin_recorded(
     backup: &BackupRef,
-    at: &BackupContext<'_>,
+    ctx: &BackupContext<'_>,
 ) -> Result<Option<String>, String> {
-    let server = client(at).await?;
+    let server = client(ctx).await?;
     pins::pin(&server, backup).await?;
     let all = server.all_backups().await.map_err(|error| error.to_string())?;
     Ok(pins::before(backup, &all.backups))

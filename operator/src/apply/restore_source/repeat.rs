@@ -1,41 +1,54 @@
-//! Finds the data that a cluster was created from, even if its source has newer backups: the cluster never had those.
+//! Selects the data that a cluster was created from, after it has lost everything before its own first backup.
+//!
+//! The cluster that was backed up may have newer backups by now. They are not used, because this cluster never had
+//! that data. The data is a backup and, optionally, part of the *change log*: the stored stream of etcd's writes
+//! after it.
 
-use api::selection::{Purpose, Selected};
+use api::selection::Purpose;
 use api::v1beta1::LastRestoreStatus;
 
-use crate::apply::restore_source::selection::{self, Unselected};
+use crate::apply::restore_source::selection::{self, DataToRestore, SelectionError};
 use crate::sidecar::client::SidecarClient;
 use crate::spec::origin::uid_in;
 use crate::spec::restore::{BackupQuery, BackupTarget};
 
-/// The data, its last revision, and the same in words. What the change log had of it may be deleted by now; then the
-/// backup alone comes back.
+/// Asks `server` for the same data that `origin`, the first restore, has loaded. `query` names the store.
+///
+/// If the change log no longer reaches the same revision, only the backup is selected, and the message says what is
+/// missing.
 pub(super) async fn select(
     server: &SidecarClient,
     query: &BackupQuery,
     origin: &LastRestoreStatus,
-) -> Result<(Selected, i64, String), Unselected> {
-    let (pinned, last) = (&origin.backup, origin.backup.revision);
-    let up_to = origin.up_to.unwrap_or(last);
-    let query = BackupQuery { uid: uid_in(&pinned.location), ..query.clone() };
-    if up_to > last {
+) -> Result<DataToRestore, SelectionError> {
+    let original = &origin.backup;
+    // The last revision that was restored. With a target, it may be before or after that of the backup.
+    let up_to = origin.up_to.unwrap_or(original.revision);
+    let needs_change_log = up_to > original.revision;
+    // Several clusters may have had the name. The backup's path contains the UID of the right one.
+    let query = BackupQuery { uid: uid_in(&original.location), ..query.clone() };
+    if needs_change_log {
         let query =
             BackupQuery { id: None, target: BackupTarget::Revision(up_to), ..query.clone() };
         match selection::select(server, &query, Purpose::NewCluster).await {
             Ok(selected) if selection::last_revision(&query, &selected) == Some(up_to) => {
                 let message = selection::message(&query, &selected);
-                return Ok((selected, up_to, message));
+                return Ok(DataToRestore { selected, last_revision: Some(up_to), message });
             }
-            Ok(_) | Err(Unselected::Refused(_)) => {}
-            Err(failure @ Unselected::Failed(_)) => return Err(failure),
+            // The store no longer has that revision, so fall back to the backup alone.
+            Ok(_) | Err(SelectionError::Refused(_)) => {}
+            // A failed call does not show that the changes are gone.
+            Err(failure @ SelectionError::Failed(_)) => return Err(failure),
         }
     }
-    let query = BackupQuery { id: Some(pinned.id.clone()), target: BackupTarget::Latest, ..query };
+    // With an ID, `Latest` only means that there is no further target.
+    let query =
+        BackupQuery { id: Some(original.id.clone()), target: BackupTarget::Latest, ..query };
     let selected = selection::select(server, &query, Purpose::NewCluster).await?;
-    if selected.backup.manifest_digest != pinned.manifest_digest {
-        return Err(Unselected::Refused("another backup has taken its place".into()));
+    if selected.backup.manifest_digest != original.manifest_digest {
+        return Err(SelectionError::Refused("another backup has taken its place".into()));
     }
-    let missing = if up_to > last {
+    let missing = if needs_change_log {
         format!(
             "the changes up to revision {up_to} are missing, since the change log no longer has them; "
         )
@@ -46,12 +59,12 @@ pub(super) async fn select(
         "{missing}{}, from which this cluster was created: it has not stored a backup of its own yet",
         selection::message(&query, &selected)
     );
-    Ok((selected, up_to.min(last), message))
+    Ok(DataToRestore { selected, last_revision: Some(up_to.min(original.revision)), message })
 }
 
 #[cfg(test)]
 mod tests {
-    use api::selection::Selection;
+    use api::selection::{Selected, Selection};
     use api::sidecar::RestorePoint;
     use axum::Router;
     use axum::extract::Path;
@@ -89,11 +102,11 @@ mod tests {
             let origin = json!({"cause": "Manual", "backup": backup, "revision": 20, "upTo": up_to, "time": time});
             let origin = serde_json::from_value(origin).unwrap();
             let found = Box::pin(select(&server, &query(BackupTarget::Latest), &origin)).await;
-            found.map(|(_, revision, message)| (revision, message.contains("are missing")))
+            found.map(|data| (data.last_revision.unwrap(), data.message.contains("are missing")))
         };
         assert_eq!(again(17, "ab").await.unwrap(), (17, false));
         assert_eq!(again(25, "ab").await.unwrap(), (25, false));
         assert_eq!(again(30, "ab").await.unwrap(), (20, true));
-        assert!(matches!(again(20, "cd").await, Err(Unselected::Refused(_))));
+        assert!(matches!(again(20, "cd").await, Err(SelectionError::Refused(_))));
     }
 }

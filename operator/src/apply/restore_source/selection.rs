@@ -1,6 +1,9 @@
-//! Asks a sidecar which data a query means, for `spec.restore` and for an `EtcdRestore`, and puts its answer into words.
+//! Asks a backup sidecar which data a [`BackupQuery`] selects, and words the answer for the status.
 //!
-//! The rules are those of [`Selector`].
+//! A query comes from `spec.restore` or from an `EtcdRestore`. It names a backup by its ID, or a *target*: a
+//! revision, a time or the latest data. The answer is a backup. It also has a [`RestorePoint`], the exact revision at
+//! which the restore ends, if the sidecar has looked the target up in the backups and the *change log* (the stored
+//! stream of etcd's writes). [`Selector`] has the rules.
 
 #[cfg(test)]
 pub mod tests;
@@ -14,30 +17,44 @@ use crate::spec::restore::{BackupQuery, BackupTarget};
 
 /// Why nothing was selected.
 #[derive(Debug)]
-pub enum Unselected {
-    /// The sidecar or its store has failed.
+pub enum SelectionError {
+    /// The call to the sidecar has failed, so it is unknown what the store holds.
     Failed(SidecarError),
-    /// What the store has instead, and what the user can do.
+    /// The requested data cannot be restored. The message says why, and what the user can do.
     Refused(String),
 }
 
-/// The data that a query means.
+/// A selection, with what the status records about it.
+pub struct DataToRestore {
+    /// The sidecar's answer.
+    pub selected: Selected,
+    /// See [`last_revision`].
+    pub last_revision: Option<i64>,
+    /// Describes the data to the user.
+    pub message: String,
+}
+
+/// Asks the sidecar to select the data. `purpose` says whether a new or a running cluster gets it: only a new cluster
+/// accepts the last backup before a target that the change log does not reach.
 pub async fn select(
     server: &SidecarClient,
     query: &BackupQuery,
     purpose: Purpose,
-) -> Result<Selected, Unselected> {
+) -> Result<Selected, SelectionError> {
     let selection = match server.selection(&moment(query), query.uid.as_deref(), purpose).await {
+        // A sidecar from an earlier release does not have this HTTP route.
         Err(SidecarError::Refused { reason, .. }) if reason == "NoRoute" => {
-            Box::pin(from_list(server, query, purpose)).await
+            Box::pin(select_from_list(server, query, purpose)).await
         }
         selection => selection,
     };
-    found(query, selection.map_err(Unselected::Failed)?).map_err(Unselected::Refused)
+    selected_or_message(query, selection.map_err(SelectionError::Failed)?)
+        .map_err(SelectionError::Refused)
 }
 
-/// Selects on behalf of a sidecar from an earlier release, which `SIDECAR_IMAGE` may name for good.
-async fn from_list(
+/// Makes the selection in the operator, from the list of a sidecar that is too old to select. The operator's setting
+/// `SIDECAR_IMAGE` may keep such a sidecar in use indefinitely.
+async fn select_from_list(
     server: &SidecarClient,
     query: &BackupQuery,
     purpose: Purpose,
@@ -49,12 +66,19 @@ async fn from_list(
         (None, BackupTarget::Time(time)) => Wanted::Time(time),
     };
     let moment = &moment(query);
+    // The selector calls this to find the restore point of the target in the cluster with this UID.
     let resolve = |uid: String| async move {
         if purpose.accepts_inexact() {
             return server.restore_point(moment, &uid).await;
         }
-        // Only this route resolves a time without a log. The caller makes the strict check.
-        Ok(Some(server.check(moment, &uid, "", true, true).await?.point))
+        // Only `check` resolves a time without a change log. Its conditions are relaxed here, because the data of a
+        // running cluster is checked again with the real ones before it is restored.
+        let any_version = "";
+        let allow_inexact = true;
+        let without_passwords = true;
+        let checked =
+            server.check(moment, &uid, any_version, allow_inexact, without_passwords).await?;
+        Ok(Some(checked.point))
     };
     let listed = server.all_backups().await?;
     let selector = Selector::new(&query.cluster, &listed.backups);
@@ -63,18 +87,19 @@ async fn from_list(
         .ok_or_else(|| SidecarError::Unreadable("the selected backup is not listed yet".into()))
 }
 
-/// The backup or the target, as the sidecar reads it.
+/// Returns what the query asks for as the sidecar's URLs spell it: a backup ID, a revision, a time or `latest`.
 pub fn moment(query: &BackupQuery) -> String {
     query.id.clone().or(query.target.name()).unwrap_or_else(|| "latest".into())
 }
 
-fn found(query: &BackupQuery, selection: Selection) -> Result<Selected, String> {
-    let place = description(query);
+/// Returns the selected data, or turns any other answer of the sidecar into a message for the user.
+fn selected_or_message(query: &BackupQuery, selection: Selection) -> Result<Selected, String> {
+    let source = describe_source(query);
     Err(match selection {
         Selection::Found(selected) => return Ok(*selected),
         Selection::Nothing => {
             let what = query.id.as_ref().map_or("backup".to_owned(), |id| format!("backup {id}"));
-            format!("there is no {what} of {place}: check the names and the location")
+            format!("there is no {what} of {source}: check the names and the location")
         }
         Selection::Ambiguous { why } => format!("{why}; {}", how_to_choose(query)),
         Selection::TooEarly { oldest } => {
@@ -83,16 +108,22 @@ fn found(query: &BackupQuery, selection: Selection) -> Result<Selected, String> 
                 BackupTarget::Revision(revision) => format!("at or before revision {revision}"),
                 BackupTarget::Time(time) => format!("that had finished by {time}"),
             };
-            format!("there is no backup of {place} {target}; the oldest is {}", named(&oldest))
+            format!(
+                "there is no backup of {source} {target}; the oldest is {}",
+                backup_label(&oldest)
+            )
         }
-        Selection::Unusable { backup, previous } => unusable(&place, &backup, previous.as_deref()),
+        Selection::Unusable { backup, previous } => {
+            unusable_message(&source, &backup, previous.as_deref())
+        }
         _ => "the sidecar is from a later release than the operator: upgrade the operator".into(),
     })
 }
 
-/// Only the user decides to restore an older backup, and only damage is a reason to.
-fn unusable(place: &str, backup: &StoredBackup, previous: Option<&str>) -> String {
-    let selected = format!("the selected backup {} of {place}", named(backup));
+/// Explains why the selected backup cannot be restored. If it is damaged, the message suggests the `previous` backup.
+/// If it merely cannot be read (`is_unread`), the right key may help, so no older data is suggested.
+fn unusable_message(source: &str, backup: &StoredBackup, previous: Option<&str>) -> String {
+    let selected = format!("the selected backup {} of {source}", backup_label(backup));
     let why = backup.damaged.as_deref().unwrap_or_default();
     if backup.is_unread {
         return format!(
@@ -109,6 +140,7 @@ fn unusable(place: &str, backup: &StoredBackup, previous: Option<&str>) -> Strin
     format!("{selected} is damaged: {why}{advice}")
 }
 
+/// Tells the user how to choose among several clusters that have had the same name.
 fn how_to_choose(query: &BackupQuery) -> String {
     let store = query.claim.as_ref().map_or_else(
         || "and the store under s3, gcs or azure".to_owned(),
@@ -120,7 +152,8 @@ fn how_to_choose(query: &BackupQuery) -> String {
     )
 }
 
-/// The last revision that is restored. `None`: as far as the backup and the change log after it reach.
+/// Returns the revision at which the restore must stop. `None` means no limit: the query asks for the latest data, so
+/// the whole change log after the backup is applied.
 pub fn last_revision(query: &BackupQuery, selected: &Selected) -> Option<i64> {
     match &selected.point {
         Some(point) => Some(point.revision),
@@ -129,10 +162,11 @@ pub fn last_revision(query: &BackupQuery, selected: &Selected) -> Option<i64> {
     }
 }
 
-/// Which data was selected, and how far it is from the target.
+/// Describes the selected data. If other clusters of the same name have backups, and the user has not chosen among
+/// them, the message also says how to choose.
 pub fn message(query: &BackupQuery, selected: &Selected) -> String {
     if selected.other_uids.is_empty() || query.uid.is_some() || query.id.is_some() {
-        return restored_data(query, selected);
+        return describe_data(query, selected);
     }
     format!(
         "{}: for another cluster of this name, set its uid in spec.restore.location ({})",
@@ -141,20 +175,21 @@ pub fn message(query: &BackupQuery, selected: &Selected) -> String {
     )
 }
 
-/// The same for a spec that cannot name a UID.
+/// Describes the selected data, and names the UID of the cluster that it comes from.
 pub fn message_with_source(query: &BackupQuery, selected: &Selected) -> String {
     let uid = &selected.backup.cluster_uid;
-    format!("{}; from the cluster with UID {uid}", restored_data(query, selected))
+    format!("{}; from the cluster with UID {uid}", describe_data(query, selected))
 }
 
-fn restored_data(query: &BackupQuery, selected: &Selected) -> String {
+fn describe_data(query: &BackupQuery, selected: &Selected) -> String {
     match &selected.point {
-        Some(point) => at_point(query, point),
-        None => at_backup(query, &selected.backup),
+        Some(point) => describe_point(query, point),
+        None => describe_backup(query, &selected.backup),
     }
 }
 
-fn at_point(query: &BackupQuery, point: &RestorePoint) -> String {
+/// Describes a restore that ends at `point`, and how far that is from the target.
+fn describe_point(query: &BackupQuery, point: &RestorePoint) -> String {
     let distance = match (query.target, point.time) {
         (BackupTarget::Revision(wanted), _) if wanted != point.revision => {
             revisions_before(point.revision, wanted)
@@ -165,11 +200,12 @@ fn at_point(query: &BackupQuery, point: &RestorePoint) -> String {
         (BackupTarget::Time(wanted), None) => format!(", the last one at {wanted}"),
         (BackupTarget::Revision(_) | BackupTarget::Latest, _) => String::new(),
     };
-    let place = description(query);
-    format!("revision {}{distance}, from backup {} of {place}", point.revision, point.backup)
+    let source = describe_source(query);
+    format!("revision {}{distance}, from backup {} of {source}", point.revision, point.backup)
 }
 
-fn at_backup(query: &BackupQuery, backup: &StoredBackup) -> String {
+/// Describes the restore of a backup that has no restore point, and how far it is from the target.
+fn describe_backup(query: &BackupQuery, backup: &StoredBackup) -> String {
     let distance = match query.target {
         BackupTarget::Latest => String::new(),
         BackupTarget::Revision(wanted) => revisions_before(backup.revision, wanted),
@@ -180,7 +216,7 @@ fn at_backup(query: &BackupQuery, backup: &StoredBackup) -> String {
             )
         }
     };
-    format!("backup {} of {}{distance}", named(backup), description(query))
+    format!("backup {} of {}{distance}", backup_label(backup), describe_source(query))
 }
 
 fn revisions_before(revision: i64, wanted: i64) -> String {
@@ -190,19 +226,19 @@ fn revisions_before(revision: i64, wanted: i64) -> String {
     )
 }
 
-fn named(backup: &StoredBackup) -> String {
+fn backup_label(backup: &StoredBackup) -> String {
     format!("{} (revision {}, finished at {})", backup.id, backup.revision, backup.finish_time)
 }
 
-/// What the query asks for.
-fn description(query: &BackupQuery) -> String {
-    let mut words = format!("{}/{}", query.namespace, query.cluster);
+/// Names the cluster that was backed up and its store, such as `shop/orders in s3://backups`.
+fn describe_source(query: &BackupQuery) -> String {
+    let mut cluster = format!("{}/{}", query.namespace, query.cluster);
     if let Some(uid) = &query.uid {
-        words = format!("{words} (UID {uid})");
+        cluster = format!("{cluster} (UID {uid})");
     }
-    let place = match &query.claim {
+    let store = match &query.claim {
         Some(claim) => format!("the volume of PersistentVolumeClaim {claim}"),
         None => query.place.store.clone(),
     };
-    format!("{words} in {place}")
+    format!("{cluster} in {store}")
 }

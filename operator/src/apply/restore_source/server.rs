@@ -1,11 +1,15 @@
-//! Runs the restore server.
+//! Decides when a cluster needs the restore server, and connects to it.
+//!
+//! The *restore server* is a temporary backup sidecar for data that the cluster's own sidecar cannot serve: another
+//! cluster's backups, or the copy of a running etcd. It runs in the cluster's namespace and serves only this cluster.
+//! It is configured from a [`BackupQuery`], which comes from an `EtcdRestore` or from the Cluster's spec.
 
 use std::sync::Arc;
 
 use crate::apply::restore_server::RestoreServer;
 use crate::apply::restore_source::in_place;
-use crate::apply::restore_source::spec_query::{query, with_what_is_left};
-use crate::apply::restore_source::volume::missing_volume;
+use crate::apply::restore_source::spec_query::{query, without_missing_parts};
+use crate::apply::restore_source::volume::missing_volume_problem;
 use crate::apply::sidecar::BackupContext;
 use crate::error::Error;
 use crate::observe::restore_kind::{Origin, RestoreKind, Server};
@@ -15,23 +19,24 @@ use crate::spec::if_no_backup;
 use crate::spec::restore::BackupQuery;
 
 /// Creates the restore server when the cluster needs it, and deletes it afterwards.
-pub async fn apply(current: &ClusterState, backups: &BackupContext<'_>) -> Result<(), Error> {
-    let server = RestoreServer { backups };
+pub async fn apply(current: &ClusterState, ctx: &BackupContext<'_>) -> Result<(), Error> {
+    let server = RestoreServer { backups: ctx };
     let kind = RestoreKind::of(current);
-    let query = match in_place::served(current, kind, backups) {
-        Some(query) => query,
-        None if is_named_in_spec(current, kind) => match query(current, backups) {
-            Ok(query) => Box::pin(with_what_is_left(query, current, backups)).await?,
-            // The status says what is wrong with the spec.
-            Err(_) => return Ok(()),
-        },
-        // If its source was removed in the middle of a restore, the present server can still finish it.
-        None if kind.server() != Server::Sidecar && current.observed.record.restore.is_some() => {
-            return Ok(());
-        }
-        None => return server.remove().await,
+    let query = if let Some(query) = in_place::query_for_restore_server(current, kind, ctx) {
+        query
+    } else if is_named_in_spec(current, kind) {
+        // The selection of the backup meets the same error, and reports it in the status.
+        let Ok(query) = query(current, ctx) else { return Ok(()) };
+        Box::pin(without_missing_parts(query, current, ctx)).await?
+    } else {
+        // The user may have removed `spec.restore` or the `EtcdRestore` in the middle of a restore. The running
+        // server can still finish that restore.
+        let is_in_use =
+            kind.server() != Server::Sidecar && current.observed.record.restore.is_some();
+        return if is_in_use { Ok(()) } else { server.remove().await };
     };
-    if missing_volume(&query, backups).await.is_some() {
+    // The server's pod could not start without the volume that holds the backups.
+    if missing_volume_problem(&query, ctx).await.is_some() {
         return Ok(());
     }
     Box::pin(server.apply(&query)).await
@@ -40,10 +45,14 @@ pub async fn apply(current: &ClusterState, backups: &BackupContext<'_>) -> Resul
 /// Whether the Cluster's spec names the data of this restore.
 fn is_named_in_spec(current: &ClusterState, kind: RestoreKind<'_>) -> bool {
     match kind {
+        // The copy of a running etcd (`spec.adopt`) is needed only until the new cluster serves clients.
         RestoreKind::Copy => !current.observed.has_served(),
+        // `spec.restore` gives a new cluster its data, and again if all is lost before its first backup. It names
+        // nothing once `ifNoBackup` has decided on an empty start.
         RestoreKind::Requested | RestoreKind::Repeat(Origin::Requested(_)) => {
             current.cluster.spec.restore.is_some() && !if_no_backup::starts_empty(&current.cluster)
         }
+        // These get their data from an `EtcdRestore`, or from the cluster's own backups.
         RestoreKind::InPlace(_)
         | RestoreKind::GivenUp(_)
         | RestoreKind::Waking
@@ -52,19 +61,22 @@ fn is_named_in_spec(current: &ClusterState, kind: RestoreKind<'_>) -> bool {
     }
 }
 
-/// The client of the restore server, once that serves this query.
-pub(super) async fn server_for(
+/// Returns a client of the restore server, once the server is configured for this query. The error says what the
+/// restore is waiting for.
+pub(super) async fn client_for(
     query: &BackupQuery,
-    at: &BackupContext<'_>,
+    ctx: &BackupContext<'_>,
 ) -> Result<Arc<SidecarClient>, String> {
-    let server = RestoreServer { backups: at };
+    let server = RestoreServer { backups: ctx };
     if !server.serves(query) {
+        // `problem` explains the wait from the state of the server's pod, or else with this text.
         return Err(server.problem("it starts"));
     }
-    client(at).await
+    client(ctx).await
 }
 
-pub(super) async fn client(at: &BackupContext<'_>) -> Result<Arc<SidecarClient>, String> {
-    let client = at.restore_server().await.map_err(|error| error.message())?;
+/// Returns a client of the restore server, whichever query it is configured for.
+pub(super) async fn client(ctx: &BackupContext<'_>) -> Result<Arc<SidecarClient>, String> {
+    let client = ctx.restore_server().await.map_err(|error| error.message())?;
     client.ok_or_else(|| "the restore server is being created".into())
 }

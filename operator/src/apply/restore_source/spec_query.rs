@@ -1,4 +1,7 @@
-//! Turns the spec into a query.
+//! Turns a Cluster's spec into a [`BackupQuery`], which says where the backups are and which one to restore.
+//!
+//! In a query, `place` has the store, an optional second store (the *copy*) and the Secret with the encryption key.
+//! `claim` names the PVC if the first store is a volume.
 
 use crate::apply::restore_source::volume::lacks_volume;
 use crate::apply::restore_source::{copy, in_place, start};
@@ -9,32 +12,45 @@ use crate::observe::state::ClusterState;
 use crate::spec::restore::BackupQuery;
 use crate::spec::{if_no_backup, restore};
 
-pub(super) fn query(current: &ClusterState, at: &BackupContext<'_>) -> Result<BackupQuery, String> {
+/// Returns the query for `spec.restore`, or for the running etcd that `spec.adopt.mode: Copy` names. The error tells
+/// the user why there is no query.
+pub(super) fn query(
+    current: &ClusterState,
+    ctx: &BackupContext<'_>,
+) -> Result<BackupQuery, String> {
     if current.cluster.spec.copied().is_some() {
         return copy::query(current);
     }
-    let named = current.cluster.spec.restore.as_ref().and_then(|it| it.backup.as_ref());
-    let found = named.and_then(|name| in_place::cached_backup(at, name));
-    let backup = |_: &str| found.as_ref();
-    let query = restore::read(&current.cluster, &at.memory.defaults, backup)?;
+    let backup_name =
+        current.cluster.spec.restore.as_ref().and_then(|restore| restore.backup.as_ref());
+    let backup_object = backup_name.and_then(|name| in_place::cached_backup(ctx, name));
+    // `restore::read` looks up only the `Backup` object that the spec names.
+    let find_backup = |_name: &str| backup_object.as_ref();
+    let query = restore::read(&current.cluster, &ctx.memory.defaults, find_backup)?;
     restore::refuse_future(&current.cluster, query.target, clock::now())?;
-    Ok(start::with_choice(query, &current.cluster))
+    // With `ifNoBackup`, the annotation `restore-from` may narrow the query to one cluster or backup.
+    Ok(start::with_user_choice(query, &current.cluster))
 }
 
-/// With `ifNoBackup`, the stores must be listed even if the key or the backup volume is lost, or never existed.
-pub(super) async fn with_what_is_left(
+/// Removes a missing key Secret from the query, and replaces a missing backup volume by the copy, if there is one.
+/// The pod that reads the backups could not start with either missing.
+///
+/// This applies only with `spec.restore.ifNoBackup`, which must list the stores even if the key or the volume is
+/// lost, or never existed. Other queries are returned unchanged.
+pub(super) async fn without_missing_parts(
     mut query: BackupQuery,
     current: &ClusterState,
-    at: &BackupContext<'_>,
+    ctx: &BackupContext<'_>,
 ) -> Result<BackupQuery, Error> {
     if if_no_backup::policy(&current.cluster).is_none() {
         return Ok(query);
     }
-    if lacks_volume(&query, at).await?
+    if lacks_volume(&query, ctx).await?
         && let Some(copy) = query.place.copy_alone()
     {
-        (query.place, query.claim) = (copy, None);
+        query.place = copy;
+        query.claim = None;
     }
-    query.place.key = start::existing_key(query.place.key.take(), at).await?;
+    query.place.key = start::existing_key(query.place.key.take(), ctx).await?;
     Ok(query)
 }

@@ -1,4 +1,9 @@
-//! Gathers the facts for `spec.restore.ifNoBackup`. [`decision`] decides from them.
+//! Carries out `spec.restore.ifNoBackup`, with which one manifest both creates a cluster and rebuilds it after a
+//! loss.
+//!
+//! This module gathers the facts, and [`decision`] decides whether the new cluster restores, starts empty or waits.
+//! The main fact is the *survey*: a report on all that the stores hold under the cluster's name. It comes from the
+//! *restore server*, a temporary backup sidecar.
 //!
 //! The planner sees a restore that waits, until it gets a backup or the status records an empty start.
 
@@ -8,14 +13,14 @@ mod tests;
 
 use api::cluster::Cluster;
 use api::condition::{DEGRADED, reason};
-use api::internal::rebuild::Finding;
+use api::internal::rebuild::{Finding, NeededSecret};
 use api::internal::survey::Survey;
 use api::selection::Selected;
 
 use crate::apply::restore_source::differences;
 use crate::apply::restore_source::no_data::NoData;
-use crate::apply::restore_source::selection::{self, Unselected};
-use crate::apply::restore_source::start::decision::{Facts, Verdict, Volumes};
+use crate::apply::restore_source::selection::{self, SelectionError};
+use crate::apply::restore_source::start::decision::{LeftBehind, StartDecision, StartFacts};
 use crate::apply::sidecar::BackupContext;
 use crate::certificates::secrets::SecretStore;
 use crate::clock;
@@ -28,116 +33,142 @@ use crate::spec::backup::KeySecret;
 use crate::spec::restore::BackupQuery;
 use crate::spec::{SpecProblem, if_no_backup};
 
-/// The query for the data that the user has chosen, if any.
-pub(super) fn with_choice(query: BackupQuery, cluster: &Cluster) -> BackupQuery {
+/// Narrows the query to the data that the user has chosen with the annotation `restore-from`, if any. A choice is
+/// `SOURCE-UID` or `SOURCE-UID/BACKUP-ID`.
+pub(super) fn with_user_choice(query: BackupQuery, cluster: &Cluster) -> BackupQuery {
     let Some(choice) = if_no_backup::choice(cluster) else { return query };
     let mut parts = choice.split('/').map(str::to_owned);
     BackupQuery { uid: parts.next(), id: parts.next(), ..query }
 }
 
-/// The key if its Secret exists. It is never generated for a restore, since a new key opens no backup.
+/// Returns the backups' encryption key if its Secret exists. The result has `is_generated: false`, so that the
+/// operator does not create the Secret: a new key would open no backup.
 pub(super) async fn existing_key(
     key: Option<KeySecret>,
-    at: &BackupContext<'_>,
+    ctx: &BackupContext<'_>,
 ) -> Result<Option<KeySecret>, Error> {
     let Some(KeySecret { name, .. }) = key else { return Ok(None) };
-    Ok(exists(&name, at).await?.then_some(KeySecret { name, is_generated: false }))
+    Ok(secret_exists(&name, ctx).await?.then_some(KeySecret { name, is_generated: false }))
 }
 
-async fn exists(secret: &str, at: &BackupContext<'_>) -> Result<bool, Error> {
-    let found = SecretStore::new(at.client, at.cluster).get(secret).await?;
+/// Whether the Secret exists in the cluster's namespace, and is not being deleted.
+async fn secret_exists(secret: &str, ctx: &BackupContext<'_>) -> Result<bool, Error> {
+    let found = SecretStore::new(ctx.client, ctx.cluster).get(secret).await?;
     Ok(found.is_some_and(|secret| secret.metadata.deletion_timestamp.is_none()))
 }
 
-/// Fails unless every store has answered.
+/// Asks the restore server for the survey. Fails unless every store has answered.
 pub(super) async fn survey(
     server: &SidecarClient,
     query: &BackupQuery,
-) -> Result<Survey, Unselected> {
-    server.survey(&selection::moment(query), query.uid.as_deref()).await.map_err(unanswered)
+) -> Result<Survey, SelectionError> {
+    server.survey(&selection::moment(query), query.uid.as_deref()).await.map_err(survey_error)
 }
 
-fn unanswered(error: SidecarError) -> Unselected {
+/// Converts the error of a survey. `NoRoute` means that the server lacks the HTTP route, which only the user can fix.
+/// Any other failure is retried.
+fn survey_error(error: SidecarError) -> SelectionError {
     match error {
-        SidecarError::Refused { reason, .. } if reason == "NoRoute" => Unselected::Refused(
+        SidecarError::Refused { reason, .. } if reason == "NoRoute" => SelectionError::Refused(
             "the sidecar image is too old for spec.restore.ifNoBackup: set the operator's SIDECAR_IMAGE to the image \
              of its own release"
                 .into(),
         ),
-        error => Unselected::Failed(error),
+        error => SelectionError::Failed(error),
     }
 }
 
-/// The data to restore now. `check` receives what the reconcile must record.
+/// Returns the backup to restore now, or why there is none. This writes nothing itself: `check` receives the changes
+/// of the status, the Event and the time of the next check, and the reconcile applies them.
 pub(super) async fn select(
     cluster: &Cluster,
     query: &BackupQuery,
     survey: &Survey,
-    at: &BackupContext<'_>,
+    ctx: &BackupContext<'_>,
     check: &mut StartCheck,
 ) -> Result<Selected, NoData> {
-    let before = if_no_backup::record(cluster);
-    let mut record = decision::with_writers(before.clone(), survey, clock::now());
-    let findings = differences::of_survey(cluster, survey);
-    let mut missing_secrets = Vec::new();
-    for secret in findings.iter().filter_map(Finding::secret) {
-        let is_there = match secret.kind {
-            // The key counts only if the stores were read with it. Otherwise no signature was checked.
-            None => query.place.key.is_some(),
-            Some(_) => {
-                exists(&secret.name, at).await.map_err(|error| NoData::Yet(error.message()))?
-            }
-        };
-        if !is_there {
-            missing_secrets.push(secret);
-        }
-    }
-    let volumes = EarlierCluster::find(at.caches, cluster).map(|earlier| Volumes {
+    // The record in the status remembers whether an earlier cluster of this name was seen writing to the store.
+    let old_record = if_no_backup::record(cluster);
+    let mut record = decision::track_running_source(old_record.clone(), survey, clock::now());
+    let findings = differences::findings_for_survey(cluster, survey);
+    let missing_secrets = missing_secrets(&findings, query, ctx).await?;
+    let left_behind = EarlierCluster::find(ctx.caches, cluster).map(|earlier| LeftBehind {
         names: earlier.names(),
+        // `home` is set if the volumes come from another namespace, which their members' peer URLs still name.
         can_be_taken_over: earlier.home(cluster).is_none(),
         has_pods: !earlier.pods.is_empty(),
         uid: earlier.uid,
     });
-    let facts = Facts {
+    let facts = StartFacts {
         cluster,
         stores: store_names(query),
         survey,
-        volumes,
+        left_behind,
         findings: &findings,
         missing_secrets,
         running_source: record.running_source.clone(),
     };
-    let selected = match facts.verdict() {
-        Verdict::Restore(selected) => Ok(selected.clone()),
-        Verdict::Blocked(why) => Err(NoData::Missing(why)),
-        Verdict::RecordVersion(version) => {
+    let selected = match facts.decide() {
+        StartDecision::Restore(selected) => Ok(selected.clone()),
+        StartDecision::Blocked(why) => Err(NoData::NeedsUser(why)),
+        StartDecision::RecordVersion(version) => {
             check.version = Some(version);
-            Err(NoData::Yet("recording the etcd version of the backup".into()))
+            Err(NoData::Waiting("recording the etcd version of the backup".into()))
         }
-        Verdict::AwaitSecrets(why) => {
-            let (reason, message) = (reason::SECRET_MISSING, why.clone());
-            check.problem =
-                Some(SpecProblem { condition: DEGRADED, reason, message, blocks: false });
-            Err(NoData::Yet(why))
+        StartDecision::AwaitSecrets(why) => {
+            check.problem = Some(SpecProblem {
+                condition: DEGRADED,
+                reason: reason::SECRET_MISSING,
+                message: why.clone(),
+                // Reconciling goes on, so that the Secrets are noticed when they arrive.
+                blocks: false,
+            });
+            Err(NoData::Waiting(why))
         }
-        Verdict::AwaitStore(why) => Err(NoData::Yet(why)),
-        Verdict::AwaitSilence { left, why } => {
+        StartDecision::AwaitStore(why) => Err(NoData::Waiting(why)),
+        StartDecision::AwaitSilence { left, why } => {
             check.due_in = Some(left);
-            Err(NoData::Yet(why))
+            Err(NoData::Waiting(why))
         }
-        Verdict::StartEmpty(note) => {
+        StartDecision::StartEmpty(note) => {
+            // The decision holds only for this generation, because a changed spec may name other stores.
             record.empty_generation = cluster.metadata.generation;
             let reason = "StartingEmpty";
             check.event = Some(ClusterEvent { warning: false, reason, note, pod: None });
-            Err(NoData::Yet("recording that the cluster starts empty".into()))
+            Err(NoData::Waiting("recording that the cluster starts empty".into()))
         }
     };
-    check.record = (record != before).then_some(record);
+    check.record = (record != old_record).then_some(record);
     selected
 }
 
+/// Returns the Secrets that the backup needs according to `findings`, and that do not exist.
+async fn missing_secrets<'a>(
+    findings: &'a [Finding],
+    query: &BackupQuery,
+    ctx: &BackupContext<'_>,
+) -> Result<Vec<&'a NeededSecret>, NoData> {
+    let mut missing = Vec::new();
+    for secret in findings.iter().filter_map(Finding::secret) {
+        let is_encryption_key = secret.kind.is_none();
+        let is_present = if is_encryption_key {
+            // The key counts only if the survey was made with it. Otherwise no backup's signature was checked.
+            query.place.key.is_some()
+        } else {
+            secret_exists(&secret.name, ctx)
+                .await
+                .map_err(|error| NoData::Waiting(error.message()))?
+        };
+        if !is_present {
+            missing.push(secret);
+        }
+    }
+    Ok(missing)
+}
+
+/// Names the first store and, if there is one, the second store (`spec.backup.copy`), for messages.
 fn store_names(query: &BackupQuery) -> Vec<String> {
     let claim = query.claim.as_ref().map(|claim| format!("PersistentVolumeClaim {claim}"));
     let first = claim.unwrap_or_else(|| query.place.store.clone());
-    std::iter::once(first).chain(query.place.copy.as_ref().map(|it| it.store.clone())).collect()
+    std::iter::once(first).chain(query.place.copy.as_ref().map(|copy| copy.store.clone())).collect()
 }

@@ -3,7 +3,7 @@
 use api::cluster::Cluster;
 use serde_json::{Value, json};
 
-use super::recorded::asks_for_another;
+use super::recorded::spec_asks_for_other_data;
 use super::volume::how_to_use_copy;
 use crate::spec::backup_defaults::{self, BackupDefaults};
 use crate::spec::restore;
@@ -35,7 +35,7 @@ fn a_spec_that_has_changed_since_it_was_recorded_asks_for_another_backup() {
     let (monday, tuesday) = (json!({"backup": "monday"}), json!({"backup": "tuesday"}));
     let hash = restore::asked(&cluster("Manual", None, &monday), &defaults()).unwrap();
     let is = |cause, asked, restore: &Value| {
-        asks_for_another(&cluster(cause, asked, restore), &defaults())
+        spec_asks_for_other_data(&cluster(cause, asked, restore), &defaults())
     };
     assert!(!is("Manual", Some(&hash), &monday));
     assert!(is("Manual", Some(&hash), &tuesday));
@@ -72,6 +72,6 @@ fn a_rebuild_selects_again_only_if_its_version_is_removed_or_changed() {
     let set = Some("3.5.17");
     for (before, after, again) in [(set, None, true), (set, set, false), (None, set, false)] {
         let hash = restore::asked(&with(before, None), &defaults());
-        assert_eq!(asks_for_another(&with(after, hash.as_deref()), &defaults()), again);
+        assert_eq!(spec_asks_for_other_data(&with(after, hash.as_deref()), &defaults()), again);
     }
 }

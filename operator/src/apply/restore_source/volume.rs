@@ -1,4 +1,7 @@
-//! A missing backup volume.
+//! Detects that the PVC with the backups to restore is missing, and tells the user what to do.
+//!
+//! The *restore server* is a temporary backup sidecar that reads backups for one restore. Its pod mounts that PVC,
+//! and would stay pending for ever without it.
 
 use api::labels;
 use api::v1beta1::RestoreLocation;
@@ -14,45 +17,51 @@ use crate::spec::restore::BackupQuery;
 /// Whether the backups are on a volume whose PVC does not exist.
 pub(super) async fn lacks_volume(
     query: &BackupQuery,
-    at: &BackupContext<'_>,
+    ctx: &BackupContext<'_>,
 ) -> Result<bool, Error> {
     let Some(claim) = &query.claim else { return Ok(false) };
-    let namespace = &at.cluster.name.namespace;
-    if at.caches.claims.get(&ObjectRef::new(claim).within(namespace)).is_some() {
+    let namespace = &ctx.cluster.name.namespace;
+    if ctx.caches.claims.get(&ObjectRef::new(claim).within(namespace)).is_some() {
         return Ok(false);
     }
     // The caches hold only objects with the operator's labels.
-    let api: Api<PersistentVolumeClaim> = Api::namespaced(at.client.clone(), namespace);
+    let api: Api<PersistentVolumeClaim> = Api::namespaced(ctx.client.clone(), namespace);
     let read = with_timeout("reading the PersistentVolumeClaim of the backups", api.get_opt(claim));
     Ok(read.await?.is_none())
 }
 
-/// The problem if the `PersistentVolumeClaim` of the backups does not exist: a pod with it would wait for ever.
-pub(super) async fn missing_volume(query: &BackupQuery, at: &BackupContext<'_>) -> Option<String> {
-    let (claim, namespace) = (query.claim.as_ref()?, &at.cluster.name.namespace);
-    if !matches!(lacks_volume(query, at).await, Ok(true)) {
+/// Returns a message if the PVC with the backups is known to be missing. A failed API call proves nothing, and gives
+/// `None`. The message lists the backup PVCs that do exist, in case the name is wrong.
+pub(super) async fn missing_volume_problem(
+    query: &BackupQuery,
+    ctx: &BackupContext<'_>,
+) -> Option<String> {
+    let claim = query.claim.as_ref()?;
+    let namespace = &ctx.cluster.name.namespace;
+    if !matches!(lacks_volume(query, ctx).await, Ok(true)) {
         return None;
     }
-    let others = at
+    let others = ctx
         .caches
         .claims
-        .in_namespace(namespace, |head| head.is_component(labels::COMPONENT_BACKUP));
+        .in_namespace(namespace, |metadata| metadata.is_component(labels::COMPONENT_BACKUP));
     let mut others: Vec<String> = others.iter().map(|other| other.name_any()).collect();
     others.sort();
-    let there = match others.as_slice() {
+    let alternatives = match others.as_slice() {
         [] => "this namespace has no PersistentVolumeClaim with backups".to_owned(),
         others => {
             format!("PersistentVolumeClaims with backups in this namespace: {}", others.join(", "))
         }
     };
     Some(format!(
-        "PersistentVolumeClaim {claim} does not exist, and it should hold the backups of {}; {there}{}",
+        "PersistentVolumeClaim {claim} does not exist, and it should hold the backups of {}; {alternatives}{}",
         query.cluster,
         how_to_use_copy(query).unwrap_or_default()
     ))
 }
 
-/// The restore server reads both stores, but cannot start without the volume. The copy may lag, so the user decides.
+/// Returns advice on how to restore from the second store (`spec.backup.copy`), or `None` if there is none. The
+/// operator does not switch to the copy itself, because the copy may lack the latest changes.
 pub(super) fn how_to_use_copy(query: &BackupQuery) -> Option<String> {
     let copy = query.place.policy.copy.clone()?;
     let location = RestoreLocation {
@@ -65,6 +74,7 @@ pub(super) fn how_to_use_copy(query: &BackupQuery) -> Option<String> {
         azure: copy.azure,
     };
     let location = serde_json::to_string(&location).ok()?;
+    // A location cannot name one backup, so the user must select it by its revision.
     let target = query.id.as_ref().map_or_else(String::new, |id| {
         format!(", and spec.restore.target.revision to that of backup {id}")
     });

@@ -13,7 +13,7 @@ use kube::ResourceExt;
 use kube::runtime::controller::Action;
 use kube::runtime::reflector::ObjectRef;
 
-use crate::apply::restore_source::check::{Unchecked, check};
+use crate::apply::restore_source::check::{CheckError, check};
 use crate::clock::now;
 use crate::controllers::context::Context;
 use crate::controllers::decision::backup_context;
@@ -86,8 +86,8 @@ async fn checked(
             status.selected = Some(data);
             status
         }
-        Err(Unchecked::Waiting(why)) => with_phase(status, EtcdRestorePhase::Checking, why),
-        Err(Unchecked::Refused(why)) => next_step::refused(status, &why),
+        Err(CheckError::Waiting(why)) => with_phase(status, EtcdRestorePhase::Checking, why),
+        Err(CheckError::Refused(why)) => next_step::refused(status, &why),
     }
 }
 

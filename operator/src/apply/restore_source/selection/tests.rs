@@ -42,7 +42,7 @@ pub fn stored(more: &Value) -> StoredBackup {
 /// The answer is sent as JSON.
 fn refusal(target: BackupTarget, selection: &Selection) -> String {
     let sent = serde_json::from_str(&serde_json::to_string(selection).unwrap()).unwrap();
-    found(&query(target), sent).unwrap_err()
+    selected_or_message(&query(target), sent).unwrap_err()
 }
 
 #[test]
@@ -101,7 +101,7 @@ fn other_clusters_of_the_name_are_named_unless_one_was_chosen() {
     selected.other_uids = vec!["old".into()];
     let sent = serde_json::to_string(&Selection::Found(Box::new(selected))).unwrap();
     let latest = query(BackupTarget::Latest);
-    let selected = found(&latest, serde_json::from_str(&sent).unwrap()).unwrap();
+    let selected = selected_or_message(&latest, serde_json::from_str(&sent).unwrap()).unwrap();
     let words = message(&latest, &selected);
     assert!(words.contains("UID new") && words.contains("(old)"), "{words}");
     let chosen = BackupQuery { uid: Some("new".into()), ..latest };

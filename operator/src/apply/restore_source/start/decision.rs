@@ -1,4 +1,15 @@
-//! Whether a new cluster with `spec.restore.ifNoBackup` restores, starts empty or waits. Pure.
+//! Decides whether a new cluster with `spec.restore.ifNoBackup` restores, starts empty or waits. Makes no calls.
+//!
+//! The new cluster may replace a lost one of the same name, the *source*. It must not silently start with less data
+//! than exists, or beside a source that is still running.
+//!
+//! - The [`Survey`] reports what the stores hold under the name, for each cluster UID, and which backup would be
+//!   restored.
+//! - A running cluster with a *change log* writes to the store at least every minute. Its *silence* is the time since
+//!   the last such write. After [`STOPPED_AFTER`] it counts as stopped.
+//! - A backup's *manifest* is the file that completes it. Data without a manifest cannot be selected.
+//! - The user *confirms* something by setting an annotation to this Cluster's UID, and makes a *choice* of data with
+//!   the annotation [`RESTORE_FROM`].
 
 use std::time::Duration;
 
@@ -18,59 +29,67 @@ use crate::spec::confirmation::is_confirmed;
 use crate::spec::if_no_backup;
 
 /// The sidecar of a lost cluster may write for this long while its pod terminates.
-const LAST_WRITES: SignedDuration = SignedDuration::from_mins(2);
+const TERMINATION_GRACE: SignedDuration = SignedDuration::from_mins(2);
 
+/// Advice for Secrets that the user can get back with the rebuild command.
 const RECOVER_SECRETS: &str =
     "run your saved rebuild command with --secrets-only (docs/rebuild.md#rebuild-from-git)";
 
+/// Ends the advice to set a field that only this restore needs.
 const UNTIL_OWN_BACKUP: &str =
     "in Git, and remove that once the new cluster has a backup of its own";
 
-/// All that the verdict depends on.
-pub(super) struct Facts<'a> {
+/// All that the decision depends on.
+pub(super) struct StartFacts<'a> {
     pub cluster: &'a Cluster,
     /// The names of the stores that must answer.
     pub stores: Vec<String>,
     pub survey: &'a Survey,
-    pub volumes: Option<Volumes>,
+    pub left_behind: Option<LeftBehind>,
     /// The comparison of the spec with the selected backup.
     pub findings: &'a [Finding],
+    /// The Secrets that the selected backup needs, and that do not exist.
     pub missing_secrets: Vec<&'a NeededSecret>,
-    /// See [`StartRecord::running_source`].
+    /// The UID of a source that was seen running. [`track_running_source`] sets it.
     pub running_source: Option<String>,
 }
 
-/// The volumes and pods that an earlier cluster has left.
-pub(super) struct Volumes {
+/// The PVCs and pods that an earlier cluster of this name has left in the namespace.
+pub(super) struct LeftBehind {
+    /// The UID of that cluster.
     pub uid: String,
+    /// The kinds and names of the objects, for messages.
     pub names: String,
+    /// Whether the new cluster could run its members on these volumes.
     pub can_be_taken_over: bool,
-    /// Members that were orphaned may take writes after the final backup.
+    /// Whether pods are left. Orphaned members may accept writes after the final backup.
     pub has_pods: bool,
 }
 
-pub(super) enum Verdict<'a> {
+/// What the new cluster does next. A `String` is the message for the status, unless its variant says otherwise.
+pub(super) enum StartDecision<'a> {
+    /// Restore this data now.
     Restore(&'a Selected),
     /// The restore begins once the status has this etcd version.
     RecordVersion(String),
-    /// A secret manager may still deliver them.
+    /// Wait for missing Secrets, which a secret manager may still deliver.
     AwaitSecrets(String),
-    /// A store may answer again.
+    /// Wait for a store that has failed to answer.
     AwaitStore(String),
-    /// With the note of its Event.
+    /// Start without data, and publish an Event with this text.
     StartEmpty(String),
-    /// This wait ends by itself.
-    AwaitSilence {
-        left: Duration,
-        why: String,
-    },
+    /// Wait until the source counts as stopped, which takes the time `left` unless it writes again.
+    AwaitSilence { left: Duration, why: String },
     /// The user must act.
     Blocked(String),
 }
 
-/// The record after this survey. A cluster that was seen running may later only be cut off from the store, so nothing but
-/// its final backup clears it.
-pub(super) fn with_writers(
+/// Updates the status's record of whether a source is still running.
+///
+/// `first_listed` is the time of the first survey that showed recent writes. A source that writes more than
+/// [`TERMINATION_GRACE`] after that becomes the `running_source`. Later silence does not clear that field, because
+/// the source may only be cut off from the store. Only the final backup of its deletion does.
+pub(super) fn track_running_source(
     mut record: StartRecord,
     survey: &Survey,
     now: Timestamp,
@@ -79,97 +98,122 @@ pub(super) fn with_writers(
     let Some((silence, uid)) = last_writer(survey) else { return record };
     match &record.first_listed {
         None if silence < STOPPED_AFTER => record.first_listed = Some(Time(whole_seconds(now))),
-        Some(first) if now.duration_since(first.0).saturating_sub(silence) > LAST_WRITES => {
-            record.running_source.get_or_insert_with(|| uid.to_owned());
+        None => {}
+        Some(Time(first_listed)) => {
+            let kept_writing_for = now.duration_since(*first_listed).saturating_sub(silence);
+            if kept_writing_for > TERMINATION_GRACE {
+                record.running_source.get_or_insert_with(|| uid.to_owned());
+            }
         }
-        _ => {}
     }
     record
 }
 
-/// The shortest silence, and the UID of that cluster. Every cluster of the name counts, since one that was rebuilt from the
-/// source has the same clients.
+/// Returns the silence and the UID of the cluster that has written last. Every cluster of the name counts, since one
+/// that was rebuilt from the source has the same clients. A cluster has no silence if it has no change log, or if it
+/// ended with a final backup.
 fn last_writer(survey: &Survey) -> Option<(SignedDuration, &str)> {
     let all = survey.clusters.iter();
-    all.filter_map(|it| Some((SignedDuration::from_secs(it.silent_seconds?), &*it.uid))).min()
+    all.filter_map(|cluster| {
+        Some((SignedDuration::from_secs(cluster.silent_seconds?), &*cluster.uid))
+    })
+    .min()
 }
 
+/// Whether the cluster with this UID has ended with the final backup of its deletion.
 fn is_deleted(survey: &Survey, uid: &str) -> bool {
-    survey.clusters.iter().any(|it| it.uid == uid && it.is_deleted)
+    survey.clusters.iter().any(|cluster| cluster.uid == uid && cluster.is_deleted)
 }
 
-impl<'a> Facts<'a> {
-    /// The first rule that matches applies.
-    pub(super) fn verdict(&self) -> Verdict<'a> {
+impl<'a> StartFacts<'a> {
+    /// Makes the decision. The first rule that matches applies.
+    pub(super) fn decide(&self) -> StartDecision<'a> {
         if self.survey.stores.len() != self.stores.len() {
             let why = "the restore server has not listed every store: check that its image is of the operator's release";
-            return Verdict::Blocked(why.into());
+            return StartDecision::Blocked(why.into());
         }
         if is_confirmed(self.cluster, START_EMPTY) {
-            let place = self.place();
-            return self
-                .start_empty(&format!("the annotation {START_EMPTY} declines any data {place}"));
+            let searched = self.of_cluster_in_stores();
+            return self.start_empty(&format!(
+                "the annotation {START_EMPTY} declines any data {searched}"
+            ));
         }
-        if let Some(why) = self.kept_volumes() {
-            return Verdict::Blocked(why);
+        if let Some(why) = self.left_behind_problem() {
+            return StartDecision::Blocked(why);
         }
         if self.are_stores_empty() && !self.has_choice() {
             return self.without_data();
         }
         let selected = match self.selected() {
             Ok(selected) => selected,
-            Err(why) => return Verdict::Blocked(format!("{why}; {}", self.how_to_start_empty())),
+            Err(why) => {
+                return StartDecision::Blocked(format!("{why}; {}", self.how_to_start_empty()));
+            }
         };
         let backup = &selected.backup;
-        if let Some(why) = self.later_remains(backup).or_else(|| self.spec_problem(backup)) {
-            return Verdict::Blocked(why);
+        if let Some(why) = self.later_data_problem(backup).or_else(|| self.spec_problem(backup)) {
+            return StartDecision::Blocked(why);
         }
-        // What needs the user comes before what may end by itself.
-        let waits = [self.secrets(backup), self.unread_spec(), self.running(), self.version()]
-            .into_iter()
-            .flatten();
-        waits
-            .min_by_key(|it| !matches!(it, Verdict::Blocked(_)))
-            .unwrap_or(Verdict::Restore(selected))
+        let waits = [
+            self.wait_for_secrets(backup),
+            self.wait_for_saved_spec(),
+            self.wait_for_source_to_stop(),
+            self.wait_for_version_record(),
+        ];
+        // A wait that needs the user is reported before those that may end by themselves.
+        let (blocked, temporary): (Vec<_>, Vec<_>) =
+            waits.into_iter().flatten().partition(|wait| matches!(wait, StartDecision::Blocked(_)));
+        blocked.into_iter().chain(temporary).next().unwrap_or(StartDecision::Restore(selected))
     }
 
-    fn start_empty(&self, why: &str) -> Verdict<'a> {
+    /// Starts empty for the reason `why`, unless this Cluster has already served clients or begun a restore.
+    fn start_empty(&self, why: &str) -> StartDecision<'a> {
         let status = self.cluster.status.as_ref();
         if status.is_some_and(|status| status.served || status.restore.is_some()) {
-            return Verdict::Blocked(format!(
+            return StartDecision::Blocked(format!(
                 "{why}, but this Cluster has already been given data: revert your change, or delete the Cluster and \
                  create it again"
             ));
         }
-        Verdict::StartEmpty(format!("starting empty, because {why}"))
+        StartDecision::StartEmpty(format!("starting empty, because {why}"))
     }
 
-    fn without_data(&self) -> Verdict<'a> {
-        let why = format!("there is no data {}", self.place());
+    /// Follows `ifNoBackup` when the stores hold nothing.
+    fn without_data(&self) -> StartDecision<'a> {
+        let why = format!("there is no data {}", self.of_cluster_in_stores());
         if if_no_backup::policy(self.cluster) == Some(IfNoBackup::StartEmpty) {
             return self.start_empty(&why);
         }
-        Verdict::Blocked(format!(
+        StartDecision::Blocked(format!(
             "{why}, and spec.restore.ifNoBackup is Wait: check the namespace, the bucket and its prefix; {}",
             self.how_to_start_empty()
         ))
     }
 
-    fn kept_volumes(&self) -> Option<String> {
-        let Volumes { uid, names, can_be_taken_over, has_pods } = self.volumes.as_ref()?;
-        if is_deleted(self.survey, uid) && !has_pods || self.has_choice() {
+    /// Returns a message with the user's options if an earlier cluster's PVCs or pods may hold newer data than the
+    /// backups.
+    fn left_behind_problem(&self) -> Option<String> {
+        let LeftBehind { uid, names, can_be_taken_over, has_pods } = self.left_behind.as_ref()?;
+        let ended_with_backup = is_deleted(self.survey, uid) && !has_pods;
+        if ended_with_backup || self.has_choice() {
             return None;
         }
         let mut parts = vec![format!(
             "{names} of an earlier cluster ({uid}) may hold newer data than any backup"
         )];
         if *can_be_taken_over {
-            parts.push(format!("to continue with that data: {}", self.annotate(TAKE_OVER, uid)));
+            parts.push(format!(
+                "to continue with that data: {}",
+                self.annotate_command(TAKE_OVER, uid)
+            ));
         }
-        // A choice ends every other doubt too, so those must be named here.
+        // A choice also overrides the other objections to a backup, so the user must see those before choosing.
         parts.push(match self.selected() {
-            Ok(Selected { backup, .. }) => self.later_remains(backup).unwrap_or_else(|| {
-                format!("to restore the backups instead: {}", self.choose(&backup.cluster_uid))
+            Ok(Selected { backup, .. }) => self.later_data_problem(backup).unwrap_or_else(|| {
+                format!(
+                    "to restore the backups instead: {}",
+                    self.choose_command(&backup.cluster_uid)
+                )
             }),
             Err(_) if self.are_stores_empty() => self.how_to_start_empty(),
             Err(why) => why,
@@ -177,32 +221,36 @@ impl<'a> Facts<'a> {
         Some(parts.join("; "))
     }
 
+    /// Returns the data that the survey has selected, or a message that says why there is none and what to do.
     fn selected(&self) -> Result<&'a Selected, String> {
-        let place = self.place();
+        let searched = self.of_cluster_in_stores();
         Err(match &self.survey.selection {
             Selection::Found(selected) => return Ok(selected),
             Selection::Ambiguous { why } => {
-                format!("{why}; to choose one: {}", self.choose("SOURCE-UID"))
+                format!("{why}; to choose one: {}", self.choose_command("SOURCE-UID"))
             }
-            Selection::Unusable { backup, previous } => self.unusable(backup, previous.as_deref()),
+            Selection::Unusable { backup, previous } => {
+                self.unusable_message(backup, previous.as_deref())
+            }
             _ if self.has_choice() => {
                 format!(
-                    "no backup {place} matches the annotation {RESTORE_FROM}: correct or remove it"
+                    "no backup {searched} matches the annotation {RESTORE_FROM}: correct or remove it"
                 )
             }
             _ if self.survey.stores.contains(&Holding::Hidden) => {
                 format!(
-                    "delete markers hide the backups {place}: run `etcd-backup-sidecar undelete`"
+                    "delete markers hide the backups {searched}: run `etcd-backup-sidecar undelete`"
                 )
             }
             _ => format!(
-                "there are objects {place}, but no backup with a manifest: copy the missing files back into the store"
+                "there are objects {searched}, but no backup with a manifest: copy the missing files back into the store"
             ),
         })
     }
 
-    fn unusable(&self, backup: &StoredBackup, previous: Option<&str>) -> String {
-        let (id, uid) = (&backup.id, &backup.cluster_uid);
+    /// Explains why the selected backup cannot be restored. `previous` is the ID of the last usable backup before it.
+    fn unusable_message(&self, backup: &StoredBackup, previous: Option<&str>) -> String {
+        let StoredBackup { id, cluster_uid: uid, .. } = backup;
         let why = backup.damaged.as_deref().unwrap_or_default();
         if backup.is_unread {
             return format!(
@@ -212,25 +260,38 @@ impl<'a> Facts<'a> {
         }
         let advice = previous.map_or_else(
             || "copy an intact backup into the store".to_owned(),
-            |it| format!("to restore the one before it: {}", self.choose(&format!("{uid}/{it}"))),
+            |previous| {
+                format!(
+                    "to restore the one before it: {}",
+                    self.choose_command(&format!("{uid}/{previous}"))
+                )
+            },
         );
         format!("backup {id} is damaged: {why}; {advice}")
     }
 
-    /// The selection knows only backups that have a manifest, so it would silently go back to earlier data.
-    fn later_remains(&self, backup: &StoredBackup) -> Option<String> {
-        let later = self.survey.clusters.iter().find(|it| it.remains > Some(backup.start_time))?;
+    /// Returns a message if a store holds data without a manifest that is later than `backup`, and the user has made
+    /// no choice. The selection does not see such data, so it would silently go back to an earlier state.
+    fn later_data_problem(&self, backup: &StoredBackup) -> Option<String> {
+        // `remains` is the time of a cluster's latest data, if no backup with a manifest leads there.
+        let later = self
+            .survey
+            .clusters
+            .iter()
+            .find(|cluster| cluster.remains.is_some_and(|time| time > backup.start_time))?;
         (!self.has_choice()).then(|| {
             format!(
                 "the cluster with UID {} has left later data without a manifest: copy the missing files back into the \
                  store; to restore the data before it: {}",
                 later.uid,
-                self.choose(&backup.cluster_uid)
+                self.choose_command(&backup.cluster_uid)
             )
         })
     }
 
-    /// Whether etcd can start on the data is left to the first member, which reads the version in the database.
+    /// Returns a message if the spec does not fit the backup: only one of them has encryption, or the spec drops TLS
+    /// without a confirmation. The etcd version is not checked here, because the first member reads it from the
+    /// database.
     fn spec_problem(&self, backup: &StoredBackup) -> Option<String> {
         let problem = self.findings.iter().find_map(|finding| match finding {
             Finding::NoKey => Some(finding.to_string()),
@@ -241,7 +302,7 @@ impl<'a> Facts<'a> {
                 Some(format!(
                     "{finding}{}; to serve it without TLS: {}",
                     self.how_to_add_tls(),
-                    self.annotate(ALLOW_PLAIN_CLIENTS, &self.uid())
+                    self.annotate_command(ALLOW_PLAIN_CLIENTS, &self.uid())
                 ))
             }
             _ => None,
@@ -249,7 +310,13 @@ impl<'a> Facts<'a> {
         Some(format!("backup {}: {problem}", backup.id))
     }
 
-    fn secrets(&self, backup: &StoredBackup) -> Option<Verdict<'a>> {
+    /// Holds the restore back while Secrets are missing. What can be done depends on each Secret's [`SecretSource`]:
+    ///
+    /// - `User`: the spec names it, so a secret manager may still deliver it.
+    /// - `Backup`: the operator generated it, and the user must run the rebuild command. That command also brings
+    ///   back any other Secret with `is_saved`.
+    /// - `Nowhere`: it is root's generated password, which no backup includes.
+    fn wait_for_secrets(&self, backup: &StoredBackup) -> Option<StartDecision<'a>> {
         let missing = &self.missing_secrets;
         if missing.is_empty() {
             return None;
@@ -271,25 +338,35 @@ impl<'a> Facts<'a> {
             );
         }
         let may_arrive = missing.iter().all(|secret| secret.source == SecretSource::User);
-        Some(if may_arrive { Verdict::AwaitSecrets(why) } else { Verdict::Blocked(why) })
+        Some(if may_arrive {
+            StartDecision::AwaitSecrets(why)
+        } else {
+            StartDecision::Blocked(why)
+        })
     }
 
-    /// The saved spec decides only whether a manifest without TLS needs approval, so nothing else waits for it.
-    fn unread_spec(&self) -> Option<Verdict<'a>> {
+    /// Waits if the source's spec, which is saved with the backup, cannot be read and is needed. It is needed only to
+    /// tell whether the source required TLS, and only if the new cluster would serve plain clients without the user's
+    /// explicit consent.
+    fn wait_for_saved_spec(&self) -> Option<StartDecision<'a>> {
         let error = self.survey.spec_error.as_ref()?;
-        let is_in_doubt = self.findings.iter().any(|it| matches!(it, Finding::TlsUnknown));
-        let is_allowed =
+        let is_tls_unknown =
+            self.findings.iter().any(|finding| matches!(finding, Finding::TlsUnknown));
+        // `TlsUnknown` arises only if the spec does not require TLS. An explicit `plainClients` shows that this is
+        // meant.
+        let allows_plain_clients =
             self.cluster.spec.tls.as_ref().is_some_and(|tls| tls.plain_clients.is_some())
                 || is_confirmed(self.cluster, ALLOW_PLAIN_CLIENTS);
-        (is_in_doubt && !is_allowed).then(|| {
-            Verdict::AwaitStore(format!(
+        (is_tls_unknown && !allows_plain_clients).then(|| {
+            StartDecision::AwaitStore(format!(
                 "cannot read whether the data was served only over TLS: {error}; to serve it without TLS anyway: {}",
-                self.annotate(ALLOW_PLAIN_CLIENTS, &self.uid())
+                self.annotate_command(ALLOW_PLAIN_CLIENTS, &self.uid())
             ))
         })
     }
 
-    /// Kept volumes use up member numbers, and admission then treats the cluster as one with members.
+    /// Returns an addition to the advice to set `spec.TLS`, if admission would refuse that change. An earlier
+    /// cluster's volumes use up member numbers, and admission then treats this Cluster as one that has members.
     fn how_to_add_tls(&self) -> &'static str {
         if self.cluster.status.as_ref().is_some_and(|status| status.next_member > 0) {
             " (delete this Cluster first, which has no data yet)"
@@ -298,34 +375,39 @@ impl<'a> Facts<'a> {
         }
     }
 
-    fn version(&self) -> Option<Verdict<'a>> {
+    /// Waits until `status.currentVersion` has the backup's etcd version. A cluster without `spec.version` runs that
+    /// version.
+    fn wait_for_version_record(&self) -> Option<StartDecision<'a>> {
         let version = self.findings.iter().find_map(|finding| match finding {
             Finding::VersionFromBackup(version) => Some(version.to_string()),
             _ => None,
         })?;
-        let recorded = self.cluster.status.as_ref().and_then(|it| it.current_version.as_ref());
-        (recorded != Some(&version)).then_some(Verdict::RecordVersion(version))
+        let recorded =
+            self.cluster.status.as_ref().and_then(|status| status.current_version.as_ref());
+        (recorded != Some(&version)).then_some(StartDecision::RecordVersion(version))
     }
 
-    fn running(&self) -> Option<Verdict<'a>> {
+    /// Holds the restore back while a source may be running, unless the user has confirmed that it is stopped.
+    fn wait_for_source_to_stop(&self) -> Option<StartDecision<'a>> {
         if is_confirmed(self.cluster, SOURCE_STOPPED) {
             return None;
         }
-        let confirm = self.annotate(SOURCE_STOPPED, &self.uid());
+        let confirm = self.annotate_command(SOURCE_STOPPED, &self.uid());
         if let Some(uid) = &self.running_source {
-            return Some(Verdict::Blocked(format!(
+            return Some(StartDecision::Blocked(format!(
                 "the cluster with UID {uid} kept writing to the store after this one was created, and two clusters \
                  would split their clients: stop it, and confirm that with {confirm}"
             )));
         }
-        let (silence, uid) = last_writer(self.survey).filter(|(age, _)| *age < STOPPED_AFTER)?;
-        // A countdown would rewrite the status at each reconcile.
+        let (silence, uid) =
+            last_writer(self.survey).filter(|(silence, _)| *silence < STOPPED_AFTER)?;
+        // The message omits the time left, because a countdown would rewrite the status at each reconcile.
         let why = format!(
             "the cluster with UID {uid} may still be running, so the restore begins once its change log has been \
              silent for three minutes; if you are sure that it is stopped: {confirm}"
         );
         let left = STOPPED_AFTER.saturating_sub(silence).unsigned_abs();
-        Some(Verdict::AwaitSilence { left, why })
+        Some(StartDecision::AwaitSilence { left, why })
     }
 
     fn are_stores_empty(&self) -> bool {
@@ -341,20 +423,22 @@ impl<'a> Facts<'a> {
         self.cluster.uid().unwrap_or_default()
     }
 
-    fn place(&self) -> String {
+    /// Returns words such as `of shop/kv in s3://near or s3://far`, which follow "data" or "backup" in a message.
+    fn of_cluster_in_stores(&self) -> String {
         let namespace = self.cluster.namespace().unwrap_or_default();
         format!("of {namespace}/{} in {}", self.cluster.name_any(), self.stores.join(" or "))
     }
 
     fn how_to_start_empty(&self) -> String {
-        format!("to start without data: {}", self.annotate(START_EMPTY, &self.uid()))
+        format!("to start without data: {}", self.annotate_command(START_EMPTY, &self.uid()))
     }
 
-    fn choose(&self, source: &str) -> String {
-        self.annotate(RESTORE_FROM, &format!("{}/{source}", self.uid()))
+    /// Returns the command that chooses `source`, which is `SOURCE-UID` or `SOURCE-UID/BACKUP-ID`.
+    fn choose_command(&self, source: &str) -> String {
+        self.annotate_command(RESTORE_FROM, &format!("{}/{source}", self.uid()))
     }
 
-    fn annotate(&self, key: &str, value: &str) -> String {
+    fn annotate_command(&self, key: &str, value: &str) -> String {
         let namespace = self.cluster.namespace().unwrap_or_default();
         let name = self.cluster.name_any();
         format!("`kubectl -n {namespace} annotate --overwrite etcd/{name} {key}={value}`")

@@ -11,10 +11,10 @@ use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use serde_json::{Value, from_value, json};
 
-use super::decision::{Facts, Verdict, Volumes, with_writers};
-use super::unanswered;
+use super::decision::{LeftBehind, StartDecision, StartFacts, track_running_source};
+use super::survey_error;
 use crate::apply::restore_source::differences;
-use crate::apply::restore_source::selection::Unselected;
+use crate::apply::restore_source::selection::SelectionError;
 use crate::error::SidecarError;
 
 fn at(seconds: i64) -> Timestamp {
@@ -115,47 +115,50 @@ impl Case {
     /// A listing at this second shows that much silence.
     fn listed(mut self, second: i64, silence: i64) -> Self {
         self.survey.clusters[0].silent_seconds = Some(silence);
-        self.record = with_writers(self.record, &self.survey, at(second));
+        self.record = track_running_source(self.record, &self.survey, at(second));
         self
     }
 
     fn deleted(mut self) -> Self {
         self.survey.clusters[0].silent_seconds = None;
         self.survey.clusters[0].is_deleted = true;
-        self.record = with_writers(self.record, &self.survey, at(900));
+        self.record = track_running_source(self.record, &self.survey, at(900));
         self
     }
 
     fn verdict(&self) -> String {
-        let findings = differences::of_survey(&self.cluster, &self.survey);
+        let findings = differences::findings_for_survey(&self.cluster, &self.survey);
         let needed = findings.iter().filter_map(Finding::secret);
-        let volumes = Volumes {
+        let volumes = LeftBehind {
             uid: "old".into(),
             names: "data-kv-0000".into(),
             can_be_taken_over: true,
             has_pods: self.has_pods,
         };
-        let facts = Facts {
+        let facts = StartFacts {
             cluster: &self.cluster,
             stores: vec!["s3://near".into(), "s3://far".into()],
             survey: &self.survey,
-            volumes: self.has_volumes.then_some(volumes),
+            left_behind: self.has_volumes.then_some(volumes),
             findings: &findings,
             missing_secrets: needed
                 .filter(|it| !self.secrets.contains(&it.name.as_str()))
                 .collect(),
             running_source: self.record.running_source.clone(),
         };
-        match facts.verdict() {
-            Verdict::Restore(selected) => {
-                let warnings = differences::warnings(&self.cluster, selected, true);
+        match facts.decide() {
+            StartDecision::Restore(selected) => {
+                let warnings =
+                    differences::warnings(&self.cluster, selected, differences::Intent::Rebuild);
                 format!("restore {} {warnings:?}", selected.backup.id)
             }
-            Verdict::RecordVersion(version) => format!("record {version}"),
-            Verdict::AwaitSecrets(why) | Verdict::AwaitStore(why) => format!("await: {why}"),
-            Verdict::StartEmpty(note) => format!("empty: {note}"),
-            Verdict::AwaitSilence { left, why } => format!("wait {left:?}: {why}"),
-            Verdict::Blocked(why) => format!("blocked: {why}"),
+            StartDecision::RecordVersion(version) => format!("record {version}"),
+            StartDecision::AwaitSecrets(why) | StartDecision::AwaitStore(why) => {
+                format!("await: {why}")
+            }
+            StartDecision::StartEmpty(note) => format!("empty: {note}"),
+            StartDecision::AwaitSilence { left, why } => format!("wait {left:?}: {why}"),
+            StartDecision::Blocked(why) => format!("blocked: {why}"),
         }
     }
 }
@@ -263,13 +266,13 @@ fn a_restore_waits_while_the_source_may_be_running() {
 fn an_earlier_sidecar_image_is_named_and_a_failing_store_is_asked_again() {
     let refused = |reason: &str| {
         let (status, message) = (hyper::StatusCode::NOT_FOUND, String::new());
-        unanswered(SidecarError::Refused { status, reason: reason.into(), message })
+        survey_error(SidecarError::Refused { status, reason: reason.into(), message })
     };
     assert!(
-        matches!(refused("NoRoute"), Unselected::Refused(why) if why.contains("SIDECAR_IMAGE"))
+        matches!(refused("NoRoute"), SelectionError::Refused(why) if why.contains("SIDECAR_IMAGE"))
     );
     for reason in ["NoBucket", "Credentials", "Unavailable"] {
-        assert!(matches!(refused(reason), Unselected::Failed(_)), "{reason}");
+        assert!(matches!(refused(reason), SelectionError::Failed(_)), "{reason}");
     }
 }
 
