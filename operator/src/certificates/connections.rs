@@ -24,16 +24,34 @@ struct EtcdLogin {
 }
 
 /// The result of asking a member for its status. A client is too large to move through futures without a box.
-enum Answer {
+pub enum Answer {
     /// Connecting has failed, or the member did not answer in time.
     Unreachable(etcd::Error),
     /// There is a connection, but the call has failed or the operator lacks the rights of root.
-    Failed { client: Box<MemberClient>, error: etcd::Error },
+    Failed {
+        /// The connection.
+        client: Box<MemberClient>,
+        /// Why there is no status.
+        error: etcd::Error,
+    },
     /// The member has given its status on this connection.
-    Status { client: Box<MemberClient>, status: MemberStatus },
+    Status {
+        /// The connection.
+        client: Box<MemberClient>,
+        /// The member's status.
+        status: MemberStatus,
+    },
 }
 
 impl Answer {
+    /// The member's status, or why there is none.
+    pub fn into_status(self) -> Result<MemberStatus, etcd::Error> {
+        match self {
+            Self::Unreachable(error) | Self::Failed { error, .. } => Err(error),
+            Self::Status { status, .. } => Ok(status),
+        }
+    }
+
     /// Whether etcd's authentication is known to deny this connection the rights of root.
     async fn needs_login(&self) -> bool {
         match self {
@@ -85,21 +103,8 @@ impl EtcdConnections {
     }
 
     /// Asks the member at this address for its status. The operator logs in only if etcd's authentication is on.
-    /// `limit` is the timeout of the first answer. The client is `None` only if the member is unreachable.
-    pub async fn ask(
-        &self,
-        address: &str,
-        host: &str,
-        limit: Duration,
-    ) -> (Option<MemberClient>, Result<MemberStatus, etcd::Error>) {
-        match Box::pin(self.answer(address, host, limit)).await {
-            Answer::Unreachable(error) => (None, Err(error)),
-            Answer::Failed { client, error } => (Some(*client), Err(error)),
-            Answer::Status { client, status } => (Some(*client), Ok(status)),
-        }
-    }
-
-    async fn answer(&self, address: &str, host: &str, limit: Duration) -> Answer {
+    /// `limit` is the timeout of the first answer.
+    pub async fn ask(&self, address: &str, host: &str, limit: Duration) -> Answer {
         if let Some(answer) = self.ask_again(address, limit).await {
             return answer;
         }
@@ -276,12 +281,12 @@ mod tests {
         }
         let address = url.trim_start_matches("http://");
         let is_let_in = async |access: &EtcdConnections| {
-            let answer = access.answer(address, "localhost", ANSWER_TIMEOUT).await;
+            let answer = access.ask(address, "localhost", ANSWER_TIMEOUT).await;
             assert!(!matches!(answer, Answer::Unreachable(_)));
             !answer.needs_login().await
         };
         let index = async |access: &EtcdConnections| {
-            access.ask(address, "localhost", ANSWER_TIMEOUT).await.1.unwrap().raft_index
+            access.ask(address, "localhost", ANSWER_TIMEOUT).await.into_status().unwrap().raft_index
         };
 
         assert!(!is_let_in(&EtcdConnections::default()).await, "without a user it is not root");
@@ -292,7 +297,7 @@ mod tests {
         assert_eq!([index(&root).await, index(&root).await], [before; 2]);
         for other in [User::new("root", "typo"), User::new("fig", "leaf")] {
             let access = EtcdConnections::new(UrlScheme::default(), None, Some(other));
-            let status = access.ask(address, "localhost", ANSWER_TIMEOUT).await.1;
+            let status = access.ask(address, "localhost", ANSWER_TIMEOUT).await.into_status();
             assert!(matches!(status, Err(etcd::Error::AuthRequired(_))), "{status:?}");
         }
     }
@@ -333,7 +338,7 @@ mod tests {
         let address = place.client_url.trim_start_matches("https://");
         let root = access("root", None);
         testbed::until("etcd serves", async || {
-            root.ask(address, "orders", ANSWER_TIMEOUT).await.1.ok()
+            root.ask(address, "orders", ANSWER_TIMEOUT).await.into_status().ok()
         })
         .await;
         let pair = sign("root", Purpose::Client);
@@ -346,7 +351,7 @@ mod tests {
             Version::V3_6.etcdctl(&place.client_url, &all);
         }
         let is_let_in = async |access: &EtcdConnections| {
-            let answer = access.answer(address, "orders", ANSWER_TIMEOUT).await;
+            let answer = access.ask(address, "orders", ANSWER_TIMEOUT).await;
             assert!(!matches!(answer, Answer::Unreachable(_)));
             !answer.needs_login().await
         };

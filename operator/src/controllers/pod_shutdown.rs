@@ -21,6 +21,7 @@ use kube::{Resource, ResourceExt};
 use planner::names::ClusterName;
 
 use crate::apply::end_members::{TIMEOUT, end_in_turn, runs, send};
+use crate::certificates::connections::Answer;
 use crate::clock;
 use crate::controllers::context::Context;
 use crate::controllers::other_operator::OtherOperators;
@@ -133,7 +134,10 @@ async fn connect(ctx: &Context, pod: &Pod) -> Option<MemberClient> {
         ctx.certificates.access(pod.labels().get(labels::CLUSTER_UID)?).unwrap_or_default();
     let ip = pod.status.as_ref()?.pod_ip.as_ref()?;
     let host = name.host_by(name.number(&pod.name_any())?, &access.reach);
-    Box::pin(access.ask(&host_port(ip, ports::CLIENT), &host, TIMEOUT)).await.0
+    match Box::pin(access.ask(&host_port(ip, ports::CLIENT), &host, TIMEOUT)).await {
+        Answer::Unreachable(_) => None,
+        Answer::Failed { client, .. } | Answer::Status { client, .. } => Some(*client),
+    }
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use planner::names::ClusterName;
 use planner::{DataPosition, Members, Membership};
 use tokio_util::sync::CancellationToken;
 
-use crate::certificates::connections::EtcdConnections;
+use crate::certificates::connections::{Answer, EtcdConnections};
 use crate::clock;
 use crate::k8s::containers::{ETCD_CONTAINER, GUARD_CONTAINER};
 use crate::observe::corruption::Corruption;
@@ -76,11 +76,11 @@ impl EtcdState {
                     "{address} does not answer, and neither does its node"
                 ))
             };
-            let (client, status) = tokio::select! {
+            let answer = tokio::select! {
                 answer = Box::pin(access.ask(&address, &host, timeout)) => answer,
-                error = is_late => (None, Err(error)),
+                error = is_late => Answer::Unreachable(error),
             };
-            (number, MemberAnswer { client, status })
+            (number, MemberAnswer::from(answer))
         };
         let (on_away_nodes, others): (Vec<_>, Vec<_>) =
             asked.into_iter().partition(|it| away.contains(&it.0));

@@ -53,7 +53,7 @@ impl LastAddress {
 
     /// Whether a member of this etcd cluster answers there. Returns within a few seconds.
     async fn answers(&self, known: Option<ClusterId>, access: &EtcdConnections) -> bool {
-        match Box::pin(access.ask(&self.address, &self.host, ANSWER_TIMEOUT)).await.1 {
+        match Box::pin(access.ask(&self.address, &self.host, ANSWER_TIMEOUT)).await.into_status() {
             Ok(status) => {
                 let is_ours = known.is_none_or(|known| status.cluster_id == known);
                 is_ours && self.id.is_none_or(|id| id == status.member_id)

@@ -2,12 +2,24 @@
 
 use etcd::{MemberClient, MemberId, MemberStatus};
 
+use crate::certificates::connections::Answer;
+
 /// The answer of one member to a status call.
 pub struct MemberAnswer {
     /// The connection to the member, if there is one.
     pub client: Option<MemberClient>,
     /// The member's status, or why there is none.
     pub status: Result<MemberStatus, etcd::Error>,
+}
+
+impl From<Answer> for MemberAnswer {
+    fn from(answer: Answer) -> Self {
+        match answer {
+            Answer::Unreachable(error) => Self { client: None, status: Err(error) },
+            Answer::Failed { client, error } => Self { client: Some(*client), status: Err(error) },
+            Answer::Status { client, status } => Self { client: Some(*client), status: Ok(status) },
+        }
+    }
 }
 
 /// The answer of a member without a pod, at one URL.

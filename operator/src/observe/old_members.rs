@@ -90,8 +90,7 @@ pub(super) async fn ask_all(
         let answer = match address(url, access) {
             Ok((address, host)) => {
                 let address = short_names::complete(address, namespace).await;
-                let (client, status) = Box::pin(access.ask(&address, host, LIMIT)).await;
-                MemberAnswer { client, status }
+                MemberAnswer::from(Box::pin(access.ask(&address, host, LIMIT)).await)
             }
             Err(detail) => {
                 let endpoint = url.clone();
