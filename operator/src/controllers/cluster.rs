@@ -26,7 +26,7 @@ use crate::controllers::decision::decide;
 use crate::controllers::memory::ClusterMemory;
 use crate::controllers::report::{report, report_undecided};
 use crate::controllers::{
-    backoff, calm_start, deletion, earlier_data, evidence, freeze, pod_shutdown,
+    backoff, deletion, earlier_data, evidence, freeze, pod_shutdown, staggered_start,
 };
 use crate::error::Error;
 use crate::k8s::requests::Urgency;
@@ -55,7 +55,7 @@ pub async fn reconcile(guarded: Arc<GuardedCluster>, ctx: Arc<Context>) -> Resul
     let memory = &mut *memory.lock().await;
     if !std::mem::replace(&mut memory.is_known, true)
         && let Some(delay) =
-            current(&guarded, &ctx).and_then(|it| calm_start::delay(it.0.as_ref().ok()?, &ctx))
+            current(&guarded, &ctx).and_then(|it| staggered_start::delay(it.0.as_ref().ok()?, &ctx))
     {
         memory.routine_at = Some(Instant::now() + delay);
         return Ok(Action::requeue(delay));

@@ -10,8 +10,8 @@ use planner::{Circumstances, Plan, UnusableCertificates};
 
 use crate::apply::modes::obstacles;
 use crate::apply::modes::wanted::with_modes;
+use crate::apply::preflight::WayCheck;
 use crate::apply::sidecar::BackupContext;
-use crate::apply::way::WayCheck;
 use crate::apply::{needed_backup, restore_source, volume_sizes};
 use crate::certificates::cache::Certificates;
 use crate::clock::now;

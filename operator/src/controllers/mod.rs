@@ -2,7 +2,6 @@
 
 pub mod backoff;
 pub mod backup;
-pub mod calm_start;
 pub mod cluster;
 pub mod context;
 pub mod decision;
@@ -19,4 +18,5 @@ pub mod pod_shutdown;
 pub mod progress;
 pub mod report;
 pub mod slots;
+pub mod staggered_start;
 pub mod waiting_pods;
