@@ -65,6 +65,9 @@ pub type Unplaced = crate::values::revision::Unschedulable;
 #[deprecated(note = "use `Rollout`")]
 pub type UpgradeRecord = crate::values::revision::Rollout;
 
+#[deprecated(note = "use `Preflight`")]
+pub type Way = crate::values::preflight::Preflight;
+
 #[deprecated(note = "use `names`")]
 pub mod name {
     pub use crate::values::names::ClusterName;

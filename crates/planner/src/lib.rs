@@ -5,10 +5,32 @@
 //! `docs/architecture.md`: a plan has at most one step, the membership is changed only when etcd has confirmed it, and
 //! data that may be the last copy is never deleted.
 //!
-//! Values are at the bottom: `version`, `names`, `backups`, `databases`, `revision`, `record`, `desired`, `observed` and
-//! `plan`. Rules import values and simpler rules, and no file imports one that imports it. `decision` is at the top.
-//!
 //! A member is known by its number: `<cluster>-0007` is `7`. The operator makes names and URLs from it.
+//!
+//! # Layers
+//!
+//! Each folder is a layer, and imports only those below it in this table.
+//!
+//! | Layer | Job | A new rule is called from |
+//! |---|---|---|
+//! | `decision` | the entry point: chooses which of the next four layers applies | `mod.rs` |
+//! | `stopping` | stops all members, to hibernate or to restore in place | `hibernation.rs`, `in_place.rs` |
+//! | `recovering` | waits for a missing quorum, and restores from a backup | `no_quorum.rs`, `restore.rs` |
+//! | `running` | scales, replaces, upgrades and defragments members | `serving.rs` |
+//! | `starting` | creates the first member, or adopts a running etcd | `create.rs`, `adoption.rs` |
+//! | `members` | answers the rules' questions: health, the quorum, who may be removed | |
+//! | `values` | the spec, the observations, the record in the status, and the plan | |
+//!
+//! The layers are private, and this file defines the public paths. `compat` holds what only programs written for earlier
+//! releases need, and `internal` what only our own crates share.
+//!
+//! # Where a change goes
+//!
+//! - **A rule for the members of a cluster with a quorum** is a file in `running/`. It takes a `ClusterView`, and gets a
+//!   place in the ordered list in `running/serving.rs`. Rules that must work without a quorum take `Inputs`.
+//! - **A reason to replace a member** goes into `members/health.rs`.
+//! - **An input** is a field of [`Circumstances`], because the released [`Desired`] and [`Observed`] cannot grow.
+//!   `values/inputs.rs` carries it to the rules.
 
 mod compat;
 mod decision;
@@ -43,7 +65,7 @@ pub use values::observed::{
     quorum,
 };
 pub use values::plan::{ImageToPull, Phase, Plan, PodData, RecordChange, Requeue, Step};
-pub use values::preflight::Way;
+pub use values::preflight::Preflight;
 pub use values::record::{
     FailedTemplate, Hibernation, InPlaceRestore, Record, RecordedMember, Restore, RestoreCause,
     RestoreStage, RunningCluster,

@@ -1,4 +1,7 @@
 //! The planner's entry point: chooses the rules that apply to a cluster.
+//!
+//! A *restore in place* takes a running cluster back to earlier data. A *hibernation* stops all members and keeps their
+//! data. A cluster *has served* once it may hold clients' data.
 
 mod without_certificates;
 
@@ -12,10 +15,9 @@ use crate::stopping::{in_place, stalled_restore};
 use crate::values::backups::RestoreSource;
 use crate::values::circumstances::Circumstances;
 use crate::values::desired::Desired;
-use crate::values::modes::Modes;
+use crate::values::inputs::Inputs;
 use crate::values::observed::Observed;
 use crate::values::plan::{Phase, Plan, Requeue};
-use crate::values::preflight::Way;
 
 /// Decides the next step for one cluster, or why it waits. An unclear observation leads to waiting, never to a change.
 pub fn plan_with(
@@ -24,17 +26,20 @@ pub fn plan_with(
     circumstances: &Circumstances,
     now: Timestamp,
 ) -> Plan {
-    // Also if its first member runs by now: the running etcd may have taken writes since the copy.
+    // A failed copy of a running etcd is final, even if the first member runs by now: the source may have taken writes
+    // since.
     if let Some(why) = &circumstances.failed_copy {
         return Plan::wait(Phase::Failed, Requeue::AtRest, why);
     }
+    let inputs = Inputs::new(desired, observed, circumstances, now);
     let mut plan = match &circumstances.blocked {
         Some(why) if !observed.has_served() && !desired.paused => {
             Plan::wait(Phase::Failed, Requeue::AtRest, why)
         }
-        _ => by_rules(desired, observed, circumstances, now),
+        _ => plan_unblocked(inputs),
     };
-    // The rules do not know whether the operator has a password, and would ask for one.
+    // If etcd refuses the operator's password, say so. The rules do not know that there is one, and would ask the user
+    // to set it.
     if let Some(message) = &circumstances.refused_login
         && plan.phase == Phase::Failed
         && circumstances.blocked.is_none()
@@ -51,13 +56,10 @@ pub fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     plan_with(desired, observed, &Circumstances::default(), now)
 }
 
-/// The plan of a cluster that nothing blocks.
-fn by_rules(
-    desired: &Desired,
-    observed: &Observed,
-    circumstances: &Circumstances,
-    now: Timestamp,
-) -> Plan {
+/// Plans for a cluster that nothing blocks. A pause comes first, then a recorded restore in place, then a requested
+/// one.
+fn plan_unblocked(inputs: Inputs<'_>) -> Plan {
+    let Inputs { desired, in_place, certificates, .. } = inputs;
     if desired.paused {
         return Plan::wait(
             Phase::Paused,
@@ -65,55 +67,54 @@ fn by_rules(
             "paused: nothing is changed until spec.paused is false",
         );
     }
-    let Circumstances { in_place, way, modes, .. } = circumstances;
+
     match (&in_place.recorded, &in_place.requested) {
         (Some(recorded), _) => {
-            if let Some(why) =
-                stalled_restore::failure(desired, observed, circumstances, recorded, now)
-            {
+            if let Some(why) = stalled_restore::why_give_up(inputs, recorded) {
                 return in_place::give_up(recorded, why);
             }
-            let desired = &in_place.desired(desired);
-            let keep_running = || as_specified(desired, observed, modes, now);
-            in_place::plan(desired, observed, in_place, recorded, way, now, keep_running)
+            // The restore overrides `hibernated`, to stop the members and to bring them back.
+            let overridden = in_place.desired(desired);
+            let inputs = Inputs { desired: &overridden, ..inputs };
+            let keep_running = || plan_members(inputs);
+            in_place::plan(inputs, recorded, keep_running)
         }
-        // Without certificates the restored member would not start, or the operator would not reach it.
-        (None, Some(requested)) if circumstances.certificates.is_none() => {
-            let without_request = not_in_place(desired, observed, way, modes, now);
-            in_place::begin(desired, observed, requested, way, now, without_request)
+        // `certificates` is set if some are unusable. The request then waits, because the restored member would not
+        // start or could not be reached.
+        (None, Some(requested)) if certificates.is_none() => {
+            let without_request = plan_restore_or_hibernation(inputs);
+            in_place::begin(inputs, requested, without_request)
         }
-        (None, _) => not_in_place(desired, observed, way, modes, now),
+        (None, _) => plan_restore_or_hibernation(inputs),
     }
 }
 
-/// The plan of a cluster that is not being restored in place.
-fn not_in_place(
-    desired: &Desired,
-    observed: &Observed,
-    way: &Way,
-    modes: &Modes,
-    now: Timestamp,
-) -> Plan {
+/// Continues a recorded restore from a backup. Without one, it hibernates or runs the cluster as the spec says.
+fn plan_restore_or_hibernation(inputs: Inputs<'_>) -> Plan {
+    let observed = inputs.observed;
     if let Some(restore) = &observed.record.restore {
-        return restore::plan(desired, observed, restore, now);
+        return restore::plan(inputs, restore);
     }
-    let keep_running = || as_specified(desired, observed, modes, now);
-    hibernation::plan(desired, observed, Purpose::Hibernation, way, now, keep_running)
+    let keep_running = || plan_members(inputs);
+    hibernation::plan(inputs, Purpose::Hibernation, keep_running)
 }
 
-/// The plan of a cluster whose members are to run.
-fn as_specified(desired: &Desired, observed: &Observed, modes: &Modes, now: Timestamp) -> Plan {
+/// Plans for a cluster whose members should run: starts a new cluster, or maintains one that has served.
+fn plan_members(inputs: Inputs<'_>) -> Plan {
+    let Inputs { desired, observed, .. } = inputs;
     match (observed.trusted_membership(), observed.has_served()) {
+        // A running etcd that is copied must first be told to refuse writes, or to accept them again.
         (_, false) if matches!(observed.source, RestoreSource::ToFreeze(_)) => {
             restore::begin(observed)
         }
+        // `running` is the etcd to take over. If that is impossible, `adoption` reports why.
         (_, false) if desired.adopts.is_some() || matches!(observed.running, Some(Err(_))) => {
             adoption::begin(observed)
         }
         (_, false) if desired.from_backup => restore::begin(observed),
-        (Ok(members), false) => create::serves(desired, observed, members),
-        (Err(_), false) => create::plan(desired, observed, now),
-        (Ok(members), true) => serving::plan(desired, observed, members, modes, now),
-        (Err(why), true) => no_quorum::plan(desired, observed, modes, &why, now),
+        (Ok(members), false) => create::finish(desired, observed, members),
+        (Err(_), false) => create::plan(inputs),
+        (Ok(members), true) => serving::plan(inputs, members),
+        (Err(why), true) => no_quorum::plan(inputs, &why),
     }
 }

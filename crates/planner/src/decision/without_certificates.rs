@@ -1,15 +1,16 @@
-//! What is still changed while a cluster's certificates cannot be used.
+//! Limits a plan to the steps that are safe while a cluster's TLS certificates cannot be used.
 
 use crate::values::circumstances::UnusableCertificates;
 use crate::values::observed::{Membership, Observed};
 use crate::values::plan::{Phase, Plan, PodData, RecordChange, Requeue, Step};
 
-/// If certificates of members cannot be used, no member changes: one that starts with them would not come up. If only
-/// the operator's own certificate is wrong, members can start. A step that depends on etcd's answers is then planned only
-/// as long as etcd answers, by the earlier certificate. Without these answers, only those steps remain for which the
-/// state in Kubernetes is reason enough.
+/// Returns `plan` if its step is safe. Otherwise it drops the step, and reports the problem with the certificates.
 ///
-/// `is_stopping`: whether all members are to stop, for a hibernation or a restore in place.
+/// If the members' certificates are unusable, a member that starts would not come up, so only steps that let clients
+/// write again are safe. If only the operator's is unusable, every step is safe while etcd still answers, which it may
+/// do for the operator's earlier certificate. Without answers, only steps that Kubernetes' state justifies are safe.
+///
+/// `is_stopping` says that all members should stop, for a hibernation or a restore in place.
 pub(crate) fn limit(
     plan: Plan,
     certificates: &UnusableCertificates,
@@ -19,34 +20,37 @@ pub(crate) fn limit(
     if plan.phase == Phase::Paused {
         return plan;
     }
-    let is_answered = matches!(observed.membership, Membership::Known(_));
-    let may_go_on = |step: &Step| match certificates {
-        UnusableCertificates::OfMembers(_) => is_answered && resumes_writes(step, is_stopping),
-        UnusableCertificates::OfOperator(_) => is_answered || needs_no_answer(step, observed),
+    let etcd_answers = matches!(observed.membership, Membership::Known(_));
+    let is_safe = |step: &Step| match certificates {
+        UnusableCertificates::OfMembers(_) => etcd_answers && resumes_writes(step, is_stopping),
+        UnusableCertificates::OfOperator(_) => etcd_answers || needs_no_answer(step, observed),
     };
-    if plan.step.as_ref().is_some_and(may_go_on) {
+    if plan.step.as_ref().is_some_and(is_safe) {
         return plan;
     }
     Plan { step: None, message: certificates.message().to_owned(), requeue: Requeue::Later, ..plan }
 }
 
-/// The steps on the way to the end of a freeze. None of them starts or stops a member.
+/// Whether the step helps to call off a hibernation or a restore in place, for which etcd was frozen to refuse writes.
+/// None of these steps starts or stops a member.
 fn resumes_writes(step: &Step, is_stopping: bool) -> bool {
     match step {
         Step::SetFrozen(false)
         | Step::SaveRecord(RecordChange::RecoveryCancelled | RecordChange::InPlace(None)) => true,
-        Step::SaveRecord(RecordChange::InPlace(Some(it))) => it.failure.is_some(),
+        Step::SaveRecord(RecordChange::InPlace(Some(restore))) => restore.failure.is_some(),
         Step::SaveRecord(RecordChange::Hibernation(_)) => !is_stopping,
         _ => false,
     }
 }
 
-/// A return on a volume changes no membership. An image is rolled back once its container was seen to fail. A member
-/// that is late is no reason, since the operator may only be unable to reach it. A recovery waits, since the operator
-/// could not see its end.
+/// Whether the step is justified without an answer from etcd.
+///
+/// Restarting a member on its volume is, because the membership stays. So is recording and rolling back an image whose
+/// container has failed. A timeout is not, since the operator may only be unable to reach the member. Nor is a
+/// recovery, whose end the operator could not see.
 fn needs_no_answer(step: &Step, observed: &Observed) -> bool {
     let has_failed = |number: &u32| {
-        let change = observed.revisions.get(number).and_then(|runs| runs.change.as_ref());
+        let change = observed.revisions.get(number).and_then(|revision| revision.change.as_ref());
         change.is_some_and(|change| change.failure.is_some())
     };
     match step {
@@ -78,7 +82,7 @@ mod tests {
             started: true,
             failure,
         };
-        let runs = MemberRevision {
+        let revision = MemberRevision {
             image: image("3.6.16"),
             reports: None,
             storage_version: None,
@@ -90,7 +94,7 @@ mod tests {
             unschedulable: None,
             failure: None,
         };
-        Observed { revisions: BTreeMap::from([(4, runs)]), ..Observed::default() }
+        Observed { revisions: BTreeMap::from([(4, revision)]), ..Observed::default() }
     }
 
     /// The step that is left of a plan, and its message.
@@ -99,7 +103,8 @@ mod tests {
         certificates: &UnusableCertificates,
         observed: &Observed,
     ) -> (Option<Step>, String) {
-        let (phase, requeue) = (Phase::Healing, Requeue::Soon);
+        let phase = Phase::Healing;
+        let requeue = Requeue::Soon;
         let message = "as planned".to_owned();
         let plan = Plan { phase, message, step: Some(step.clone()), image_to_pull: None, requeue };
         let plan = limit(plan, certificates, false, observed);

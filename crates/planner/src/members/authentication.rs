@@ -8,10 +8,12 @@ use crate::values::desired::Desired;
 use crate::values::observed::{Observed, PodState, quorum};
 use crate::values::plan::{Phase, Plan, Requeue};
 
+/// etcd refuses the operator, but passes its readiness probe, which needs a quorum and no login.
 const READY: PodState = PodState::AuthRequired { ready: true };
 
-/// The plan while a quorum serves clients that log in.
-pub(crate) fn quorum_serves(
+/// Asks the user for credentials if the quorum only seems to be missing: a majority of the voters is ready, but refuses
+/// the operator. `loss.left` has the numbers of the voters that may still have their data.
+pub(crate) fn wait_if_quorum_refuses(
     desired: &Desired,
     observed: &Observed,
     loss: &QuorumLoss,
@@ -20,41 +22,47 @@ pub(crate) fn quorum_serves(
         is_required(observed, *number)
             && observed.pods.get(number).is_some_and(|pod| pod.state == READY)
     };
-    let mut locked = loss.left.iter().copied().filter(serves);
-    let first = locked.next()?;
-    if 1 + locked.count() < quorum(loss.voters) {
+    let mut refusing = loss.left.iter().copied().filter(serves);
+    let first = refusing.next()?;
+    if 1 + refusing.count() < quorum(loss.voters) {
         return None;
     }
     Some(wait(desired, first, "clients that log in are served"))
 }
 
-/// The plan for a restored first member whose backup had authentication on.
-pub(crate) fn first_member(desired: &Desired, observed: &Observed, number: u32) -> Option<Plan> {
+/// Asks the user for credentials if the member that was just restored from a backup refuses the operator.
+pub(crate) fn wait_if_restored_member_refuses(
+    desired: &Desired,
+    observed: &Observed,
+    number: u32,
+) -> Option<Plan> {
     let name = desired.cluster.member(number);
-    let so = format!("{name} is restored, but clients are not routed to it yet");
-    is_required(observed, number).then(|| wait(desired, number, &so))
+    let consequence = format!("{name} is restored, but clients are not routed to it yet");
+    is_required(observed, number).then(|| wait(desired, number, &consequence))
 }
 
-/// What a person can do about members that do not report how far their data goes.
+/// Tells the user what to do about the `unreachable` members, whose revision a recovery waits for. In the messages,
+/// "it" is that revision.
 ///
-/// A member with authentication never reports that without a quorum, since both a login and `auth disable` need one.
-/// Its data may be the newest.
+/// The usual advice is to declare the member lost. But a member with authentication can never report its revision
+/// without a quorum, since both a login and `auth disable` need one. Its data may be the newest, so the user must copy
+/// it.
 pub(crate) fn advice(desired: &Desired, observed: &Observed, unreachable: &[u32]) -> String {
-    let mut locked = unreachable.iter().copied().filter(|number| is_required(observed, *number));
-    let Some(number) = locked.next() else {
+    let mut refusing = unreachable.iter().copied().filter(|number| is_required(observed, *number));
+    let Some(number) = refusing.next() else {
         let on_volumes = unreachable.iter().any(|number| observed.volumes.contains_key(number));
-        let also = if on_volumes { " and its PersistentVolumeClaim" } else { "" };
-        let declaring = format!(
-            "to declare one lost, delete its pod{also}, and also the Node if that is not ready"
+        let and_its_pvc = if on_volumes { " and its PersistentVolumeClaim" } else { "" };
+        let how_to_declare_lost = format!(
+            "to declare one lost, delete its pod{and_its_pvc}, and also the Node if that is not ready"
         );
-        let Some(number) = unreachable.iter().copied().find(|number| runs(observed, *number))
+        let Some(number) = unreachable.iter().copied().find(|number| is_running(observed, *number))
         else {
-            return declaring;
+            return how_to_declare_lost;
         };
         let name = desired.cluster.member(number);
         return format!(
             "{name} cannot report it if its etcd has restarted, because that needs a quorum: it may have the newest \
-             data, so first copy the file member/snap/db out of its data directory; {declaring}"
+             data, so first copy the file member/snap/db out of its data directory; {how_to_declare_lost}"
         );
     };
     let name = desired.cluster.member(number);
@@ -64,7 +72,7 @@ pub(crate) fn advice(desired: &Desired, observed: &Observed, unreachable: &[u32]
     )
 }
 
-fn runs(observed: &Observed, number: u32) -> bool {
+fn is_running(observed: &Observed, number: u32) -> bool {
     let pod = observed.pods.get(&number).filter(|pod| !pod.terminating);
     pod.is_some_and(|pod| matches!(pod.state, PodState::Running { .. }))
 }
@@ -77,18 +85,21 @@ pub(crate) fn is_required(observed: &Observed, number: u32) -> bool {
         .is_some_and(|pod| matches!(pod.state, PodState::AuthRequired { .. }) && !pod.terminating)
 }
 
-fn wait(desired: &Desired, number: u32, so: &str) -> Plan {
-    let (name, namespace) = (desired.cluster.member(number), &desired.cluster.namespace);
-    let words = "--user=root auth disable";
-    let off = match &desired.client_secret {
-        None => format!("`kubectl -n {namespace} exec -it {name} -c etcd -- etcdctl {words}`"),
-        // The member's pod has no client certificate, so etcdctl runs outside of it.
-        Some(_) => desired.etcdctl(&name, words),
+/// Changes nothing, and tells the user how to let the operator in. `consequence` says what clients experience
+/// meanwhile.
+fn wait(desired: &Desired, number: u32, consequence: &str) -> Plan {
+    let name = desired.cluster.member(number);
+    let namespace = &desired.cluster.namespace;
+    let arguments = "--user=root auth disable";
+    let disable_command = match &desired.client_secret {
+        None => format!("`kubectl -n {namespace} exec -it {name} -c etcd -- etcdctl {arguments}`"),
+        // The members require a client certificate, which their pods do not have, so etcdctl must run outside the pod.
+        Some(_) => desired.etcdctl(&name, arguments),
     };
     let message = format!(
-        "etcd's authentication is on and the operator has no valid credentials: {so}; nothing is changed and no \
-         backup is taken until you set spec.auth.rootSecret to a Secret with root's username and password, or turn \
-         authentication off with {off}"
+        "etcd's authentication is on and the operator has no valid credentials: {consequence}; nothing is changed and \
+         no backup is taken until you set spec.auth.rootSecret to a Secret with root's username and password, or turn \
+         authentication off with {disable_command}"
     );
     Plan::wait(Phase::Failed, Requeue::Later, message)
 }

@@ -1,4 +1,8 @@
-//! The confirmed membership: voters, learners, the quorum, and the template of new pods.
+//! [`ClusterView`] answers questions about a cluster whose quorum has confirmed its member list.
+//!
+//! A *managed* member was added by the operator, and has a number. An *old* member belongs to a running etcd that the
+//! Cluster adopts (`spec.adopt`). A *template* is the hash of the pod settings that cannot change in a running pod. A
+//! member's *mode* is its storage and its use of TLS.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +24,7 @@ pub(crate) struct ClusterView<'a> {
 }
 
 impl<'a> ClusterView<'a> {
-    /// A view in which every member keeps its mode.
+    /// Builds a view that ignores changes of storage and TLS, for rules that start no rollout.
     pub(crate) fn new(
         desired: &'a Desired,
         observed: &'a Observed,
@@ -47,19 +51,19 @@ impl<'a> ClusterView<'a> {
         self.all().filter(|member| member.learner)
     }
 
-    /// Whether the member is to leave, since the spec adopts its etcd cluster. An old member may have another ID by
-    /// now: a chart can remove and add its members when they restart.
+    /// Whether this is an old member of an adopted etcd cluster. During an adoption every unmanaged member counts as
+    /// old. The recorded IDs are not compared, because a Helm chart may remove and add its members when they restart.
     pub(crate) fn is_old(&self, member: &Member) -> bool {
         member.number.is_none() && self.desired.adopts.is_some() && self.is_adopting()
     }
 
-    /// Whether the adopted etcd cluster had members that are not known to be gone.
+    /// Whether an adoption is under way: the status still records old members.
     pub(crate) fn is_adopting(&self) -> bool {
         !self.observed.record.old_members.is_empty()
     }
 
-    /// The voters that the size counts: all but the old members of an adopted etcd cluster.
-    pub(crate) fn lasting_voters(&self) -> usize {
+    /// The number of voters that count toward `spec.size`: all but the old members.
+    pub(crate) fn voters_toward_size(&self) -> usize {
         self.voters().filter(|voter| !self.is_old(voter)).count()
     }
 
@@ -88,7 +92,7 @@ impl<'a> ClusterView<'a> {
         self.observed.pods.get(&member.number?)
     }
 
-    /// Whether the member answers and its pod stays.
+    /// Whether the member answers and its pod is not terminating.
     pub(crate) fn is_healthy(&self, member: &Member) -> bool {
         let stays = self.pod(member).is_none_or(|pod| !pod.terminating);
         member.healthy && stays
@@ -123,8 +127,9 @@ impl<'a> ClusterView<'a> {
         alarms.any(|alarm| alarm.member == member.id && alarm.kind == AlarmKind::Corrupt)
     }
 
-    /// Whether etcd would start in this pod with the current membership.
-    pub(crate) fn fits(&self, pod: &MemberPod) -> bool {
+    /// Whether etcd would start in this pod. A joining member starts only if its `--initial-cluster` is the current
+    /// membership. A first member joins nobody.
+    pub(crate) fn matches_membership(&self, pod: &MemberPod) -> bool {
         match &pod.role {
             PodRole::Seed | PodRole::Restored(_) => true,
             PodRole::Joiner(initial) => *initial == self.numbers(),
@@ -132,11 +137,12 @@ impl<'a> ClusterView<'a> {
     }
 }
 
-/// The hash of the template that new pods get: the spec's, or the last good one if that has failed.
+/// The hash of the template that new pods get: the spec's, unless a member has failed to start with it. Then it is the
+/// last good template.
 pub fn template_for_new_pods<'a>(desired: &'a Desired, observed: &'a Observed) -> &'a str {
     let record = &observed.record;
     let has_failed =
-        record.failed_template.as_ref().is_some_and(|it| it.template == desired.template);
+        record.failed_template.as_ref().is_some_and(|failed| failed.template == desired.template);
     record.last_good_template.as_ref().filter(|_| has_failed).unwrap_or(&desired.template)
 }
 
@@ -145,24 +151,27 @@ pub(crate) fn has_volume(observed: &Observed, number: u32) -> bool {
     observed.volumes.get(&number).is_some_and(|volume| !volume.terminating)
 }
 
-/// Whether the member needs another pod, or another member in its place.
+/// Whether a rollout must give the member a new pod, or replace it with a new member.
 pub(crate) fn is_outdated(view: &ClusterView<'_>, number: u32) -> bool {
     must_recreate(view, number) || needs_new_template(view, number)
 }
 
-/// Whether a rollout replaces this member, instead of restarting it on its volume. A new template comes first, since the
-/// old pod's anti-affinity may be what keeps the successor from a node.
+/// Whether a rollout replaces this member with a new one, instead of restarting it on its volume.
+///
+/// That is so if it has no volume, or if a restart cannot give it the wanted mode. In the second case it first restarts
+/// with any new template, since the old pod's anti-affinity may keep the successor from being scheduled.
 pub(crate) fn needs_successor(view: &ClusterView<'_>, number: u32) -> bool {
     !has_volume(view.observed, number)
         || view.modes.needs_new_member(number) && !needs_new_template(view, number)
 }
 
-/// Whether a new pod would be different from this one.
+/// Whether a pod created now would differ from this member's. Unlike [`is_outdated`], this includes a pod with a failed
+/// template.
 pub(crate) fn differs_from_new_pods(view: &ClusterView<'_>, number: u32) -> bool {
     must_recreate(view, number) || has_other_template(view, number)
 }
 
-/// While new pods get the last good template, running pods keep theirs.
+/// Whether a rollout must change this pod's template. After the spec's template has failed, running pods keep theirs.
 fn needs_new_template(view: &ClusterView<'_>, number: u32) -> bool {
     let has_failed = template_for_new_pods(view.desired, view.observed) != view.desired.template;
     !has_failed && has_other_template(view, number)
@@ -170,16 +179,19 @@ fn needs_new_template(view: &ClusterView<'_>, number: u32) -> bool {
 
 fn has_other_template(view: &ClusterView<'_>, number: u32) -> bool {
     let revision = view.observed.revisions.get(&number);
-    let template = revision.and_then(|it| it.template.as_ref());
-    template.is_some_and(|it| it != template_for_new_pods(view.desired, view.observed))
+    let template = revision.and_then(|revision| revision.template.as_ref());
+    template.is_some_and(|template| template != template_for_new_pods(view.desired, view.observed))
 }
 
+/// Whether the pod must be recreated whatever its template: its mode changes, or the operator found its flags or
+/// trusted CAs out of date.
 fn must_recreate(view: &ClusterView<'_>, number: u32) -> bool {
-    view.modes.purpose(number).is_some()
+    view.modes.change_reason(number).is_some()
         || view.observed.revisions.get(&number).is_some_and(|revision| revision.must_recreate)
 }
 
-/// Whether the member answers and its pod is to end.
+/// Whether the member still answers although its pod is shutting down. The pod's `preStop` hook keeps etcd running
+/// until the operator releases it. The pod counts as `terminating` only once it may end at any moment.
 pub(crate) fn is_leaving(view: &ClusterView<'_>, member: &Member) -> bool {
     member.healthy && view.pod(member).is_some_and(|pod| pod.shutting_down && !pod.terminating)
 }

@@ -1,38 +1,42 @@
-//! Names the members that are waited for without a quorum. Those with the same problem are named together.
+//! Describes, for the status, the members that a cluster without a quorum waits for. Members with the same problem are
+//! named together.
 
-use crate::members::health::{AUTH_REQUIRED, FAR_FROM_ITS_VOLUME, UNLABELLED};
+use crate::members::health::{AUTH_REQUIRED, UNLABELLED, VOLUME_UNREACHABLE};
 use crate::values::desired::Desired;
 use crate::values::node::NodeState;
 use crate::values::observed::{Observed, PodState};
 
 /// Why a member is waited for.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum State<'a> {
-    /// The words for one member, and those for several.
-    Said(&'static str, &'static str),
+enum WaitReason<'a> {
+    /// A fixed text, in the singular and in the plural.
+    Text(&'static str, &'static str),
+    /// The pod is pending, for this reason from Kubernetes.
     Pending(&'a str),
-    FarFromVolume,
+    /// The pod is pending because its volume is on an unavailable node.
+    VolumeUnreachable,
+    /// The volume exists, but the member's data is no longer on it.
     EmptyVolume,
 }
 
-/// The names of these members, with their states.
-pub(crate) fn states(
+/// Describes the members with these numbers: `kv-0001 and kv-0002 (do not answer), kv-0003 (starting)`.
+pub(crate) fn describe_members(
     desired: &Desired,
     observed: &Observed,
     numbers: impl Iterator<Item = u32>,
 ) -> String {
-    let mut groups: Vec<(State<'_>, Vec<String>)> = Vec::new();
+    let mut groups: Vec<(WaitReason<'_>, Vec<String>)> = Vec::new();
     for number in numbers {
-        let state = state(observed, number);
+        let state = wait_reason(observed, number);
         let name = desired.cluster.member(number);
         match groups.iter_mut().find(|(other, _)| *other == state) {
             Some((_, names)) => names.push(name),
             None => groups.push((state, vec![name])),
         }
     }
-    let said =
+    let descriptions =
         groups.iter().map(|(state, names)| format!("{} ({})", list(names), state.words(names)));
-    said.collect::<Vec<_>>().join(", ")
+    descriptions.collect::<Vec<_>>().join(", ")
 }
 
 /// `a`, `a and b`, or `a, b and c`.
@@ -43,89 +47,93 @@ pub(crate) fn list(names: &[String]) -> String {
     }
 }
 
-fn state(observed: &Observed, number: u32) -> State<'_> {
+fn wait_reason(observed: &Observed, number: u32) -> WaitReason<'_> {
     let volume = observed.volumes.get(&number);
     let Some(pod) = observed.pods.get(&number) else { return without_pod(observed, number) };
-    let is_far = volume.is_some_and(|volume| volume.node_away.is_some());
+    let is_volume_unreachable = volume.is_some_and(|volume| volume.node_away.is_some());
     match (&pod.node, &pod.state) {
-        (_, PodState::Pending(_)) if !pod.terminating && is_far => State::FarFromVolume,
-        (_, PodState::DataLost) if volume.is_some() => State::EmptyVolume,
+        (_, PodState::Pending(_)) if !pod.terminating && is_volume_unreachable => {
+            WaitReason::VolumeUnreachable
+        }
+        (_, PodState::DataLost) if volume.is_some() => WaitReason::EmptyVolume,
         (NodeState::Away(_), _) => {
-            State::Said("its node is not ready", "their nodes are not ready")
+            WaitReason::Text("its node is not ready", "their nodes are not ready")
         }
         (_, _) if pod.terminating => {
-            State::Said("its pod is being deleted", "their pods are being deleted")
+            WaitReason::Text("its pod is being deleted", "their pods are being deleted")
         }
-        (_, PodState::Pending(why)) => State::Pending(why),
-        (_, PodState::Outdated) => State::Said(
+        (_, PodState::Pending(why)) => WaitReason::Pending(why),
+        (_, PodState::Outdated) => WaitReason::Text(
             "pending: its pod was created from an earlier spec",
             "pending: their pods were created from an earlier spec",
         ),
-        (_, PodState::Gated) => State::Said("starting", "starting"),
+        (_, PodState::Gated) => WaitReason::Text("starting", "starting"),
         (_, PodState::CrashLooping(_)) => {
-            State::Said("crash-looping; see its log", "crash-looping; see their logs")
+            WaitReason::Text("crash-looping; see its log", "crash-looping; see their logs")
         }
-        (_, PodState::Failed(_)) => State::Said(
+        (_, PodState::Failed(_)) => WaitReason::Text(
             "its pod failed and will not restart: delete it to declare its data lost",
             "their pods failed and will not restart: delete them to declare their data lost",
         ),
-        (_, PodState::DataLost) => State::Said("its data is gone", "their data is gone"),
+        (_, PodState::DataLost) => WaitReason::Text("its data is gone", "their data is gone"),
         (_, PodState::RestoreRefused(_)) => {
-            State::Said("it never had any data", "they never had any data")
+            WaitReason::Text("it never had any data", "they never had any data")
         }
         (_, PodState::AuthRequired { .. }) => {
-            State::Said(AUTH_REQUIRED, "they require a user and a password")
+            WaitReason::Text(AUTH_REQUIRED, "they require a user and a password")
         }
-        (_, PodState::Unlabelled) => State::Said(
+        (_, PodState::Unlabelled) => WaitReason::Text(
             UNLABELLED,
             "their pods' labels app, etcd_cluster or etcd.coreos.com/cluster-uid were changed, so Services do not \
              select them: revert the labels",
         ),
-        (_, PodState::Corrupt) => State::Said(
+        (_, PodState::Corrupt) => WaitReason::Text(
             "it has a CORRUPT alarm, so its data is not used",
             "they have CORRUPT alarms, so their data is not used",
         ),
-        (_, PodState::Running { .. }) if observed.space.is_defragmenting(number) => State::Said(
-            "it is being defragmented, and will answer when that is done",
-            "they are being defragmented, and will answer when that is done",
-        ),
-        (_, PodState::Running { .. }) => State::Said("does not answer", "do not answer"),
+        (_, PodState::Running { .. }) if observed.space.is_defragmenting(number) => {
+            WaitReason::Text(
+                "it is being defragmented, and will answer when that is done",
+                "they are being defragmented, and will answer when that is done",
+            )
+        }
+        (_, PodState::Running { .. }) => WaitReason::Text("does not answer", "do not answer"),
     }
 }
 
-fn without_pod(observed: &Observed, number: u32) -> State<'static> {
+fn without_pod(observed: &Observed, number: u32) -> WaitReason<'static> {
     if observed.volumes.get(&number).is_some_and(|volume| volume.terminating) {
-        State::Said(
+        WaitReason::Text(
             "its pod is gone and its volume is being deleted",
             "their pods are gone and their volumes are being deleted",
         )
     } else if observed.still_running.contains(&number) {
-        State::Said(
+        WaitReason::Text(
             "its pod is gone, but its etcd still answers: stop the process on its node, or restart the node",
             "their pods are gone, but etcd still answers: stop the processes on their nodes, or restart the nodes",
         )
     } else {
-        State::Said(
+        WaitReason::Text(
             "its pod is gone, but its etcd is not yet known to have stopped",
             "their pods are gone, but etcd is not yet known to have stopped",
         )
     }
 }
 
-impl State<'_> {
-    /// The state of the members with these names.
+impl WaitReason<'_> {
+    /// Puts the state into words, in the singular or the plural as `names` requires.
     fn words(self, names: &[String]) -> String {
         let claims: Vec<String> = names.iter().map(|name| format!("data-{name}")).collect();
         let claims = list(&claims);
         match (self, names.len()) {
-            (Self::Said(words, _), 1) | (Self::Said(_, words), 0 | 2..) => words.to_owned(),
+            (Self::Text(words, _), 1) | (Self::Text(_, words), 0 | 2..) => words.to_owned(),
             (Self::Pending(why), _) => format!("pending: {why}"),
-            (Self::FarFromVolume, 1) => format!(
-                "{FAR_FROM_ITS_VOLUME}: it will return with that node, or with any node in the zone of a zonal volume; \
+            (Self::VolumeUnreachable, 1) => format!(
+                "{VOLUME_UNREACHABLE}: it will return with that node, or with any node in the zone of a zonal volume; \
                  only if the volume is lost for good, delete the PersistentVolumeClaim {claims} to declare its data \
                  lost and have it replaced"
             ),
-            (Self::FarFromVolume, _) => format!(
+            (Self::VolumeUnreachable, _) => format!(
                 "their pods are pending, because each volume is on a node that is unavailable: they will return with \
                  those nodes, or with any node in the zone of a zonal volume; only if the volumes are lost for good, \
                  delete the PersistentVolumeClaims {claims} to declare their data lost and have them replaced"

@@ -1,4 +1,8 @@
 //! Decides whether a member is healthy, may recover, or must be replaced.
+//!
+//! A member whose volume outlives its pod *returns*: it gets a new pod and keeps its identity. A member that is
+//! *replaced* is removed from etcd, and a new one joins. A node is *away* while it is not Ready, so its pods may still
+//! run. A *rollout* gives the members a new image or pod template, one at a time.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -23,10 +27,10 @@ pub(crate) const UNLABELLED: &str = "its pod's labels app, etcd_cluster or etcd.
 
 /// Time until a failed pod without data is recreated. Otherwise a node that refuses every pod would use up one member
 /// number a second.
-pub(crate) const FAILED_FOR: SignedDuration = SignedDuration::from_secs(10);
+pub(crate) const FAILED_POD_DELAY: SignedDuration = SignedDuration::from_secs(10);
 
 /// A pod waits for a volume that only one node has.
-pub(crate) const FAR_FROM_ITS_VOLUME: &str =
+pub(crate) const VOLUME_UNREACHABLE: &str =
     "its pod is pending, because its volume is on a node that is unavailable";
 
 /// The state of a member, and what follows from it.
@@ -47,6 +51,7 @@ pub(crate) enum MemberHealth {
 }
 
 impl ClusterView<'_> {
+    /// Judges a member by its data, its volume, its node and its pod, in that order. The first finding decides.
     pub(crate) fn health(&self, member: &Member) -> MemberHealth {
         let Some(number) = member.number else { return MemberHealth::Unmanaged };
         if self.is_corrupt(member) {
@@ -56,43 +61,50 @@ impl ClusterView<'_> {
             // The member must not return on this data, whatever the state of its pod.
             return MemberHealth::Replace(CORRUPT.into());
         }
-        let Some(pod) = self.pod(member) else { return self.without_pod(member, number) };
+        let Some(pod) = self.pod(member) else { return self.health_without_pod(member, number) };
         if is_leaving(self, member) {
             return MemberHealth::Waiting(shutdown_message(self, member));
         }
-        if let Some(health) = self.on_volume(member, number, pod) {
+        if let Some(health) = self.health_on_volume(member, number, pod) {
             return health;
         }
-        if let Some(health) = self.of_node(&pod.node, "its node") {
+        if let Some(health) = self.health_by_node(&pod.node, "its node") {
             return health;
         }
-        if !member.started && !self.fits(pod) {
+        if !member.started && !self.matches_membership(pod) {
             return MemberHealth::Replace("its pod was created for a different membership".into());
         }
-        self.of_pod(member, pod)
+        self.health_by_pod(member, pod)
     }
 
-    /// Whether the container has not started with its new image yet. Its state is that of the old one.
+    /// Whether the pod has a new image with which the container has not started yet. The pod's state then still
+    /// describes the old image.
     fn image_is_changing(&self, member: &Member) -> bool {
-        let runs = member.number.and_then(|number| self.observed.revisions.get(&number));
-        runs.and_then(|runs| runs.change.as_ref()).is_some_and(|change| !change.started)
+        let revision = member.number.and_then(|number| self.observed.revisions.get(&number));
+        revision.and_then(|revision| revision.change.as_ref()).is_some_and(|change| !change.started)
     }
 
-    /// Whether the rollout recreates this member's pod on its volume. The pod of a new member would have the same
-    /// template.
+    /// Whether a rollout is restarting this member on its volume with the spec's pod template. If it then crashes,
+    /// replacing it would not help, because a new member would get the same template.
     fn is_recreated(&self, member: &Member) -> bool {
-        let is_as_wanted =
+        let uses_spec_template =
             template_for_new_pods(self.desired, self.observed) == self.desired.template;
-        let upgrade = self.observed.record.rollout.as_ref();
-        let is_going = |it: &&Rollout| it.rolling && it.stopped.is_none() && is_as_wanted;
-        let upgrade = upgrade.filter(is_going);
+        let rollout = self.observed.record.rollout.as_ref();
+        let is_active =
+            |rollout: &&Rollout| rollout.rolling && rollout.stopped.is_none() && uses_spec_template;
+        let rollout = rollout.filter(is_active);
         let number = member.number.filter(|number| self.observed.volumes.contains_key(number));
         let stays = number.is_some_and(|number| !self.modes.needs_new_member(number));
-        stays && upgrade.is_some_and(|upgrade| upgrade.is_recreating(member.number))
+        stays && rollout.is_some_and(|rollout| rollout.is_recreating(member.number))
     }
 
-    /// The health of a member with a volume whose pod has ended or waits for the volume.
-    fn on_volume(&self, member: &Member, number: u32, pod: &MemberPod) -> Option<MemberHealth> {
+    /// Judges a member with a volume whose pod has ended or cannot reach the volume. `None` in all other cases.
+    fn health_on_volume(
+        &self,
+        member: &Member,
+        number: u32,
+        pod: &MemberPod,
+    ) -> Option<MemberHealth> {
         let volume = self.observed.volumes.get(&number).filter(|volume| !volume.terminating)?;
         if member.healthy {
             return None;
@@ -109,12 +121,12 @@ impl ClusterView<'_> {
         let waits = matches!(pod.state, PodState::Pending(_)) && !pod.terminating;
         let since = volume.node_away.filter(|_| waits)?;
         // A volume's node has as much time to return as a pod's node.
-        Some(self.overdue(since, FAR_FROM_ITS_VOLUME.into()))
+        Some(self.replace_after_timeout(since, VOLUME_UNREACHABLE.into()))
     }
 
     /// The health of a member without a pod. Without a volume its data is gone, unless a node that is away may still
     /// run the pod.
-    fn without_pod(&self, member: &Member, number: u32) -> MemberHealth {
+    fn health_without_pod(&self, member: &Member, number: u32) -> MemberHealth {
         if member.healthy {
             return MemberHealth::Waiting("it answers although its pod is gone".into());
         }
@@ -131,21 +143,25 @@ impl ClusterView<'_> {
                 "its pod is gone, and its volume may still be in use on a node that is not ready"
             }
         };
-        let node = self.observed.record.members.get(&number).map(|seen| &seen.node);
-        node.and_then(|node| self.of_node(node, "its pod is gone, but the node that ran it"))
+        // Wait while the pod's last node may return. After that, report the lost pod as the reason, not the node.
+        let node = self.observed.record.members.get(&number).map(|recorded| &recorded.node);
+        node.and_then(|node| self.health_by_node(node, "its pod is gone, but the node that ran it"))
             .filter(|health| !matches!(health, MemberHealth::Replace(_)))
             .unwrap_or_else(|| MemberHealth::Replace(lost.into()))
     }
 
-    fn of_node(&self, node: &NodeState, whose: &str) -> Option<MemberHealth> {
+    /// Judges a member by its node, which the message calls `subject`. `None` if the node has no known problem.
+    fn health_by_node(&self, node: &NodeState, subject: &str) -> Option<MemberHealth> {
         match node {
             NodeState::Ready | NodeState::Unknown => None,
             NodeState::Gone => Some(MemberHealth::Replace("its node is gone".into())),
-            NodeState::Away(since) => Some(self.overdue(*since, format!("{whose} is not ready"))),
+            NodeState::Away(since) => {
+                Some(self.replace_after_timeout(*since, format!("{subject} is not ready")))
+            }
         }
     }
 
-    fn of_pod(&self, member: &Member, pod: &MemberPod) -> MemberHealth {
+    fn health_by_pod(&self, member: &Member, pod: &MemberPod) -> MemberHealth {
         match &pod.state {
             _ if pod.terminating || pod.shutting_down => {
                 MemberHealth::Waiting("its pod is being deleted".into())
@@ -153,14 +169,16 @@ impl ClusterView<'_> {
             PodState::DataLost | PodState::RestoreRefused(_) => {
                 MemberHealth::Replace("its data is gone".into())
             }
-            PodState::Failed(since) => self.overdue(*since, "its pod failed".into()),
+            PodState::Failed(since) => self.replace_after_timeout(*since, "its pod failed".into()),
             PodState::CrashLooping(_) if self.image_is_changing(member) => {
                 MemberHealth::Waiting("its image was changed and it is restarting".into())
             }
             PodState::CrashLooping(_) if self.is_recreated(member) => MemberHealth::Waiting(
                 "its new pod is crash-looping: see its log, and correct spec.pod".into(),
             ),
-            PodState::CrashLooping(since) => self.overdue(*since, "it is crash-looping".into()),
+            PodState::CrashLooping(since) => {
+                self.replace_after_timeout(*since, "it is crash-looping".into())
+            }
             PodState::Pending(why) => MemberHealth::Waiting(format!("its pod is pending: {why}")),
             PodState::Outdated if !member.started => {
                 MemberHealth::Replace("its pod was created from an earlier spec".into())
@@ -173,7 +191,7 @@ impl ClusterView<'_> {
             PodState::Unlabelled => MemberHealth::Waiting(UNLABELLED.into()),
             PodState::Corrupt => MemberHealth::Replace(CORRUPT.into()),
             PodState::Running { .. } if member.healthy => MemberHealth::Healthy,
-            // etcd does not answer before it has its snapshot, and often for seven seconds more.
+            // A new learner does not answer before it has the leader's snapshot, and often for seven seconds more.
             PodState::Running { restarts: 0, .. } if member.learner => {
                 MemberHealth::Waiting("it is catching up with the leader".into())
             }
@@ -183,8 +201,9 @@ impl ClusterView<'_> {
         }
     }
 
-    /// To be replaced when [`replace_after`](Desired::replace_after) has passed.
-    fn overdue(&self, since: Timestamp, why: String) -> MemberHealth {
+    /// Judges a problem that began at `since`: the member is replaced once it has lasted for
+    /// `spec.recovery.replaceAfter`.
+    fn replace_after_timeout(&self, since: Timestamp, why: String) -> MemberHealth {
         // `replace_after` can be too long for a timestamp.
         let until = since.checked_add(self.desired.replace_after).unwrap_or(Timestamp::MAX);
         if self.now >= until {
@@ -195,7 +214,7 @@ impl ClusterView<'_> {
     }
 }
 
-/// Why a member that is to end still runs.
+/// Explains why a member whose pod is shutting down is kept running.
 pub(crate) fn shutdown_message(view: &ClusterView<'_>, member: &Member) -> String {
     let number = member.number.filter(|number| has_volume(view.observed, *number));
     let until = match number {
@@ -218,17 +237,17 @@ pub(crate) enum ReturnStep {
 pub(crate) fn return_step(observed: &Observed, number: u32, now: Timestamp) -> Option<ReturnStep> {
     observed.volumes.get(&number).filter(|volume| !volume.terminating)?;
     let Some(pod) = observed.pods.get(&number) else {
-        let last = observed.record.members.get(&number).map(|seen| &seen.node);
-        let may_run =
-            matches!(last, Some(NodeState::Away(_))) || observed.still_running.contains(&number);
+        let last_node = observed.record.members.get(&number).map(|recorded| &recorded.node);
+        let may_run = matches!(last_node, Some(NodeState::Away(_)))
+            || observed.still_running.contains(&number);
         return (!may_run).then_some(ReturnStep::CreatePod);
     };
     let has_ended = match (&pod.node, &pod.state) {
-        // A member that answers is running, even if its node object is gone.
+        // A member that answers, though without a leader, is running even if its Node is gone.
         (NodeState::Gone, _) => !observed.leaderless.contains_key(&number),
         (NodeState::Away(_), _) => false,
         (_, PodState::Outdated) => true,
-        (_, PodState::Failed(since)) => now.duration_since(*since) >= FAILED_FOR,
+        (_, PodState::Failed(since)) => now.duration_since(*since) >= FAILED_POD_DELAY,
         _ => false,
     };
     (has_ended && !pod.terminating).then_some(ReturnStep::DeletePod)

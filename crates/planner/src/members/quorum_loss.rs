@@ -4,6 +4,10 @@
 //! node is gone, or when its guard found no data. While its PVC exists, it is never gone. Every other
 //! pod that may hold data is a survivor. That includes learners and pods that the record does not know, since the
 //! record may be a few steps behind.
+//!
+//! The *record* is the last confirmed membership, as kept in the status. An *unmanaged* member was not added by the
+//! operator. A pod is *marked* with an annotation once its member holds data. The *guard*, an init container, then
+//! refuses to start etcd on an empty directory.
 
 use std::cmp::Reverse;
 
@@ -13,15 +17,18 @@ use crate::values::desired::Desired;
 use crate::values::node::NodeState;
 use crate::values::observed::{MemberPod, MemberVolume, Observed, PodState, quorum};
 
+/// Stands for the first member number of a restore when there is none, so that every member counts as older.
+pub(crate) const NO_RESTORE: u32 = u32::MAX;
+
 /// The voters and the survivors of a cluster whose quorum does not answer.
 pub(crate) struct QuorumLoss {
     /// The number of voters in the last confirmed membership.
     pub(crate) voters: usize,
-    /// The voters whose data is gone.
+    /// The numbers of the managed voters whose data is gone.
     pub(crate) gone: Vec<u32>,
-    /// The other voters.
+    /// The numbers of the managed voters that may still have their data.
     pub(crate) left: Vec<u32>,
-    /// A voter counts as gone although its node cannot be read.
+    /// At least one voter is only presumed gone: its pod is deleted, but the operator may not read its node.
     pub(crate) is_presumed: bool,
     /// The managed members that may hold data.
     pub(crate) survivors: Vec<Survivor>,
@@ -42,19 +49,28 @@ pub(crate) struct Survivor {
 /// The state of a member's data.
 #[derive(PartialEq, Eq)]
 enum DataState {
-    Left,
+    MayExist,
     Gone,
     /// The pod is gone, and its node cannot be read.
-    Presumed,
+    PresumedGone,
 }
 
 impl QuorumLoss {
-    /// Considers the recorded members and all pods below `first`.
-    pub(crate) fn of(desired: &Desired, observed: &Observed, first: u32) -> Self {
-        Self::with_unmanaged(UnmanagedMembers::of(desired, &observed.record), observed, first)
+    /// Assesses the recorded members, and the unrecorded pods and volumes with numbers below `first_restored`. Those
+    /// from that number on were created by the running restore. Without a restore, pass [`NO_RESTORE`].
+    pub(crate) fn of(desired: &Desired, observed: &Observed, first_restored: u32) -> Self {
+        Self::with_unmanaged(
+            UnmanagedMembers::of(desired, &observed.record),
+            observed,
+            first_restored,
+        )
     }
 
-    fn with_unmanaged(unmanaged: UnmanagedMembers, observed: &Observed, first: u32) -> Self {
+    fn with_unmanaged(
+        unmanaged: UnmanagedMembers,
+        observed: &Observed,
+        first_restored: u32,
+    ) -> Self {
         let mut loss = Self {
             voters: unmanaged.voters(),
             gone: Vec::new(),
@@ -63,32 +79,38 @@ impl QuorumLoss {
             survivors: Vec::new(),
             unmanaged,
         };
-        for (&number, seen) in &observed.record.members {
+        for (&number, recorded) in &observed.record.members {
             let pod = observed.pods.get(&number);
             let volume = observed.volumes.get(&number);
             let still_runs = observed.still_running.contains(&number);
-            let state = data_state(pod, volume, &seen.node, still_runs);
-            if seen.voter {
+            let state = data_state(pod, volume, &recorded.node, still_runs);
+            if recorded.voter {
                 loss.voters += 1;
-                loss.is_presumed |= state == DataState::Presumed;
-                let list = if state == DataState::Left { &mut loss.left } else { &mut loss.gone };
+                loss.is_presumed |= state == DataState::PresumedGone;
+                let list =
+                    if state == DataState::MayExist { &mut loss.left } else { &mut loss.gone };
                 list.push(number);
             }
-            // Voters are always marked. A learner without the mark has not started.
-            let has_run = seen.voter || pod.is_none_or(|pod| may_hold_data(pod, volume));
-            if state == DataState::Left && has_run {
-                loss.add_survivor(observed, number, seen.voter);
+            // A voter has always run. A learner's pod may never have started etcd.
+            let has_run = recorded.voter || pod.is_none_or(|pod| may_hold_data(pod, volume));
+            if state == DataState::MayExist && has_run {
+                loss.add_survivor(observed, number, recorded.voter);
             }
         }
-        let unknown = |number: &u32| !observed.record.members.contains_key(number);
-        for (&number, pod) in observed.pods.range(..first).filter(|(number, _)| unknown(number)) {
+        // Pods that the record does not know yet.
+        let is_unrecorded = |number: &u32| !observed.record.members.contains_key(number);
+        for (&number, pod) in
+            observed.pods.range(..first_restored).filter(|(number, _)| is_unrecorded(number))
+        {
             if may_hold_data(pod, observed.volumes.get(&number)) {
                 loss.add_survivor(observed, number, false);
             }
         }
-        let unused = |number: &u32| unknown(number) && !observed.pods.contains_key(number);
+        // Volumes with this cluster's data that have neither a pod nor an entry in the record.
+        let is_orphaned =
+            |number: &u32| is_unrecorded(number) && !observed.pods.contains_key(number);
         for (&number, volume) in
-            observed.volumes.range(..first).filter(|(number, _)| unused(number))
+            observed.volumes.range(..first_restored).filter(|(number, _)| is_orphaned(number))
         {
             if volume.holds.is_some() && volume.holds == observed.record.cluster_id {
                 loss.add_survivor(observed, number, false);
@@ -98,8 +120,8 @@ impl QuorumLoss {
     }
 
     fn add_survivor(&mut self, observed: &Observed, number: u32, is_voter: bool) {
-        let extent = observed.leaderless.get(&number).copied();
-        self.survivors.push(Survivor { number, position: extent, is_voter });
+        let position = observed.leaderless.get(&number).copied();
+        self.survivors.push(Survivor { number, position, is_voter });
     }
 
     /// Whether a majority of the voters is gone.
@@ -121,25 +143,31 @@ impl QuorumLoss {
     /// The survivor with the most data; of equal ones a voter, then the lowest number. It is certain only after all
     /// have answered.
     pub(crate) fn with_most_data(&self) -> Option<&Survivor> {
-        self.survivors.iter().max_by_key(|s| (s.position, s.is_voter, Reverse(s.number)))
+        self.survivors
+            .iter()
+            .max_by_key(|survivor| (survivor.position, survivor.is_voter, Reverse(survivor.number)))
     }
 
     /// The survivors that do not answer.
     pub(crate) fn unreachable(&self) -> impl Iterator<Item = u32> {
-        self.survivors.iter().filter(|s| s.position.is_none()).map(|s| s.number)
+        self.survivors
+            .iter()
+            .filter(|survivor| survivor.position.is_none())
+            .map(|survivor| survivor.number)
     }
 
-    /// The value with which a person approves the loss of these members. Numbers are used once, so no later loss has
-    /// the same value.
-    pub(crate) fn identity(&self, desired: &Desired) -> String {
-        let names: Vec<String> = self.gone.iter().map(|n| desired.cluster.member(*n)).collect();
+    /// The value of the annotation with which a person approves a recovery from this loss: the names of the lost
+    /// voters. Names are never reused, so it approves no later loss.
+    pub(crate) fn approval_value(&self, desired: &Desired) -> String {
+        let names: Vec<String> =
+            self.gone.iter().map(|number| desired.cluster.member(*number)).collect();
         names.join(",")
     }
 
     /// The first part of every message about this loss.
     pub(crate) fn message(&self, desired: &Desired) -> String {
-        let own = self.gone.iter().map(|number| desired.cluster.member(*number));
-        let gone: Vec<String> = own.chain(self.unmanaged.lost()).collect();
+        let managed = self.gone.iter().map(|number| desired.cluster.member(*number));
+        let gone: Vec<String> = managed.chain(self.unmanaged.lost()).collect();
         format!(
             "quorum is lost: {} of {} voters are gone with their data ({})",
             gone.len(),
@@ -149,11 +177,10 @@ impl QuorumLoss {
     }
 }
 
-/// Which value of the annotation [`APPROVAL`] approves a recovery from what was seen; none
-/// while there is nothing to recover from.
+/// The value of the annotation [`crate::APPROVAL`] that approves a recovery now. `None` unless the quorum is lost.
 pub fn approval(desired: &Desired, observed: &Observed) -> Option<String> {
-    let loss = QuorumLoss::of(desired, observed, u32::MAX);
-    (observed.trusted_membership().is_err() && loss.is_lost()).then(|| loss.identity(desired))
+    let loss = QuorumLoss::of(desired, observed, NO_RESTORE);
+    (observed.trusted_membership().is_err() && loss.is_lost()).then(|| loss.approval_value(desired))
 }
 
 /// Whether the quorum is lost and no managed member may hold data.
@@ -161,12 +188,13 @@ pub fn is_all_lost(observed: &Observed) -> bool {
     let loss = QuorumLoss::with_unmanaged(
         UnmanagedMembers::all_declared_lost(&observed.record),
         observed,
-        u32::MAX,
+        NO_RESTORE,
     );
     observed.trusted_membership().is_err() && loss.is_lost() && loss.has_no_survivor()
 }
 
-/// While the PVC exists, its data counts as there.
+/// Decides whether a recorded member's data still exists. `last_node` is where its pod ran, and `still_runs` says that
+/// its etcd answers without a pod.
 fn data_state(
     pod: Option<&MemberPod>,
     volume: Option<&MemberVolume>,
@@ -174,17 +202,18 @@ fn data_state(
     still_runs: bool,
 ) -> DataState {
     match (pod, last_node) {
-        (_, _) if volume.is_some() => DataState::Left,
-        (None, _) if still_runs => DataState::Left,
-        (Some(pod), _) if may_hold_data_as_member(pod, None) => DataState::Left,
+        (_, _) if volume.is_some() => DataState::MayExist,
+        (None, _) if still_runs => DataState::MayExist,
+        (Some(pod), _) if may_hold_data_if_started(pod, None) => DataState::MayExist,
         (Some(_), _) | (None, NodeState::Ready | NodeState::Gone) => DataState::Gone,
         // A pod that was deleted from a node that is away may still run there.
-        (None, NodeState::Away(_)) => DataState::Left,
-        (None, NodeState::Unknown) => DataState::Presumed,
+        (None, NodeState::Away(_)) => DataState::MayExist,
+        (None, NodeState::Unknown) => DataState::PresumedGone,
     }
 }
 
-fn may_hold_data_as_member(pod: &MemberPod, volume: Option<&MemberVolume>) -> bool {
+/// Whether this pod or its volume may hold data, assuming that etcd has run in it.
+fn may_hold_data_if_started(pod: &MemberPod, volume: Option<&MemberVolume>) -> bool {
     let is_lost = pod.state == PodState::DataLost || pod.node == NodeState::Gone;
     let never_had_any = matches!(pod.state, PodState::RestoreRefused(_));
     !never_had_any && (volume.is_some() || !is_lost)
@@ -195,5 +224,5 @@ fn may_hold_data(pod: &MemberPod, volume: Option<&MemberVolume>) -> bool {
     let never_ran =
         matches!(pod.state, PodState::Pending(_) | PodState::Outdated | PodState::Gated)
             && !pod.marked;
-    may_hold_data_as_member(pod, volume) && !never_ran
+    may_hold_data_if_started(pod, volume) && !never_ran
 }

@@ -1,4 +1,7 @@
-//! Which members may be removed, and which one leads afterwards.
+//! Decides whether a member may be removed from etcd, and which member leads afterwards.
+//!
+//! A member is *healthy* if its etcd answers and its pod is not terminating. It may still have a problem, such as a
+//! node that is not Ready. Only members that the operator added have a `number`.
 
 use crate::members::cluster_view::ClusterView;
 use crate::members::health::MemberHealth;
@@ -6,26 +9,27 @@ use crate::values::observed::{Member, quorum};
 use crate::values::plan::{PlannedStep, Step};
 
 impl<'a> ClusterView<'a> {
-    /// Whether this member may be removed for what is wrong with it.
+    /// Whether a member that needs replacing may be removed now.
     ///
-    /// A voter that still answers goes only if the membership is full, every other voter is healthy, and those without
-    /// any problem hold the quorum. Otherwise kubelets that stop reporting for one reason, while etcd runs on, would
-    /// cost one voter after another.
+    /// A learner or an unhealthy voter may go if the quorum survives. A voter that still answers goes only if the
+    /// cluster has its full size, every voter is healthy, and those without any problem are a quorum. Otherwise an
+    /// outage of the kubelets, during which etcd runs on, would cost one voter after another.
     pub(crate) fn can_replace(&self, member: &Member) -> bool {
         if member.learner || !self.is_healthy(member) {
             return self.keeps_quorum_without(member);
         }
         let voters = self.voters().count();
-        let sound = |voter: &&Member| voter.id != member.id && self.is_sound(voter);
-        self.lasting_voters() >= self.desired.size
+        let is_fine = |voter: &&Member| voter.id != member.id && self.has_no_problem(voter);
+        self.voters_toward_size() >= self.desired.size
             && self.healthy_voters() == voters
-            && self.voters().filter(sound).count() >= quorum(voters)
+            && self.voters().filter(is_fine).count() >= quorum(voters)
     }
 
     /// Whether the member is healthy and its pod and node have no problem.
-    fn is_sound(&self, member: &Member) -> bool {
-        let sound = matches!(self.health(member), MemberHealth::Healthy | MemberHealth::Unmanaged);
-        sound && self.is_healthy(member)
+    fn has_no_problem(&self, member: &Member) -> bool {
+        let is_fine =
+            matches!(self.health(member), MemberHealth::Healthy | MemberHealth::Unmanaged);
+        is_fine && self.is_healthy(member)
     }
 
     /// Removes the member. A leader hands over leadership first, so that no write waits for an election. No voter is
@@ -45,10 +49,13 @@ impl<'a> ClusterView<'a> {
         Some((step, format!("moving leadership from {name} to {}: {why}", self.name(next))))
     }
 
-    /// The voter that should lead instead: a managed, healthy one, if possible without any problem.
+    /// Chooses the next leader, and returns it with its number: a healthy voter that the operator added, if possible
+    /// without any problem.
     pub(crate) fn next_leader(&self, leader: &Member) -> Option<(&'a Member, u32)> {
-        let able = self.voters().filter(|voter| voter.id != leader.id && self.is_healthy(voter));
-        able.filter_map(|voter| Some((voter, voter.number?)))
-            .min_by_key(|(voter, number)| (!self.is_sound(voter), *number))
+        let candidates =
+            self.voters().filter(|voter| voter.id != leader.id && self.is_healthy(voter));
+        candidates
+            .filter_map(|voter| Some((voter, voter.number?)))
+            .min_by_key(|(voter, number)| (!self.has_no_problem(voter), *number))
     }
 }

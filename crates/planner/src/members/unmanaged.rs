@@ -1,15 +1,16 @@
-//! Members that the operator did not add, while no quorum answers.
+//! Accounts for *unmanaged* members, which the operator did not add, while no quorum answers.
 //!
-//! The operator sees no pod of theirs. So it cannot tell whether they are gone or how far their data goes, and they may
-//! even hold the quorum and serve. Each counts as a voter and as a survivor until a person declares it lost by its etcd
-//! member ID. etcd uses no ID twice.
+//! The operator sees no pod of theirs. So it cannot tell whether they are gone or how much data they have, and they may
+//! even hold the quorum and serve. Each counts as *left*, with its vote and its data, until a person declares it lost
+//! in the Cluster's annotation [`APPROVAL`]. etcd uses no member ID twice, so that declaration cannot apply to a later
+//! member.
 
 use std::collections::BTreeSet;
 
 use crate::values::desired::{APPROVAL, Desired};
 use crate::values::record::Record;
 
-/// The prefix of the ID in the annotation and in the status.
+/// An unmanaged member is named by this prefix and its etcd member ID in hexadecimal.
 const PREFIX: &str = "foreign-";
 
 /// A member that the operator did not add.
@@ -27,14 +28,15 @@ pub(crate) struct UnmanagedMembers(Vec<UnmanagedMember>);
 impl UnmanagedMembers {
     pub(crate) fn of(desired: &Desired, record: &Record) -> Self {
         let lost = Approval::of(desired).unmanaged;
-        let one = |(&id, &is_voter)| UnmanagedMember { id, is_voter, is_lost: lost.contains(&id) };
-        Self(record.unmanaged.iter().map(one).collect())
+        let member =
+            |(&id, &is_voter)| UnmanagedMember { id, is_voter, is_lost: lost.contains(&id) };
+        Self(record.unmanaged.iter().map(member).collect())
     }
 
-    /// The same, all declared lost.
+    /// The recorded unmanaged members, as if a person had declared all of them lost.
     pub(crate) fn all_declared_lost(record: &Record) -> Self {
-        let one = |(&id, &is_voter)| UnmanagedMember { id, is_voter, is_lost: true };
-        Self(record.unmanaged.iter().map(one).collect())
+        let member = |(&id, &is_voter)| UnmanagedMember { id, is_voter, is_lost: true };
+        Self(record.unmanaged.iter().map(member).collect())
     }
 
     /// Whether one of them may hold data.
@@ -43,32 +45,33 @@ impl UnmanagedMembers {
     }
 
     pub(crate) fn voters(&self) -> usize {
-        self.0.iter().filter(|one| one.is_voter).count()
+        self.0.iter().filter(|member| member.is_voter).count()
     }
 
     pub(crate) fn voters_left(&self) -> usize {
-        self.left().filter(|one| one.is_voter).count()
+        self.left().filter(|member| member.is_voter).count()
     }
 
     /// The voters that a person has declared lost.
     pub(crate) fn lost(&self) -> impl Iterator<Item = String> {
-        self.0.iter().filter(|one| one.is_lost && one.is_voter).map(UnmanagedMember::name)
+        self.0.iter().filter(|member| member.is_lost && member.is_voter).map(UnmanagedMember::name)
     }
 
-    /// The members that may hold data.
+    /// The names of the members that are left.
     pub(crate) fn names(&self) -> Vec<String> {
         self.left().map(UnmanagedMember::name).collect()
     }
 
     fn left(&self) -> impl Iterator<Item = &UnmanagedMember> {
-        self.0.iter().filter(|one| !one.is_lost)
+        self.0.iter().filter(|member| !member.is_lost)
     }
 
-    /// What a person can do so that the operator does not wait for them; none if it does not. `gone`: managed voters
-    /// that are gone.
+    /// Tells the user how to end the wait for unmanaged members, or returns `None` if none is left. The suggested
+    /// annotation also names the managed voters that are `gone`, so that it approves the recovery too.
     pub(crate) fn advice(&self, desired: &Desired, gone: &[u32]) -> Option<String> {
         let first = self.left().next()?;
-        let (name, namespace) = (&desired.cluster.name, &desired.cluster.namespace);
+        let name = &desired.cluster.name;
+        let namespace = &desired.cluster.namespace;
         let gone = gone.iter().map(|number| desired.cluster.member(*number));
         let value: Vec<String> = gone.chain(self.0.iter().map(UnmanagedMember::name)).collect();
         Some(format!(
@@ -88,10 +91,10 @@ impl UnmanagedMember {
     }
 }
 
-/// The value of the annotation [`APPROVAL`].
+/// The parsed annotation [`APPROVAL`], a list of lost members such as `kv-0001,kv-0002,foreign-8e9e05c5`.
 pub(crate) struct Approval {
-    /// The managed members that it names; none without an annotation.
-    pub(crate) own: Option<String>,
+    /// The names of the managed members in it, joined by commas. `None` without the annotation.
+    pub(crate) managed: Option<String>,
     /// The unmanaged members that it declares lost.
     unmanaged: BTreeSet<u64>,
 }
@@ -99,12 +102,16 @@ pub(crate) struct Approval {
 impl Approval {
     pub(crate) fn of(desired: &Desired) -> Self {
         let names = || desired.approved.iter().flat_map(|all| all.split(',')).map(str::trim);
-        let own: Vec<&str> = names().filter(|name| id(name).is_none()).collect();
-        let is_there = desired.approved.is_some();
-        Self { own: is_there.then(|| own.join(",")), unmanaged: names().filter_map(id).collect() }
+        let managed: Vec<&str> =
+            names().filter(|name| parse_unmanaged_id(name).is_none()).collect();
+        let is_annotated = desired.approved.is_some();
+        Self {
+            managed: is_annotated.then(|| managed.join(",")),
+            unmanaged: names().filter_map(parse_unmanaged_id).collect(),
+        }
     }
 }
 
-fn id(name: &str) -> Option<u64> {
+fn parse_unmanaged_id(name: &str) -> Option<u64> {
     u64::from_str_radix(name.strip_prefix(PREFIX)?, 16).ok()
 }

@@ -1,58 +1,52 @@
-//! A cluster that has served and whose quorum does not answer.
+//! Plans for a cluster that may hold data, and whose quorum does not answer.
 //!
-//! Without a quorum the membership cannot change, and what is left may be the last copy of the data. So members only
-//! return as they were, until the evidence says that the quorum is lost for good.
+//! Without a quorum the membership cannot change, and what is left may be the last copy of the data. So members are
+//! only restarted on their volumes or rolled back, until [`QuorumLoss`] shows that a majority is gone for good. Then a
+//! recovery begins.
 
 use std::collections::BTreeSet;
 
-use jiff::Timestamp;
-
-use crate::members::quorum_loss::QuorumLoss;
+use crate::members::quorum_loss::{NO_RESTORE, QuorumLoss};
 use crate::recovering::quorum_wait::wait_for_quorum;
 use crate::recovering::recovery;
 use crate::running::{return_on_volume, rollout};
-use crate::values::desired::Desired;
-use crate::values::modes::Modes;
+use crate::values::inputs::Inputs;
 use crate::values::node::UNUSUAL_WAIT;
 use crate::values::observed::{Observed, PodState};
 use crate::values::plan::{Phase, Plan, RecordChange, Step};
 
-/// `why`: the reason for which there is no membership.
-pub(crate) fn plan(
-    desired: &Desired,
-    observed: &Observed,
-    modes: &Modes,
-    why: &str,
-    now: Timestamp,
-) -> Plan {
+/// Takes the next step toward a quorum, or waits. `why` says why the operator has no member list.
+pub(crate) fn plan(inputs: Inputs<'_>, why: &str) -> Plan {
+    let Inputs { desired, observed, .. } = inputs;
     if let Some(plan) = record_served(observed) {
         return plan;
     }
-    // Members can only return if their pods can start, so a failed template is recorded first.
-    if let Some(plan) =
-        rollout::fail_template_without_quorum(desired, observed, Phase::NoQuorum, now)
-    {
+    // If the spec's pod template keeps members from starting, record that first, so that new pods get the last good
+    // template.
+    if let Some(plan) = rollout::fail_template_without_quorum(inputs, Phase::NoQuorum) {
         return plan;
     }
-    if let Some(plan) = return_on_volume::without_quorum(desired, observed, u32::MAX, now) {
+    if let Some(plan) = return_on_volume::without_quorum(inputs, NO_RESTORE) {
         return plan;
     }
-    let loss = QuorumLoss::of(desired, observed, u32::MAX);
+    let loss = QuorumLoss::of(desired, observed, NO_RESTORE);
     if loss.is_lost() {
-        return recovery::begin(desired, observed, &loss, now);
+        return recovery::begin(inputs, &loss);
     }
-    if let Some(plan) = rollout::roll_back_without_quorum(desired, observed, modes, &loss, now) {
+    if let Some(plan) = rollout::roll_back_without_quorum(inputs, &loss) {
         return plan;
     }
     let plan = wait_for_quorum(desired, observed, &loss, why);
-    match damaged_data_advice(desired, observed, &loss, now) {
+    match damaged_data_advice(inputs, &loss) {
         Some(advice) => Plan { message: format!("{}; {advice}", plan.message), ..plan },
         None => plan,
     }
 }
 
-/// A first member may lose its pod after its volume was marked and before that was recorded. It can return only once
-/// the record names the cluster on its volume.
+/// Records the etcd cluster ID from the only volume, if the status has none.
+///
+/// A new cluster's first member may lose its pod after the ID was noted on its PVC (`holds`), but before it reached the
+/// status. The member can restart on that volume only once the two agree.
 fn record_served(observed: &Observed) -> Option<Plan> {
     let record = &observed.record;
     let is_unrecorded = record.cluster_id.is_none() && record.restore.is_none();
@@ -64,15 +58,14 @@ fn record_served(observed: &Observed) -> Option<Plan> {
     Some(Plan::act(Phase::Creating, step, "recording which cluster the only volume holds"))
 }
 
-/// The way out for a single member that keeps crashing. Only its log says whether its data is the cause, and that data
-/// may be newer than any backup, so a person decides.
-fn damaged_data_advice(
-    desired: &Desired,
-    observed: &Observed,
-    loss: &QuorumLoss,
-    now: Timestamp,
-) -> Option<String> {
-    let ([number], 1) = (loss.left.as_slice(), loss.voters) else { return None };
+/// Tells the user how to restore a cluster whose only member keeps crashing. Only the member's log says whether its
+/// data is the cause, and that data may be newer than any backup, so a person decides.
+fn damaged_data_advice(inputs: Inputs<'_>, loss: &QuorumLoss) -> Option<String> {
+    let Inputs { desired, observed, now, .. } = inputs;
+    if loss.voters != 1 {
+        return None;
+    }
+    let [number] = loss.left.as_slice() else { return None };
     let PodState::CrashLooping(since) = observed.pods.get(number)?.state else { return None };
     if now.duration_since(since) < UNUSUAL_WAIT {
         return None;

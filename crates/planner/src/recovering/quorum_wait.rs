@@ -1,13 +1,17 @@
-//! What is waited for while no quorum answers and it may come back by itself.
+//! Writes the status message while no quorum answers, but enough voters may still return.
+//!
+//! In a [`QuorumLoss`], `left` and `gone` are the numbers of the voters that may still have their data and of those
+//! that do not. `unmanaged` members were not added by the operator.
 
 use crate::members::authentication;
-use crate::members::descriptions::states;
+use crate::members::descriptions::describe_members;
 use crate::members::quorum_loss::QuorumLoss;
 use crate::values::desired::Desired;
 use crate::values::observed::{Observed, quorum};
 use crate::values::plan::{Phase, Plan, Requeue};
 
-/// Waits for the quorum, which may come back by itself.
+/// Returns a plan that changes nothing, and says which members are awaited and what the user can do. `why` is the
+/// caller's reason for waiting.
 pub(crate) fn wait_for_quorum(
     desired: &Desired,
     observed: &Observed,
@@ -22,14 +26,15 @@ pub(crate) fn wait_for_quorum(
         );
         return Plan::wait(Phase::NoQuorum, Requeue::Later, message);
     }
-    if let Some(plan) = authentication::quorum_serves(desired, observed, loss) {
+    // A quorum may be serving, and only refuse the operator's login.
+    if let Some(plan) = authentication::wait_if_quorum_refuses(desired, observed, loss) {
         return plan;
     }
     let mut message = format!(
         "there is no quorum ({} of {} voters are needed); nothing is changed until they answer: {}; {why}",
         quorum(loss.voters),
         loss.voters,
-        waited_for(desired, observed, loss)
+        describe_awaited_voters(desired, observed, loss)
     );
     if !observed.record.old_members.is_empty() {
         let names = observed.record.old_members.values().cloned().collect::<Vec<_>>().join(", ");
@@ -40,22 +45,24 @@ pub(crate) fn wait_for_quorum(
     } else if let Some(advice) = loss.unmanaged.advice(desired, &loss.gone) {
         message = format!("{message}; {advice}");
     }
-    // No event says that a node has sent a heartbeat, or that a process without a pod has ended.
-    let is_missed = |number: &u32| {
+    // A voter without a pod or a volume counts as gone once its node sends a heartbeat and its process has ended.
+    // Neither triggers a reconcile, so poll.
+    let may_be_gone_soon = |number: &u32| {
         !observed.pods.contains_key(number) && !observed.volumes.contains_key(number)
     };
-    let requeue = if loss.left.iter().any(is_missed) { Requeue::Soon } else { Requeue::Later };
+    let requeue =
+        if loss.left.iter().any(may_be_gone_soon) { Requeue::Soon } else { Requeue::Later };
     Plan::wait(Phase::NoQuorum, requeue, message)
 }
 
 /// The voters that may come back, with the state of each.
-fn waited_for(desired: &Desired, observed: &Observed, loss: &QuorumLoss) -> String {
-    let own = Some(states(desired, observed, loss.left.iter().copied()));
-    let own = own.filter(|own| !own.is_empty());
+fn describe_awaited_voters(desired: &Desired, observed: &Observed, loss: &QuorumLoss) -> String {
+    let managed = Some(describe_members(desired, observed, loss.left.iter().copied()));
+    let managed = managed.filter(|managed| !managed.is_empty());
     let unmanaged = loss
         .unmanaged
         .names()
         .into_iter()
         .map(|name| format!("{name} (not managed by the operator)"));
-    own.into_iter().chain(unmanaged).collect::<Vec<_>>().join(", ")
+    managed.into_iter().chain(unmanaged).collect::<Vec<_>>().join(", ")
 }

@@ -3,6 +3,9 @@
 //! With survivors, the data of the one that holds the most is stored and restored. Without survivors, the newest backup
 //! is restored. A cluster without a backup of its own is restored from the one that it began with. If there is none,
 //! nothing is changed. The recovery is recorded, and `restore` goes on from there.
+//!
+//! A *survivor* is a member that may still hold data, and its `position` is its revision, if it answers. An *unmanaged*
+//! member was not added by the operator, and may hold data until the user declares it lost.
 
 use std::collections::BTreeSet;
 
@@ -10,24 +13,21 @@ use jiff::Timestamp;
 
 use crate::members::authentication;
 use crate::members::cluster_view::has_volume;
-use crate::members::descriptions::states;
-use crate::members::quorum_loss::{QuorumLoss, Survivor};
+use crate::members::descriptions::describe_members;
+use crate::members::quorum_loss::{NO_RESTORE, QuorumLoss};
 use crate::members::unmanaged::Approval;
 use crate::recovering::unusable_backups;
 use crate::values::backups::{Archive, BackupRef, RestoreSource};
 use crate::values::desired::{APPROVAL, Desired, QuorumLossPolicy};
+use crate::values::inputs::Inputs;
 use crate::values::observed::Observed;
 use crate::values::plan::{Phase, Plan, RecordChange, Requeue, Step};
 use crate::values::record::{Restore, RestoreCause, RestoreStage};
 
-/// Begins a recovery, or begins it again when its plan no longer works. All data that was deleted before is in a
-/// backup.
-pub(crate) fn begin(
-    desired: &Desired,
-    observed: &Observed,
-    loss: &QuorumLoss,
-    now: Timestamp,
-) -> Plan {
+/// Records a recovery, or says what it waits for. A recovery whose plan no longer works also starts over here. That is
+/// safe, because whatever it has deleted is in a backup.
+pub(crate) fn begin(inputs: Inputs<'_>, loss: &QuorumLoss) -> Plan {
+    let Inputs { desired, observed, .. } = inputs;
     let message = loss.message(desired);
     let wait =
         |why: String| Plan::wait(Phase::QuorumLost, Requeue::Later, format!("{message}; {why}"));
@@ -41,69 +41,68 @@ pub(crate) fn begin(
         }
         Archive::Known { .. } => {}
     }
-    // The data of a survivor that answers is stored at once. Deletions and the restore wait for all others.
-    let reports = |fullest: &Survivor| fullest.position.is_some();
-    if !loss.with_most_data().map_or(!loss.unmanaged.are_left(), reports) {
-        return wait(waits_for_positions(desired, observed, loss, now));
+    // One survivor that answers is enough to begin, because the first stage only backs it up. Deleting and restoring
+    // wait for the others.
+    let can_begin = match loss.with_most_data() {
+        Some(survivor) => survivor.position.is_some(),
+        None => !loss.unmanaged.are_left(),
+    };
+    if !can_begin {
+        return wait(no_answer_message(inputs, loss));
     }
-    let Some((stage, how)) = stage(desired, observed, loss) else {
+    let Some((stage, how)) = first_stage(desired, observed, loss) else {
         return without_backup(observed, &message);
     };
-    if let Some(why) = unread(observed, &stage) {
+    if let Some(why) = why_stage_must_wait(observed, &stage) {
         return wait(why);
     }
-    if let Some(missing) = unapproved(desired, loss) {
+    if let Some(missing) = approval_request(desired, loss) {
         return wait(format!("{missing}; then {how}"));
     }
-    let Some((step, first)) = record(observed, stage) else {
+    let Some((step, first)) = record_recovery(observed, stage) else {
         return wait("all member numbers are used up".into());
     };
-    let seed = desired.cluster.member(first);
+    let first_member = desired.cluster.member(first);
     Plan::act(
         Phase::Recovering,
         step,
-        format!("{message}; starting the recovery: {how}, as {seed}"),
+        format!("{message}; starting the recovery: {how}, as {first_member}"),
     )
 }
 
-/// No survivor answers.
-fn waits_for_positions(
-    desired: &Desired,
-    observed: &Observed,
-    loss: &QuorumLoss,
-    now: Timestamp,
-) -> String {
+/// The message while members may hold data, but none of them answers.
+fn no_answer_message(inputs: Inputs<'_>, loss: &QuorumLoss) -> String {
     let unreachable: Vec<u32> = loss.unreachable().collect();
     format!(
         "newer data than any backup may still exist, so nothing is deleted or restored until {}",
-        until_all_tell(desired, observed, loss, &unreachable, now)
+        describe_awaited_members(inputs, loss, &unreachable)
     )
 }
 
-/// The members that must report their revision, and what a person can do if one does not.
-pub(crate) fn until_all_tell(
-    desired: &Desired,
-    observed: &Observed,
+/// Completes a message that ends in "until": which members must report their revision, and what the user can do if they
+/// do not. Pods that are simply terminating get no advice.
+pub(crate) fn describe_awaited_members(
+    inputs: Inputs<'_>,
     loss: &QuorumLoss,
     unreachable: &[u32],
-    now: Timestamp,
 ) -> String {
-    let own = (!unreachable.is_empty()).then(|| {
-        let states = states(desired, observed, unreachable.iter().copied());
-        let own = format!("these members report their revision: {states}");
-        if unreachable.iter().all(|number| is_ending(observed, *number, now)) {
-            return own;
+    let Inputs { desired, observed, now, .. } = inputs;
+    let managed = (!unreachable.is_empty()).then(|| {
+        let states = describe_members(desired, observed, unreachable.iter().copied());
+        let managed = format!("these members report their revision: {states}");
+        if unreachable.iter().all(|number| is_terminating_normally(observed, *number, now)) {
+            return managed;
         }
-        format!("{own}; {}", authentication::advice(desired, observed, unreachable))
+        format!("{managed}; {}", authentication::advice(desired, observed, unreachable))
     });
     let names = loss.unmanaged.names().join(", ");
     let advice = loss.unmanaged.advice(desired, &loss.gone);
     let unmanaged = advice.map(|advice| format!("{names} is back or declared lost: {advice}"));
-    own.into_iter().chain(unmanaged).collect::<Vec<_>>().join("; and until ")
+    managed.into_iter().chain(unmanaged).collect::<Vec<_>>().join("; and until ")
 }
 
 /// Whether the member's pod was deleted, and nothing says that it takes unusually long to end.
-fn is_ending(observed: &Observed, number: u32, now: Timestamp) -> bool {
+fn is_terminating_normally(observed: &Observed, number: u32, now: Timestamp) -> bool {
     let pod = observed.pods.get(&number);
     let is_deleted = pod.is_none_or(|pod| pod.terminating);
     // A volume that stays holds the data until a person deletes it.
@@ -112,8 +111,9 @@ fn is_ending(observed: &Observed, number: u32, now: Timestamp) -> bool {
     is_deleted && !is_held && !is_late
 }
 
-/// The first stage, and its description for the message.
-fn stage(
+/// Chooses how the recovery starts, and describes that for the status. `None` if there is neither a survivor nor a
+/// backup.
+fn first_stage(
     desired: &Desired,
     observed: &Observed,
     loss: &QuorumLoss,
@@ -126,10 +126,10 @@ fn stage(
         );
         return Some((RestoreStage::Saving { survivor: survivor.number, order: 0 }, how));
     }
-    let (backup, which) = match observed.archive.newest(&refused(observed)) {
+    let (backup, which) = match observed.archive.newest(&refused_ids(observed)) {
         Some(newest) => (newest, "the newest backup"),
         None => (
-            origin(desired, observed)?,
+            original_backup(desired, observed)?,
             "the backup that it was created from (it has none of its own yet),",
         ),
     };
@@ -138,35 +138,36 @@ fn stage(
          one{}",
         backup.id,
         backup.finished,
-        unusable_backups::message(&observed.archive, Some(backup))
+        unusable_backups::skipped_message(&observed.archive, Some(backup))
     );
     Some((RestoreStage::Restoring { backup: backup.clone(), saved: None }, how))
 }
 
-/// Why this backup must not be restored yet.
-fn unread(observed: &Observed, stage: &RestoreStage) -> Option<String> {
+/// Returns why the stage's backup must not be restored yet: a newer backup may be intact, but cannot be read.
+fn why_stage_must_wait(observed: &Observed, stage: &RestoreStage) -> Option<String> {
     match stage {
         RestoreStage::Restoring { backup, .. } => {
-            unusable_backups::unread(&observed.archive, Some(backup))
+            unusable_backups::why_must_wait(&observed.archive, Some(backup))
         }
         RestoreStage::Saving { .. } => None,
     }
 }
 
-/// The backup that this cluster began with, if it has none of its own. If its own backups cannot be restored, a person
-/// must decide about the step back.
-fn origin<'a>(desired: &Desired, observed: &'a Observed) -> Option<&'a BackupRef> {
+/// The backup from which `spec.restore` created this cluster, if the cluster has no backups of its own. If it has some
+/// that cannot be restored, only a person may decide to go back that far.
+fn original_backup<'a>(desired: &Desired, observed: &'a Observed) -> Option<&'a BackupRef> {
     let RestoreSource::Found { backup } = &observed.source else { return None };
     let has_none = observed.archive.backups().is_empty()
         && unusable_backups::newer_unusable(&observed.archive, None).count() == 0;
-    let is_all = has_none && refused(observed).is_empty();
-    (is_all && desired.from_backup).then_some(backup)
+    let is_only_backup = has_none && refused_ids(observed).is_empty();
+    (is_only_backup && desired.from_backup).then_some(backup)
 }
 
-/// There is no survivor and no backup.
+/// Plans for a cluster without a survivor or a usable backup: waits if a backup may still turn up, and otherwise
+/// reports it as unrecoverable.
 fn without_backup(observed: &Observed, message: &str) -> Plan {
-    let stored = unusable_backups::message(&observed.archive, None);
-    if let Some(why) = unusable_backups::unread(&observed.archive, None) {
+    let skipped = unusable_backups::skipped_message(&observed.archive, None);
+    if let Some(why) = unusable_backups::why_must_wait(&observed.archive, None) {
         return Plan::wait(Phase::QuorumLost, Requeue::Later, format!("{message}; {why}"));
     }
     match &observed.source {
@@ -180,42 +181,44 @@ fn without_backup(observed: &Observed, message: &str) -> Plan {
         ),
         RestoreSource::Missing(why) => {
             let none = "no member is left and the cluster has no backup";
-            unrecoverable(&format!("{message}; {none}{stored}; {why}"))
+            unrecoverable(&format!("{message}; {none}{skipped}; {why}"))
         }
         RestoreSource::None
         | RestoreSource::ToFreeze(_)
         | RestoreSource::Before(_)
         | RestoreSource::Found { .. } => {
-            unrecoverable(&format!("{message}; no member is left and there is no backup{stored}"))
+            unrecoverable(&format!("{message}; no member is left and there is no backup{skipped}"))
         }
     }
 }
 
-fn record(observed: &Observed, stage: RestoreStage) -> Option<(Step, u32)> {
+/// Returns the step that records the recovery, and the number of the member that it will create. `None` if the numbers
+/// are used up.
+fn record_recovery(observed: &Observed, stage: RestoreStage) -> Option<(Step, u32)> {
     let first = observed.next_number()?;
     let cause = RestoreCause::Recovery(observed.record.recoveries.saturating_add(1));
-    let mut refused = refused(observed);
+    let mut refused = refused_ids(observed);
     if let RestoreStage::Restoring { backup, .. } = &stage {
-        refused.extend(unusable_backups::ids(&observed.archive, backup));
+        refused.extend(unusable_backups::skipped_ids(&observed.archive, backup));
     }
     Some((Step::SaveRecord(RecordChange::Restore(Restore { cause, first, stage, refused })), first))
 }
 
-/// The backups that this recovery could not restore.
-fn refused(observed: &Observed) -> BTreeSet<String> {
+/// The IDs of the backups that the recorded recovery could not restore.
+fn refused_ids(observed: &Observed) -> BTreeSet<String> {
     observed.record.restore.as_ref().map(|restore| restore.refused.clone()).unwrap_or_default()
 }
 
 /// Whether the quorum is lost, and a person has yet to approve the recovery.
 pub fn recovery_needs_approval(desired: &Desired, observed: &Observed) -> bool {
-    let loss = QuorumLoss::of(desired, observed, u32::MAX);
-    loss.is_lost() && unapproved(desired, &loss).is_some()
+    let loss = QuorumLoss::of(desired, observed, NO_RESTORE);
+    loss.is_lost() && approval_request(desired, &loss).is_some()
 }
 
-/// What a person must approve first, if anything.
-fn unapproved(desired: &Desired, loss: &QuorumLoss) -> Option<String> {
-    let wanted = loss.identity(desired);
-    if Approval::of(desired).own.is_some_and(|approved| approved == wanted) {
+/// Asks the user to approve the recovery. `None` if it is approved, or needs no approval.
+fn approval_request(desired: &Desired, loss: &QuorumLoss) -> Option<String> {
+    let wanted = loss.approval_value(desired);
+    if Approval::of(desired).managed.is_some_and(|approved| approved == wanted) {
         return None;
     }
     let why = match desired.quorum_loss {
@@ -232,7 +235,8 @@ fn unapproved(desired: &Desired, loss: &QuorumLoss) -> Option<String> {
     ))
 }
 
-/// Without a backup policy nothing can be stored, so the survivors hold the only copy.
+/// Tells the user what to do in a cluster without `spec.backup`. Nothing can be stored, so the survivors hold the only
+/// copy and are kept.
 fn without_policy(desired: &Desired, loss: &QuorumLoss) -> Plan {
     let message = loss.message(desired);
     let Some(survivor) = loss.with_most_data() else {

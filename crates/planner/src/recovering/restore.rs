@@ -2,6 +2,10 @@
 //!
 //! Old pods are deleted first, one at a time. A survivor is deleted only while a backup holds all of its data. No
 //! client reaches the first member before the restore is finished, so it may be recreated until then.
+//!
+//! The *first member* starts a new etcd cluster, which the others join later. A *survivor* is an old member that may
+//! still hold data. The cause `Manual` means `spec.restore`. Members numbered from `restore.first` on were created by
+//! the restore. A pod is *marked* once its member has held data.
 
 mod cleanup;
 mod context;
@@ -9,8 +13,6 @@ mod refused_backup;
 mod save_survivor;
 
 use std::cmp::Reverse;
-
-use jiff::Timestamp;
 
 use crate::members::authentication;
 use crate::recovering::restore::context::RestoreContext;
@@ -20,11 +22,13 @@ use crate::running::{return_on_volume, rollout};
 use crate::starting::create;
 use crate::values::backups::RestoreSource;
 use crate::values::desired::Desired;
+use crate::values::inputs::Inputs;
 use crate::values::observed::{MemberPod, Members, Membership, Observed, PodRole, PodState};
 use crate::values::plan::{Phase, Plan, PodData, RecordChange, Requeue, Step};
 use crate::values::record::{Restore, RestoreCause, RestoreStage};
 
-/// Records which backup a new cluster gets.
+/// Records which backup a new cluster is restored from, or waits until the operator has found it. If the source is a
+/// running etcd, that may have to be frozen first.
 pub(crate) fn begin(observed: &Observed) -> Plan {
     let wait = |phase, message| Plan::wait(phase, Requeue::Later, message);
     let backup = match &observed.source {
@@ -59,18 +63,15 @@ pub(crate) fn begin(observed: &Observed) -> Plan {
     Plan::act(Phase::Creating, Step::SaveRecord(RecordChange::Restore(record)), why)
 }
 
-/// Goes on with a recorded restore.
-pub(crate) fn plan(
-    desired: &Desired,
-    observed: &Observed,
-    restore: &Restore,
-    now: Timestamp,
-) -> Plan {
+/// Continues a recorded restore. During a recovery, old members still restart on their volumes, and cancel it if they
+/// regain their quorum.
+pub(crate) fn plan(inputs: Inputs<'_>, restore: &Restore) -> Plan {
+    let Inputs { desired, observed, .. } = inputs;
     if restore.cause != RestoreCause::Manual && quorum_is_back(observed, restore) {
         let why = "the quorum is back: cancelling the recovery and removing what it created";
         return Plan::act(Phase::Healing, Step::SaveRecord(RecordChange::RecoveryCancelled), why);
     }
-    let returning = || return_on_volume::without_quorum(desired, observed, restore.first, now);
+    let returning = || return_on_volume::without_quorum(inputs, restore.first);
     if restore.cause != RestoreCause::Manual
         && let Some(plan) = returning()
     {
@@ -79,11 +80,11 @@ pub(crate) fn plan(
     match &restore.stage {
         RestoreStage::Saving { survivor, order } => {
             let saving = SurvivorOrder { survivor: *survivor, order: *order };
-            save_survivor::plan(desired, observed, restore, saving, now)
+            save_survivor::plan(inputs, restore, saving)
         }
         RestoreStage::Restoring { backup, saved } => {
             let saved = saved.as_ref();
-            let plan = RestoreContext { desired, observed, restore, backup, saved, now }.plan();
+            let plan = RestoreContext { inputs, restore, backup, saved }.plan();
             if is_no_longer_requested(desired, restore) { with_warning(plan) } else { plan }
         }
     }
@@ -111,33 +112,41 @@ fn quorum_is_back(observed: &Observed, restore: &Restore) -> bool {
 }
 
 impl<'a> RestoreContext<'a> {
+    /// Takes the next step once the backup is recorded: checks that it is still the right one, deletes old pods,
+    /// creates the first member, and waits until that answers.
     fn plan(self) -> Plan {
-        let now = self.now;
-        let seed = self.first_member();
-        let (desired, observed, phase) = (self.desired, self.observed, self.phase());
-        let failed_template =
-            || rollout::fail_template_without_quorum(desired, observed, phase, now);
-        if let Some(plan) =
-            failed_template().or_else(|| self.other_backup()).or_else(|| self.newer_backup())
+        let inputs = self.inputs;
+        let first_member = self.first_member();
+        let phase = self.phase();
+        let failed_template = || rollout::fail_template_without_quorum(inputs, phase);
+        if let Some(plan) = failed_template()
+            .or_else(|| self.follow_changed_spec())
+            .or_else(|| self.switch_to_newer_backup())
         {
             return plan;
         }
-        if let Some(plan) = cleanup::leftover(self, seed.map(|(number, _)| number)) {
+        if let Some(plan) =
+            cleanup::delete_pod_without_data(self, first_member.map(|(number, _)| number))
+        {
             return plan;
         }
-        let Some((number, pod)) = seed else {
-            return cleanup::survivor(self).unwrap_or_else(|| self.create());
+        let Some((number, pod)) = first_member else {
+            return cleanup::remove_old_members(self).unwrap_or_else(|| self.create());
         };
-        if let Some(members) = self.answer(number) {
+        if let Some(members) = self.restored_membership(number) {
             return self.finish(number, pod, members.cluster_id);
         }
         if let PodState::RestoreRefused(why) = &pod.state {
             return refused_backup::plan(self, number, why);
         }
-        if let Some(plan) = authentication::first_member(self.desired, self.observed, number) {
+        if let Some(plan) = authentication::wait_if_restored_member_refuses(
+            self.inputs.desired,
+            self.inputs.observed,
+            number,
+        ) {
             return plan;
         }
-        match create::hopeless(self.desired, pod, now) {
+        match create::why_cannot_start(self.inputs.desired, pod, inputs.now) {
             Some(why) => self.delete(number, why),
             None => self.wait(number, pod),
         }
@@ -145,36 +154,42 @@ impl<'a> RestoreContext<'a> {
 
     /// Starts again when `spec.restore` asks for another backup. That is possible until the first member is marked,
     /// since no client has reached it before.
-    fn other_backup(self) -> Option<Plan> {
-        let observed = self.observed;
-        let is_kept = matches!(observed.source, RestoreSource::None | RestoreSource::Before(_));
-        let mut made = observed.pods.range(self.restore.first..);
-        let is_done = made.clone().any(|(_, pod)| pod.marked);
-        if self.restore.cause != RestoreCause::Manual || is_kept || is_done {
+    fn follow_changed_spec(self) -> Option<Plan> {
+        let observed = self.inputs.observed;
+        // Both values mean that the recorded backup is still the one that the spec asks for.
+        let is_same_backup =
+            matches!(observed.source, RestoreSource::None | RestoreSource::Before(_));
+        let mut new_pods = observed.pods.range(self.restore.first..);
+        let is_marked = new_pods.clone().any(|(_, pod)| pod.marked);
+        if self.restore.cause != RestoreCause::Manual || is_same_backup || is_marked {
             return None;
         }
-        let Some((&number, _)) = made.find(|(_, pod)| !pod.terminating) else {
+        let Some((&number, _)) = new_pods.find(|(_, pod)| !pod.terminating) else {
             return Some(begin(observed));
         };
-        let name = self.desired.cluster.member(number);
+        let name = self.inputs.desired.cluster.member(number);
         let why = format!("deleting pod {name}, because spec.restore now asks for another backup");
         Some(Plan::act(self.phase(), Step::DeletePod { number }, why))
     }
 
-    /// Restores a newer backup than the recorded one, if one was found. The stored data of a survivor comes first.
-    fn newer_backup(self) -> Option<Plan> {
-        let archive = &self.observed.archive;
-        let is_asked = self.restore.cause != RestoreCause::Manual && self.saved.is_none();
+    /// Switches a recovery to a newer backup than the recorded one, if one has appeared. A recovery from a survivor's
+    /// backup (`saved`) never switches.
+    fn switch_to_newer_backup(self) -> Option<Plan> {
+        let archive = &self.inputs.observed.archive;
+        let may_switch = self.restore.cause != RestoreCause::Manual && self.saved.is_none();
         let newest = archive.newest(&self.restore.refused)?;
         let is_newer = archive.holds(self.backup) && newest.is_newer(self.backup);
-        if !is_asked || !is_newer || unusable_backups::unread(archive, Some(newest)).is_some() {
+        if !may_switch
+            || !is_newer
+            || unusable_backups::why_must_wait(archive, Some(newest)).is_some()
+        {
             return None;
         }
         let why = format!(
             "recording that the newer backup {} is restored instead of {}{}",
             newest.id,
             self.backup.id,
-            unusable_backups::message(archive, Some(newest))
+            unusable_backups::skipped_message(archive, Some(newest))
         );
         let stage = RestoreStage::Restoring { backup: newest.clone(), saved: None };
         let step =
@@ -182,28 +197,34 @@ impl<'a> RestoreContext<'a> {
         Some(Plan::act(self.phase(), step, why))
     }
 
-    /// The first member of this restore. Of several, the one that is marked, then the one that answers.
+    /// The number and the pod of this restore's first member. Of several, it prefers a marked one, then one that
+    /// answers, then the oldest.
     fn first_member(self) -> Option<(u32, &'a MemberPod)> {
-        let is_from_it = |pod: &MemberPod| pod.role == PodRole::Restored(self.backup.id.clone());
-        let made = self.observed.pods.range(self.restore.first..);
-        let seeds = made.filter(|(_, pod)| !pod.terminating && is_from_it(pod));
-        let rank =
-            |number, pod: &MemberPod| (pod.marked, self.answer(number).is_some(), Reverse(number));
-        seeds.map(|(&number, pod)| (number, pod)).max_by_key(|(number, pod)| rank(*number, pod))
+        let is_from_backup =
+            |pod: &MemberPod| pod.role == PodRole::Restored(self.backup.id.clone());
+        let new_pods = self.inputs.observed.pods.range(self.restore.first..);
+        let candidates = new_pods.filter(|(_, pod)| !pod.terminating && is_from_backup(pod));
+        let rank = |number, pod: &MemberPod| {
+            (pod.marked, self.restored_membership(number).is_some(), Reverse(number))
+        };
+        candidates
+            .map(|(&number, pod)| (number, pod))
+            .max_by_key(|(number, pod)| rank(*number, pod))
     }
 
-    /// The membership of this first member: another etcd cluster than the lost one, without old members.
-    fn answer(self, number: u32) -> Option<&'a Members> {
-        let Membership::Known(members) = &self.observed.membership else { return None };
+    /// The member list, if it comes from the restored member `number`: it has a new etcd cluster ID and no old member.
+    fn restored_membership(self, number: u32) -> Option<&'a Members> {
+        let Membership::Known(members) = &self.inputs.observed.membership else { return None };
         let numbers = members.numbers();
         let is_new = numbers.iter().all(|number| *number >= self.restore.first)
-            && self.observed.record.cluster_id != Some(members.cluster_id);
+            && self.inputs.observed.record.cluster_id != Some(members.cluster_id);
         (is_new && numbers.contains(&number)).then_some(members)
     }
 
-    /// Finishes the restore. The pod is marked before that is recorded, as for any first member.
+    /// Marks the pod, and then records that the restore is finished. In that order, no client can write to an unmarked
+    /// member.
     fn finish(self, number: u32, pod: &MemberPod, cluster_id: u64) -> Plan {
-        let name = self.desired.cluster.member(number);
+        let name = self.inputs.desired.cluster.member(number);
         if !pod.marked {
             let why = format!("marking that {name} holds data");
             return Plan::act(self.phase(), Step::MarkHasData { number }, why);
@@ -214,20 +235,21 @@ impl<'a> RestoreContext<'a> {
 
     fn create(self) -> Plan {
         let backup = PodData::Backup(self.backup.clone());
-        let plan = create::create(self.desired, self.observed, backup);
+        let plan = create::create(self.inputs.desired, self.inputs.observed, backup);
         let phase = if plan.phase == Phase::Creating { self.phase() } else { plan.phase };
         Plan { phase, ..plan }
     }
 
     fn delete(self, number: u32, why: &str) -> Plan {
-        let name = self.desired.cluster.member(number);
+        let name = self.inputs.desired.cluster.member(number);
         let why = format!("deleting pod {name}, whose data is in the archive: {why}");
         Plan::act(self.phase(), Step::DeletePod { number }, why)
     }
 
     fn wait(self, number: u32, pod: &MemberPod) -> Plan {
-        let (name, backup) = (self.desired.cluster.member(number), &self.backup.id);
-        let state = create::state(pod);
+        let name = self.inputs.desired.cluster.member(number);
+        let backup = &self.backup.id;
+        let state = create::describe_pod(pod);
         let message = format!("waiting for the first member {name} from backup {backup}: {state}");
         Plan::wait(self.phase(), Requeue::Soon, message)
     }

@@ -9,6 +9,9 @@
 //! A member does not answer while it is defragmented. So only one member is defragmented at a time, and only while all
 //! others are healthy, no member joins and no image is changed. The leader hands over leadership and comes last.
 //! Nothing is recorded: after a restart the operator decides from the sizes of the databases.
+//!
+//! A rule's [`Decision`] is a step with its message, `Ok(None)` if there is nothing to do, or `Err` with what it waits
+//! for.
 
 mod defragment;
 mod full;
@@ -18,7 +21,9 @@ use jiff::{SignedDuration, Timestamp};
 use crate::members::cluster_view::ClusterView;
 use crate::members::health::MemberHealth;
 use crate::members::revisions::{MAX_LAG, is_changing};
-use crate::running::maintenance::defragment::{defragment, flaw, free, is_loose};
+use crate::running::maintenance::defragment::{
+    data_loss_bug, defragment, free_percent, is_fragmented,
+};
 use crate::values::databases::{Alarm, AlarmKind, Database, FailedTask, MaintenanceTask};
 use crate::values::observed::{Member, quorum};
 use crate::values::plan::{Decision, Phase, PlannedStep, Step};
@@ -26,28 +31,29 @@ use crate::values::plan::{Decision, Phase, PlannedStep, Step};
 /// Time until a failed task is tried again. It doubles with each failure that follows.
 const RETRY_AFTER: SignedDuration = SignedDuration::from_mins(10);
 /// The longest time between two tries is 2⁷ times the first, which is most of a day.
-const DOUBLINGS: u32 = 7;
+const MAX_DOUBLINGS: u32 = 7;
 
 /// Clears an alarm of a removed member. etcd refuses writes while any alarm is active.
 pub(crate) fn clear_old_alarm(view: &ClusterView<'_>) -> Option<PlannedStep> {
-    let is_old = |alarm: &&Alarm| {
+    let is_of_removed_member = |alarm: &&Alarm| {
         // etcd reports member 0 when it does not know the member.
         alarm.member != 0 && view.all().all(|member| member.id != alarm.member)
     };
-    // On etcd 3.5, clearing a NOSPACE alarm ends a freeze, although the freeze stays listed.
+    // A freeze is the alarm by which the operator makes etcd refuse writes. On etcd 3.5, clearing NOSPACE would
+    // silently end it, so that has to wait.
     let is_frozen = !view.observed.space.frozen.is_empty();
-    let mut old = view.observed.space.alarms.iter().filter(is_old);
+    let mut old = view.observed.space.alarms.iter().filter(is_of_removed_member);
     let alarm = *old.find(|alarm| !is_frozen || alarm.kind != AlarmKind::NoSpace)?;
     let why = format!("clearing {} of a removed member", alarm.kind.name());
     Some((Step::ClearAlarm(alarm), why))
 }
 
-/// The next task for the databases.
+/// Decides the next compaction, defragmentation or clearing of NOSPACE.
 pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     let space = &view.observed.space;
     if let Some(task) = &space.running {
         let since = task.since.strftime("%H:%M:%SZ");
-        return Err(format!("{} since {since}", name(view, task.task)));
+        return Err(format!("{} since {since}", describe_task(view, task.task)));
     }
     let obstacle = obstacle(view);
     if full::is_full(view) {
@@ -62,49 +68,57 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     if !may_be_defragmented(view) {
         return Ok(None);
     }
-    let needs_it =
-        |number, database: &Database| is_loose(database, view.now) && flaw(view, number).is_none();
-    let why = |_, database: &Database| format!("{} % of its database is free", free(database));
-    let step = if obstacle.is_none() { defragment(view, needs_it, why) } else { None };
-    match step.is_none().then(|| left_alone(view)).flatten() {
-        Some(why) => Err(why),
-        None => Ok(step),
+    let is_due = |number, database: &Database| {
+        is_fragmented(database, view.now) && data_loss_bug(view, number).is_none()
+    };
+    let why =
+        |_, database: &Database| format!("{} % of its database is free", free_percent(database));
+    let step = if obstacle.is_none() { defragment(view, is_due, why) } else { None };
+    if step.is_none()
+        && let Some(warning) = unsafe_version_warning(view)
+    {
+        return Err(warning);
     }
+    Ok(step)
 }
 
 /// Whether free space alone is a reason to defragment now.
 fn may_be_defragmented(view: &ClusterView<'_>) -> bool {
-    let is_upgrading = view.observed.record.rollout.as_ref().is_some_and(|it| it.stopped.is_none());
+    // A rollout that is `stopped` has failed, and restarts no further member.
+    let is_upgrading =
+        view.observed.record.rollout.as_ref().is_some_and(|rollout| rollout.stopped.is_none());
     // Clients need a quorum of the other members meanwhile.
     !is_upgrading && view.healthy_voters() > quorum(view.voters().count())
 }
 
-/// The free space in a database that is not defragmented because of a bug in its etcd version.
-fn left_alone(view: &ClusterView<'_>) -> Option<String> {
+/// Warns of a database that needs defragmenting, but whose etcd version could lose data by that.
+fn unsafe_version_warning(view: &ClusterView<'_>) -> Option<String> {
     let mut databases = view.observed.space.databases.iter();
     let (&number, database) = databases.find(|(number, database)| {
-        is_loose(database, view.now) && flaw(view, **number).is_some()
+        is_fragmented(database, view.now) && data_loss_bug(view, **number).is_some()
     })?;
-    let (version, fix) = flaw(view, number)?;
+    let (version, fix) = data_loss_bug(view, number)?;
     Some(format!(
         "{} % of the database of {} is free, but it is not defragmented, because etcd {version} can lose data when it \
          is defragmented; upgrade to {fix} or later (spec.version)",
-        free(database),
+        free_percent(database),
         view.desired.cluster.member(number)
     ))
 }
 
-/// The phase of a cluster in which only the member that is defragmented does not answer.
+/// Corrects `Healing` to `Running` if the only member that does not answer is being defragmented.
 pub(crate) fn phase(view: &ClusterView<'_>, phase: Phase) -> Phase {
-    let is_whole = view.voters().count() == view.desired.size && view.learners().next().is_none();
+    let has_full_size =
+        view.voters().count() == view.desired.size && view.learners().next().is_none();
     let is_expected =
         view.all().all(|member| is_defragmenting(view, member) || is_healthy(view, member));
-    if phase == Phase::Healing && is_whole && is_expected { Phase::Running } else { phase }
+    if phase == Phase::Healing && has_full_size && is_expected { Phase::Running } else { phase }
 }
 
 /// Whether the member does not answer because it is defragmented, and for no other reason.
 pub(crate) fn is_defragmenting(view: &ClusterView<'_>, member: &Member) -> bool {
-    let is_defragmented = member.number.is_some_and(|it| view.observed.space.is_defragmenting(it));
+    let is_defragmented =
+        member.number.is_some_and(|number| view.observed.space.is_defragmenting(number));
     is_defragmented && matches!(view.health(member), MemberHealth::Waiting(_))
 }
 
@@ -129,7 +143,7 @@ fn obstacle(view: &ClusterView<'_>) -> Option<String> {
     Some(format!("{} is not healthy", view.name(member)))
 }
 
-/// The last failure, until the task is tried again.
+/// Describes the last failed task, or returns `None` once it may be retried.
 fn recent_failure(view: &ClusterView<'_>) -> Option<String> {
     let failure = view.observed.space.failure.as_ref()?;
     let at = retry_at(failure);
@@ -137,28 +151,30 @@ fn recent_failure(view: &ClusterView<'_>) -> Option<String> {
     (view.now < at).then(|| {
         format!(
             "{} failed: {}; it will be retried at {time}",
-            name(view, failure.task),
+            describe_task(view, failure.task),
             failure.why
         )
     })
 }
 
 fn retry_at(failure: &FailedTask) -> Timestamp {
-    let doublings = failure.times.saturating_sub(1).min(DOUBLINGS);
+    let doublings = failure.times.saturating_sub(1).min(MAX_DOUBLINGS);
     let pause = RETRY_AFTER.checked_mul(1 << doublings).unwrap_or(RETRY_AFTER);
     failure.at.checked_add(pause).unwrap_or(Timestamp::MAX)
 }
 
+/// Whether the member answers, and neither its pod nor its node has a problem.
 fn is_healthy(view: &ClusterView<'_>, member: &Member) -> bool {
     view.health(member) == MemberHealth::Healthy && view.is_healthy(member)
 }
 
+/// Whether the member is at most [`MAX_LAG`] Raft entries behind the leader.
 fn has_caught_up(view: &ClusterView<'_>, member: &Member) -> bool {
     let revision = member.number.and_then(|number| view.observed.revisions.get(&number));
-    revision.and_then(|it| it.lag).is_some_and(|lag| lag <= MAX_LAG)
+    revision.and_then(|revision| revision.lag).is_some_and(|lag| lag <= MAX_LAG)
 }
 
-fn name(view: &ClusterView<'_>, task: MaintenanceTask) -> String {
+fn describe_task(view: &ClusterView<'_>, task: MaintenanceTask) -> String {
     match task {
         MaintenanceTask::Compact { revision } => format!("compacting up to revision {revision}"),
         MaintenanceTask::Defragment { number } => {

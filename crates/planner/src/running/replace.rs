@@ -1,4 +1,7 @@
 //! Replaces members that do not come back, and deletes pods and volumes that no member uses.
+//!
+//! Each rule returns a step with its message. A pod is *marked* once its member has held data. On a volume, `holds` is
+//! that mark.
 
 use crate::members::cluster_view::{ClusterView, differs_from_new_pods};
 use crate::members::health::MemberHealth;
@@ -20,9 +23,11 @@ pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
     })
 }
 
-/// Deletes one pod that is not a member and cannot become one. Its data is not the last copy, since the healthy quorum
-/// holds all of it. That is not sure of a quorum of old members alone: an adopted etcd that was started empty again has
-/// the same IDs as before.
+/// Deletes one pod that is not a member and is not waiting to join. That is safe because the healthy quorum holds all
+/// data.
+///
+/// While a running etcd is being adopted, a pod with data stays. If that etcd was restarted empty, it has the same IDs
+/// as before, so its quorum does not prove that the data exists.
 pub(crate) fn leftover_pod(view: &ClusterView<'_>) -> Option<PlannedStep> {
     if !view.has_healthy_quorum() {
         return None;
@@ -30,8 +35,8 @@ pub(crate) fn leftover_pod(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let members = view.numbers();
     let waiting = scale_up::waiting(view);
     let (number, pod) = view.observed.pods.iter().find(|(number, pod)| {
-        let may_be_last = pod.marked && view.is_adopting();
-        let is_needed = members.contains(number) || waiting.contains(number) || may_be_last;
+        let may_be_last_copy = pod.marked && view.is_adopting();
+        let is_needed = members.contains(number) || waiting.contains(number) || may_be_last_copy;
         !pod.terminating && !is_needed
     })?;
     let is_outdated = !pod.marked && differs_from_new_pods(view, *number);
@@ -40,16 +45,16 @@ pub(crate) fn leftover_pod(view: &ClusterView<'_>) -> Option<PlannedStep> {
     Some((Step::DeletePod { number: *number }, why))
 }
 
-/// Deletes the PVC of one volume that neither a member nor a pod uses.
+/// Deletes one PVC that neither a member nor a pod uses, with the same exception as [`leftover_pod`].
 pub(crate) fn leftover_volume(view: &ClusterView<'_>) -> Option<PlannedStep> {
     if !view.has_healthy_quorum() {
         return None;
     }
     let members = view.numbers();
     let (&number, _) = view.observed.volumes.iter().find(|(number, volume)| {
-        let may_be_last = volume.holds.is_some() && view.is_adopting();
+        let may_be_last_copy = volume.holds.is_some() && view.is_adopting();
         let is_used = members.contains(number) || view.observed.pods.contains_key(number);
-        let is_needed = is_used || may_be_last;
+        let is_needed = is_used || may_be_last_copy;
         !volume.terminating && !is_needed
     })?;
     let name = view.desired.cluster.member(number);
@@ -57,6 +62,7 @@ pub(crate) fn leftover_volume(view: &ClusterView<'_>) -> Option<PlannedStep> {
     Some((Step::DeleteVolume { number }, why))
 }
 
+/// Explains, for the status, why a pod that is not a member is deleted.
 fn reason(pod: &MemberPod) -> &'static str {
     match (&pod.role, &pod.state, &pod.node) {
         _ if pod.marked => "it is no longer a member",

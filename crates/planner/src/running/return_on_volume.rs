@@ -1,16 +1,17 @@
-//! Members whose pod is gone and whose volume is there return on the volume.
+//! Gives a member a new pod on its existing volume, after its pod has ended or was deleted.
 //!
-//! For etcd such a member was only down. So the membership does not change and no quorum is needed. Only pods that have
-//! ended are deleted. The guard refuses a volume that should hold data and is empty. A pod that may still run on a node
-//! that is away is not started elsewhere.
+//! For etcd such a member was only down, so the membership does not change and no quorum is needed. A pod that may
+//! still run on a node that is not Ready is not started elsewhere.
+//!
+//! A pod is *marked* with an annotation once its member holds data. The *guard*, an init container, then refuses to
+//! start etcd on an empty directory. On a volume, `holds` is the ID of the etcd cluster whose data it has.
 
 use std::collections::BTreeSet;
-
-use jiff::Timestamp;
 
 use crate::members::cluster_view::ClusterView;
 use crate::members::health::{MemberHealth, ReturnStep, return_step};
 use crate::values::desired::Desired;
+use crate::values::inputs::Inputs;
 use crate::values::observed::{Member, MemberVolume, Observed, PodState};
 use crate::values::plan::{Phase, Plan, PlannedStep, PodData, Step};
 
@@ -22,38 +23,34 @@ pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let volume = view.observed.volumes.get(&number)?;
     let mut initial = view.numbers();
     initial.insert(number);
-    let due = return_step(view.observed, number, view.now)?;
+    let next_step = return_step(view.observed, number, view.now)?;
     let marked = member.started || volume.holds.is_some();
-    Some(planned(view.desired, view.observed, due, number, initial, marked))
+    Some(build_step(view.desired, view.observed, next_step, number, initial, marked))
 }
 
-/// Lets one member with a number below `first` return while no quorum answers. The record names it, or its volume holds
-/// this cluster's data.
-pub(crate) fn without_quorum(
-    desired: &Desired,
-    observed: &Observed,
-    first: u32,
-    now: Timestamp,
-) -> Option<Plan> {
+/// Lets one member return while no quorum answers, using the membership that the status records. Members from
+/// `first_restored` on were created by a running restore, and are left to it.
+pub(crate) fn without_quorum(inputs: Inputs<'_>, first_restored: u32) -> Option<Plan> {
+    let Inputs { desired, observed, now, .. } = inputs;
     let record = &observed.record;
     let mut volumes = observed
         .volumes
-        .range(..first)
-        .filter(|(number, volume)| is_of(observed, **number, volume));
-    let (number, volume, due) = volumes.find_map(|(&number, volume)| {
+        .range(..first_restored)
+        .filter(|(number, volume)| belongs_to_cluster(observed, **number, volume));
+    let (number, volume, next_step) = volumes.find_map(|(&number, volume)| {
         Some((number, volume, return_step(observed, number, now)?))
     })?;
     let mut initial: BTreeSet<u32> = record.members.keys().copied().collect();
     initial.insert(number);
-    let is_voter = record.members.get(&number).is_some_and(|seen| seen.voter);
+    let is_voter = record.members.get(&number).is_some_and(|recorded| recorded.voter);
     let marked = is_voter || volume.holds.is_some();
-    let (step, why) = planned(desired, observed, due, number, initial, marked);
+    let (step, why) = build_step(desired, observed, next_step, number, initial, marked);
     let phase = if record.restore.is_some() { Phase::Recovering } else { Phase::NoQuorum };
     Some(Plan::act(phase, step, why))
 }
 
 /// Whether the volume belongs to the recorded cluster.
-fn is_of(observed: &Observed, number: u32, volume: &MemberVolume) -> bool {
+fn belongs_to_cluster(observed: &Observed, number: u32, volume: &MemberVolume) -> bool {
     let record = &observed.record;
     match volume.holds {
         Some(_) => volume.holds == record.cluster_id,
@@ -61,16 +58,18 @@ fn is_of(observed: &Observed, number: u32, volume: &MemberVolume) -> bool {
     }
 }
 
-fn planned(
+/// Builds the step and its message. A new pod gets the member numbers `initial` as its `--initial-cluster`.
+/// `RecreatePod` only deletes the pod, and keeps the volume.
+fn build_step(
     desired: &Desired,
     observed: &Observed,
-    due: ReturnStep,
+    next_step: ReturnStep,
     number: u32,
     initial: BTreeSet<u32>,
     marked: bool,
 ) -> PlannedStep {
     let name = desired.cluster.member(number);
-    match due {
+    match next_step {
         ReturnStep::CreatePod => {
             let why = format!("creating pod {name} on its volume");
             (Step::CreatePod { number, data: PodData::Volume { initial, marked } }, why)

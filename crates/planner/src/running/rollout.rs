@@ -10,6 +10,10 @@
 //! The next member is changed only while the membership is full and every member is healthy. A member that does not start
 //! goes back ([`roll_back`]). The spec may change meanwhile ([`change_target`]). All that an operator needs after a
 //! restart is in the record.
+//!
+//! The *record* is kept in the Cluster's status. A member's *revision* is its image and its pod template. A rollout
+//! whose images `from` and `to` are equal changes only the pods. A rule's [`Decision`] is a step with its message,
+//! `Ok(None)` if there is nothing to do, or `Err` with what it waits for.
 
 mod failure;
 mod next;
@@ -39,29 +43,35 @@ pub(crate) use crate::running::rollout::rollback::{
 };
 pub use crate::running::rollout::target::{image_for_new_pods, version_refusal};
 
-/// The next step, or what the rollout waits for. `is_healthy`: the membership is full and every member is healthy.
+/// Decides the rollout's next step. `is_healthy` says that the cluster has its full size and every member is healthy.
+///
+/// Without a step, the message names a problem if there is one, or else the member that is being changed, or else what
+/// is awaited.
 pub(crate) fn next(view: &ClusterView<'_>, is_healthy: bool) -> Decision {
     let step = next::confirm_image(view).or_else(|| next::remove_replaced(view));
     if step.is_some() {
         return Ok(step);
     }
     let Some(rollout) = &view.observed.record.rollout else { return begin(view, is_healthy) };
-    let waits = match is_healthy.then(|| go_on(view, rollout)) {
+    let awaited = match is_healthy.then(|| advance(view, rollout)) {
         Some(Ok(Some(step))) => return Ok(Some(step)),
         Some(Ok(None)) => rollout.name(),
         Some(Err(why)) => format!("{}: {why}", rollout.name()),
         None if rollout.from == rollout.to => until_all_are_healthy(TEMPLATE_CHANGE),
-        None => until_all_are_healthy(&format!("the upgrade to {}", rollout.short(&rollout.to))),
+        None => {
+            until_all_are_healthy(&format!("the upgrade to {}", rollout.image_label(&rollout.to)))
+        }
     };
     let changing = || {
         let member = view.managed().find(|member| is_being_changed(view, member, rollout))?;
         Some(next::progress(view, member, rollout))
     };
     let problem = problem::problem(view.desired, view.observed, view.now);
-    Err(problem.or_else(changing).unwrap_or(waits))
+    Err(problem.or_else(changing).unwrap_or(awaited))
 }
 
-fn go_on(view: &ClusterView<'_>, rollout: &Rollout) -> Decision {
+/// Continues a recorded rollout in a healthy cluster.
+fn advance(view: &ClusterView<'_>, rollout: &Rollout) -> Decision {
     if let Some(step) = finish(view, rollout) {
         return Ok(Some(step));
     }
@@ -76,16 +86,18 @@ fn until_all_are_healthy(what: &str) -> String {
     format!("{what} is waiting until every member is healthy")
 }
 
+/// Whether the member is restarting with the new image, or is due for a new pod that it does not have yet.
 fn is_being_changed(view: &ClusterView<'_>, member: &Member, rollout: &Rollout) -> bool {
     let revision = revision(view, member);
-    let has_new_image = |it: &MemberRevision| it.change.is_some() && it.image == rollout.to;
+    let has_new_image =
+        |revision: &MemberRevision| revision.change.is_some() && revision.image == rollout.to;
     revision.is_some_and(has_new_image)
         || rollout.is_recreating(member.number)
             && (revision.is_none() || needs_change(view, member, None))
 }
 
-/// The phase of the cluster: `Upgrading` from the moment at which the spec asks for another revision, unless a member is
-/// down for another reason.
+/// Corrects `phase` to `Upgrading` from the moment at which the spec asks for another revision, unless the rollout has
+/// failed or a member is down for another reason.
 pub(crate) fn phase(view: &ClusterView<'_>, phase: Phase) -> Phase {
     let Some(rollout) = &view.observed.record.rollout else {
         let is_needed =
@@ -100,15 +112,20 @@ pub(crate) fn phase(view: &ClusterView<'_>, phase: Phase) -> Phase {
     }
     let is_changing = |member: &Member| {
         rollout.is_recreating(member.number)
-            || revision(view, member).is_some_and(|it| it.change.is_some())
+            || revision(view, member).is_some_and(|revision| revision.change.is_some())
     };
     let is_healthy =
         |member: &Member| view.health(member) == MemberHealth::Healthy && view.is_healthy(member);
     let is_replaced = being_replaced(view).is_some();
     let is_joining = |member: &Member| is_replaced && member.learner;
-    let is_whole = view.voters().count() == view.desired.size && view.learners().next().is_none();
+    let has_full_size =
+        view.voters().count() == view.desired.size && view.learners().next().is_none();
     let is_expected = |member| is_healthy(member) || is_changing(member) || is_joining(member);
-    if (is_whole || is_replaced) && view.all().all(is_expected) { Phase::Upgrading } else { phase }
+    if (has_full_size || is_replaced) && view.all().all(is_expected) {
+        Phase::Upgrading
+    } else {
+        phase
+    }
 }
 
 fn is_needed(view: &ClusterView<'_>, target: &Target) -> bool {
@@ -122,7 +139,7 @@ fn begin(view: &ClusterView<'_>, is_healthy: bool) -> Decision {
         return Ok(None);
     }
     if !is_healthy {
-        let has_other = |to: &Image| view.managed().any(|it| has_other_image(view, it, to));
+        let has_other = |to: &Image| view.managed().any(|member| has_other_image(view, member, to));
         let to = target.to.filter(has_other);
         let what = to.map(|to| format!("the upgrade to {}", to.version));
         return Err(until_all_are_healthy(what.as_deref().unwrap_or(TEMPLATE_CHANGE)));
@@ -145,7 +162,8 @@ fn begin(view: &ClusterView<'_>, is_healthy: bool) -> Decision {
     Ok(Some((Step::SaveRecord(RecordChange::Rollout(rollout)), why)))
 }
 
-/// The recorded version, with the image of a member that runs it.
+/// The image that the rollout starts from: the recorded version, with the reference of a member that runs it, or else
+/// of any member.
 fn current_image(view: &ClusterView<'_>) -> Option<Image> {
     let version = view.observed.record.version.clone()?;
     let images = view.managed().filter_map(|member| Some(&revision(view, member)?.image));
@@ -153,15 +171,17 @@ fn current_image(view: &ClusterView<'_>) -> Option<Image> {
     Some(Image { reference, version })
 }
 
-/// Records another target when the spec has changed and etcd can go there. New pods are made as the record says, so this
-/// comes before a member returns or joins. A member whose image is being changed comes first: the record says what to roll
-/// it back to.
+/// Updates the recorded rollout when the spec asks for another template, or for another image that etcd can go to.
+///
+/// New pods follow the record, so this runs before a member returns or joins. Another image waits while a member's
+/// image is being changed, because rolling that member back depends on the present record.
 pub(crate) fn change_target(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let rollout = view.observed.record.rollout.as_ref()?;
     let to = target(view.desired, view.observed).to.unwrap_or_else(|| rollout.to.clone());
     let template = &view.desired.template;
     let is_same_image = rollout.to == to;
-    let is_same = is_same_image && rollout.template.as_ref().is_none_or(|it| it == template);
+    let is_same =
+        is_same_image && rollout.template.as_ref().is_none_or(|recorded| recorded == template);
     if is_same || is_changing(view) && !is_same_image {
         return None;
     }
@@ -176,16 +196,20 @@ pub(crate) fn change_target(view: &ClusterView<'_>) -> Option<PlannedStep> {
         ..rollout.clone()
     };
     if changed.to.version != rollout.to.version || rollout.stopped.is_some() {
-        // The last backup may be weeks old.
-        (changed.began, changed.attempt, changed.backup) = (view.now, 0, None);
+        // Take a new backup, because the rollout's last one may be weeks old.
+        changed.began = view.now;
+        changed.attempt = 0;
+        changed.backup = None;
     }
     let why = format!("the spec has changed: {}", changed.name());
     Some((Step::SaveRecord(RecordChange::Rollout(changed)), why))
 }
 
+/// Records the end of the rollout once every member has the new image and an up-to-date pod.
 fn finish(view: &ClusterView<'_>, rollout: &Rollout) -> Option<PlannedStep> {
     let is_done = |member: &Member| {
-        revision(view, member).is_some_and(|it| it.image == rollout.to && it.change.is_none())
+        revision(view, member)
+            .is_some_and(|revision| revision.image == rollout.to && revision.change.is_none())
             && !needs_change(view, member, None)
     };
     let version = rollout.to.version.clone();

@@ -1,4 +1,7 @@
 //! Removes members when the spec asks for fewer.
+//!
+//! A rule's [`Decision`] is a step with its message, `Ok(None)` if there is nothing to do, or `Err` with what it waits
+//! for.
 
 use std::cmp::Reverse;
 
@@ -7,6 +10,20 @@ use crate::members::health::MemberHealth;
 use crate::running::shutdown::wanted_members;
 use crate::values::observed::Member;
 use crate::values::plan::Decision;
+
+/// The order in which members are removed, the least useful first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum RemovalRank {
+    DownForGood,
+    DownLearner,
+    DownVoter,
+    /// It still answers, but must be replaced anyway.
+    DueForReplacement,
+    /// Its pod is shutting down, or it will be replaced unless it recovers.
+    MayLeaveSoon,
+    Learner,
+    Follower,
+}
 
 /// Removes one member while there are too many.
 pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
@@ -27,34 +44,37 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     }
 }
 
-/// The members that may go, the least useful first. Of several equal ones, those with an outdated template go first.
+/// The members that may be removed, in the order of [`RemovalRank`]. Within a rank, outdated pods go first, and then
+/// the newest member.
 fn candidates<'a>(view: &ClusterView<'a>) -> Vec<&'a Member> {
     if !is_too_many(view) {
         return Vec::new();
     }
     let mut ranked: Vec<_> =
         view.managed().filter_map(|member| Some((rank(view, member)?, member))).collect();
-    let is_new = |member: &Member| member.number.is_none_or(|it| !is_outdated(view, it));
-    ranked.sort_by_key(|(rank, member)| (*rank, is_new(member), Reverse(member.number)));
+    let is_up_to_date =
+        |member: &Member| member.number.is_none_or(|number| !is_outdated(view, number));
+    ranked.sort_by_key(|(rank, member)| (*rank, is_up_to_date(member), Reverse(member.number)));
     ranked.into_iter().map(|(_, member)| member).collect()
 }
 
-/// Whether there are too many members. An unmanaged member is no reason to remove a managed one, so it does not count.
+/// Whether there are more members than `spec.size`, plus one while a member is being replaced. Members that the
+/// operator did not add are not counted.
 pub(crate) fn is_too_many(view: &ClusterView<'_>) -> bool {
     view.managed().count() > wanted_members(view)
 }
 
-/// How useful a member is; none for a healthy leader, since a follower can always go instead.
-fn rank(view: &ClusterView<'_>, member: &Member) -> Option<u8> {
+/// Ranks a member for removal. `None` for a healthy leader, since a follower can always go instead.
+fn rank(view: &ClusterView<'_>, member: &Member) -> Option<RemovalRank> {
     let is_healthy = view.is_healthy(member);
     match view.health(member) {
-        MemberHealth::Replace(_) if !is_healthy => Some(0),
-        _ if !is_healthy && member.learner => Some(1),
-        _ if !is_healthy => Some(2),
-        MemberHealth::Replace(_) => Some(3),
-        MemberHealth::ReplaceAt { .. } => Some(4),
-        _ if is_leaving(view, member) => Some(4),
-        _ if member.learner => Some(5),
-        _ => (Some(member.id) != view.members.leader).then_some(6),
+        MemberHealth::Replace(_) if !is_healthy => Some(RemovalRank::DownForGood),
+        _ if !is_healthy && member.learner => Some(RemovalRank::DownLearner),
+        _ if !is_healthy => Some(RemovalRank::DownVoter),
+        MemberHealth::Replace(_) => Some(RemovalRank::DueForReplacement),
+        MemberHealth::ReplaceAt { .. } => Some(RemovalRank::MayLeaveSoon),
+        _ if is_leaving(view, member) => Some(RemovalRank::MayLeaveSoon),
+        _ if member.learner => Some(RemovalRank::Learner),
+        _ => (Some(member.id) != view.members.leader).then_some(RemovalRank::Follower),
     }
 }

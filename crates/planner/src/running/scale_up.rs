@@ -2,35 +2,39 @@
 //!
 //! The pod's name must be published before etcd knows the member. The leader connects to a new member at once, and a name
 //! that does not resolve stays so for as long as DNS caches that (`docs/architecture.md`).
+//!
+//! A waiting pod is `Gated`: an init container holds etcd back until its member is added. Its `initial` membership,
+//! etcd's `--initial-cluster`, is fixed when it is created. A pod is *marked* once its member has held data. A rule's
+//! [`Decision`] is a step with its message, `Ok(None)` if there is nothing to do, or `Err` with what it waits for.
 
 use std::collections::BTreeSet;
 
 use jiff::SignedDuration;
 
 use crate::members::cluster_view::{ClusterView, differs_from_new_pods};
-use crate::members::health::FAILED_FOR;
+use crate::members::health::FAILED_POD_DELAY;
 use crate::running::rollout;
 use crate::running::shutdown::{waits_for_successor, wanted_members};
 use crate::values::node::NodeState;
 use crate::values::observed::{Member, MemberPod, PodRole, PodState, quorum};
 use crate::values::plan::{Decision, PlannedStep, PodData, Step};
 
-/// How many pods are created ahead of their turn, so that scheduling and pulling an image take no extra time. Each one
-/// more would be created again when the membership changes.
-const PREPARED: usize = 2;
+/// How many pods may wait to join, unless etcd allows more learners. Creating them early hides the time for scheduling
+/// and pulling the image, but all must be recreated if the membership changes unexpectedly.
+const MAX_WAITING_PODS: usize = 2;
 
-/// A learner that runs for longer gets its vote before another learner joins.
-const BESIDE_WITHIN: SignedDuration = SignedDuration::from_secs(10);
+/// Another learner may join beside one that has run for less than this time. After that, the promotion comes first.
+const PARALLEL_JOIN_WINDOW: SignedDuration = SignedDuration::from_secs(10);
 
 /// Adds the next waiting pod to the membership, or creates another pod.
 pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     let waiting = waiting(view);
     let step = if may_grow(view) {
-        add(view, &waiting).or_else(|| prepare(view, waiting.clone()))
+        add_learner(view, &waiting).or_else(|| create_pod(view, waiting.clone()))
     } else {
         None
     };
-    // The rollout reports a new member that replaces another one.
+    // No message for a pod that replaces a member in a rollout, because the rollout reports it.
     let is_replacing = rollout::being_replaced(view).is_some();
     match waiting.first().filter(|_| step.is_none() && !is_replacing) {
         Some(number) => message(view, *number).map_or(Ok(None), Err),
@@ -40,41 +44,45 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
 
 /// Adds another learner before the first one gets its vote. etcd refuses new learners for five seconds after a promotion
 /// (`unhealthy cluster`), since the new voter was not connected for long enough.
-pub(crate) fn beside(view: &ClusterView<'_>) -> Option<PlannedStep> {
-    add(view, &followers(view))
+pub(crate) fn add_parallel_learner(view: &ClusterView<'_>) -> Option<PlannedStep> {
+    add_learner(view, &parallel_joiners(view))
 }
 
 /// Whether a promotion now would delay a learner that can join in a moment.
-pub(crate) fn delays_votes(view: &ClusterView<'_>) -> bool {
+pub(crate) fn should_delay_promotion(view: &ClusterView<'_>) -> bool {
     let has_room = view.learners().count() < view.members.learner_limit;
-    let next = followers(view).first().and_then(|number| view.observed.pods.get(number));
-    has_room && admits(view) && next.is_some_and(is_ready)
+    let next = parallel_joiners(view).first().and_then(|number| view.observed.pods.get(number));
+    has_room && etcd_accepts_learner(view) && next.is_some_and(is_ready)
 }
 
-/// The pods that may join while other learners have no vote yet.
+/// The waiting pods that may join before the present learners are promoted.
 ///
-/// The number of voters must be odd, since a fourth voter tolerates no more failures than three. The learners must be new:
-/// one that does not start must not delay the votes of others.
-fn followers(view: &ClusterView<'_>) -> BTreeSet<u32> {
+/// That delays the promotion, which is harmless only with an odd number of voters: a fourth voter tolerates no more
+/// failures than three. The learners must have started recently, so that a pod that fails to join cannot delay them for
+/// long.
+fn parallel_joiners(view: &ClusterView<'_>) -> BTreeSet<u32> {
     let is_new = |learner: &Member| match view.pod(learner).map(|pod| &pod.state) {
         // The node's clock may be ahead.
         Some(PodState::Running { since, .. }) => {
-            view.now.duration_since(*since).abs() < BESIDE_WITHIN
+            view.now.duration_since(*since).abs() < PARALLEL_JOIN_WINDOW
         }
         _ => false,
     };
     let mut started = view.learners().filter(|learner| learner.started).peekable();
-    let joins = started.peek().is_some() && started.all(is_new);
+    let are_learners_new = started.peek().is_some() && started.all(is_new);
     let is_odd = view.voters().count() % 2 == 1;
-    if joins && is_odd && may_grow(view) { waiting(view) } else { BTreeSet::new() }
+    if are_learners_new && is_odd && may_grow(view) { waiting(view) } else { BTreeSet::new() }
 }
 
+/// Whether a member is missing, and none was added by hand. The old members of an etcd that is being adopted are no
+/// obstacle.
 fn may_grow(view: &ClusterView<'_>) -> bool {
     view.count() < wanted_members(view)
         && view.all().all(|member| member.number.is_some() || view.is_old(member))
 }
 
-fn add(view: &ClusterView<'_>, waiting: &BTreeSet<u32>) -> Option<PlannedStep> {
+/// Adds the first waiting pod as a learner, if the pod and etcd are ready for that.
+fn add_learner(view: &ClusterView<'_>, waiting: &BTreeSet<u32>) -> Option<PlannedStep> {
     let learners = view.learners().count();
     // A member reads the membership when it starts, so that must not change before.
     if learners >= view.members.learner_limit || view.all().any(|member| !member.started) {
@@ -82,7 +90,7 @@ fn add(view: &ClusterView<'_>, waiting: &BTreeSet<u32>) -> Option<PlannedStep> {
     }
     let number = *waiting.first()?;
     view.observed.pods.get(&number).filter(|pod| is_ready(pod))?;
-    if !admits(view) {
+    if !etcd_accepts_learner(view) {
         return None;
     }
     let why = format!("adding {} as a learner", view.desired.cluster.member(number));
@@ -92,18 +100,20 @@ fn add(view: &ClusterView<'_>, waiting: &BTreeSet<u32>) -> Option<PlannedStep> {
 /// etcd's own rule: the connected voters must be a quorum of a membership in which the new member is down.
 /// (`isConnectedToQuorumAfterAddingNewMemberSince` of 3.5.35, 3.6.16 and 3.7.3 in `etcdserver/util.go`. Older versions
 /// want every voter connected.)
-fn admits(view: &ClusterView<'_>) -> bool {
+fn etcd_accepts_learner(view: &ClusterView<'_>) -> bool {
     let voters = view.voters().count();
     voters == 1 || view.healthy_voters() >= quorum(voters + 1)
 }
 
+/// Whether the pod's name is in DNS, and the pod only waits for its member to be added.
 fn is_ready(pod: &MemberPod) -> bool {
     pod.published && pod.state == PodState::Gated
 }
 
-fn prepare(view: &ClusterView<'_>, waiting: BTreeSet<u32>) -> Option<PlannedStep> {
-    let prepared = view.members.learner_limit.max(PREPARED);
-    if waiting.len() >= prepared || view.count() + waiting.len() >= wanted_members(view) {
+/// Creates one more waiting pod, if one is needed. It will join after those that are `waiting` already.
+fn create_pod(view: &ClusterView<'_>, waiting: BTreeSet<u32>) -> Option<PlannedStep> {
+    let max_waiting = view.members.learner_limit.max(MAX_WAITING_PODS);
+    if waiting.len() >= max_waiting || view.count() + waiting.len() >= wanted_members(view) {
         return None;
     }
     let number = view.observed.next_number()?;
@@ -137,10 +147,10 @@ pub(crate) fn waiting(view: &ClusterView<'_>) -> BTreeSet<u32> {
             continue;
         }
         let PodRole::Joiner(initial) = &pod.role else { continue };
-        let mut with_it = expected.clone();
-        with_it.insert(*number);
-        if *initial == with_it {
-            expected = with_it;
+        let mut with_pod = expected.clone();
+        with_pod.insert(*number);
+        if *initial == with_pod {
+            expected = with_pod;
             waiting.insert(*number);
         }
     }
@@ -153,7 +163,7 @@ fn can_join(view: &ClusterView<'_>, pod: &MemberPod) -> bool {
     let within = |since, limit: SignedDuration| view.now.duration_since(since) < limit;
     let waits = match &pod.state {
         PodState::Pending(_) | PodState::Gated => true,
-        PodState::Failed(since) => within(*since, FAILED_FOR),
+        PodState::Failed(since) => within(*since, FAILED_POD_DELAY),
         PodState::CrashLooping(since) => within(*since, view.desired.replace_after),
         PodState::Outdated
         | PodState::DataLost

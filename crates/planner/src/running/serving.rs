@@ -1,14 +1,16 @@
-//! A cluster whose quorum answers: which of its needs comes first.
+//! Plans for a cluster whose quorum answers. It tries the rules in order, and the first one with a step wins.
 //!
-//! The order follows from these facts:
-//! - The data of a member is recorded before all else, since it must never be forgotten.
-//! - A member that does not start with a new image needs no quorum to go back.
-//! - Leftover pods go before the next member is removed.
-//! - Members are removed before learners are promoted: etcd refuses to promote a learner that lags, for as long as it does.
-//! - New members come last. Only a learner that may join beside another one joins before that one is promoted.
-//! - Databases are defragmented before a rollout begins.
-
-use jiff::Timestamp;
+//! The reasons for the order:
+//!
+//! - Marking that a member holds data comes before any change, since that must never be forgotten.
+//! - Rolling back a failed image comes early, because it needs no healthy quorum.
+//! - Leftover pods are deleted before the next member is removed.
+//! - Members are removed before learners are promoted, because etcd refuses a promotion while the learner lags.
+//! - New members come after repairs and promotions, except a learner that can join beside another one.
+//! - Databases are defragmented before a rollout of a new image or pod template begins.
+//!
+//! A pod is *marked* with an annotation once its member holds data. The *guard*, an init container, then refuses to
+//! start etcd on an empty directory. An *old* member belongs to a running etcd that the Cluster adopts.
 
 use crate::members::cluster_view::ClusterView;
 use crate::members::descriptions::list;
@@ -18,23 +20,20 @@ use crate::running::{
     maintenance, replace, return_on_volume, rollout, scale_down, scale_up, shutdown, spread,
 };
 use crate::starting::adoption;
-use crate::values::desired::Desired;
-use crate::values::modes::Modes;
-use crate::values::observed::{Member, Members, Observed, quorum};
+use crate::values::inputs::Inputs;
+use crate::values::observed::{Member, Members, quorum};
 use crate::values::plan::{Decision, Phase, Plan, PlannedStep, RecordChange, Requeue, Step};
 
-pub(crate) fn plan(
-    desired: &Desired,
-    observed: &Observed,
-    members: &Members,
-    modes: &Modes,
-    now: Timestamp,
-) -> Plan {
+/// Returns the step of the first rule that has one. Without any, the message lists what the members and the rules wait
+/// for.
+pub(crate) fn plan(inputs: Inputs<'_>, members: &Members) -> Plan {
+    let Inputs { desired, observed, modes, now, .. } = inputs;
     let view = ClusterView { desired, observed, members, modes, now };
     let phase = phase(&view);
     let is_healthy = phase == Phase::Running && !maintenance::is_running(&view);
     let phase = rollout::phase(&view, maintenance::phase(&view, phase));
     let mut waits = problems(&view);
+    // A rule's `Err` says what it waits for. Collect that, and go on to the next rule.
     let mut step_of = |decision: Decision| {
         decision.unwrap_or_else(|why| {
             waits.push(why);
@@ -54,7 +53,7 @@ pub(crate) fn plan(
         .or_else(|| return_on_volume::step(&view))
         .or_else(|| replace::step(&view))
         .or_else(|| shutdown::step(&view))
-        .or_else(|| scale_up::beside(&view))
+        .or_else(|| scale_up::add_parallel_learner(&view))
         .or_else(|| promote(&view))
         .or_else(|| step_of(scale_up::next(&view)))
         .or_else(|| step_of(adoption::next(&view)))
@@ -62,7 +61,8 @@ pub(crate) fn plan(
         .or_else(|| step_of(maintenance::next(&view)))
         .or_else(|| step_of(rollout::next(&view, is_healthy)));
     if let Some((step, mut why)) = step {
-        // An older etcd refuses learners for as long as any voter is down.
+        // An older etcd refuses learners while any voter is down, so this step may fail until the user acts. Say what
+        // to do.
         if matches!(step, Step::AddLearner { .. })
             && let Some(cause) = needs_user(&view)
         {
@@ -74,7 +74,8 @@ pub(crate) fn plan(
     Plan { image_to_pull, ..wait(&view, phase, &waits) }
 }
 
-/// The record lacks this if the status was lost, or if the operator ended after it had marked the pod.
+/// Records that the cluster serves, with its etcd cluster ID. The status lacks that if it was lost, or if the operator
+/// exited right after marking the first pod.
 fn record_served(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let cluster_id = view.members.cluster_id;
     let known = view.observed.record.served && view.observed.record.cluster_id.is_some();
@@ -82,10 +83,10 @@ fn record_served(view: &ClusterView<'_>) -> Option<PlannedStep> {
     (!known).then(|| (Step::SaveRecord(RecordChange::Served(cluster_id)), why.to_owned()))
 }
 
-/// A member holds data as soon as its etcd starts, and its guard must know.
+/// Marks the pod and the volume of one member whose etcd has started, and so holds data.
 fn mark(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let is_unmarked = |member: &&Member| {
-        // A pod that ends does not start again.
+        // A pod that is being deleted never restarts, so it needs no mark.
         let pod = view.pod(member).filter(|pod| !pod.terminating && !pod.shutting_down);
         let volume = member.number.and_then(|number| view.observed.volumes.get(&number));
         let volume = volume.filter(|volume| !volume.terminating);
@@ -96,11 +97,11 @@ fn mark(view: &ClusterView<'_>) -> Option<PlannedStep> {
     Some((Step::MarkHasData { number: member.number? }, why))
 }
 
+/// Promotes a healthy learner, if another voter is wanted and the healthy voters would then be a quorum.
 fn promote(view: &ClusterView<'_>) -> Option<PlannedStep> {
-    let (voters, healthy) = (view.voters().count(), view.healthy_voters());
-    let is_useless =
-        view.lasting_voters() >= wanted_members(view) || healthy + 1 < quorum(voters + 1);
-    if is_useless || scale_up::delays_votes(view) {
+    let has_enough_voters = view.voters_toward_size() >= wanted_members(view);
+    let would_lack_quorum = view.healthy_voters() + 1 < quorum(view.voters().count() + 1);
+    if has_enough_voters || would_lack_quorum || scale_up::should_delay_promotion(view) {
         return None;
     }
     let ready = |member: &&Member| member.started && view.health(member) == MemberHealth::Healthy;
@@ -109,11 +110,13 @@ fn promote(view: &ClusterView<'_>) -> Option<PlannedStep> {
     Some((Step::PromoteLearner { id: member.id, number: member.number? }, why))
 }
 
+/// The phase by size and health alone. `reached_size` is the last size at which all members were healthy, or 0 if they
+/// never were.
 fn phase(view: &ClusterView<'_>) -> Phase {
     let reached = view.observed.record.reached_size;
-    let whole = view.voters().count() == view.desired.size && view.learners().count() == 0;
+    let has_full_size = view.voters().count() == view.desired.size && view.learners().count() == 0;
     let healthy = |member| view.health(member) == MemberHealth::Healthy && view.is_healthy(member);
-    if whole && view.all().all(healthy) {
+    if has_full_size && view.all().all(healthy) {
         Phase::Running
     } else if reached == 0 {
         Phase::Creating
@@ -124,10 +127,13 @@ fn phase(view: &ClusterView<'_>) -> Phase {
     }
 }
 
+/// Builds the plan when no rule has a step. `waits` are the messages of the members and the rules.
 fn wait(view: &ClusterView<'_>, phase: Phase, waits: &[String]) -> Plan {
-    let (voters, size) = (view.lasting_voters(), view.desired.size);
+    let voters = view.voters_toward_size();
+    let size = view.desired.size;
     if waits.is_empty() && phase == Phase::Running {
         let all = if size == 1 { "the only member is" } else { &format!("all {size} members are") };
+        // Warns if members share a node.
         let sharing = view.observed.sharing.message.iter().map(|message| format!("; {message}"));
         let message = format!("{all} healthy{}", sharing.collect::<String>());
         return Plan::wait(phase, Requeue::AtRest, message);
@@ -137,8 +143,8 @@ fn wait(view: &ClusterView<'_>, phase: Phase, waits: &[String]) -> Plan {
         waits => waits.join("; "),
     };
     let is_joining = view.count() < size || view.learners().next().is_some();
-    let is_short = phase == Phase::Upgrading || maintenance::is_running(view) || is_joining;
-    Plan::wait(phase, if is_short { Requeue::Soon } else { Requeue::Later }, message)
+    let is_brief_wait = phase == Phase::Upgrading || maintenance::is_running(view) || is_joining;
+    Plan::wait(phase, if is_brief_wait { Requeue::Soon } else { Requeue::Later }, message)
 }
 
 /// What the user must do about a member that the operator does not manage.
@@ -149,6 +155,7 @@ fn needs_user(view: &ClusterView<'_>) -> Option<String> {
 
 /// What is wrong with the members. Those with the same problem are named together.
 fn problems(view: &ClusterView<'_>) -> Vec<String> {
+    // Each group has the message without a name, one member to build the final message from, and all names.
     let mut groups: Vec<(String, &Member, Vec<String>)> = Vec::new();
     for member in view.all() {
         let Some(words) = problem(view, member, "") else { continue };
@@ -157,11 +164,11 @@ fn problems(view: &ClusterView<'_>) -> Vec<String> {
             None => groups.push((words, member, vec![view.name(member)])),
         }
     }
-    let said = groups.iter().filter_map(|(_, member, names)| {
+    let messages = groups.iter().filter_map(|(_, member, names)| {
         let each = if names.len() > 1 { "each of " } else { "" };
         problem(view, member, &format!("{each}{}", list(names)))
     });
-    said.collect()
+    messages.collect()
 }
 
 /// What is wrong with a member that is called `name`, and what happens next.

@@ -4,6 +4,9 @@
 //! volume the data goes with the pod. So a new member joins first and takes the place of the old one, which is then
 //! removed. A member with a volume returns on it. It ends as soon as the others hold a quorum without it, so several
 //! pods that are deleted together end one after the other.
+//!
+//! Such a member is *leaving*, and its pod is `shutting_down`. The pod counts as `terminating` once it may end at any
+//! moment. The new member is the *successor*.
 
 use std::collections::BTreeSet;
 
@@ -17,46 +20,55 @@ use crate::values::observed::{Member, Observed, quorum};
 use crate::values::plan::{PlannedStep, Step};
 use crate::values::record::RestoreStage;
 
-/// The old member does not wait longer for a new one that no node takes, if the others hold a quorum.
-const UNPLACED_FOR: SignedDuration = SignedDuration::from_secs(10);
+/// How long a leaving member waits for a successor that cannot be scheduled, if the others hold a quorum.
+const SCHEDULING_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 
-/// The member that stays until a new one has taken its place. Meanwhile there is one member more.
+/// Where a member keeps its data.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum DataLocation {
+    Pod,
+    Volume,
+}
+
+/// The member that stays until a successor has taken its place: because it is leaving, for a rollout, or to move to
+/// another node. Meanwhile the cluster has one extra member.
 pub(crate) fn waits_for_successor<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
     // A missing member is replaced first.
-    let is_whole = view.lasting_voters() >= view.desired.size;
-    let is_possible = is_whole && view.observed.pod_refusal.is_none();
-    let leaving = leaving(view, false).first().copied().filter(|_| is_possible);
-    leaving.or_else(|| rollout::being_replaced(view)).or_else(|| spread::leaving(view))
+    let has_full_size = view.voters_toward_size() >= view.desired.size;
+    let is_possible = has_full_size && view.observed.pod_refusal.is_none();
+    let leaving = leaving_voters(view, DataLocation::Pod).first().copied().filter(|_| is_possible);
+    leaving.or_else(|| rollout::being_replaced(view)).or_else(|| spread::being_replaced(view))
 }
 
 /// Lets one member end that the others no longer need.
 pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
-    remove(view).or_else(|| end(view))
+    remove_member_without_volume(view).or_else(|| stop_member_on_volume(view))
 }
 
-/// Removes a member when the new one votes, or when there can be no new one.
+/// Removes a leaving member without a volume from etcd, once its successor votes or cannot be created.
 ///
 /// The others need only be a quorum of the membership after the removal. The pod ends anyway, and its vote would then
 /// still count: two healthy voters are a quorum of three, but not of four.
-fn remove(view: &ClusterView<'_>) -> Option<PlannedStep> {
-    let voters = view.lasting_voters();
-    let is_whole = voters >= view.desired.size;
+fn remove_member_without_volume(view: &ClusterView<'_>) -> Option<PlannedStep> {
+    let voters = view.voters_toward_size();
+    let has_full_size = voters >= view.desired.size;
     let why = if voters > view.desired.size {
         "the others can do without it"
-    } else if voters < 3 || !is_whole {
+    } else if voters < 3 || !has_full_size {
         return None;
     } else if view.observed.pod_refusal.is_some() {
         "Kubernetes refuses the pod of its successor while it exists"
-    } else if is_unplaced(view) {
+    } else if is_successor_unschedulable(view) {
         "its successor cannot be scheduled"
     } else {
         return None;
     };
+    // The healthy voters that stay must have caught up. The old members of an adopted etcd do not stay.
     let has_data = |other: &Member| {
-        let needs_none = view.is_old(other) || !view.is_healthy(other) || is_leaving(view, other);
-        needs_none || has_caught_up(view, other)
+        let is_exempt = view.is_old(other) || !view.is_healthy(other) || is_leaving(view, other);
+        is_exempt || has_caught_up(view, other)
     };
-    let member = leaving(view, false).into_iter().find(|member| {
+    let member = leaving_voters(view, DataLocation::Pod).into_iter().find(|member| {
         let mut others = view.voters().filter(|other| other.id != member.id);
         view.keeps_quorum_without(member) && others.all(has_data)
     })?;
@@ -64,8 +76,10 @@ fn remove(view: &ClusterView<'_>) -> Option<PlannedStep> {
 }
 
 /// Deletes the pod of a member that returns on its volume.
-fn end(view: &ClusterView<'_>) -> Option<PlannedStep> {
-    let member = leaving(view, true).into_iter().find(|member| can_be_missed(view, member))?;
+fn stop_member_on_volume(view: &ClusterView<'_>) -> Option<PlannedStep> {
+    let member = leaving_voters(view, DataLocation::Volume)
+        .into_iter()
+        .find(|member| may_stop(view, member))?;
     let why = format!(
         "stopping {}, whose pod is being deleted: it will return on its volume",
         view.name(member)
@@ -74,42 +88,45 @@ fn end(view: &ClusterView<'_>) -> Option<PlannedStep> {
 }
 
 /// Whether the other voters hold a quorum, or are all healthy, so that waiting gains nothing.
-fn can_be_missed(view: &ClusterView<'_>, member: &Member) -> bool {
+fn may_stop(view: &ClusterView<'_>, member: &Member) -> bool {
     let mut others = view.voters().filter(|other| other.id != member.id);
-    is_spared(view, member) || others.all(|other| view.is_healthy(other))
+    others_have_quorum(view, member) || others.all(|other| view.is_healthy(other))
 }
 
 /// Whether the other voters hold a healthy quorum of the current membership.
-fn is_spared(view: &ClusterView<'_>, member: &Member) -> bool {
+fn others_have_quorum(view: &ClusterView<'_>, member: &Member) -> bool {
     let others = view.voters().filter(|other| other.id != member.id && view.is_healthy(other));
     others.count() >= quorum(view.voters().count())
 }
 
 /// Whether a new member has waited too long for a node.
-fn is_unplaced(view: &ClusterView<'_>) -> bool {
+fn is_successor_unschedulable(view: &ClusterView<'_>) -> bool {
     let members = view.numbers();
     let mut new = view.observed.revisions.iter().filter(|(number, _)| !members.contains(number));
-    new.any(|(_, runs)| {
-        let unplaced = runs.unschedulable.as_ref();
-        unplaced.is_some_and(|it| view.now.duration_since(it.since) >= UNPLACED_FOR)
+    new.any(|(_, revision)| {
+        let unschedulable = revision.unschedulable.as_ref();
+        unschedulable
+            .is_some_and(|pending| view.now.duration_since(pending.since) >= SCHEDULING_TIMEOUT)
     })
 }
 
-/// The voters that are to end, with or without a volume. The leader comes last.
-fn leaving<'a>(view: &ClusterView<'a>, on_volume: bool) -> Vec<&'a Member> {
-    let is_one = |member: &&Member| {
+/// The leaving voters that keep their data in this `location`. The leader comes last.
+fn leaving_voters<'a>(view: &ClusterView<'a>, location: DataLocation) -> Vec<&'a Member> {
+    let on_volume = location == DataLocation::Volume;
+    let is_selected = |member: &&Member| {
         let number = member.number.filter(|_| !member.learner && is_leaving(view, member));
         number.is_some_and(|number| has_volume(view.observed, number) == on_volume)
     };
-    let mut leaving: Vec<&Member> = view.managed().filter(is_one).collect();
+    let mut leaving: Vec<&Member> = view.managed().filter(is_selected).collect();
     leaving.sort_by_key(|member| (view.members.leader == Some(member.id), member.number));
     leaving
 }
 
-/// The members that are to end and must keep running for now.
+/// Returns the numbers of the leaving members that their `preStop` hook must keep running for now.
 ///
-/// Members with volumes end one after the other. A member without a volume may hold data that no other member has.
-/// Before a recovery all of them stay until their data is stored. The new first member of a restore always stays.
+/// With a quorum, all voters stay but the one whose turn it is. Without a quorum, members without a volume stay,
+/// because they may hold the only copy of some data. In a recovery, old members stay until their data is stored, and
+/// the restored member (from `restore.first` on) always stays. A hibernation that is stopping the members keeps none.
 pub fn must_keep_running(desired: &Desired, observed: &Observed, now: Timestamp) -> BTreeSet<u32> {
     let pods = observed.pods.iter().filter(|(_, pod)| pod.shutting_down && !pod.terminating);
     let leaving = pods.map(|(number, _)| *number);
@@ -121,7 +138,7 @@ pub fn must_keep_running(desired: &Desired, observed: &Observed, now: Timestamp)
         return leaving.filter(|number| !is_saved || *number >= restore.first).collect();
     }
     let hibernation = observed.record.hibernation.as_ref();
-    if desired.hibernated && hibernation.is_some_and(|it| it.ending) {
+    if desired.hibernated && hibernation.is_some_and(|hibernation| hibernation.ending) {
         return BTreeSet::new();
     }
     let is_on_volume = |number: &u32| has_volume(observed, *number);
@@ -130,9 +147,11 @@ pub fn must_keep_running(desired: &Desired, observed: &Observed, now: Timestamp)
     };
     let view = ClusterView::new(desired, observed, members, now);
     // In a paused cluster no new member joins, so the old one ends if the others hold a quorum.
-    let replaced = self::leaving(&view, false).into_iter().filter(|_| desired.paused);
-    let mut next = self::leaving(&view, true).into_iter().find(|it| can_be_missed(&view, it));
-    next = next.or_else(|| replaced.into_iter().find(|it| is_spared(&view, it)));
+    let replaced = leaving_voters(&view, DataLocation::Pod).into_iter().filter(|_| desired.paused);
+    let mut next = leaving_voters(&view, DataLocation::Volume)
+        .into_iter()
+        .find(|member| may_stop(&view, member));
+    next = next.or_else(|| replaced.into_iter().find(|member| others_have_quorum(&view, member)));
     let is_voter = |number: &u32| view.voters().any(|member| member.number == Some(*number));
     let is_next = |number: &u32| next.is_some_and(|member| member.number == Some(*number));
     leaving.filter(|number| is_voter(number) && !is_next(number)).collect()

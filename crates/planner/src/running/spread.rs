@@ -2,6 +2,9 @@
 //!
 //! After nodes were drained one after the other, one node often runs most members. If that node fails, the quorum is
 //! lost.
+//!
+//! The operator picks the member when it observes the nodes (`sharing.moves`). A member with a volume moves by getting
+//! a new pod. One without a volume is replaced by a new member.
 
 use crate::members::cluster_view::{ClusterView, has_volume};
 use crate::members::health::MemberHealth;
@@ -9,23 +12,24 @@ use crate::members::revisions::has_caught_up;
 use crate::values::observed::Member;
 use crate::values::plan::{PlannedStep, Step};
 
-/// The member without a volume that moves. A new member joins on another node first.
-pub(crate) fn leaving<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
+/// The moving member, if it has no volume and Kubernetes accepts new pods. `scale_up` then adds its replacement.
+pub(crate) fn being_replaced<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
     moving(view).filter(|member| !is_on_volume(view, member) && view.observed.pod_refusal.is_none())
 }
 
-/// Lets a member with a volume return on another node. `is_healthy`: the membership is full and every member is
-/// healthy.
+/// Takes the next step of a move: removes a member whose replacement votes, or deletes the pod of a member with a
+/// volume. `is_healthy` says that the cluster has its full size and every member is healthy.
 pub(crate) fn step(view: &ClusterView<'_>, is_healthy: bool) -> Option<PlannedStep> {
     let member = moving(view)?;
     let voters = view.voters().count();
     if !is_on_volume(view, member) {
-        // The new member votes on the other node.
+        // One voter more than `spec.size` means that the replacement has joined.
         let has_data = |other: &Member| other.id == member.id || has_caught_up(view, other);
-        let is_there = voters > view.desired.size && view.keeps_quorum_without(member);
+        let is_replaced = voters > view.desired.size && view.keeps_quorum_without(member);
         let why = "a new member on another node has taken its place";
-        return (is_there && view.voters().all(has_data)).then(|| view.remove(member, why))?;
+        return (is_replaced && view.voters().all(has_data)).then(|| view.remove(member, why))?;
     }
+    // With fewer than three voters, restarting one would cost the quorum.
     if !is_healthy || voters < 3 {
         return None;
     }
@@ -50,9 +54,10 @@ fn moving<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
     let number = view.observed.sharing.moves?;
     let is_fine =
         |member: &Member| view.health(member) == MemberHealth::Healthy && view.is_healthy(member);
-    let is_whole = view.voters().count() >= view.desired.size && view.voters().all(is_fine);
-    let is_free = view.observed.record.rollout.is_none() && is_whole;
-    view.voters().find(|member| is_free && member.number == Some(number))
+    let is_full_and_healthy =
+        view.voters().count() >= view.desired.size && view.voters().all(is_fine);
+    let may_move = view.observed.record.rollout.is_none() && is_full_and_healthy;
+    view.voters().find(|member| may_move && member.number == Some(number))
 }
 
 fn is_on_volume(view: &ClusterView<'_>, member: &Member) -> bool {

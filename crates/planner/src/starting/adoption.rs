@@ -2,6 +2,9 @@
 //!
 //! The old members are voters without a pod. They count for the quorum and not for the size, so the usual rules add the
 //! new members beside them. They are removed only because the spec names their cluster.
+//!
+//! A rule's [`Decision`] is a step with its message, `Ok(None)` if there is nothing to do, or `Err` with what it waits
+//! for.
 
 use jiff::SignedDuration;
 
@@ -11,10 +14,12 @@ use crate::values::desired::OldMembers;
 use crate::values::observed::{Member, Observed, PodState, quorum};
 use crate::values::plan::{Decision, Phase, Plan, RecordChange, Requeue, Step};
 
-/// A learner with a small database has started by then, also if etcd has waited for one timeout of seven seconds.
+/// How long a learner may take to start before the status gives advice. That is enough for a small database, even if
+/// etcd first runs into its request timeout of seven seconds.
 const STARTS_WITHIN: SignedDuration = SignedDuration::from_secs(20);
 
-/// Records that the running cluster is the Cluster's own. Nothing is changed in it before.
+/// Records the running etcd cluster as this Cluster's, or waits until it answers. Nothing in that etcd is changed
+/// earlier.
 pub(crate) fn begin(observed: &Observed) -> Plan {
     match &observed.running {
         None => {
@@ -40,23 +45,25 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     if !view.is_adopting() {
         return Ok(None);
     }
+    // Only members that the operator added have a number.
     if view.all().all(|member| member.number.is_some()) {
         let why = "the adopted etcd cluster now has only new members";
         return Ok(Some((Step::SaveRecord(RecordChange::AdoptionFinished), why.to_owned())));
     }
     let mut old: Vec<&Member> = view.all().filter(|member| view.is_old(member)).collect();
-    if !is_complete(view) {
+    if !are_new_members_ready(view) {
         return quorum_warning(view, &old).map_or(Ok(None), Err);
     }
-    // One that does not answer is the first to go.
+    // An old member that does not answer is removed first.
     old.sort_by_key(|member| (member.healthy, member.id));
     let (Some(member), Some(leader)) = (old.first(), view.members.leader) else { return Ok(None) };
     if view.desired.adopts == Some(OldMembers::Stay) {
         return Err(advice_while_old_members_stay(view, &old));
     }
-    if let Some(leads) = old.iter().find(|member| member.id == leader) {
-        let Some((next, number)) = view.next_leader(leads) else { return Ok(None) };
-        let why = format!("moving leadership from {} to {}", view.name(leads), view.name(next));
+    if let Some(old_leader) = old.iter().find(|member| member.id == leader) {
+        let Some((next, number)) = view.next_leader(old_leader) else { return Ok(None) };
+        let why =
+            format!("moving leadership from {} to {}", view.name(old_leader), view.name(next));
         return Ok(Some((Step::MoveLeader { to: next.id, number }, why)));
     }
     let name = view.name(member);
@@ -67,7 +74,8 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     Ok(Some((Step::RemoveOldMember { id: member.id }, why)))
 }
 
-/// Warns if the new members have no quorum on their own. A chart may delete the old ones when its clients move.
+/// Warns if the new members have no quorum without the old ones. The Helm chart of the old etcd may delete the old
+/// members when the user moves the clients.
 fn quorum_warning(view: &ClusterView<'_>, old: &[&Member]) -> Option<String> {
     let voters = view.voters().count();
     let new = view.managed().filter(|member| !member.learner && view.is_healthy(member)).count();
@@ -79,13 +87,14 @@ fn quorum_warning(view: &ClusterView<'_>, old: &[&Member]) -> Option<String> {
     })
 }
 
-/// What the user can do once all new members vote.
+/// Tells the user how to finish the adoption once all new members vote.
 fn advice_while_old_members_stay(view: &ClusterView<'_>, old: &[&Member]) -> String {
     let size = view.desired.size;
     let names = old.iter().map(|member| view.name(member)).collect::<Vec<_>>().join(", ");
     let old_voters = old.iter().filter(|member| !member.learner).count();
     let healthy = old.iter().filter(|member| !member.learner && member.healthy).count();
-    // Otherwise the new members may hold the only copy of the data.
+    // Going back is offered only while the old members have a quorum among themselves. Otherwise the new members may
+    // hold the only copy of the data.
     let way_back = if healthy >= quorum(old_voters) {
         "; to go back instead, delete this Cluster while the old members still run"
     } else {
@@ -98,7 +107,7 @@ fn advice_while_old_members_stay(view: &ClusterView<'_>, old: &[&Member]) -> Str
         Some(warning) => {
             format!("{warning}, or first raise spec.size above {old_voters}; {voting}: {removal}")
         }
-        // An old member that restarts after its removal can form an empty etcd.
+        // The user stops the old members first, because one that restarts after its removal can form an empty etcd.
         None if healthy > 0 => {
             format!("{voting}: move your clients, stop the old members, and then {removal}")
         }
@@ -110,12 +119,14 @@ fn advice_while_old_members_stay(view: &ClusterView<'_>, old: &[&Member]) -> Str
 pub(crate) fn old_members_may_stop(view: &ClusterView<'_>) -> bool {
     let old: Vec<&Member> = view.all().filter(|member| view.is_old(member)).collect();
     view.desired.adopts == Some(OldMembers::Stay)
-        && is_complete(view)
+        && are_new_members_ready(view)
         && quorum_warning(view, &old).is_none()
 }
 
-/// What to check if a learner gets no data from old members. The leader sends its snapshot to the learner's name, and
-/// etcd has no call that tries a name before a member bears it. A learner does not count for the quorum.
+/// Returns advice, as the end of a message, for a learner that is slow to start during an adoption.
+///
+/// The old leader sends its snapshot to the learner's host name, and may be unable to reach it. etcd has no call to
+/// test that in advance. The attempt is harmless, because a learner does not count for the quorum.
 pub(crate) fn advice_for_learner(view: &ClusterView<'_>, learner: &Member) -> Option<String> {
     let PodState::Running { since, .. } = view.pod(learner)?.state else { return None };
     let host = view.desired.cluster.host(learner.number?);
@@ -127,8 +138,11 @@ pub(crate) fn advice_for_learner(view: &ClusterView<'_>, learner: &Member) -> Op
     })
 }
 
-/// Whether the new members can do without the old ones. A pod that waits to join was made for the current membership.
-fn is_complete(view: &ClusterView<'_>) -> bool {
+/// Whether all new members vote and have caught up, so that the old ones can be removed.
+///
+/// No pod may still be waiting to join, because its etcd starts only with the membership that it was created for. A pod
+/// that is `marked` as having held data has joined already.
+fn are_new_members_ready(view: &ClusterView<'_>) -> bool {
     let numbers = view.numbers();
     view.managed().count() >= view.desired.size
         && view.managed().all(|member| !member.learner && has_caught_up(view, member))

@@ -2,31 +2,36 @@
 //!
 //! The cluster holds no data yet, so a first member that hangs is deleted with its volume. etcd never starts again when
 //! it was killed between creating its log and its first save (seen with 3.6: `switched to configuration voters=()`).
+//!
+//! The first member starts etcd alone, and the others join it later. A pod is *marked* with an annotation once its
+//! member holds data. The *guard*, an init container, then refuses to start etcd on an empty directory.
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::members::health::{AUTH_REQUIRED, FAILED_FOR};
+use crate::members::health::{AUTH_REQUIRED, FAILED_POD_DELAY};
 use crate::values::desired::Desired;
+use crate::values::inputs::Inputs;
 use crate::values::node::NodeState;
 use crate::values::observed::{MemberPod, MemberVolume, Members, Observed, PodRole, PodState};
 use crate::values::plan::{Phase, Plan, PodData, RecordChange, Requeue, Step};
 
 /// A restarted first member that does not answer for this long hangs. With an empty directory etcd answers within a
 /// second.
-const WEDGED_AFTER: SignedDuration = SignedDuration::from_secs(15);
+const HANGS_AFTER: SignedDuration = SignedDuration::from_secs(15);
 
 /// Creates, deletes or waits for the first member while none answers.
-pub(crate) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
+pub(crate) fn plan(inputs: Inputs<'_>) -> Plan {
+    let Inputs { desired, observed, now, .. } = inputs;
     let mut alive = observed.pods.iter().filter(|(_, pod)| !pod.terminating);
     let Some((&number, pod)) = alive.next() else {
-        return unused(desired, observed)
+        return delete_unused_volume(desired, observed)
             .unwrap_or_else(|| create(desired, observed, PodData::Empty));
     };
     if let Some((&other, _)) = alive.next() {
-        return delete(desired, other, "there is an earlier first member");
+        return delete_pod(desired, other, "there is an earlier first member");
     }
-    match hopeless(desired, pod, now) {
-        Some(why) => delete(desired, number, why),
+    match why_cannot_start(desired, pod, now) {
+        Some(why) => delete_pod(desired, number, why),
         None => wait(desired, number, pod),
     }
 }
@@ -44,8 +49,8 @@ pub(crate) fn create(desired: &Desired, observed: &Observed, data: PodData) -> P
     Plan::act(Phase::Creating, Step::CreatePod { number, data }, why)
 }
 
-/// Deletes the volume of an earlier first member.
-fn unused(desired: &Desired, observed: &Observed) -> Option<Plan> {
+/// Deletes a volume that an earlier first member has left behind.
+fn delete_unused_volume(desired: &Desired, observed: &Observed) -> Option<Plan> {
     let is_unused = |number: &u32, volume: &MemberVolume| {
         !volume.terminating && !observed.pods.contains_key(number)
     };
@@ -56,7 +61,7 @@ fn unused(desired: &Desired, observed: &Observed) -> Option<Plan> {
     Some(Plan::act(Phase::Creating, Step::DeleteVolume { number }, why))
 }
 
-fn delete(desired: &Desired, number: u32, why: &str) -> Plan {
+fn delete_pod(desired: &Desired, number: u32, why: &str) -> Plan {
     let name = desired.cluster.member(number);
     let why = format!("deleting pod {name}, which never held data: {why}");
     Plan::act(Phase::Creating, Step::DeletePod { number }, why)
@@ -64,12 +69,12 @@ fn delete(desired: &Desired, number: u32, why: &str) -> Plan {
 
 fn wait(desired: &Desired, number: u32, pod: &MemberPod) -> Plan {
     let name = desired.cluster.member(number);
-    let message = format!("waiting for the first member {name}: {}", state(pod));
+    let message = format!("waiting for the first member {name}: {}", describe_pod(pod));
     Plan::wait(Phase::Creating, Requeue::Soon, message)
 }
 
-/// The state of a first member that does not answer yet.
-pub(crate) fn state(pod: &MemberPod) -> String {
+/// Describes, for the status, a first member that does not answer yet.
+pub(crate) fn describe_pod(pod: &MemberPod) -> String {
     match &pod.state {
         _ if matches!(pod.node, NodeState::Away(_)) => "its node is not ready".to_owned(),
         PodState::Pending(why) => format!("its pod is pending: {why}"),
@@ -81,16 +86,16 @@ pub(crate) fn state(pod: &MemberPod) -> String {
     }
 }
 
-/// Records that the first member serves.
+/// Takes the next step once the first member answers: deletes any other pod, marks the member's pod, and records that
+/// the cluster serves.
 ///
-/// Any other pod is deleted before, since two first members would be two clusters. The pod is marked before the record
-/// is written, and the client service exists only after that. So no client can write to a member whose guard does not
-/// know that it holds data.
-pub(crate) fn serves(desired: &Desired, observed: &Observed, members: &Members) -> Plan {
+/// Two first members would be two clusters. The client Service is created only after the record, so no client can write
+/// to a member that is not marked.
+pub(crate) fn finish(desired: &Desired, observed: &Observed, members: &Members) -> Plan {
     let numbers = members.numbers();
     let mut alive = observed.pods.iter().filter(|(_, pod)| !pod.terminating);
     if let Some((&other, _)) = alive.clone().find(|(number, _)| !numbers.contains(number)) {
-        return delete(desired, other, "another first member is serving");
+        return delete_pod(desired, other, "another first member is serving");
     }
     if let Some((&number, _)) = alive.find(|(_, pod)| !pod.marked) {
         let why = format!("marking that {} holds data", desired.cluster.member(number));
@@ -100,25 +105,29 @@ pub(crate) fn serves(desired: &Desired, observed: &Observed, members: &Members) 
     Plan::act(Phase::Creating, step, "recording that the cluster is serving")
 }
 
-/// Why this first member will not start by itself.
-pub(crate) fn hopeless(desired: &Desired, pod: &MemberPod, now: Timestamp) -> Option<&'static str> {
-    let past = |since: Timestamp, limit| now.duration_since(since) >= limit;
-    // A member with data reads its log first, which may take long.
+/// Returns why this first member will never start, or `None` if it still may.
+pub(crate) fn why_cannot_start(
+    desired: &Desired,
+    pod: &MemberPod,
+    now: Timestamp,
+) -> Option<&'static str> {
+    let has_lasted = |since: Timestamp, limit| now.duration_since(since) >= limit;
+    // Only a `Seed` starts empty. A restored member reads its data first, which may take long.
     let is_empty = pod.role == PodRole::Seed;
-    let wedged_after = if is_empty { WEDGED_AFTER } else { desired.replace_after };
+    let hangs_after = if is_empty { HANGS_AFTER } else { desired.replace_after };
     match (&pod.node, &pod.state) {
         (NodeState::Gone, _) => Some("its node is gone"),
-        (NodeState::Away(since), _) if past(*since, desired.replace_after) => {
+        (NodeState::Away(since), _) if has_lasted(*since, desired.replace_after) => {
             Some("its node is unreachable")
         }
-        (_, PodState::Failed(since)) if past(*since, FAILED_FOR) => Some("it failed"),
+        (_, PodState::Failed(since)) if has_lasted(*since, FAILED_POD_DELAY) => Some("it failed"),
         (_, PodState::DataLost) => Some("its guard refused it"),
         (_, PodState::Outdated) => Some("it was created from an earlier spec"),
-        (_, PodState::CrashLooping(since)) if past(*since, desired.replace_after) => {
+        (_, PodState::CrashLooping(since)) if has_lasted(*since, desired.replace_after) => {
             Some("it is crash-looping")
         }
         (_, PodState::Running { ready: false, restarts: 1.., since })
-            if past(*since, wedged_after) =>
+            if has_lasted(*since, hangs_after) =>
         {
             Some("it was killed during its first start and cannot start again")
         }

@@ -1,11 +1,13 @@
-//! `spec.hibernated`: all members end on purpose, and the cluster returns later with the same data.
+//! `spec.hibernated`: stops all members, and later brings the cluster back with the same data.
 //!
-//! With volumes the pods go, and the members return on their volumes as after the loss of all pods. Without volumes the
-//! data goes with the pods. So etcd is frozen, which makes it refuse writes, and a backup is stored that holds
-//! everything. The cluster returns from that backup as after the loss of all data. While enough members are left, the
-//! end of the freeze is all that it takes to return.
+//! Members with volumes lose only their pods, and restart on their volumes. Without volumes the data is lost with the
+//! pods. So etcd is first *frozen*, which makes it refuse writes, and a last backup is stored, from which the cluster
+//! is later restored. If the user cancels while enough members still run, ending the freeze is enough.
 //!
-//! A restore in place stops the members in the same way, with a freeze and a backup also if they have volumes.
+//! The status records the progress: `begin` creates the record, `save` stores the backup and sets `ending`,
+//! `stop_members` deletes the pods, and `wake` brings the cluster back.
+//!
+//! A restore in place stops the members in the same way, but with a freeze and a backup even if they have volumes.
 
 mod freeze;
 mod purpose;
@@ -13,67 +15,67 @@ mod saving;
 mod stopping;
 mod waking;
 
-use jiff::Timestamp;
-
 use crate::members::cluster_view::ClusterView;
 use crate::values::desired::Desired;
+use crate::values::inputs::Inputs;
 use crate::values::observed::Observed;
 use crate::values::plan::{Phase, Plan, Step};
-use crate::values::preflight::Way;
 
 pub(crate) use freeze::has_staying_quorum;
 pub(crate) use purpose::Purpose;
 pub(crate) use saving::obstacle;
 use saving::{begin, save};
-use stopping::end;
-pub(crate) use waking::restore;
+use stopping::stop_members;
+pub(crate) use waking::record_restore;
 use waking::wake;
 
-/// The plan of a cluster that hibernates or returns from that, and `usual` for all others.
+/// Plans the next step into or out of a hibernation. `keep_running` makes the ordinary plan, which applies whenever the
+/// hibernation has nothing to do or cannot begin.
 pub(crate) fn plan(
-    desired: &Desired,
-    observed: &Observed,
+    inputs: Inputs<'_>,
     purpose: Purpose,
-    way: &Way,
-    now: Timestamp,
-    usual: impl FnOnce() -> Plan,
+    keep_running: impl FnOnce() -> Plan,
 ) -> Plan {
+    let Inputs { desired, observed, preflight, now, .. } = inputs;
     let members = observed.trusted_membership().ok();
     let view = members.map(|members| ClusterView::new(desired, observed, members, now));
+    // `view` exists only with a quorum. `Ok(None)` leaves the cluster to the ordinary plan, and `Err` says why the
+    // hibernation cannot begin.
     let planned = match (&observed.record.hibernation, &view) {
         (None, Some(view)) if desired.hibernated && observed.record.served => {
-            begin(view, purpose, way).map(Some)
+            begin(view, purpose, preflight).map(Some)
         }
-        // The status was lost while the last backup was stored.
+        // etcd is frozen without a record: the status was lost while the last backup was being stored.
         (None, Some(_)) if !desired.hibernated && !observed.space.frozen.is_empty() => {
             let why = "ending the freeze of a hibernation that was not recorded";
             Ok(Some(Plan::act(Phase::Scaling, Step::SetFrozen(false), why)))
         }
-        (Some(it), _) if !desired.hibernated => {
-            Ok(wake(desired, observed, it, purpose, view.as_ref(), now))
+        (Some(hibernation), _) if !desired.hibernated => {
+            Ok(wake(inputs, hibernation, purpose, view.as_ref()))
         }
-        (Some(it), _) if it.ending => {
-            Ok(Some(end(desired, observed, it, purpose, view.as_ref(), now)))
+        (Some(hibernation), _) if hibernation.ending => {
+            Ok(Some(stop_members(inputs, hibernation, purpose, view.as_ref())))
         }
-        (Some(it), Some(view)) => Ok(Some(save(view, it, purpose, way))),
+        (Some(hibernation), Some(view)) => Ok(Some(save(view, hibernation, purpose, preflight))),
         (None, _) if desired.hibernated && !observed.has_served() => {
             Err("a new cluster must start once before it can hibernate".to_owned())
         }
-        // Without a quorum the members return or are recovered first.
+        // Either no hibernation is wanted, or there is no quorum and the members must first return or be recovered.
         (Some(_), None) | (None, _) => Ok(None),
     };
-    let saves = observed.record.hibernation.as_ref().is_some_and(|it| !it.ending);
+    let is_saving =
+        observed.record.hibernation.as_ref().is_some_and(|hibernation| !hibernation.ending);
     match planned {
-        // The last backup may fail for hours, and members may be lost meanwhile.
-        Ok(Some(plan)) if saves && desired.hibernated && plan.step.is_none() => {
-            let usual = usual();
-            let heals = usual.phase == Phase::Healing && usual.step.is_some();
-            if heals { usual } else { plan }
+        // While waiting for the last backup, keep repairing members: the backup may fail for hours.
+        Ok(Some(plan)) if is_saving && desired.hibernated && plan.step.is_none() => {
+            let ordinary = keep_running();
+            let heals = ordinary.phase == Phase::Healing && ordinary.step.is_some();
+            if heals { ordinary } else { plan }
         }
         Ok(Some(plan)) => plan,
-        Ok(None) => returning(desired, observed, purpose, usual()),
+        Ok(None) => report_as_waking(desired, observed, purpose, keep_running()),
         Err(why) => {
-            let plan = usual();
+            let plan = keep_running();
             let who =
                 if purpose == Purpose::Restore { "an EtcdRestore" } else { "spec.hibernated" };
             let message = format!("{}; {who} is waiting: {why}", plan.message);
@@ -82,10 +84,11 @@ pub(crate) fn plan(
     }
 }
 
-/// Members that return on their volumes have no quorum at first, which is no fault.
-fn returning(desired: &Desired, observed: &Observed, purpose: Purpose, plan: Plan) -> Plan {
-    let is_returning =
-        !desired.hibernated && observed.record.hibernation.as_ref().is_some_and(|it| it.ending);
+/// Reports a missing quorum as part of waking up, if the members are just restarting on their volumes. Any other plan
+/// is unchanged.
+fn report_as_waking(desired: &Desired, observed: &Observed, purpose: Purpose, plan: Plan) -> Plan {
+    let is_returning = !desired.hibernated
+        && observed.record.hibernation.as_ref().is_some_and(|hibernation| hibernation.ending);
     if !is_returning || plan.phase != Phase::NoQuorum {
         return plan;
     }

@@ -4,8 +4,11 @@
 //! stopped, and a recovery restores the target on a new volume. Until clients reach the new first member, the restore
 //! can be given up. Then the cluster returns as from any hibernation, with all of its data: on the old volumes if enough
 //! of them are left ([`kept_volumes`]), and otherwise from the last backup.
+//!
+//! The *target* is the backup that the user asked for. A *frozen* etcd refuses writes. The *first member* is restored
+//! alone, and the others join it later. `preflight` says whether Kubernetes would accept its pod and PVC.
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::SignedDuration;
 
 use crate::members::cluster_view::ClusterView;
 use crate::recovering::restore;
@@ -13,17 +16,17 @@ use crate::starting::create;
 use crate::stopping::hibernation::{self, Purpose};
 use crate::stopping::kept_volumes;
 use crate::values::backups::{Archive, BackupRef, OrderState};
-use crate::values::circumstances::InPlace;
-use crate::values::desired::Desired;
+use crate::values::inputs::Inputs;
 use crate::values::node::NodeState;
 use crate::values::observed::{Observed, PodRole, PodState};
 use crate::values::plan::{Phase, Plan, RecordChange, Step};
-use crate::values::preflight::Way;
+use crate::values::preflight::Preflight;
 use crate::values::record::{InPlaceRestore, Record, Restore, RestoreStage};
 
-/// Clients cannot write while the present data is stored, so the restore does not wait longer for that to start.
+/// How long the restore waits for the backup of the present data to start. It is short because clients cannot write
+/// meanwhile.
 const START_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
-/// The same for a backup that is under way.
+/// How long the restore waits for that backup once it is uploading.
 const SAVE_TIMEOUT: SignedDuration = SignedDuration::from_hours(1);
 /// How long etcd may crash on the restored data.
 const CRASH_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
@@ -68,17 +71,12 @@ impl<'a> Stage<'a> {
 
 /// Records the requested restore. Until that is possible, the cluster follows the plan that it has `without_request`.
 /// If that plan has no step, its message also says why the request waits.
-pub(crate) fn begin(
-    desired: &Desired,
-    observed: &Observed,
-    requested: &InPlaceRestore,
-    way_forward: &Way,
-    now: Timestamp,
-    without_request: Plan,
-) -> Plan {
-    // A refusal does not pass by itself, so the restore is recorded and fails before it changes anything.
-    match obstacle(desired, observed, now).or_else(|| way_forward.failure.clone()) {
-        None => record(Some(requested.clone()), "recording the request to restore in place"),
+pub(crate) fn begin(inputs: Inputs<'_>, requested: &InPlaceRestore, without_request: Plan) -> Plan {
+    let preflight = inputs.preflight;
+    // A failed dry run may succeed later, so the request waits. A refusal is final, so the restore is recorded and then
+    // fails before it changes anything.
+    match obstacle(inputs).or_else(|| preflight.failure.clone()) {
+        None => save_record(Some(requested.clone()), "recording the request to restore in place"),
         Some(_) if without_request.step.is_some() => without_request,
         Some(why) => Plan {
             message: format!("{}; an EtcdRestore is waiting: {why}", without_request.message),
@@ -88,7 +86,8 @@ pub(crate) fn begin(
 }
 
 /// Why the restore cannot begin yet.
-fn obstacle(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<String> {
+fn obstacle(inputs: Inputs<'_>) -> Option<String> {
+    let Inputs { desired, observed, now, .. } = inputs;
     let record = &observed.record;
     if desired.hibernated || record.hibernation.is_some() {
         return Some("the cluster hibernates".into());
@@ -97,7 +96,8 @@ fn obstacle(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<St
     let Some(members) = members.filter(|_| record.served && record.restore.is_none()) else {
         return Some("the present data can only be stored while there is a quorum".into());
     };
-    // Once members stop, only the status says whether those that are left can be a quorum.
+    // The status must list no removed voter: once members stop, it alone says whether the remaining ones can be a
+    // quorum.
     let numbers = members.numbers();
     if record.members.iter().any(|(number, member)| member.voter && !numbers.contains(number)) {
         return Some("a member is being removed".into());
@@ -107,13 +107,15 @@ fn obstacle(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<St
         Archive::Unknown(why) => Some(format!("the backup sidecar does not answer: {why}")),
         Archive::Known { .. } => {
             hibernation::obstacle(&ClusterView::new(desired, observed, members, now))
-                .or_else(|| unreachable(desired, observed, now))
+                .or_else(|| unstoppable_member(inputs))
         }
     }
 }
 
-/// A member that cannot be stopped. The cluster would be down until its node returns.
-fn unreachable(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<String> {
+/// Names a member that cannot be stopped because its node is not ready. The cluster would be down until that node
+/// returns.
+fn unstoppable_member(inputs: Inputs<'_>) -> Option<String> {
+    let Inputs { desired, observed, now, .. } = inputs;
     let pods = observed.pods.iter().map(|(number, pod)| (number, &pod.node));
     let mut all =
         pods.chain(observed.record.members.iter().map(|(number, member)| (number, &member.node)));
@@ -125,35 +127,28 @@ fn unreachable(desired: &Desired, observed: &Observed, now: Timestamp) -> Option
     ))
 }
 
-/// Goes on with the `recorded` restore of `in_place`. `desired` is that of [`InPlace::desired`]. `keep_running` plans
-/// for a cluster whose members are to run.
+/// Continues the `recorded` restore. `inputs.desired` must come from [`crate::InPlace::desired`], which asks for a
+/// hibernation until the restore is given up. `keep_running` makes the ordinary plan.
 pub(crate) fn plan(
-    desired: &Desired,
-    observed: &Observed,
-    in_place: &InPlace,
+    inputs: Inputs<'_>,
     recorded: &InPlaceRestore,
-    way_forward: &Way,
-    now: Timestamp,
     keep_running: impl FnOnce() -> Plan,
 ) -> Plan {
+    let Inputs { desired, observed, .. } = inputs;
     let target = &recorded.target;
     let stage = Stage::of(&observed.record, target);
     let is_given_up = recorded.failure.is_some();
-    if !is_given_up
-        && let Some(why) =
-            why_give_up(desired, observed, in_place, recorded, stage, way_forward, now)
-    {
+    if !is_given_up && let Some(why) = why_give_up(inputs, recorded, stage) {
         return give_up(recorded, why);
     }
     if is_given_up && let Some(plan) = kept_volumes::go_back(desired, observed) {
         return plan;
     }
     // Once the restore is given up, `desired` asks for members again, so this ends the hibernation.
-    let plan_hibernation =
-        || hibernation::plan(desired, observed, Purpose::Restore, way_forward, now, keep_running);
+    let plan_hibernation = || hibernation::plan(inputs, Purpose::Restore, keep_running);
     match stage {
         Stage::Running if is_given_up => {
-            record(None, "recording that the restore in place has changed nothing")
+            save_record(None, "recording that the restore in place has changed nothing")
         }
         Stage::Running | Stage::Saving => plan_hibernation(),
         Stage::Stopping { saved } => {
@@ -165,50 +160,43 @@ pub(crate) fn plan(
                 "all members are stopped: restoring the requested data from backup {}",
                 target.id
             );
-            hibernation::restore(observed, target, saved, why).unwrap_or(stopping)
+            hibernation::record_restore(observed, target, saved, why).unwrap_or(stopping)
         }
         Stage::RestoringTarget { restore, saved } if is_given_up && saved != target => {
-            go_back(restore, saved)
+            restore_previous_data(restore, saved)
         }
         Stage::RestoringTarget { restore, saved } | Stage::RestoringOther { restore, saved } => {
-            kept_volumes::restore_beside(desired, observed, (restore, saved), way_forward, now)
+            kept_volumes::restore_beside(inputs, restore, saved)
         }
-        Stage::Recovering { restore } => restore::plan(desired, observed, restore, now),
+        Stage::Recovering { restore } => restore::plan(inputs, restore),
     }
 }
 
 /// Records why the restore has failed. The cluster then returns to the data that it had.
 pub(crate) fn give_up(recorded: &InPlaceRestore, why: String) -> Plan {
     let message = format!("giving up the restore in place: {why}");
-    record(Some(InPlaceRestore { failure: Some(why), ..recorded.clone() }), &message)
+    save_record(Some(InPlaceRestore { failure: Some(why), ..recorded.clone() }), &message)
 }
 
 /// Why the restore is given up now.
-fn why_give_up(
-    desired: &Desired,
-    observed: &Observed,
-    in_place: &InPlace,
-    recorded: &InPlaceRestore,
-    stage: Stage<'_>,
-    way_forward: &Way,
-    now: Timestamp,
-) -> Option<String> {
+fn why_give_up(inputs: Inputs<'_>, recorded: &InPlaceRestore, stage: Stage<'_>) -> Option<String> {
+    let Inputs { observed, in_place, preflight, now, .. } = inputs;
     if in_place.requested.as_ref().is_none_or(|requested| requested.id != recorded.id) {
         return Some("its EtcdRestore was deleted".into());
     }
     match stage {
-        Stage::Running | Stage::Saving => unreachable(desired, observed, now)
-            .or_else(|| way_forward.closed())
-            .or_else(|| unsaved(observed, now.duration_since(recorded.began))),
+        Stage::Running | Stage::Saving => unstoppable_member(inputs)
+            .or_else(|| preflight.why_no_new_member())
+            .or_else(|| why_saving_failed(observed, now.duration_since(recorded.began))),
         // No member is stopped while Kubernetes would refuse its replacement.
         Stage::Stopping { .. } if observed.pods.values().any(|pod| !pod.terminating) => {
-            way_forward.closed()
+            preflight.why_no_new_member()
         }
-        // No pod stays, so going back needs new pods too.
+        // All pods are going away. Giving up would not help, because going back needs new pods too.
         Stage::Stopping { .. } => None,
         Stage::RestoringTarget { restore, .. } => {
-            let why = in_place.failing.clone().or_else(|| without_member(observed, way_forward));
-            why.or_else(|| unusable(desired, observed, restore, recorded, now))
+            let why = in_place.failing.clone().or_else(|| why_no_first_member(observed, preflight));
+            why.or_else(|| why_target_failed(inputs, restore, recorded))
         }
         // The way back begins only after giving up, so any other restore is a recovery.
         Stage::RestoringOther { .. } | Stage::Recovering { .. } => {
@@ -217,16 +205,17 @@ fn why_give_up(
     }
 }
 
-/// Why no first member can be created, if going back helps. A member with the data from before would fail in the same way.
-fn without_member(observed: &Observed, way_forward: &Way) -> Option<String> {
+/// Returns why the first member's pod or volume cannot be created, if the cluster can return to its old volumes.
+/// Without them, giving up would not help: restoring the last backup needs a new member too.
+fn why_no_first_member(observed: &Observed, preflight: &Preflight) -> Option<String> {
     if !kept_volumes::are_quorum(observed) {
         return None;
     }
-    way_forward.closed().or_else(|| way_forward.unbound.clone())
+    preflight.why_no_new_member().or_else(|| preflight.unbound.clone())
 }
 
 /// Why the restore waits no longer for the present data to be stored.
-fn unsaved(observed: &Observed, waited: SignedDuration) -> Option<String> {
+fn why_saving_failed(observed: &Observed, waited: SignedDuration) -> Option<String> {
     let (limit, why) = match &observed.archive {
         Archive::NoPolicy => return Some("spec.backup was removed".into()),
         Archive::Unknown(why) => {
@@ -242,16 +231,15 @@ fn unsaved(observed: &Observed, waited: SignedDuration) -> Option<String> {
 }
 
 /// Why the first member will never serve the target.
-fn unusable(
-    desired: &Desired,
-    observed: &Observed,
+fn why_target_failed(
+    inputs: Inputs<'_>,
     restore: &Restore,
     recorded: &InPlaceRestore,
-    now: Timestamp,
 ) -> Option<String> {
+    let Inputs { desired, observed, now, .. } = inputs;
     let role = PodRole::Restored(recorded.target.id.clone());
-    let mut made = observed.pods.range(restore.first..).filter(|(_, pod)| pod.role == role);
-    made.find_map(|(number, pod)| match &pod.state {
+    let mut new_pods = observed.pods.range(restore.first..).filter(|(_, pod)| pod.role == role);
+    new_pods.find_map(|(number, pod)| match &pod.state {
         PodState::RestoreRefused(why) => Some(format!("the backup was refused: {why}")),
         PodState::AuthRequired { ready: true } => Some(
             "the restored data needs a login, and the operator's credentials are not valid in it"
@@ -260,21 +248,23 @@ fn unusable(
         PodState::CrashLooping(since) if now.duration_since(*since) >= CRASH_TIMEOUT => {
             Some("etcd crashes on the restored data".into())
         }
+        // Each attempt takes the next member number, starting at `restore.first`. Only the last attempt's failure
+        // counts.
         _ if number - restore.first < ATTEMPTS - 1 => None,
-        _ => create::hopeless(desired, pod, now).map(|why| {
+        _ => create::why_cannot_start(desired, pod, now).map(|why| {
             format!("{ATTEMPTS} members did not start on the restored data; the last: {why}")
         }),
     })
 }
 
 /// Restores the data from before instead of the target.
-fn go_back(restore: &Restore, saved: &BackupRef) -> Plan {
+fn restore_previous_data(restore: &Restore, saved: &BackupRef) -> Plan {
     let stage = RestoreStage::Restoring { backup: saved.clone(), saved: Some(saved.clone()) };
     let step = Step::SaveRecord(RecordChange::Restore(Restore { stage, ..restore.clone() }));
     let why = format!("returning to backup {}, which has all data from before", saved.id);
     Plan::act(Phase::Recovering, step, why)
 }
 
-fn record(recorded: Option<InPlaceRestore>, why: &str) -> Plan {
+fn save_record(recorded: Option<InPlaceRestore>, why: &str) -> Plan {
     Plan::act(Phase::Recovering, Step::SaveRecord(RecordChange::InPlace(recorded)), why)
 }

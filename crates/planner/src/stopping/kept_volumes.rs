@@ -2,62 +2,65 @@
 //!
 //! No dry run shows whether a new PVC will get a volume. So the old volumes stay until the restored member serves, and
 //! a restore that is given up returns to them. One is deleted earlier only to make room in a quota.
+//!
+//! A restore in place stops all members, and restores earlier data into a new member. Members numbered from
+//! `restore.first` on were created by the restore.
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::SignedDuration;
 
 use crate::members::cluster_view::has_volume;
 use crate::recovering::restore;
 use crate::values::backups::BackupRef;
 use crate::values::desired::Desired;
+use crate::values::inputs::Inputs;
 use crate::values::observed::{Observed, quorum};
 use crate::values::plan::{Phase, Plan, RecordChange, Requeue, Step};
-use crate::values::preflight::Way;
 use crate::values::record::{Hibernation, Restore};
 
-/// A quota still counts a deleted PVC for a moment.
+/// How long a `ResourceQuota` may still count a deleted PVC.
 const RECOUNTED_AFTER: SignedDuration = SignedDuration::from_secs(30);
 
 /// Whether enough of the old voters have their volumes to serve again.
 pub(crate) fn are_quorum(observed: &Observed) -> bool {
-    let voters = || observed.record.members.iter().filter(|(_, seen)| seen.voter);
+    let voters = || observed.record.members.iter().filter(|(_, member)| member.voter);
     let kept = voters().filter(|(number, _)| has_volume(observed, **number));
     kept.count() >= quorum(voters().count())
 }
 
-/// Goes on with the restore beside the old volumes. `saved` holds all of their data.
-pub(crate) fn restore_beside(
-    desired: &Desired,
-    observed: &Observed,
-    (restore, saved): (&Restore, &BackupRef),
-    way: &Way,
-    now: Timestamp,
-) -> Plan {
-    // A recovery would let the old members return on them.
-    let mut without = observed.clone();
-    without.volumes.retain(|number, _| *number >= restore.first);
-    let plan = restore::plan(desired, &without, restore, now);
+/// Continues the restore while the old volumes stay, and deletes one if the new member's PVC exceeds a quota. The
+/// backup `saved` holds all of their data.
+pub(crate) fn restore_beside(inputs: Inputs<'_>, restore: &Restore, saved: &BackupRef) -> Plan {
+    let Inputs { desired, observed, preflight, now, .. } = inputs;
+    // Hide the old volumes from the rules of the restore, which would restart the old members on them.
+    let mut without_old_volumes = observed.clone();
+    without_old_volumes.volumes.retain(|number, _| *number >= restore.first);
+    let plan = restore::plan(Inputs { observed: &without_old_volumes, ..inputs }, restore);
     let creates = plan.step.as_ref().is_some_and(Step::creates_member);
-    let Some(since) = way.no_room_since.filter(|_| creates) else { return plan };
+    let Some(since) = preflight.no_room_since.filter(|_| creates) else { return plan };
+    // The quota's count is current if the restore has created and deleted nothing yet, or if it has had time to catch
+    // up.
     let is_untouched = observed.next_number() == Some(restore.first)
         && observed.record.members.keys().all(|number| has_volume(observed, *number));
-    let is_recounted = is_untouched || now.duration_since(since) >= RECOUNTED_AFTER;
-    make_room(desired, observed, saved, is_recounted).unwrap_or(plan)
+    let is_quota_current = is_untouched || now.duration_since(since) >= RECOUNTED_AFTER;
+    make_room(desired, observed, saved, is_quota_current).unwrap_or(plan)
 }
 
-/// Deletes one volume, if possible one on which no old member could return. None if there is no volume.
+/// Deletes one volume to make room in the quota, or waits until that is safe. A voter's volume goes last, because going
+/// back needs it. `None` if there is no volume.
 fn make_room(
     desired: &Desired,
     observed: &Observed,
     saved: &BackupRef,
-    is_recounted: bool,
+    is_quota_current: bool,
 ) -> Option<Plan> {
     let wait = |why: &str| {
         Plan::wait(Phase::Recovering, Requeue::Soon, format!("restoring in place: {why}"))
     };
-    let is_voter = |number: &u32| observed.record.members.get(number).is_some_and(|it| it.voter);
+    let is_voter =
+        |number: &u32| observed.record.members.get(number).is_some_and(|member| member.voter);
     let number = *observed.volumes.keys().min_by_key(|number| is_voter(number))?;
     let id = &saved.id;
-    if !is_recounted || observed.volumes.values().any(|volume| volume.terminating) {
+    if !is_quota_current || observed.volumes.values().any(|volume| volume.terminating) {
         return Some(wait("waiting until the quota has room for a new volume"));
     }
     if !observed.archive.holds(saved) {
@@ -72,8 +75,11 @@ fn make_room(
     Some(Plan::act(Phase::Recovering, Step::DeleteVolume { number }, why))
 }
 
-/// Removes what the restore has created, and leaves the record of a hibernation on volumes. The members return as from
-/// that. None if they do so already, or if too few volumes are left.
+/// Takes the next step back to the old volumes after the restore was given up: deletes the new pod, cancels the
+/// recorded restore, and drops the backup from the record.
+///
+/// What remains is the record of a hibernation on volumes, from which the members wake as usual. `None` once that is
+/// reached, or if too few volumes are left.
 pub(crate) fn go_back(desired: &Desired, observed: &Observed) -> Option<Plan> {
     let stopped = observed.record.hibernation.as_ref()?;
     if stopped.backup.is_none() || !are_quorum(observed) {

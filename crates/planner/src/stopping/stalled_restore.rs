@@ -1,12 +1,14 @@
-//! Gives up a restore in place that cannot go on while its members still can, so that its freeze ends.
+//! Gives up a restore in place that is stuck while the old members still have a quorum.
+//!
+//! Such a restore makes etcd refuse writes, stores a last backup (`saved`), stops the members, and then restores
+//! earlier data. Giving up before the members have stopped lets clients write again.
 
 use jiff::{SignedDuration, Timestamp};
 
 use crate::members::cluster_view::ClusterView;
 use crate::stopping::hibernation::has_staying_quorum;
 use crate::values::backups::{Archive, BackupRef};
-use crate::values::circumstances::Circumstances;
-use crate::values::desired::Desired;
+use crate::values::inputs::Inputs;
 use crate::values::observed::Observed;
 use crate::values::record::InPlaceRestore;
 
@@ -15,26 +17,24 @@ const SIDECAR_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 /// How long after the last backup the members may fail to stop. Reading a large backup back takes minutes of that.
 const STOP_TIMEOUT: SignedDuration = SignedDuration::from_hours(1);
 
-/// Why the recorded restore `it` is given up now.
-pub(crate) fn failure(
-    desired: &Desired,
-    observed: &Observed,
-    circumstances: &Circumstances,
-    it: &InPlaceRestore,
-    now: Timestamp,
-) -> Option<String> {
-    if it.failure.is_some() || observed.record.restore.is_some() {
+/// Returns why the `recorded` restore must be given up now, or `None` if it may go on.
+pub(crate) fn why_give_up(inputs: Inputs<'_>, recorded: &InPlaceRestore) -> Option<String> {
+    let Inputs { desired, observed, certificates, now, .. } = inputs;
+    // It was given up already, or has reached the stage at which a backup is restored.
+    if recorded.failure.is_some() || observed.record.restore.is_some() {
         return None;
     }
     let members = observed.trusted_membership().ok()?;
-    let saved = observed.record.hibernation.as_ref().and_then(|it| it.backup.as_ref());
-    // Once too many members have stopped, the way back needs all that the way forward needs.
+    let saved =
+        observed.record.hibernation.as_ref().and_then(|hibernation| hibernation.backup.as_ref());
+    // Once too many members are stopping, giving up gains nothing: going back needs the certificates and the sidecar
+    // too.
     if saved.is_some() && !has_staying_quorum(&ClusterView::new(desired, observed, members, now)) {
         return None;
     }
-    match &circumstances.certificates {
+    match certificates {
         Some(unusable) => Some(format!("a certificate cannot be used: {}", unusable.message())),
-        None => overdue(observed, saved?, it, now),
+        None => overdue(observed, saved?, recorded, now),
     }
 }
 
@@ -42,11 +42,12 @@ pub(crate) fn failure(
 fn overdue(
     observed: &Observed,
     saved: &BackupRef,
-    it: &InPlaceRestore,
+    recorded: &InPlaceRestore,
     now: Timestamp,
 ) -> Option<String> {
-    // The sidecar's clock may be behind the operator's.
-    let waited = now.duration_since(saved.finished.max(it.began));
+    // `finished` comes from the sidecar's clock, which may be behind. The wait cannot have begun before the restore
+    // did.
+    let waited = now.duration_since(saved.finished.max(recorded.began));
     match &observed.archive {
         Archive::NoPolicy => Some("spec.backup was removed".into()),
         Archive::Unknown(why) => (waited >= SIDECAR_TIMEOUT)

@@ -1,4 +1,7 @@
-//! The backups of a cluster, as the backup sidecar lists them, and the state of an ordered one.
+//! The backups of a cluster, as the backup sidecar lists them.
+//!
+//! An *order* asks the backup sidecar for one backup, under an ID that makes the request safe to repeat. [`OrderState`]
+//! is the sidecar's answer, and [`OrderStep`] is what to do about it.
 
 use std::collections::BTreeSet;
 
@@ -12,13 +15,14 @@ pub enum Archive {
     NoPolicy,
     /// The sidecar does not answer, for this reason.
     Unknown(String),
-    /// The sidecar answered first about the order and then with the list, so a stored order is in the list.
+    /// The sidecar has answered. It was asked for the order's state before the list, so the backup of a stored order is
+    /// in the list.
     Known {
         /// The usable backups, in any order.
         backups: Vec<BackupRef>,
         /// The backups that cannot be restored, in any order.
         unusable: Vec<UnusableBackup>,
-        /// The state of the order that the record names ([`Record::order_id`]).
+        /// The state of the order that the status names ([`crate::Record::order_id`]).
         order: OrderState,
     },
 }
@@ -34,7 +38,7 @@ pub struct BackupRef {
     pub location: String,
     /// The last revision in it.
     pub revision: i64,
-    /// The last log entry in it, if known.
+    /// The index of the last Raft log entry in it, if known.
     pub applied: Option<u64>,
     /// The etcd cluster ID, if known. Revisions can be compared only within one etcd cluster.
     pub cluster_id: Option<u64>,
@@ -53,25 +57,26 @@ pub struct UnusableBackup {
     pub finished: Timestamp,
     /// The reason.
     pub why: String,
-    /// A later version wrote it, so it may be usable.
+    /// It may be intact, but reading it needs a later release or another encryption key.
     pub is_unread: bool,
 }
 
 impl UnusableBackup {
-    pub(crate) fn age(&self) -> (i64, Timestamp, &str) {
+    /// Comparable with [`BackupRef::sort_key`].
+    pub(crate) fn sort_key(&self) -> (i64, Timestamp, &str) {
         (self.revision, self.finished, &self.id)
     }
 }
 
 impl BackupRef {
-    /// The order of one cluster's backups. Revisions only grow, since a recovery raises them. The times come from
-    /// clocks that may be wrong.
-    pub(crate) fn age(&self) -> (i64, Timestamp, &str) {
+    /// Sorts one cluster's backups from oldest to newest. The revision comes first: it only grows, even across a
+    /// recovery, whereas clocks may be wrong.
+    pub(crate) fn sort_key(&self) -> (i64, Timestamp, &str) {
         (self.revision, self.finished, &self.id)
     }
 
     pub(crate) fn is_newer(&self, than: &Self) -> bool {
-        self.age() > than.age()
+        self.sort_key() > than.sort_key()
     }
 }
 
@@ -99,7 +104,7 @@ pub enum OrderState {
 }
 
 impl OrderState {
-    /// What an order that is not stored yet waits for.
+    /// Describes the order's progress for the status.
     pub(crate) fn message(&self) -> String {
         match self {
             Self::Pending { why: Some(why) } | Self::Failed { why, .. } => {
@@ -136,9 +141,10 @@ pub enum OrderStep<'a> {
 }
 
 impl<'a> OrderStep<'a> {
-    /// The step after this answer; `None` when the sidecar does not answer.
+    /// Decides what to do about an order. `answer` is its state, or `None` if the sidecar does not answer.
     pub fn next(answer: Option<&'a OrderState>, retry: &OrderRetry, now: Timestamp) -> Self {
-        // The time of a failure is of the sidecar's clock: one that is far ahead delays nothing.
+        // The failure's time comes from the sidecar's clock. With `abs`, a clock that is far ahead does not delay the
+        // retry.
         let is_due = |at: Timestamp, after| now.duration_since(at).abs() >= after;
         match (answer, retry.after) {
             (Some(OrderState::Stored(backup)), _) => Self::Done(backup),
@@ -160,15 +166,17 @@ pub enum RestoreSource {
     /// No backup is needed, or the recorded one is still the right one.
     #[default]
     None,
-    /// First the running etcd that is copied must refuse writes, or accept them again since it is not copied any more.
+    /// The running etcd that is copied must first be frozen, so that it refuses writes (`true`), or be unfrozen because
+    /// the copy no longer asks for that (`false`).
     ToFreeze(bool),
-    /// The same as [`Self::None`]. The backup with this id is the one before the recorded one.
+    /// The recorded backup is still the right one. This is the ID of the backup before it, which the status suggests if
+    /// the restore fails.
     Before(String),
     /// Not known yet, for this reason.
     Unresolved(String),
     /// There is no such backup. The message says what was asked for.
     Missing(String),
-    /// This one.
+    /// The backup to restore was found.
     Found {
         /// The backup.
         backup: BackupRef,
@@ -184,7 +192,8 @@ impl Archive {
         }
     }
 
-    /// The backups that a recovery may use after a restore in place has undone the changes up to this revision.
+    /// Drops the backups up to revision `undone`. They hold changes that a restore in place has undone, which a
+    /// recovery must not bring back.
     #[must_use]
     pub fn after(mut self, undone: Option<i64>) -> Self {
         if let (Self::Known { backups, unusable, .. }, Some(undone)) = (&mut self, undone) {
@@ -196,32 +205,35 @@ impl Archive {
 
     /// Whether this backup is stored.
     pub(crate) fn holds(&self, backup: &BackupRef) -> bool {
-        // Backups of earlier versions do not record the last log entry.
-        let is_it = |it: &BackupRef| BackupRef { applied: backup.applied, ..it.clone() } == *backup;
-        self.backups().iter().any(is_it)
+        // `applied` is left out of the comparison, because backups of earlier releases do not record it.
+        let is_same =
+            |listed: &BackupRef| BackupRef { applied: backup.applied, ..listed.clone() } == *backup;
+        self.backups().iter().any(is_same)
     }
 
-    /// The newest usable backup that is not in `refused`.
+    /// The newest usable backup. `refused` has the IDs of backups that have already failed to restore.
     pub(crate) fn newest(&self, refused: &BTreeSet<String>) -> Option<&BackupRef> {
         let usable = self.backups().iter().filter(|backup| !refused.contains(&backup.id));
-        usable.max_by_key(|backup| backup.age())
+        usable.max_by_key(|backup| backup.sort_key())
     }
 
-    /// The backup to restore when a survivor's data is stored as `saved`. Another backup of the same etcd cluster may
-    /// go further, since the survivor may have lagged. It is never one that holds less.
+    /// Chooses the backup to restore after the data of a member that survived a quorum loss was stored as `saved`.
+    ///
+    /// That member may have lagged, so a backup of the same etcd cluster with more data wins. On a tie `saved` wins.
+    /// The result never holds less than `saved`, and is not among the `refused` IDs.
     pub(crate) fn with_most_data<'a>(
         &'a self,
         saved: &'a BackupRef,
         cluster_id: Option<u64>,
         refused: &BTreeSet<String>,
     ) -> Option<&'a BackupRef> {
-        let same = |backup: &&BackupRef| {
+        let holds_at_least_saved = |backup: &&BackupRef| {
             cluster_id.is_some()
                 && backup.cluster_id == cluster_id
                 && backup.position() >= saved.position()
         };
-        let further = self.backups().iter().filter(same);
-        let usable = further.chain([saved]).filter(|backup| !refused.contains(&backup.id));
+        let candidates = self.backups().iter().filter(holds_at_least_saved);
+        let usable = candidates.chain([saved]).filter(|backup| !refused.contains(&backup.id));
         usable.max_by_key(|backup| (backup.position(), *backup == saved, &backup.id))
     }
 }
@@ -249,7 +261,7 @@ impl BackupRef {
         held >= DataPosition { revision: self.revision, applied: self.applied.unwrap_or_default() }
     }
 
-    /// The order of one etcd cluster's backups by how much they hold.
+    /// Sorts the backups of one etcd cluster by how much data they hold. An unknown log index sorts first.
     pub(crate) fn position(&self) -> (i64, Option<u64>) {
         (self.revision, self.applied)
     }

@@ -2,7 +2,7 @@
 
 use crate::values::desired::Desired;
 use crate::values::modes::Modes;
-use crate::values::preflight::Way;
+use crate::values::preflight::Preflight;
 use crate::values::record::InPlaceRestore;
 
 /// What the operator knows besides the spec and [`crate::Observed`]. The default is a cluster with nothing unusual, so
@@ -10,11 +10,11 @@ use crate::values::record::InPlaceRestore;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Circumstances {
-    /// Restores in place.
+    /// The requested and the recorded restore in place, which takes a running cluster back to earlier data.
     pub in_place: InPlace,
-    /// Whether members that stop could be created again.
-    pub way: Way,
-    /// Why the copy of a running etcd has failed for good. Nothing is changed any more.
+    /// Whether new members could be created after all present ones have stopped.
+    pub way: Preflight,
+    /// Why copying a running etcd (`spec.adopt.mode: Copy`) has failed for good. Nothing is changed any more.
     pub failed_copy: Option<String>,
     /// What the user must fix before a new cluster can start. A cluster that has served is still repaired.
     pub blocked: Option<String>,
@@ -60,7 +60,8 @@ pub struct InPlace {
 }
 
 impl InPlace {
-    /// What the other rules must aim at: no members while a restore is under way, and all of them once it has failed.
+    /// Returns the spec with `hibernated` overridden: members must stop while a restore is under way, and run again
+    /// once it has failed.
     pub fn desired(&self, desired: &Desired) -> Desired {
         let hibernated = self.recorded.as_ref().map(|recorded| recorded.failure.is_none());
         Desired { hibernated: hibernated.unwrap_or(desired.hibernated), ..desired.clone() }

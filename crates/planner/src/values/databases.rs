@@ -10,9 +10,9 @@ pub enum AutoCompaction {
     /// All of them.
     #[default]
     Off,
-    /// Those of the last hours.
+    /// The revisions of this past period.
     Periodic(SignedDuration),
-    /// The last ones, so many.
+    /// This many of the latest revisions.
     Revision(i64),
 }
 
@@ -23,7 +23,8 @@ pub struct DatabaseState {
     pub databases: BTreeMap<u32, Database>,
     /// The active alarms. A CORRUPT alarm names the member whose data differs from the majority's.
     pub alarms: BTreeSet<Alarm>,
-    /// The members that have applied a freeze: their etcd refuses writes, and they hold all that were made.
+    /// The members that have applied a freeze, an alarm by which the operator makes etcd refuse writes. They hold every
+    /// write made before it.
     pub frozen: BTreeSet<u32>,
     /// The members' data differs, and no majority holds the same.
     pub is_disputed: bool,
@@ -31,8 +32,8 @@ pub struct DatabaseState {
     pub revision: i64,
     /// The revision of etcd's users and roles. It is read only before all members stop.
     pub auth_revision: Option<u64>,
-    /// The last revision that is older than [`AutoCompaction::Periodic`]; none if the operator has not run for that
-    /// long.
+    /// The newest revision that is older than the period of [`AutoCompaction::Periodic`]. `None` if the operator has
+    /// not watched the cluster for that long.
     pub past: Option<i64>,
     /// The revision of the operator's last compaction, and its time.
     pub compacted: Option<(i64, Timestamp)>,
@@ -45,7 +46,9 @@ pub struct DatabaseState {
 impl DatabaseState {
     /// Whether this member is being defragmented, so that it does not answer.
     pub fn is_defragmenting(&self, number: u32) -> bool {
-        self.running.as_ref().is_some_and(|it| it.task == MaintenanceTask::Defragment { number })
+        self.running
+            .as_ref()
+            .is_some_and(|running| running.task == MaintenanceTask::Defragment { number })
     }
 }
 

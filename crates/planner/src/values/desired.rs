@@ -19,14 +19,14 @@ pub struct Desired {
     pub size: usize,
     /// Whether nothing may be changed.
     pub paused: bool,
-    /// Whether all members end, with their data kept (`spec.hibernated`).
+    /// Whether all members should be stopped, with their data kept (`spec.hibernated`).
     pub hibernated: bool,
     /// How long a member may be down before it is replaced (`spec.recovery.replaceAfter`).
     pub replace_after: SignedDuration,
     /// A new cluster gets its data from a backup (`spec.restore`). It has no effect on a cluster that has served.
     pub from_backup: bool,
-    /// The members of a new cluster join a running etcd cluster (`spec.adopt`), and this becomes of its members. It has no
-    /// effect on a cluster that served before.
+    /// Set if a new cluster's members join a running etcd cluster (`spec.adopt`). The value says what happens to that
+    /// etcd's members. It has no effect on a cluster that served before.
     pub adopts: Option<OldMembers>,
     /// Whether a recovery begins without a person (`spec.recovery.quorumLoss`).
     pub quorum_loss: QuorumLossPolicy,
@@ -43,16 +43,19 @@ pub struct Desired {
 }
 
 impl Desired {
-    /// An etcdctl command for one member, for the middle of a sentence. The member's name does not resolve outside of
-    /// the Kubernetes cluster, and its certificate is also valid for `localhost`.
-    pub(crate) fn etcdctl(&self, member: &str, words: &str) -> String {
+    /// Returns the commands with which a user runs etcdctl with these `arguments` against one member, for use in a
+    /// message.
+    ///
+    /// They forward a port, because the member's name does not resolve outside Kubernetes. Its certificate is also
+    /// valid for `localhost`.
+    pub(crate) fn etcdctl(&self, member: &str, arguments: &str) -> String {
         let forward =
             format!("`kubectl -n {} port-forward pod/{member} 2379`", self.cluster.namespace);
         match &self.client_secret {
-            None => format!("{forward} and `etcdctl --endpoints=127.0.0.1:2379 {words}`"),
+            None => format!("{forward} and `etcdctl --endpoints=127.0.0.1:2379 {arguments}`"),
             Some(secret) => format!(
                 "{forward} and `etcdctl --endpoints=https://localhost:2379 --cacert=ca.crt --cert=tls.crt \
-                 --key=tls.key {words}` with the files from Secret {secret}"
+                 --key=tls.key {arguments}` with the files from Secret {secret}"
             ),
         }
     }
@@ -61,7 +64,7 @@ impl Desired {
 /// What becomes of the members that an adopted etcd cluster had before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum OldMembers {
-    /// They stay beside the new ones until a person has looked.
+    /// They stay beside the new members until the user sets `spec.adopt.removeOldMembers`.
     Stay,
     /// They are removed when all new members vote.
     Leave,
@@ -70,9 +73,9 @@ pub enum OldMembers {
 /// Whether a recovery needs an approval.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum QuorumLossPolicy {
-    /// The operator.
+    /// The operator begins a recovery by itself.
     #[default]
     Automatic,
-    /// The operator, after a person has approved it.
+    /// The operator waits until a person has approved the recovery.
     Manual,
 }

@@ -1,4 +1,5 @@
-//! A member's mode: where it keeps its data, and whether it uses TLS. A rollout changes the members whose mode differs.
+//! A member's *mode*: where it keeps its data, and whether it uses TLS. The operator restarts or replaces, one at a
+//! time, the members whose mode differs from the spec's.
 
 use std::collections::BTreeMap;
 
@@ -9,14 +10,14 @@ use crate::values::tls_modes::TlsMode;
 pub enum Storage {
     /// The data is lost with the pod.
     Pod,
-    /// With the class and the access modes that were requested for the volume.
+    /// The data is on a PVC. The text names its requested storage class and access modes, and is only compared.
     Volume(String),
 }
 
 /// The mode of one member.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Mode {
-    /// What it serves.
+    /// Whether it serves plain HTTP, TLS or both.
     pub tls: TlsMode,
     /// Where it keeps its data.
     pub storage: Storage,
@@ -25,7 +26,7 @@ pub struct Mode {
 /// The modes that members have and should get. The default changes no member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Modes {
-    /// For each number with a pod or a volume. The pod's mode counts if there are both.
+    /// The present modes by member number. Both the pod and the PVC record a mode, and the pod's takes precedence.
     pub members: BTreeMap<u32, Mode>,
     /// `None` leaves each member its TLS mode.
     pub wanted_tls: Option<TlsMode>,
@@ -33,7 +34,7 @@ pub struct Modes {
     pub wanted_storage: Option<Storage>,
 }
 
-/// For decisions that start no rollout.
+/// Modes that ask for no change, for rules that do not deal with storage or TLS.
 pub(crate) static UNCHANGED: Modes =
     Modes { members: BTreeMap::new(), wanted_tls: None, wanted_storage: None };
 
@@ -44,7 +45,8 @@ impl Modes {
         both.is_some_and(|(mode, wanted)| mode.storage != *wanted)
     }
 
-    /// Whether a restart on its volume would not give this member the wanted mode.
+    /// Whether the member must be replaced to get the wanted mode. A restart changes neither its volume nor the scheme
+    /// of its peer URL.
     pub(crate) fn needs_new_member(&self, number: u32) -> bool {
         let tls = self.members.get(&number).zip(self.wanted_tls);
         self.has_other_storage(number)
@@ -52,7 +54,7 @@ impl Modes {
     }
 
     /// Why this member is changed, for the end of a message. `None` if it has the wanted mode.
-    pub(crate) fn purpose(&self, number: u32) -> Option<&'static str> {
+    pub(crate) fn change_reason(&self, number: u32) -> Option<&'static str> {
         if self.has_other_storage(number) {
             return Some("to follow spec.storage");
         }

@@ -1,8 +1,8 @@
 //! The names of members and their URLs.
 
 /// etcd's ports for clients and for members.
-const CLIENT: u16 = 2379;
-const PEER: u16 = 2380;
+const CLIENT_PORT: u16 = 2379;
+const PEER_PORT: u16 = 2380;
 
 /// The scheme and the host names of the members' URLs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -31,7 +31,7 @@ pub struct ClusterName {
 }
 
 impl ClusterName {
-    /// The name of the member and of its pod: `<cluster>-%04d`, as in the operator of 2017.
+    /// The name of the member and of its pod: `<cluster>-%04d`, as in the original CoreOS operator.
     pub fn member(&self, number: u32) -> String {
         format!("{}-{number:04}", self.name)
     }
@@ -49,19 +49,19 @@ impl ClusterName {
     }
 
     /// The member's host name as URLs and certificates have it.
-    pub fn host_by(&self, number: u32, reach: &UrlScheme) -> String {
-        let domain = reach.domain.as_ref().map(|domain| format!(".{domain}")).unwrap_or_default();
+    pub fn host_by(&self, number: u32, scheme: &UrlScheme) -> String {
+        let domain = scheme.domain.as_ref().map(|domain| format!(".{domain}")).unwrap_or_default();
         format!("{}{domain}", self.host(number))
     }
 
     /// The URL at which the other members reach this one.
-    pub fn peer_url(&self, number: u32, reach: &UrlScheme) -> String {
-        reach.url(&self.host_by(number, reach), PEER)
+    pub fn peer_url(&self, number: u32, scheme: &UrlScheme) -> String {
+        scheme.url(&self.host_by(number, scheme), PEER_PORT)
     }
 
     /// The URL that the member advertises to clients.
-    pub fn client_url(&self, number: u32, reach: &UrlScheme) -> String {
-        reach.url(&self.host_by(number, reach), CLIENT)
+    pub fn client_url(&self, number: u32, scheme: &UrlScheme) -> String {
+        scheme.url(&self.host_by(number, scheme), CLIENT_PORT)
     }
 
     /// The number of the member with this peer URL; none if it is not one of this cluster. The scheme and the cluster
@@ -70,9 +70,10 @@ impl ClusterName {
         let (scheme, rest) = url.split_once("://")?;
         let (host, port) = rest.split_once(':')?;
         let number = self.number(host.split('.').next()?)?;
-        let more = host.strip_prefix(&self.host(number))?;
-        let is_ours = more.is_empty() || (more.starts_with('.') && more.len() > 1);
-        (is_ours && matches!(scheme, "http" | "https") && port == PEER.to_string())
+        let domain_suffix = host.strip_prefix(&self.host(number))?;
+        let is_ours =
+            domain_suffix.is_empty() || (domain_suffix.starts_with('.') && domain_suffix.len() > 1);
+        (is_ours && matches!(scheme, "http" | "https") && port == PEER_PORT.to_string())
             .then_some(number)
     }
 }
@@ -90,8 +91,8 @@ mod tests {
         for number in [0, 7, 9999, 10_000] {
             assert_eq!(cluster().number(&cluster().member(number)), Some(number));
             for (encrypted, domain) in [(false, None), (true, None), (true, Some("home.arpa"))] {
-                let reach = UrlScheme { encrypted, domain: domain.map(str::to_owned) };
-                let url = cluster().peer_url(number, &reach);
+                let scheme = UrlScheme { encrypted, domain: domain.map(str::to_owned) };
+                let url = cluster().peer_url(number, &scheme);
                 assert_eq!(cluster().number_of_peer_url(&url), Some(number), "{url}");
             }
         }
@@ -100,9 +101,9 @@ mod tests {
     #[test]
     fn urls_say_how_a_member_is_reached() {
         let domain = Some("cluster.local".to_owned());
-        let reach = UrlScheme { encrypted: true, domain };
+        let scheme = UrlScheme { encrypted: true, domain };
         let host = "orders-1-0007.orders-1.prod.svc";
-        let url = cluster().client_url(7, &reach);
+        let url = cluster().client_url(7, &scheme);
         assert_eq!(url, format!("https://{host}.cluster.local:2379"));
         assert_eq!(cluster().peer_url(7, &UrlScheme::default()), format!("http://{host}:2380"));
     }

@@ -1,4 +1,8 @@
 //! What the operator observed of a cluster: the record in its status, its pods, its etcd membership, its backups.
+//!
+//! A member that the operator added is *managed*, and is known by the number in its name. A cluster *has served* once
+//! clients may have written to it. A pod is *marked* with an annotation once its member holds data. The *guard*, an
+//! init container, then refuses to start etcd on an empty directory.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,8 +14,8 @@ use crate::values::node::NodeState;
 use crate::values::record::{Record, RunningCluster};
 use crate::values::revision::{MemberRevision, Refusal};
 
-/// All that a decision depends on. The default is a Cluster that was just created. For a real one every field is given,
-/// since what was not read is not known to be missing.
+/// Everything observed that a decision depends on. The default describes a Cluster that was just created. The operator
+/// must fill every field, because an empty one means that the thing does not exist.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Observed {
     /// What earlier reconciles recorded.
@@ -22,13 +26,13 @@ pub struct Observed {
     pub volumes: BTreeMap<u32, MemberVolume>,
     /// The membership.
     pub membership: Membership,
-    /// How far the data of each member goes that answers and sees no leader. A member that sees a leader is not listed,
-    /// since a quorum may serve that only the operator cannot reach.
+    /// The data position of each member that answers but sees no leader. A member that sees a leader is not listed,
+    /// since a quorum may be serving that only the operator cannot reach.
     pub leaderless: BTreeMap<u32, DataPosition>,
     /// Members without a pod that still answer at their last address. Kubernetes does not end the processes of a pod
     /// that is deleted by force.
     pub still_running: BTreeSet<u32>,
-    /// There are objects that are created only after the cluster has served.
+    /// Objects exist that are created only after the cluster has served, such as the client Service.
     pub has_traces: bool,
     /// The backups, as the sidecar lists them.
     pub archive: Archive,
@@ -36,7 +40,7 @@ pub struct Observed {
     pub source: RestoreSource,
     /// The running etcd cluster that a new Cluster takes over, or why it cannot. None if it was not asked for.
     pub running: Option<Result<RunningCluster, String>>,
-    /// The revision of each member, by number.
+    /// The image and pod template of each member, by number. These are not etcd's revisions.
     pub revisions: BTreeMap<u32, MemberRevision>,
     /// The members' databases.
     pub space: DatabaseState,
@@ -58,39 +62,42 @@ pub struct Sharing {
 }
 
 impl Observed {
-    /// Whether the cluster may hold data. Without a status, marked pods and volumes, backups and later objects still
-    /// say so.
+    /// Whether the cluster may hold data. If the status was lost, marked pods and volumes, backups and
+    /// [`Self::has_traces`] still show that.
     pub fn has_served(&self) -> bool {
         let recorded = self.record.served || self.record.cluster_id.is_some();
         let is_stored = !self.archive.backups().is_empty();
         let is_on_a_volume = self.volumes.values().any(|volume| volume.holds.is_some());
-        let recorded = recorded || self.has_traces;
-        recorded || is_stored || is_on_a_volume || self.pods.values().any(|pod| pod.marked)
+        recorded
+            || self.has_traces
+            || is_stored
+            || is_on_a_volume
+            || self.pods.values().any(|pod| pod.marked)
     }
 
     /// The membership, or why there is none. An answer that is not trusted must neither be acted on nor recorded.
     pub fn trusted_membership(&self) -> Result<&Members, String> {
         match &self.membership {
             Membership::Unknown => Err("no member answers a linearizable read".into()),
-            Membership::Known(members) => distrust(self, members).map_or(Ok(members), Err),
+            Membership::Known(members) => why_untrusted(self, members).map_or(Ok(members), Err),
         }
     }
 
     /// The node of this member's pod, or else the one that its pod was on.
     pub(crate) fn node_of(&self, number: u32) -> Option<&NodeState> {
-        let recorded = self.record.members.get(&number).map(|seen| &seen.node);
+        let recorded = self.record.members.get(&number).map(|member| &member.node);
         self.pods.get(&number).map(|pod| &pod.node).or(recorded)
     }
 
-    /// The lowest member number that was never used. None if there is no higher number, which only an unmanaged member
-    /// can cause.
+    /// The number for the next member, which is above all that were ever used. `None` on overflow, which only a member
+    /// added by hand can cause.
     pub fn next_number(&self) -> Option<u32> {
         let members = match &self.membership {
             Membership::Known(members) => members.numbers(),
             Membership::Unknown => BTreeSet::new(),
         };
-        let there = self.pods.keys().chain(self.volumes.keys());
-        let used = there.chain(self.record.members.keys()).chain(&members).max();
+        let existing = self.pods.keys().chain(self.volumes.keys());
+        let used = existing.chain(self.record.members.keys()).chain(&members).max();
         let after = used.map_or(Some(0), |highest| highest.checked_add(1))?;
         Some(after.max(self.record.next_number))
     }
@@ -106,13 +113,13 @@ pub struct MemberVolume {
     pub holds: Option<u64>,
     /// Since when the only node that can use the volume is away, if a pod waits for it.
     pub node_away: Option<Timestamp>,
-    /// That node takes no pods now, for example because it is being drained.
+    /// The volume's node accepts no pods now, for example because it is being drained.
     pub is_closed: bool,
 }
 
 /// A member's pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[expect(clippy::struct_excessive_bools, reason = "each is seen for itself")]
+#[expect(clippy::struct_excessive_bools, reason = "each is observed independently")]
 pub struct MemberPod {
     /// How its etcd starts.
     pub role: PodRole,
@@ -226,11 +233,11 @@ pub struct Member {
     pub healthy: bool,
 }
 
-/// Why this answer is not trusted.
+/// Returns why this member list must not be trusted, if there is a reason.
 ///
 /// Members are asked by pod IP, and another cluster's pod may have that IP now. If the operator trusted its answer, it
 /// would delete all pods that the answer does not name.
-fn distrust(observed: &Observed, members: &Members) -> Option<String> {
+fn why_untrusted(observed: &Observed, members: &Members) -> Option<String> {
     let id = members.cluster_id;
     match observed.record.cluster_id {
         Some(recorded) if recorded != id => Some(format!(
@@ -247,18 +254,19 @@ fn distrust(observed: &Observed, members: &Members) -> Option<String> {
     }
 }
 
-/// Whether these may be this cluster's members although no cluster ID is recorded. One of them must run in a pod of the
-/// cluster, and in a marked one if there is any.
+/// Whether this member list may be this cluster's, when no cluster ID is recorded. One listed member must run in a pod
+/// of the cluster. If the cluster has served, that pod or its volume must be marked.
 fn is_ours(observed: &Observed, members: &Members) -> bool {
     let numbers = members.numbers();
-    // A cluster with backups or later objects has served, and the pods that served are marked.
-    let has_backups = observed.has_traces || !observed.archive.backups().is_empty();
-    let any_held = observed.volumes.values().any(|volume| volume.holds.is_some());
-    let any_marked = has_backups || any_held || observed.pods.values().any(|pod| pod.marked);
+    // Each of these shows that the cluster has served.
+    let has_traces_or_backups = observed.has_traces || !observed.archive.backups().is_empty();
+    let has_marked_volume = observed.volumes.values().any(|volume| volume.holds.is_some());
+    let needs_mark =
+        has_traces_or_backups || has_marked_volume || observed.pods.values().any(|pod| pod.marked);
     observed.pods.iter().any(|(number, pod)| {
         let volume = observed.volumes.get(number).and_then(|volume| volume.holds);
         let is_marked = pod.marked || volume == Some(members.cluster_id);
-        numbers.contains(number) && !pod.terminating && (is_marked || !any_marked)
+        numbers.contains(number) && !pod.terminating && (is_marked || !needs_mark)
     })
 }
 

@@ -1,4 +1,7 @@
-//! The outcome of a decision.
+//! The planner's output: at most one [`Step`] for the operator to take, and what the status says.
+//!
+//! The *record* is the part of the status in which the operator keeps its state. A pod is *marked* with an annotation
+//! once its member holds data. The *guard*, an init container, then refuses to start etcd on an empty directory.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +20,7 @@ pub struct Plan {
     pub message: String,
     /// The one change to make now, if any.
     pub step: Option<Step>,
-    /// The image that the next member gets. It is pulled on the node of that member before.
+    /// The image that the next member of an upgrade gets. It is pulled on that member's node in advance.
     pub image_to_pull: Option<ImageToPull>,
     /// When to reconcile again without an event.
     pub requeue: Requeue,
@@ -25,8 +28,8 @@ pub struct Plan {
 
 impl Plan {
     /// Changes nothing.
-    pub(crate) fn wait(phase: Phase, recheck: Requeue, message: impl Into<String>) -> Self {
-        Self { phase, message: message.into(), step: None, image_to_pull: None, requeue: recheck }
+    pub(crate) fn wait(phase: Phase, requeue: Requeue, message: impl Into<String>) -> Self {
+        Self { phase, message: message.into(), step: None, image_to_pull: None, requeue }
     }
 
     /// Makes one change and reconciles again at once.
@@ -41,7 +44,8 @@ impl Plan {
     }
 }
 
-/// An image that a pod pulls. No step is needed: the operator keeps that pod as long as the plan names the image.
+/// An image for a temporary pod to pull. This is not a step: the operator keeps that pod for as long as the plan names
+/// the image.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ImageToPull {
     /// The member on whose node it is pulled.
@@ -104,11 +108,11 @@ pub enum Step {
         /// The first member's number.
         number: u32,
     },
-    /// Let the sidecar store a backup. An id that the sidecar knows is the same order.
+    /// Ask the backup sidecar for a backup. Repeating the request with the same ID takes no second backup.
     OrderBackup {
         /// The id of the order.
         id: String,
-        /// Before a recovery: the survivor whose data is stored.
+        /// The member to back up after a quorum loss. `None` leaves the choice to the sidecar.
         member: Option<u32>,
     },
     /// Delete the pod of a member and keep its volume, on which it returns.
@@ -186,7 +190,7 @@ pub enum Step {
     },
     /// Clear an alarm.
     ClearAlarm(Alarm),
-    /// Let etcd refuse all writes, or accept them again.
+    /// Make etcd refuse all writes (`true`), or accept them again.
     SetFrozen(bool),
     /// The same for the running etcd cluster that a new cluster copies.
     SetSourceFrozen(bool),
@@ -249,7 +253,7 @@ pub enum RecordChange {
     /// A restore in place; none when it was given up and the members have kept their data. [`Step::FinishRestore`] ends
     /// it otherwise.
     InPlace(Option<InPlaceRestore>),
-    /// There is no recovery, since the quorum is back.
+    /// The recovery is cancelled, because the old members can serve again.
     RecoveryCancelled,
     /// A rollout.
     Rollout(Rollout),

@@ -1,26 +1,31 @@
-//! Whether members that stop could be created again.
+//! The checks that keep the operator from stopping members that it could not bring back.
+//!
+//! A hibernation and a restore in place stop all members. So the operator first creates the next member's pod and PVC
+//! as a dry run, and checks that backups work.
 
 use jiff::Timestamp;
 
-/// What the operator knows about the way forward of a hibernation or a restore in place. The default is an open way.
+/// What would keep a cluster from coming back after all members have stopped. The default has no obstacle.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Way {
-    /// Why Kubernetes refuses the pod or the PVC of the next member, also with the quota that the present ones free.
+pub struct Preflight {
+    /// Why Kubernetes refuses the next member's pod or PVC, even allowing for the quota that the present members will
+    /// free.
     pub refusal: Option<String>,
     /// Why the dry run of that pod or PVC fails. That may pass by itself, as when a webhook is down.
     pub failure: Option<String>,
     /// The backup sidecar reports a failure, and has stored no backup since.
     pub backups_fail: bool,
-    /// Since when a quota has room for the next PVC only if an old one is deleted. It starts again when one is gone.
+    /// Since when a `ResourceQuota` has had no room for the next PVC unless an old one is deleted. The time is reset
+    /// whenever a PVC is gone.
     pub no_room_since: Option<Timestamp>,
     /// Why the PVC of the restored first member was not bound in time.
     pub unbound: Option<String>,
 }
 
-impl Way {
+impl Preflight {
     /// Why no member could be created now.
-    pub(crate) fn closed(&self) -> Option<String> {
+    pub(crate) fn why_no_new_member(&self) -> Option<String> {
         self.refusal.clone().or_else(|| self.failure.clone())
     }
 }

@@ -1,4 +1,7 @@
 //! What the status records. The operator writes it before it acts and remembers nothing else.
+//!
+//! An *order* asks the backup sidecar for one backup, under an ID that makes the request safe to repeat. A *rollout*
+//! gives the members a new image or pod template, one at a time. An *unmanaged* member was not added by the operator.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,14 +46,14 @@ pub struct Record {
     pub failed_template: Option<FailedTemplate>,
 }
 
-/// A hibernation.
+/// The progress of stopping all members, for `spec.hibernated` or a restore in place.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Hibernation {
     /// When it began. It is part of the ids of its backups.
     pub began: Timestamp,
-    /// How many orders of the last backup have failed.
+    /// How often the last backup was ordered again. It makes each order's ID unique.
     pub order: u32,
-    /// The members may end.
+    /// The data is safe, so the members may be stopped.
     pub ending: bool,
     /// The backup with all data, from which members without volumes return.
     pub backup: Option<BackupRef>,
@@ -108,11 +111,11 @@ pub struct RecordedMember {
     pub node: NodeState,
 }
 
-/// A restore: the next first member gets its data from a backup. New clusters with `spec.restore` and clusters without
-/// a quorum use the same way.
+/// A restore: one new member gets its data from a backup, and the others join it. It serves both `spec.restore` and the
+/// recovery from a lost quorum.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Restore {
-    /// Why.
+    /// Why the data is restored.
     pub cause: RestoreCause,
     /// Pods with this number or a higher one belong to this restore. Those below were there before.
     pub first: u32,
@@ -138,7 +141,8 @@ pub enum RestoreCause {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[expect(clippy::large_enum_variant, reason = "there is at most one in a cluster")]
 pub enum RestoreStage {
-    /// The data of a survivor is being stored. Nothing is deleted yet.
+    /// A survivor, which is a member that still has data after the quorum was lost, is being backed up. Nothing is
+    /// deleted yet.
     Saving {
         /// The survivor's number.
         survivor: u32,
@@ -155,13 +159,18 @@ pub enum RestoreStage {
 }
 
 impl Record {
-    /// The id of the backup that this recovery, hibernation or rollout waits for. No two orders have the same id: numbers of members
-    /// and recoveries are used once. If the status was lost, a restored cluster still has another etcd cluster ID.
+    /// The ID of the backup order that the recorded recovery, hibernation or rollout waits for, if any.
+    ///
+    /// No two orders share an ID, because member and recovery numbers are used once. They may repeat if the status was
+    /// lost, but a restored cluster has another etcd cluster ID.
     pub fn order_id(&self) -> Option<String> {
         let Some(restore) = &self.restore else {
-            if let Some(it) = self.hibernation.as_ref().filter(|it| !it.ending) {
-                let (cluster, began) = (self.cluster_id.unwrap_or_default(), it.began.as_second());
-                return Some(format!("hibernation-{cluster:x}-{began}-{}", it.order));
+            if let Some(hibernation) =
+                self.hibernation.as_ref().filter(|hibernation| !hibernation.ending)
+            {
+                let cluster = self.cluster_id.unwrap_or_default();
+                let began = hibernation.began.as_second();
+                return Some(format!("hibernation-{cluster:x}-{began}-{}", hibernation.order));
             }
             return self.rollout.as_ref()?.order_id(self.cluster_id.unwrap_or_default());
         };

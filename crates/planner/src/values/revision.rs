@@ -1,4 +1,7 @@
-//! The revision of a member: its image and its pod template.
+//! The *revision* of a member is its image and its pod template, as in a `StatefulSet`. It is unrelated to etcd's
+//! revisions of keys.
+//!
+//! A [`Rollout`] brings all members to a new revision, one at a time.
 
 use std::collections::BTreeSet;
 
@@ -64,7 +67,7 @@ pub struct StartFailure {
     pub why: String,
     /// Since when.
     pub since: Timestamp,
-    /// etcd started and ended.
+    /// etcd started and then exited. Otherwise its container never started.
     pub ended: bool,
 }
 
@@ -101,7 +104,7 @@ pub struct ImageChange {
 pub struct ImageFailure {
     /// The message.
     pub why: String,
-    /// etcd started and ended.
+    /// etcd started and then exited.
     pub ended: bool,
 }
 
@@ -127,7 +130,7 @@ pub enum PullState {
     Refused(Refusal),
 }
 
-/// That Kubernetes refuses a pod.
+/// Kubernetes' refusal of a pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
     /// Its reason.
@@ -149,9 +152,9 @@ pub struct Rollout {
     pub began: Timestamp,
     /// How many orders of the backup have failed.
     pub attempt: u32,
-    /// The backup from before the first change.
+    /// The ID of the backup that was taken before the first member changed.
     pub backup: Option<String>,
-    /// Members are being changed.
+    /// The preparation is over, and members are being changed.
     pub rolling: bool,
     /// Members that were rolled back and are tried once more.
     pub again: BTreeSet<u32>,
@@ -159,12 +162,12 @@ pub struct Rollout {
     pub replaced: BTreeSet<u32>,
     /// The member that gets a new pod: it returns on its volume, or a new member takes its place.
     pub recreating: Option<u32>,
-    /// Why the new image has failed.
+    /// Why the new image has failed. While this is set, no further member is changed.
     pub stopped: Option<String>,
 }
 
 impl Rollout {
-    /// From what to what, in a few words.
+    /// Names the rollout in messages, such as "the upgrade from 3.6.16 to 3.7.3".
     pub(crate) fn name(&self) -> String {
         if self.from == self.to {
             return TEMPLATE_CHANGE.to_owned();
@@ -175,8 +178,8 @@ impl Rollout {
         format!("the upgrade from {} to {}", self.from.version, self.to.version)
     }
 
-    /// The part in which the images of this rollout differ: the version or the reference.
-    pub(crate) fn short(&self, image: &Image) -> String {
+    /// Names `image` in messages: by its version, or by its reference if the rollout does not change the version.
+    pub(crate) fn image_label(&self, image: &Image) -> String {
         if self.from.version == self.to.version {
             image.reference.clone()
         } else {
@@ -194,9 +197,11 @@ impl Rollout {
         self.from.version != self.to.version && self.backup.is_none() && !self.rolling
     }
 
-    /// The id of the backup that the rollout waits for.
-    pub(crate) fn order_id(&self, cluster: u64) -> Option<String> {
-        let (began, order) = (self.began.as_second(), self.attempt);
-        self.wants_backup().then(|| format!("upgrade-{cluster:x}-{began}-{order}"))
+    /// The ID under which the backup before the upgrade is requested from the sidecar, if one is still needed.
+    /// `cluster_id` is etcd's.
+    pub(crate) fn order_id(&self, cluster_id: u64) -> Option<String> {
+        let began = self.began.as_second();
+        let order = self.attempt;
+        self.wants_backup().then(|| format!("upgrade-{cluster_id:x}-{began}-{order}"))
     }
 }

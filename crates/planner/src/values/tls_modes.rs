@@ -17,8 +17,8 @@ pub enum TlsMode {
 }
 
 impl TlsMode {
-    /// The mode in which a member of this mode returns on its volume, while new members get `new`. Its peer URL is part
-    /// of etcd's membership, so it stays.
+    /// The mode that a member of this mode has after a restart on its volume, when new members get `new`. Only `Secure`
+    /// has an HTTPS peer URL, and a restart cannot change that URL, so it never leads into or out of `Secure`.
     #[must_use]
     pub fn after_restart(self, new: Self) -> Self {
         let keeps_peer_url = (self == Self::Secure) == (new == Self::Secure);
@@ -26,8 +26,8 @@ impl TlsMode {
     }
 }
 
-/// The modes that members may have. They are recorded before a member gets a new one, so that admission can rely on
-/// them, and they outlast the loss of all members.
+/// The range of modes that members may have, as the Cluster's status records it. It is written before a member gets a
+/// new mode, so that the CRD's validation rules can rely on it, and it outlasts the loss of all members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct TlsModes {
     /// While this is [`TlsMode::Plain`], the operator and the clients connect without TLS.
@@ -43,7 +43,7 @@ pub struct TlsModes {
 pub struct PresentModes {
     /// Each mode that at least one of them has.
     pub modes: BTreeSet<TlsMode>,
-    /// Whether every member has a pod or a volume. Another one may still run in any recorded mode.
+    /// Whether every member has a pod or a volume. A member with neither may still run, in any recorded mode.
     pub is_complete: bool,
 }
 
@@ -53,8 +53,10 @@ impl TlsModes {
         Self { least_secure: mode, most_secure: mode, new: mode }
     }
 
-    /// The record of a cluster that has none. `None` if a member is two modes away from the spec, as on volumes that
-    /// were taken over under other settings: following that member could open a port.
+    /// Builds the first record of a cluster from the modes that are `present` and the mode that the spec wants.
+    ///
+    /// `None` if these include both `Plain` and `Secure`, as with volumes that were taken over under other settings.
+    /// Following such a member could open a port without TLS.
     pub fn first(present: &BTreeSet<TlsMode>, wanted: TlsMode) -> Option<Self> {
         let least_secure = present.first().copied().unwrap_or(wanted);
         let most_secure = present.last().copied().unwrap_or(wanted);
@@ -64,11 +66,15 @@ impl TlsModes {
         (!would_meet).then_some(Self { least_secure, most_secure, new })
     }
 
-    /// The record that takes the members toward `wanted`. Certificates may be the only access control, so a cluster
-    /// that has become secure stays so unless `may_open`.
+    /// Returns the next record on the way to `wanted`. New members get `Both` while a member of the opposite mode
+    /// exists.
+    ///
+    /// Certificates may be the only access control. So a cluster that has become secure stays so, unless `may_open`
+    /// says that the user allows plain clients again.
     #[must_use]
     pub fn next(self, present: &PresentModes, wanted: TlsMode, may_open: bool) -> Self {
-        // An incomplete list may also be out of date, and include a removed member whose pod is still terminating.
+        // Keep the recorded range unless the list is complete. An incomplete list may also be out of date, and include
+        // a removed member whose pod is still terminating.
         let range = present.modes.first().zip(present.modes.last()).filter(|_| present.is_complete);
         let (&least_secure, &most_secure) =
             range.unwrap_or((&self.least_secure, &self.most_secure));

@@ -6,11 +6,11 @@ use std::str::FromStr;
 /// An etcd version, `3.6.16`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Version {
-    /// 3.
+    /// The major version, which is 3 for every supported etcd.
     pub major: u64,
-    /// An upgrade raises it by one.
+    /// The minor version. An upgrade can raise it only by one at a time.
     pub minor: u64,
-    /// It can change freely.
+    /// The patch version, which may go up or down.
     pub patch: u64,
     /// The part after `-`, such as `rc.1`. The order of this type ignores that a pre-release is older than its release.
     pub pre_release: Option<String>,
@@ -38,15 +38,22 @@ impl Version {
             && (self.pre_release.is_none() || self.pre_release == expected.pre_release)
     }
 
-    /// The first release of this minor version in which a member can receive a snapshot while it is defragmented; none
-    /// if this version can. In older releases the defragmented file replaces the received one, and later writes are
-    /// lost at the next start (`applySnapshot` in `etcdserver/server.go` of 3.5.23 and 3.6.5).
+    /// If this version can lose data when it is defragmented, returns the patch release that fixes that.
+    ///
+    /// The bug strikes when a member receives a snapshot during a defragmentation. The defragmented file replaces the
+    /// received one, and later writes are lost at the next start (`applySnapshot` in `etcdserver/server.go` of 3.5.23
+    /// and 3.6.5).
     pub fn defragmentation_fix(&self) -> Option<&'static str> {
         match (self.major, self.minor, self.patch) {
             (3, 5, ..23) => Some("3.5.23"),
             (3, 6, ..5) => Some("3.6.5"),
             _ => None,
         }
+    }
+
+    /// Whether it reports a storage version.
+    pub(crate) fn has_storage_version(&self) -> bool {
+        (self.major, self.minor) >= (3, 6)
     }
 
     /// Whether its `--max-learners` can be more than 1.
@@ -63,7 +70,7 @@ pub struct ParseError(String);
 impl FromStr for Version {
     type Err = ParseError;
 
-    /// Accepts leading `v`s, as the 2017 operator did.
+    /// Accepts leading `v`s, as the original CoreOS operator did.
     fn from_str(text: &str) -> Result<Self, ParseError> {
         parse(text).ok_or_else(|| ParseError(text.to_owned()))
     }

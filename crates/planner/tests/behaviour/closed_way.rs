@@ -3,7 +3,7 @@
 use jiff::SignedDuration;
 use planner::{
     Circumstances, Hibernation, InPlace, MemberVolume, OrderState, Plan, PodData, PodState,
-    RecordChange, Step, Way,
+    Preflight, RecordChange, Step,
 };
 
 use crate::builder::{Cluster, FIRST, ago, now};
@@ -13,25 +13,25 @@ use crate::in_place::{failure, restoring, running, target};
 /// The number of the restored first member.
 const NEW: u32 = FIRST + 3;
 
-fn way(edit: impl FnOnce(&mut Way)) -> Way {
-    let mut way = Way::default();
+fn way(edit: impl FnOnce(&mut Preflight)) -> Preflight {
+    let mut way = Preflight::default();
     edit(&mut way);
     way
 }
 
-fn refused() -> Way {
+fn refused() -> Preflight {
     way(|way| way.refusal = Some("exceeded quota".into()))
 }
 
-fn webhook_down() -> Way {
+fn webhook_down() -> Preflight {
     way(|way| way.failure = Some("failed calling webhook".into()))
 }
 
-fn no_room(seconds: i64) -> Way {
+fn no_room(seconds: i64) -> Preflight {
     way(|way| way.no_room_since = Some(ago(SignedDuration::from_secs(seconds))))
 }
 
-fn plan(cluster: &Cluster, in_place: InPlace, way: Way) -> Plan {
+fn plan(cluster: &Cluster, in_place: InPlace, way: Preflight) -> Plan {
     let mut desired = cluster.desired.clone();
     desired.hibernated &= in_place == InPlace::default();
     let mut circumstances = Circumstances::default();
@@ -112,9 +112,9 @@ fn while_backups_fail_etcd_is_frozen_only_after_one_is_stored() {
 
 #[test]
 fn the_first_member_is_created_beside_the_old_volumes() {
-    assert!(creates(&plan(&stopped(), running(0), Way::default())));
-    assert_eq!(plan(&pending(), running(0), Way::default()).step, None);
-    let step = plan(&with_new_claim(stopped()), running(0), Way::default()).step;
+    assert!(creates(&plan(&stopped(), running(0), Preflight::default())));
+    assert_eq!(plan(&pending(), running(0), Preflight::default()).step, None);
+    let step = plan(&with_new_claim(stopped()), running(0), Preflight::default()).step;
     assert_eq!(step, Some(Step::DeleteVolume { number: NEW }), "its pod was never created");
 }
 
@@ -129,7 +129,7 @@ fn a_full_quota_costs_one_old_volume_at_a_time_and_never_the_last_copy() {
     let two_left = without_volumes(stopped(), &[FIRST]);
     assert_eq!(step(&two_left, 29), None, "the quota may not have noticed");
     assert_eq!(step(&two_left, 30), Some(Step::DeleteVolume { number: FIRST + 1 }));
-    assert!(creates(&plan(&two_left, running(0), Way::default())));
+    assert!(creates(&plan(&two_left, running(0), Preflight::default())));
 }
 
 #[test]
@@ -147,7 +147,7 @@ fn a_claim_that_is_refused_or_not_bound_ends_the_restore_if_there_are_volumes_to
 
 #[test]
 fn a_restore_that_is_given_up_returns_to_the_old_volumes_and_ends_their_freeze() {
-    let step = |cluster: &Cluster| plan(cluster, given_up(), Way::default()).step.unwrap();
+    let step = |cluster: &Cluster| plan(cluster, given_up(), Preflight::default()).step.unwrap();
     assert_eq!(step(&pending()), Step::DeletePod { number: NEW });
     assert_eq!(step(&stopped()), Step::SaveRecord(RecordChange::RecoveryCancelled));
     let cancelled = stopped().edit_record(|record| record.restore = None);

@@ -45,7 +45,7 @@ impl ModeRecord {
 }
 
 impl World {
-    /// Whether admission accepts this edit, as in `crates/api/src/v1beta1/rules/modes.rs`.
+    /// Whether admission accepts this edit, as in `crates/api/src/resources/rules/modes.rs`.
     pub(crate) fn admits(&self, edit: Mode) -> bool {
         let Some(record) = self.status.modes else { return false };
         let admits_tls = match (self.spec.mode.tls, edit.tls) {

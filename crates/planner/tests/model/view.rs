@@ -7,8 +7,8 @@ use planner::names::ClusterName;
 use planner::{
     Archive, AutoCompaction, BackupRef, Circumstances, DataPosition, DatabaseState, Desired, Image,
     InPlace, InPlaceRestore, Member, MemberRevision, MemberVolume, Members, Membership, NodeState,
-    Observed, OldMembers, OrderState, PodRole, PodState, QuorumLossPolicy, Record, RecordedMember,
-    RestoreSource, RunningCluster, Sharing, Unschedulable, UnusableCertificates, Way,
+    Observed, OldMembers, OrderState, PodRole, PodState, Preflight, QuorumLossPolicy, Record,
+    RecordedMember, RestoreSource, RunningCluster, Sharing, Unschedulable, UnusableCertificates,
 };
 
 use crate::action::Unanswered;
@@ -109,8 +109,8 @@ impl View {
         if self.late { long_ago() } else { recently() }
     }
 
-    fn way(&self) -> Way {
-        let mut way = Way::default();
+    fn way(&self) -> Preflight {
+        let mut way = Preflight::default();
         way.no_room_since = self.is_quota_full.then(|| self.since());
         let first = self.status.restore.as_ref().map_or(u32::MAX, |restore| restore.first);
         let mut new = self.volumes.range(first..);

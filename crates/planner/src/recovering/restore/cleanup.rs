@@ -1,24 +1,34 @@
 //! Deletes old pods and volumes during a restore, one at a time.
+//!
+//! A *survivor* is an old member that may still hold data, and its `position` is its revision, if it answers. It is
+//! deleted only while the backup `saved` holds all of that data. The cause `Manual` means `spec.restore` of a new
+//! cluster, which has no survivors. Members numbered from `restore.first` on were created by the restore. A pod is
+//! *marked* once its member has held data.
 
-use crate::members::descriptions::states;
+use crate::members::descriptions::describe_members;
 use crate::members::quorum_loss::{QuorumLoss, Survivor};
 use crate::recovering::quorum_wait::wait_for_quorum;
 use crate::recovering::recovery;
 use crate::recovering::restore::context::RestoreContext;
 use crate::values::backups::{Archive, BackupRef};
+use crate::values::inputs::Inputs;
 use crate::values::node::NodeState;
 use crate::values::observed::{MemberPod, Observed};
 use crate::values::plan::{Phase, Plan, Requeue, Step};
 use crate::values::record::RestoreCause;
 
-/// Deletes one pod without data: another first member, which no client has reached, a pod whose etcd never ran, or one
-/// whose data is gone. `seed` is the first member that stays.
-pub(crate) fn leftover(restoring: RestoreContext<'_>, seed: Option<u32>) -> Option<Plan> {
-    let RestoreContext { desired, observed, restore, .. } = restoring;
+/// Deletes one pod that holds no needed data: an earlier attempt of this restore, a pod whose etcd never ran, or one
+/// whose data is gone. `first_member` is the restored member that stays.
+pub(crate) fn delete_pod_without_data(
+    restoring: RestoreContext<'_>,
+    first_member: Option<u32>,
+) -> Option<Plan> {
+    let RestoreContext { inputs, restore, .. } = restoring;
+    let Inputs { desired, observed, .. } = inputs;
     let loss = QuorumLoss::of(desired, observed, restore.first);
     let is_survivor = |number| loss.survivors.iter().any(|survivor| survivor.number == number);
     let is_leftover = |number: u32, pod: &MemberPod| match restore.cause {
-        _ if number >= restore.first => Some(number) != seed,
+        _ if number >= restore.first => Some(number) != first_member,
         RestoreCause::Manual => !pod.marked,
         RestoreCause::Recovery(_) => loss.is_lost() && !is_survivor(number),
     };
@@ -28,11 +38,13 @@ pub(crate) fn leftover(restoring: RestoreContext<'_>, seed: Option<u32>) -> Opti
     Some(Plan::act(restoring.phase(), Step::DeletePod { number }, why))
 }
 
-/// Deletes one survivor whose data is in a backup, or waits for that. None if the first member may be created.
-pub(crate) fn survivor(restoring: RestoreContext<'_>) -> Option<Plan> {
-    let RestoreContext { desired, observed, restore, .. } = restoring;
+/// Takes the next step to remove the old members, or waits until that is safe. `None` once the restored member may be
+/// created.
+pub(crate) fn remove_old_members(restoring: RestoreContext<'_>) -> Option<Plan> {
+    let RestoreContext { inputs, restore, .. } = restoring;
+    let Inputs { desired, observed, .. } = inputs;
     if restore.cause == RestoreCause::Manual {
-        return leaving(restoring);
+        return finish_cleanup(restoring);
     }
     let loss = QuorumLoss::of(desired, observed, restore.first);
     if !loss.is_lost() {
@@ -40,24 +52,26 @@ pub(crate) fn survivor(restoring: RestoreContext<'_>) -> Option<Plan> {
         return Some(wait_for_quorum(desired, observed, &loss, why));
     }
     if loss.has_no_survivor() {
-        return leaving(restoring);
+        return finish_cleanup(restoring);
     }
     let holds_more = |saved: &&BackupRef, survivor: &Survivor| {
         survivor.position.is_some_and(|held| !saved.contains(held))
     };
-    let is_all = |saved: &&BackupRef| !loss.survivors.iter().any(|one| holds_more(saved, one));
-    let Some(saved) = restoring.saved.filter(is_all) else {
-        // A survivor came back, or a quorum was there for a moment and has taken writes.
-        return Some(recovery::begin(desired, observed, &loss, restoring.now));
+    let holds_all_data =
+        |saved: &&BackupRef| !loss.survivors.iter().any(|survivor| holds_more(saved, survivor));
+    let Some(saved) = restoring.saved.filter(holds_all_data) else {
+        // No backup holds all of the survivors' data, so start over. A survivor came back, or a brief quorum has taken
+        // writes.
+        return Some(recovery::begin(inputs, &loss));
     };
     if is_to_be_saved_again(observed, &loss, saved) {
-        return Some(recovery::begin(desired, observed, &loss, restoring.now));
+        return Some(recovery::begin(inputs, &loss));
     }
-    Some(replace(restoring, &loss, saved))
+    Some(delete_survivor(restoring, &loss, saved))
 }
 
 /// Why this backup is not known to be stored.
-fn unseen(archive: &Archive, saved: &BackupRef) -> Option<String> {
+fn why_not_listed(archive: &Archive, saved: &BackupRef) -> Option<String> {
     match archive {
         Archive::NoPolicy => Some("the backup policy was removed: set spec.backup again".into()),
         Archive::Unknown(why) => Some(format!("the backup sidecar does not answer: {why}")),
@@ -70,33 +84,38 @@ fn unseen(archive: &Archive, saved: &BackupRef) -> Option<String> {
 
 /// Whether the stored data is gone while a survivor still holds it, so that it must be stored again.
 fn is_to_be_saved_again(observed: &Observed, loss: &QuorumLoss, saved: &BackupRef) -> bool {
-    let is_leaving = |number| is_leaving(observed, number);
-    let mut staying = loss.survivors.iter().filter(|survivor| !is_leaving(survivor.number));
+    let is_being_deleted = |number| is_being_deleted(observed, number);
+    let mut staying = loss.survivors.iter().filter(|survivor| !is_being_deleted(survivor.number));
     let is_gone =
         matches!(observed.archive, Archive::Known { .. }) && !observed.archive.holds(saved);
     is_gone && staying.any(|survivor| survivor.position.is_some_and(|held| saved.is_in(held)))
 }
 
 /// Deletes one survivor. `saved` holds all data of those that answer.
-fn replace(restoring: RestoreContext<'_>, loss: &QuorumLoss, saved: &BackupRef) -> Plan {
-    let RestoreContext { desired, observed, .. } = restoring;
+fn delete_survivor(restoring: RestoreContext<'_>, loss: &QuorumLoss, saved: &BackupRef) -> Plan {
+    let inputs = restoring.inputs;
+    let Inputs { desired, observed, .. } = inputs;
     let wait = |message| Plan::wait(Phase::Recovering, Requeue::Later, message);
-    let is_leaving = |number| is_leaving(observed, number);
-    let staying = || loss.survivors.iter().filter(|survivor| !is_leaving(survivor.number));
-    let unreachable = staying().filter(|survivor| survivor.position.is_none()).map(|s| s.number);
+    let is_being_deleted = |number| is_being_deleted(observed, number);
+    let staying = || loss.survivors.iter().filter(|survivor| !is_being_deleted(survivor.number));
+    let unreachable =
+        staying().filter(|survivor| survivor.position.is_none()).map(|survivor| survivor.number);
     let unreachable: Vec<u32> = unreachable.collect();
     if !unreachable.is_empty() || loss.unmanaged.are_left() {
         return wait(format!(
             "recovering: newer data than backup {} may still exist, so nothing is deleted until {}",
             saved.id,
-            recovery::until_all_tell(desired, observed, loss, &unreachable, restoring.now)
+            recovery::describe_awaited_members(inputs, loss, &unreachable)
         ));
     }
     let Some(survivor) = staying().next() else {
         let left = loss.survivors.iter().map(|survivor| survivor.number);
-        return wait(format!("recovering: waiting for {}", states(desired, observed, left)));
+        return wait(format!(
+            "recovering: waiting for {}",
+            describe_members(desired, observed, left)
+        ));
     };
-    if let Some(why) = unseen(&observed.archive, saved) {
+    if let Some(why) = why_not_listed(&observed.archive, saved) {
         return wait(format!(
             "recovering: nothing is deleted until backup {} is listed in the store: {why}",
             saved.id
@@ -111,26 +130,27 @@ fn replace(restoring: RestoreContext<'_>, loss: &QuorumLoss, saved: &BackupRef) 
     Plan::act(Phase::Recovering, Step::DeletePod { number: survivor.number }, why)
 }
 
-/// Waits for pods that are being deleted, then deletes volumes without data.
-fn leaving(restoring: RestoreContext<'_>) -> Option<Plan> {
-    let old = restoring.observed.pods.range(..restoring.restore.first);
+/// Waits until the old pods are gone, except those whose node is gone, and then deletes volumes without data. `None`
+/// when nothing is left to do.
+fn finish_cleanup(restoring: RestoreContext<'_>) -> Option<Plan> {
+    let old = restoring.inputs.observed.pods.range(..restoring.restore.first);
     let mut leaving = old.filter(|(_, pod)| pod.node != NodeState::Gone);
-    let Some((&number, _)) = leaving.next() else { return unused(restoring) };
-    let name = restoring.desired.cluster.member(number);
+    let Some((&number, _)) = leaving.next() else { return delete_empty_volume(restoring) };
+    let name = restoring.inputs.desired.cluster.member(number);
     let message = format!("waiting until pod {name} is gone");
     Some(Plan::wait(restoring.phase(), Requeue::Soon, message))
 }
 
-/// Whether the pod is being deleted, or its volume afterwards.
-fn is_leaving(observed: &Observed, number: u32) -> bool {
+/// Whether the member's pod is being deleted or, if it has none, its volume.
+fn is_being_deleted(observed: &Observed, number: u32) -> bool {
     let volume = observed.volumes.get(&number);
     let pod = observed.pods.get(&number).map(|pod| pod.terminating);
     pod.unwrap_or_else(|| volume.is_some_and(|volume| volume.terminating))
 }
 
 /// Deletes a volume without data that no pod uses, also that of an earlier first member.
-fn unused(restoring: RestoreContext<'_>) -> Option<Plan> {
-    let RestoreContext { desired, observed, .. } = restoring;
+fn delete_empty_volume(restoring: RestoreContext<'_>) -> Option<Plan> {
+    let Inputs { desired, observed, .. } = restoring.inputs;
     let (&number, _) = observed.volumes.iter().find(|(number, volume)| {
         !volume.terminating && volume.holds.is_none() && !observed.pods.contains_key(number)
     })?;

@@ -1,26 +1,25 @@
 //! What the steps of a restore depend on.
 
-use jiff::Timestamp;
-
 use crate::values::backups::BackupRef;
-use crate::values::desired::Desired;
-use crate::values::observed::Observed;
+use crate::values::inputs::Inputs;
 use crate::values::plan::Phase;
 use crate::values::record::{Restore, RestoreCause};
 
 /// A restore whose backup is recorded, with all observations.
 #[derive(Clone, Copy)]
 pub(crate) struct RestoreContext<'a> {
-    pub(crate) desired: &'a Desired,
-    pub(crate) observed: &'a Observed,
+    pub(crate) inputs: Inputs<'a>,
+    /// The restore as the status records it.
     pub(crate) restore: &'a Restore,
+    /// The backup that is restored.
     pub(crate) backup: &'a BackupRef,
+    /// The backup that holds all data of the old members, if one was taken before deleting them.
     pub(crate) saved: Option<&'a BackupRef>,
-    pub(crate) now: Timestamp,
 }
 
 impl RestoreContext<'_> {
-    /// The phase during this restore.
+    /// The phase that the status shows: `spec.restore` (`Manual`) creates a new cluster, and any other restore recovers
+    /// an existing one.
     pub(crate) fn phase(self) -> Phase {
         match self.restore.cause {
             RestoreCause::Manual => Phase::Creating,

@@ -1,4 +1,7 @@
-//! The backup cannot be restored. Another one follows only if that loses no stored data.
+//! Decides what follows when a pod *refuses* a backup: it reports that the backup cannot be restored.
+//!
+//! A recovery falls back to the next older backup. But if the surviving members were backed up (`saved`), only a backup
+//! with all of that data will do. `spec.restore` (the cause `Manual`) never falls back.
 
 use std::collections::BTreeSet;
 
@@ -8,20 +11,20 @@ use crate::values::backups::{Archive, BackupRef, RestoreSource};
 use crate::values::plan::{Phase, Plan, RecordChange, Requeue, Step};
 use crate::values::record::{Restore, RestoreCause, RestoreStage};
 
-/// The pod with this number reports `why`. It stays until the next backup is recorded, since its status is the only
-/// trace of the failure.
+/// Records the next backup to try, or says why there is none. The pod `number` has refused the present one because of
+/// `why`. That pod stays until the next backup is recorded, since its status is the only trace of the failure.
 pub(crate) fn plan(restoring: RestoreContext<'_>, number: u32, why: &str) -> Plan {
-    let RestoreContext { desired, restore, backup, saved, .. } = restoring;
-    let member = desired.cluster.member(number);
+    let RestoreContext { inputs, restore, backup, saved, .. } = restoring;
+    let member = inputs.desired.cluster.member(number);
     let message = format!("{member} refused backup {}: {why}", backup.id);
     if restore.cause == RestoreCause::Manual {
-        return manual(restoring, &message);
+        return ask_for_another_backup(restoring, &message);
     }
     let mut refused = restore.refused.clone();
     refused.insert(backup.id.clone());
-    let next = match next(restoring, &refused) {
+    let next = match next_backup(restoring, &refused) {
         Ok(Some(next)) => next.clone(),
-        Ok(None) => return nothing_else(restoring, refused, &message),
+        Ok(None) => return all_refused(restoring, refused, &message),
         Err(why) => {
             let message =
                 format!("{message}; waiting for the backup sidecar to list another: {why}");
@@ -32,21 +35,22 @@ pub(crate) fn plan(restoring: RestoreContext<'_>, number: u32, why: &str) -> Pla
         "{message}; restoring {} instead (finished {}): later writes are lost unless a change log has them{}",
         next.id,
         next.finished,
-        unusable_backups::message(&restoring.observed.archive, Some(&next))
+        unusable_backups::skipped_message(&restoring.inputs.observed.archive, Some(&next))
     );
-    refused.extend(unusable_backups::ids(&restoring.observed.archive, &next));
+    // Also record the newer backups that are skipped as unusable.
+    refused.extend(unusable_backups::skipped_ids(&restoring.inputs.observed.archive, &next));
     let stage = RestoreStage::Restoring { backup: next, saved: saved.cloned() };
     let step =
         Step::SaveRecord(RecordChange::Restore(Restore { stage, refused, ..restore.clone() }));
     Plan::act(Phase::Recovering, step, why)
 }
 
-/// No backup can be restored. A person may repair them, and then the newest should be restored. So the pod for the
-/// newest stays and tries again.
-fn nothing_else(restoring: RestoreContext<'_>, refused: BTreeSet<String>, message: &str) -> Plan {
-    let RestoreContext { observed, restore, backup, saved, .. } = restoring;
+/// Reports the cluster as unrecoverable when every backup was refused. Unless `saved` rules that out, it switches back
+/// to the newest backup, whose pod keeps retrying in case a person repairs it.
+fn all_refused(restoring: RestoreContext<'_>, refused: BTreeSet<String>, message: &str) -> Plan {
+    let RestoreContext { inputs, restore, backup, saved, .. } = restoring;
     let plan = unrecoverable(restoring, message);
-    let newest = observed.archive.newest(&BTreeSet::new());
+    let newest = inputs.observed.archive.newest(&BTreeSet::new());
     let Some(newest) = newest.filter(|newest| saved.is_none() && newest.id != backup.id) else {
         return plan;
     };
@@ -57,30 +61,30 @@ fn nothing_else(restoring: RestoreContext<'_>, refused: BTreeSet<String>, messag
     Plan::act(plan.phase, step, why)
 }
 
-/// The next backup. If a survivor's data was stored, only a backup with all of it. The error says why the backups are
-/// unknown.
-fn next<'a>(
+/// Chooses the next backup whose ID is not in `refused`. The error says why the choice has to wait: the backups are
+/// unknown, or a newer one may be intact but cannot be read.
+fn next_backup<'a>(
     restoring: RestoreContext<'a>,
     refused: &BTreeSet<String>,
 ) -> Result<Option<&'a BackupRef>, String> {
-    let RestoreContext { observed, saved, .. } = restoring;
-    let archive = &observed.archive;
+    let RestoreContext { inputs, saved, .. } = restoring;
+    let archive = &inputs.observed.archive;
     if let Some(saved) = saved {
-        return Ok(archive.with_most_data(saved, observed.record.cluster_id, refused));
+        return Ok(archive.with_most_data(saved, inputs.observed.record.cluster_id, refused));
     }
     match archive {
         Archive::Known { .. } => {
             let newest = archive.newest(refused);
-            unusable_backups::unread(archive, newest).map_or(Ok(newest), Err)
+            unusable_backups::why_must_wait(archive, newest).map_or(Ok(newest), Err)
         }
         Archive::Unknown(why) => Err(why.clone()),
         Archive::NoPolicy => Err("the backup policy was removed".into()),
     }
 }
 
-/// The user chose the backup, so the user has to choose another.
-fn manual(restoring: RestoreContext<'_>, message: &str) -> Plan {
-    let another = match &restoring.observed.source {
+/// Asks the user to choose another backup in `spec.restore`.
+fn ask_for_another_backup(restoring: RestoreContext<'_>, message: &str) -> Plan {
+    let another = match &restoring.inputs.observed.source {
         RestoreSource::Before(before) => {
             format!("choose another one in spec.restore; the one before it is {before}")
         }
@@ -98,7 +102,7 @@ fn unrecoverable(restoring: RestoreContext<'_>, message: &str) -> Plan {
             "{message}; backup {} holds the data of the last members, so no older backup is restored in its place",
             saved.id
         ),
-        None if restoring.observed.archive.backups().len() > 1 => format!(
+        None if restoring.inputs.observed.archive.backups().len() > 1 => format!(
             "{message}; all other backups were refused too, so the newest keeps being retried; if you can only bring \
              back an older one, remove the newer ones from the archive"
         ),

@@ -1,12 +1,15 @@
-//! Stores the data of a survivor before a recovery deletes anything.
+//! The first stage of a recovery: backs up a *survivor*, a member that still has data after the quorum was lost.
+//! Nothing is deleted before that.
+//!
+//! An *order* asks the backup sidecar for one backup, under an ID that makes the request safe to repeat.
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::SignedDuration;
 
 use crate::members::quorum_loss::QuorumLoss;
 use crate::recovering::quorum_wait::wait_for_quorum;
 use crate::recovering::recovery;
 use crate::values::backups::{Archive, BackupRef, OrderRetry, OrderState, OrderStep};
-use crate::values::desired::Desired;
+use crate::values::inputs::Inputs;
 use crate::values::observed::Observed;
 use crate::values::plan::{Phase, Plan, RecordChange, Requeue, Step};
 use crate::values::record::{Restore, RestoreStage};
@@ -14,20 +17,19 @@ use crate::values::record::{Restore, RestoreStage};
 /// Time until a failed backup is ordered again.
 const ORDER_AGAIN_AFTER: SignedDuration = SignedDuration::from_secs(15);
 
-/// The order of a survivor's backup: its member and how many orders have failed.
+/// Identifies the order of a survivor's backup.
 #[derive(Clone, Copy)]
 pub(crate) struct SurvivorOrder {
+    /// The survivor's member number.
     pub(crate) survivor: u32,
+    /// How many orders came before this one. It is part of the order's ID.
     pub(crate) order: u32,
 }
 
-pub(crate) fn plan(
-    desired: &Desired,
-    observed: &Observed,
-    restore: &Restore,
-    saving: SurvivorOrder,
-    now: Timestamp,
-) -> Plan {
+/// Orders the backup, waits for it, and then records what to restore. If the survivor is lost meanwhile, the recovery
+/// starts over.
+pub(crate) fn plan(inputs: Inputs<'_>, restore: &Restore, saving: SurvivorOrder) -> Plan {
+    let Inputs { desired, observed, now, .. } = inputs;
     let loss = QuorumLoss::of(desired, observed, restore.first);
     if !loss.is_lost() {
         return wait_for_quorum(
@@ -39,8 +41,8 @@ pub(crate) fn plan(
     }
     let member = desired.cluster.member(saving.survivor);
     if !loss.survivors.iter().any(|survivor| survivor.number == saving.survivor) {
-        return survivor_is_gone(observed, &member)
-            .unwrap_or_else(|| recovery::begin(desired, observed, &loss, now));
+        return wait_for_upload(observed, &member)
+            .unwrap_or_else(|| recovery::begin(inputs, &loss));
     }
     let wait = |why: &str| {
         let message =
@@ -55,16 +57,16 @@ pub(crate) fn plan(
             OrderStep::Order => order_snapshot(observed, saving, &member)
                 .unwrap_or_else(|| wait("the status does not say for which recovery")),
             OrderStep::TryAgain => {
-                again(restore, saving, &format!("requesting the snapshot of {member} again"))
+                order_again(restore, saving, &format!("requesting the snapshot of {member} again"))
             }
             OrderStep::Wait | OrderStep::GiveUp => wait(&order.message()),
-            OrderStep::Done(backup) => stored(observed, restore, saving, backup),
+            OrderStep::Done(backup) => choose_backup(observed, restore, saving, backup),
         },
     }
 }
 
-/// Waits while the last copy of the survivor's data may still be stored.
-fn survivor_is_gone(observed: &Observed, member: &str) -> Option<Plan> {
+/// Waits if the lost survivor's backup is still uploading, because that may be the last copy of its data.
+fn wait_for_upload(observed: &Observed, member: &str) -> Option<Plan> {
     let Archive::Known { order: OrderState::Uploading, .. } = &observed.archive else {
         return None;
     };
@@ -81,35 +83,41 @@ fn order_snapshot(observed: &Observed, saving: SurvivorOrder, member: &str) -> O
     Some(Plan::act(Phase::Recovering, step, format!("backing up the data of {member}")))
 }
 
-fn again(restore: &Restore, saving: SurvivorOrder, why: &str) -> Plan {
+/// Raises the recorded count of orders, so that the next reconcile orders a new backup.
+fn order_again(restore: &Restore, saving: SurvivorOrder, why: &str) -> Plan {
     let order = saving.order.saturating_add(1);
     let stage = RestoreStage::Saving { survivor: saving.survivor, order };
-    Plan::act(Phase::Recovering, record(restore, stage), why)
+    Plan::act(Phase::Recovering, record_stage(restore, stage), why)
 }
 
-/// Records what is restored, unless the survivor holds more by now.
-fn stored(
+/// Records which backup is restored, now that the survivor's data is stored as `saved`. That is `saved` itself, unless
+/// another backup holds more. If the survivor reports newer data by now, it is backed up again.
+fn choose_backup(
     observed: &Observed,
     restore: &Restore,
     saving: SurvivorOrder,
     saved: &BackupRef,
 ) -> Plan {
     if observed.leaderless.get(&saving.survivor).is_some_and(|held| !saved.contains(*held)) {
-        return again(
+        return order_again(
             restore,
             saving,
             "the surviving member now has newer data: backing it up again",
         );
     }
-    let record_id = observed.record.cluster_id;
-    let Some(backup) = observed.archive.with_most_data(saved, record_id, &restore.refused) else {
-        return again(restore, saving, "the stored backup was refused earlier: taking another one");
+    let cluster_id = observed.record.cluster_id;
+    let Some(backup) = observed.archive.with_most_data(saved, cluster_id, &restore.refused) else {
+        return order_again(
+            restore,
+            saving,
+            "the stored backup was refused earlier: taking another one",
+        );
     };
     let why = format!("recording that backup {} is being restored", backup.id);
     let stage = RestoreStage::Restoring { backup: backup.clone(), saved: Some(saved.clone()) };
-    Plan::act(Phase::Recovering, record(restore, stage), why)
+    Plan::act(Phase::Recovering, record_stage(restore, stage), why)
 }
 
-fn record(restore: &Restore, stage: RestoreStage) -> Step {
+fn record_stage(restore: &Restore, stage: RestoreStage) -> Step {
     Step::SaveRecord(RecordChange::Restore(Restore { stage, ..restore.clone() }))
 }

@@ -13,35 +13,43 @@ use crate::values::observed::Member;
 use crate::values::plan::{PlannedStep, Step};
 use crate::values::version::Version;
 
-/// Smaller databases have nothing to gain.
-const WORTHWHILE: u64 = 100_000_000;
+/// The size in bytes below which a database is not worth defragmenting.
+const MIN_SIZE: u64 = 100_000_000;
 /// A database with more free space than this, in percent, is defragmented.
-const FREE: u64 = 45;
+const MAX_FREE_PERCENT: u64 = 45;
 /// The shortest time between two defragmentations of a member for free space alone.
-pub(super) const PAUSE: SignedDuration = SignedDuration::from_hours(1);
+pub(super) const DEFRAGMENT_INTERVAL: SignedDuration = SignedDuration::from_hours(1);
 
 /// Percent of the file that is free.
-pub(super) fn free(database: &Database) -> u64 {
-    let free = database.size.saturating_sub(database.in_use);
-    free.saturating_mul(100).checked_div(database.size).unwrap_or_default()
+pub(super) fn free_percent(database: &Database) -> u64 {
+    let unused = database.size.saturating_sub(database.in_use);
+    unused.saturating_mul(100).checked_div(database.size).unwrap_or_default()
 }
 
-pub(super) fn is_loose(database: &Database, now: Timestamp) -> bool {
-    let rested = |at: Timestamp| now.duration_since(at) >= PAUSE;
-    database.size >= WORTHWHILE && free(database) > FREE && database.defragmented.is_none_or(rested)
+/// Whether the database is large, has much free space, and was not defragmented recently.
+pub(super) fn is_fragmented(database: &Database, now: Timestamp) -> bool {
+    let is_long_ago = |at: Timestamp| now.duration_since(at) >= DEFRAGMENT_INTERVAL;
+    database.size >= MIN_SIZE
+        && free_percent(database) > MAX_FREE_PERCENT
+        && database.defragmented.is_none_or(is_long_ago)
 }
 
 /// The member's version, if it can lose data when it is defragmented, and the first version that cannot.
-pub(super) fn flaw<'a>(view: &ClusterView<'a>, number: u32) -> Option<(&'a Version, &'static str)> {
+pub(super) fn data_loss_bug<'a>(
+    view: &ClusterView<'a>,
+    number: u32,
+) -> Option<(&'a Version, &'static str)> {
     let revision = view.observed.revisions.get(&number)?;
+    // Prefer the version that etcd reports to the one in its image's tag.
     let version = revision.reports.as_ref().unwrap_or(&revision.image.version);
     Some((version, version.defragmentation_fix()?))
 }
 
-/// Defragments one member that needs it. The leader hands over leadership and comes last.
+/// Defragments the next member for which `is_due` holds. The leader comes last, and hands over leadership first. `why`
+/// gives the reason for the status. Both closures get a member's number and database.
 pub(super) fn defragment(
     view: &ClusterView<'_>,
-    needs_it: impl Fn(u32, &Database) -> bool,
+    is_due: impl Fn(u32, &Database) -> bool,
     why: impl Fn(u32, &Database) -> String,
 ) -> Option<PlannedStep> {
     let leader = view.members.leader?;
@@ -50,11 +58,12 @@ pub(super) fn defragment(
         let number = member.number?;
         Some((number, databases.get(&number)?))
     };
-    let needing = view.managed().filter_map(|member| Some((member, database(member)?)));
-    let needing = needing.filter(|(_, (number, database))| needs_it(*number, database));
+    let candidates = view.managed().filter_map(|member| Some((member, database(member)?)));
+    let candidates = candidates.filter(|(_, (number, database))| is_due(*number, database));
     let (member, (number, database)) =
-        needing.min_by_key(|(it, (number, _))| (it.id == leader, *number))?;
-    let (name, why) = (view.name(member), why(number, database));
+        candidates.min_by_key(|(member, (number, _))| (member.id == leader, *number))?;
+    let name = view.name(member);
+    let why = why(number, database);
     if member.id == leader && view.voters().count() > 1 {
         let (next, number) = view.next_leader(member)?;
         let why = format!(

@@ -2,20 +2,25 @@
 //!
 //! An alarm that is cleared too early returns with the next write. So the alarm stays until all databases have room
 //! again. Where defragmentation cannot make room, a person has to delete keys or raise the quota.
+//!
+//! A rule's [`Decision`] is a step with its message, `Ok(None)` if there is nothing to do, or `Err` with what it waits
+//! for.
 
 use jiff::SignedDuration;
 
 use crate::members::cluster_view::ClusterView;
-use crate::running::maintenance::defragment::{PAUSE, defragment, flaw, free};
+use crate::running::maintenance::defragment::{
+    DEFRAGMENT_INTERVAL, data_loss_bug, defragment, free_percent,
+};
 use crate::values::databases::{Alarm, AlarmKind, AutoCompaction, Database};
 use crate::values::plan::{Decision, PlannedStep, Step};
 
 /// An alarm is cleared when each database is at most this large, in percent of its quota.
-const ROOM: u64 = 90;
-/// A database is defragmented if at most this much is in use, in percent of its quota. It is less than [`ROOM`], so that
-/// no database is defragmented twice for nothing.
-const GAIN: u64 = 85;
-/// The shortest time between two compactions, as between etcd's own by revisions.
+const MAX_SIZE_PERCENT: u64 = 90;
+/// A database is defragmented if at most this much is in use, in percent of its quota. It is less than
+/// [`MAX_SIZE_PERCENT`], so that one defragmentation is enough to clear the alarm.
+const MAX_IN_USE_PERCENT: u64 = 85;
+/// The shortest time between two compactions. etcd's auto-compaction by revision uses the same interval.
 const COMPACT_AGAIN_AFTER: SignedDuration = SignedDuration::from_mins(5);
 
 /// Whether a NOSPACE alarm is active.
@@ -30,11 +35,11 @@ fn alarm(view: &ClusterView<'_>) -> Option<Alarm> {
 
 /// Compacts, then defragments, then clears the alarm.
 pub(super) fn next(view: &ClusterView<'_>) -> Decision {
-    if let Some(revision) = compactable(view) {
+    if let Some(revision) = revision_to_compact(view) {
         let why = format!("compacting up to revision {revision}, as auto-compaction would");
         return Ok(Some((Step::Compact { revision }, why)));
     }
-    if let Some((number, database)) = short(view) {
+    if let Some((number, database)) = full_of_live_data(view) {
         return Err(format!(
             "{} % of the quota of {} is in use, so defragmentation will not help: delete keys{}, or raise \
              spec.etcd.quotaBackendBytes",
@@ -43,8 +48,9 @@ pub(super) fn next(view: &ClusterView<'_>) -> Decision {
             when_freed(view.desired.auto_compaction)
         ));
     }
-    let mut gaining = view.observed.space.databases.iter().filter(|(_, it)| may_gain(view, it));
-    if let Some((version, fix)) = gaining.find_map(|(&number, _)| flaw(view, number)) {
+    let mut shrinkable =
+        view.observed.space.databases.iter().filter(|(_, database)| may_shrink(view, database));
+    if let Some((version, fix)) = shrinkable.find_map(|(&number, _)| data_loss_bug(view, number)) {
         return Err(format!(
             "the database is full, but it is not defragmented, because etcd {version} can lose data when it is \
              defragmented; raise spec.etcd.quotaBackendBytes by a quarter, then upgrade to {fix} or later \
@@ -52,27 +58,31 @@ pub(super) fn next(view: &ClusterView<'_>) -> Decision {
         ));
     }
     let why = |_, database: &Database| {
-        format!("it is full, and at least {} % of its database is free", free(database))
+        format!("it is full, and at least {} % of its database is free", free_percent(database))
     };
-    Ok(defragment(view, |_, database| may_gain(view, database), why).or_else(|| clear(view)))
+    Ok(defragment(view, |_, database| may_shrink(view, database), why)
+        .or_else(|| clear_alarm(view)))
 }
 
-fn clear(view: &ClusterView<'_>) -> Option<PlannedStep> {
+/// Clears the NOSPACE alarm once every member's database has room.
+fn clear_alarm(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let databases = &view.observed.space.databases;
     let has_room = |number| databases.get(&number).is_some_and(Database::has_room);
-    let is_over = view.all().all(|member| member.number.is_some_and(has_room));
+    let all_have_room = view.all().all(|member| member.number.is_some_and(has_room));
     let why = "clearing the NOSPACE alarm: there is free space again";
-    is_over.then_some((Step::ClearAlarm(alarm(view)?), why.to_owned()))
+    all_have_room.then_some((Step::ClearAlarm(alarm(view)?), why.to_owned()))
 }
 
-/// A database that is full although it was defragmented.
-fn short<'a>(view: &ClusterView<'a>) -> Option<(u32, &'a Database)> {
+/// Finds a full database that defragmenting cannot help, and returns it with its member's number.
+fn full_of_live_data<'a>(view: &ClusterView<'a>) -> Option<(u32, &'a Database)> {
     let databases = view.observed.space.databases.iter();
-    let is_short = |it: &Database| !it.has_room() && !may_gain(view, it);
-    databases.map(|(&number, database)| (number, database)).find(|(_, it)| is_short(it))
+    let stays_full = |database: &Database| !database.has_room() && !may_shrink(view, database);
+    databases
+        .map(|(&number, database)| (number, database))
+        .find(|(_, database)| stays_full(database))
 }
 
-/// When a deleted key no longer uses room.
+/// Tells the user when deleted keys free their space, as part of a message.
 fn when_freed(auto_compaction: AutoCompaction) -> String {
     match auto_compaction {
         AutoCompaction::Off => {
@@ -87,36 +97,42 @@ fn when_freed(auto_compaction: AutoCompaction) -> String {
     }
 }
 
-/// Whether defragmenting this database may make room.
+/// Whether this database is full, and defragmenting it may make room.
 ///
-/// etcd may count what a compaction freed as in use until the next write, and a full database takes no writes.
-/// So the size in use counts only after a defragmentation that is newer than the last compaction. It counts for an
+/// `in_use` can be too high: etcd may count what a compaction freed until the next write, and a full database takes no
+/// writes. So it is trusted only after a defragmentation that followed the operator's last compaction, and only for an
 /// hour, since a user may have compacted too.
-fn may_gain(view: &ClusterView<'_>, database: &Database) -> bool {
+fn may_shrink(view: &ClusterView<'_>, database: &Database) -> bool {
     let compacted = view.observed.space.compacted.map(|(_, at)| at);
-    let is_old = |at| compacted >= Some(at) || view.now.duration_since(at) >= PAUSE;
-    let is_known = database.defragmented.is_some_and(|at| !is_old(at));
-    !database.has_room() && (!is_known || percent(database.in_use, database.quota) <= GAIN)
+    let is_old = |at| {
+        compacted.is_some_and(|compacted| compacted >= at)
+            || view.now.duration_since(at) >= DEFRAGMENT_INTERVAL
+    };
+    let is_usage_known = database.defragmented.is_some_and(|at| !is_old(at));
+    !database.has_room()
+        && (!is_usage_known || percent(database.in_use, database.quota) <= MAX_IN_USE_PERCENT)
 }
 
 impl Database {
-    /// Whether the alarm may be cleared as far as this database goes. Otherwise it returns with the next write.
+    /// Whether the file is far enough below its quota that a cleared NOSPACE alarm would not return with the next
+    /// write.
     pub fn has_room(&self) -> bool {
-        percent(self.size, self.quota) <= ROOM
+        percent(self.size, self.quota) <= MAX_SIZE_PERCENT
     }
 }
 
-/// Rounded up.
+/// `part` in percent of `whole`, rounded up.
 fn percent(part: u64, whole: u64) -> u64 {
     let percent = (u128::from(part) * 100).div_ceil(u128::from(whole.max(1)));
     u64::try_from(percent).unwrap_or(u64::MAX)
 }
 
 /// The revision up to which etcd's auto-compaction would go now, if it has not been compacted yet.
-fn compactable(view: &ClusterView<'_>) -> Option<i64> {
+fn revision_to_compact(view: &ClusterView<'_>) -> Option<i64> {
     let space = &view.observed.space;
     let revision = match view.desired.auto_compaction {
         AutoCompaction::Off => None,
+        // `past` is the newest revision that is older than the period.
         AutoCompaction::Periodic(_) => space.past,
         AutoCompaction::Revision(kept) => space.revision.checked_sub(kept.max(0)),
     };

@@ -13,6 +13,10 @@
 //!
 //! `replaceAfter` is [`Desired::replace_after`]. If image and template are new, the image counts first: it goes back in
 //! the same pod, and the pod shows then whether the template works.
+//!
+//! A member's *revision* is its image and its pod template. Its `change` describes a change of the image that is not
+//! confirmed yet: `from` is the image before, `started` says that the container has restarted since, and `back` that
+//! the change is a rollback.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -32,8 +36,9 @@ const UNWANTED_AFTER: SignedDuration = SignedDuration::from_secs(15);
 const NOT_CREATED_AFTER: SignedDuration = SignedDuration::from_mins(1);
 /// After this time without a node for a new pod, the status says so.
 const UNSCHEDULABLE_AFTER: SignedDuration = SignedDuration::from_secs(10);
-/// The same if another member's pod may soon make room.
-const CROWDED_AFTER: SignedDuration = SignedDuration::from_mins(1);
+/// Replaces [`UNSCHEDULABLE_AFTER`] if anti-affinity keeps the pod off a node, because another member's pod may soon
+/// make room.
+const ANTI_AFFINITY_AFTER: SignedDuration = SignedDuration::from_mins(1);
 
 /// A member whose image was changed and which has not come back.
 pub(super) struct ChangedMember<'a> {
@@ -51,8 +56,10 @@ pub(super) struct ChangedMember<'a> {
 }
 
 impl<'a> ChangedMember<'a> {
-    /// None if the image was not changed or was rolled back, if the node or the scheduler keeps the pod from starting,
-    /// and if etcd runs but refuses the operator's user.
+    /// Returns the member if it has yet to show that its new image works.
+    ///
+    /// `None` if the image was not changed, or was rolled back to one that can still run. Also `None` if the member's
+    /// silence has another cause: its node, the scheduler, or an etcd that refuses the operator's login.
     pub(super) fn of(
         desired: &Desired,
         observed: &'a Observed,
@@ -68,7 +75,8 @@ impl<'a> ChangedMember<'a> {
             return None;
         }
         let change = revision.change.as_ref().filter(|change| {
-            change.from != revision.image && (!change.back || is_below(change, revision))
+            change.from != revision.image
+                && (!change.back || is_invalid_downgrade(change, revision))
         })?;
         let since = match pod.state {
             PodState::Running { since, .. } => change.since.max(since),
@@ -76,28 +84,31 @@ impl<'a> ChangedMember<'a> {
         };
         let reports = revision.reports.as_ref();
         // An answer with the old version may come from the container before.
-        let is_other = |it: &&Version| {
-            change.started && !it.is_of(&revision.image.version) && !it.is_of(&change.from.version)
+        let is_other = |version: &&Version| {
+            change.started
+                && !version.is_of(&revision.image.version)
+                && !version.is_of(&change.from.version)
         };
         Some(Self {
             rollout,
             number,
             change,
             since,
-            answers: reports.is_some_and(|it| it.is_of(&revision.image.version)),
+            answers: reports.is_some_and(|version| version.is_of(&revision.image.version)),
             other_version: reports.filter(is_other),
-            is_unwanted: target::is_elsewhere(desired, rollout) || revision.image != rollout.to,
+            is_unwanted: target::spec_wants_other_image(desired, rollout)
+                || revision.image != rollout.to,
         })
     }
 
-    /// Why the image has failed.
+    /// Returns why the image has failed, or `None` while the member still has time to start.
     pub(super) fn failure(&self, desired: &Desired, now: Timestamp) -> Option<ImageFailure> {
         let longest = desired.replace_after;
         let limit = if self.is_unwanted { longest.min(UNWANTED_AFTER) } else { longest };
         let is_late = now.duration_since(self.since) >= limit;
         let late = || ImageFailure { why: format!("not ready after {limit:#}"), ended: false };
-        let other = |it: &Version| ImageFailure {
-            why: format!("its etcd reports version {it}"),
+        let other = |version: &Version| ImageFailure {
+            why: format!("its etcd reports version {version}"),
             ended: false,
         };
         let failure = self.change.failure.clone().or_else(|| self.other_version.map(other));
@@ -107,13 +118,13 @@ impl<'a> ChangedMember<'a> {
 
 /// Whether the member was rolled back below etcd's cluster version. A single member raises that as soon as it leads with
 /// the new image. The old one then refuses to start (`invalid downgrade`), and the new one is needed.
-fn is_below(change: &ImageChange, revision: &MemberRevision) -> bool {
+fn is_invalid_downgrade(change: &ImageChange, revision: &MemberRevision) -> bool {
     let has_ended = change.failure.as_ref().is_some_and(|failure| failure.ended);
     has_ended && change.from.version.minor > revision.image.version.minor
 }
 
 /// Why the template of this member's pod has failed.
-pub(super) fn of_template(
+pub(super) fn template_failure(
     desired: &Desired,
     observed: &Observed,
     number: u32,
@@ -121,30 +132,33 @@ pub(super) fn of_template(
     now: Timestamp,
 ) -> Option<String> {
     let pod = observed.pods.get(&number).filter(|pod| !is_interrupted(pod))?;
-    if is_image_tried(revision, pod) {
+    if may_be_image_failure(revision, pod) {
         return None;
     }
     let is_over = |since: Timestamp, limit| now.duration_since(since) >= limit;
-    // No pod can run where the volume is.
-    let is_kept_out = |volume: &MemberVolume| volume.node_away.is_some() || volume.is_closed;
-    let is_kept_out = observed.volumes.get(&number).is_some_and(is_kept_out);
-    // An autoscaler adds a node only while the pod waits.
+    // The template is not to blame if the volume's node is down or accepts no pods.
+    let is_unavailable = |volume: &MemberVolume| volume.node_away.is_some() || volume.is_closed;
+    let is_kept_out = observed.volumes.get(&number).is_some_and(is_unavailable);
+    // Let an unschedulable pod wait for a while, because an autoscaler adds a node only for a pending pod.
     let unschedulable = revision.unschedulable.as_ref().filter(|_| !is_kept_out);
-    if let Some(it) = unschedulable.filter(|it| is_over(it.since, desired.replace_after)) {
-        return Some(format!("it cannot be scheduled: {}", it.why));
+    if let Some(pending) =
+        unschedulable.filter(|pending| is_over(pending.since, desired.replace_after))
+    {
+        return Some(format!("it cannot be scheduled: {}", pending.why));
     }
     let failure = revision.failure.as_ref()?;
     (failure.ended || is_over(failure.since, NOT_CREATED_AFTER)).then(|| failure.why.clone())
 }
 
-/// Whether the container runs, or has just run, with an image that may be the reason of the failure.
-fn is_image_tried(revision: &MemberRevision, pod: &MemberPod) -> bool {
+/// Whether a failure may be due to a new image, and so says nothing about the template. That lasts until the container
+/// has restarted after a rollback.
+fn may_be_image_failure(revision: &MemberRevision, pod: &MemberPod) -> bool {
     let has_run = revision.unschedulable.is_none() && !matches!(pod.state, PodState::Failed(_));
-    let change = revision.change.as_ref().filter(|it| has_run && it.from != revision.image);
+    let change = revision.change.as_ref().filter(|change| has_run && change.from != revision.image);
     change.is_some_and(|change| !change.back || !change.started)
 }
 
-/// The pods with the spec's template.
+/// The numbers and revisions of the pods that have the spec's template, and need not be recreated for another reason.
 pub(super) fn with_desired_template<'a>(
     desired: &'a Desired,
     observed: &'a Observed,
@@ -155,14 +169,16 @@ pub(super) fn with_desired_template<'a>(
     })
 }
 
-/// The member whose new pod does not start yet, and why. The next member waits for it.
+/// Returns the number of the member whose new pod holds up the rollout, and the reason. `None` once the template is
+/// recorded as failed, because new pods then get the last good one.
 pub(super) fn blocked_by(
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,
 ) -> Option<(u32, String)> {
     let rollout = observed.record.rollout.as_ref();
-    let recreating = rollout.filter(|it| it.rolling && it.stopped.is_none())?.recreating?;
+    let recreating =
+        rollout.filter(|rollout| rollout.rolling && rollout.stopped.is_none())?.recreating?;
     if template_for_new_pods(desired, observed) != desired.template {
         return None;
     }
@@ -171,9 +187,10 @@ pub(super) fn blocked_by(
         return Some((recreating, format!("Kubernetes refuses {object}: {why}")));
     }
     let why = |number, revision: &MemberRevision| {
-        let unschedulable = revision.unschedulable.as_ref().filter(|it| is_late(it, now));
-        let unschedulable = unschedulable.map(|it| format!("it cannot be scheduled: {}", it.why));
-        let failure = || revision.failure.as_ref().map(|it| it.why.clone());
+        let unschedulable = revision.unschedulable.as_ref().filter(|pending| is_late(pending, now));
+        let unschedulable =
+            unschedulable.map(|pending| format!("it cannot be scheduled: {}", pending.why));
+        let failure = || revision.failure.as_ref().map(|failure| failure.why.clone());
         let state = &observed.pods.get(&number)?.state;
         let crashes =
             || matches!(state, PodState::CrashLooping(_)).then(|| "it is crash-looping".into());
@@ -183,8 +200,9 @@ pub(super) fn blocked_by(
         .find_map(|(number, revision)| Some((number, why(number, revision)?)))
 }
 
+/// Whether the pod has been unschedulable for long enough to report it.
 fn is_late(unschedulable: &Unschedulable, now: Timestamp) -> bool {
-    let is_crowded = unschedulable.kept_apart_from > 0;
-    let limit = if is_crowded { CROWDED_AFTER } else { UNSCHEDULABLE_AFTER };
+    let is_kept_apart = unschedulable.kept_apart_from > 0;
+    let limit = if is_kept_apart { ANTI_AFFINITY_AFTER } else { UNSCHEDULABLE_AFTER };
     now.duration_since(unschedulable.since) >= limit
 }

@@ -10,6 +10,10 @@
 //!
 //! Kubernetes can also change the resources of a running pod. The operator does not use that: some nodes refuse it, and
 //! a lower memory limit is often refused.
+//!
+//! A member's *revision* is its image and its pod template. A *successor* is the new member that takes an old one's
+//! place. A rule's [`Decision`] is a step with its message, `Ok(None)` if there is nothing to do, or `Err` with what it
+//! waits for.
 
 use jiff::SignedDuration;
 
@@ -26,10 +30,10 @@ use crate::values::revision::{MemberRevision, Rollout, Unschedulable};
 /// After this time without a node for the new member, the old member leaves first if that makes room.
 const UNSCHEDULABLE_AFTER: SignedDuration = SignedDuration::from_secs(10);
 
-/// Records at the pod that the change of its image is over.
+/// Confirms a member's new image once the member has caught up with it. That clears the `change` in its revision.
 pub(super) fn confirm_image(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let is_done = |member: &&Member| {
-        let is_changed = revision(view, member).is_some_and(|it| it.change.is_some());
+        let is_changed = revision(view, member).is_some_and(|revision| revision.change.is_some());
         is_changed && has_caught_up(view, member)
     };
     let member = view.managed().find(is_done)?;
@@ -40,69 +44,79 @@ pub(super) fn confirm_image(view: &ClusterView<'_>) -> Option<PlannedStep> {
 
 /// Changes the next member. All members are healthy.
 pub(super) fn next(view: &ClusterView<'_>, rollout: &Rollout) -> Decision {
-    if let Some(why) = behind(view).or_else(|| old_storage_version(view, rollout)) {
+    if let Some(why) =
+        wait_for_lagging_member(view).or_else(|| wait_for_storage_version(view, rollout))
+    {
         return Err(why);
     }
     let Some(leader) = view.members.leader.filter(|_| !is_changing(view)) else { return Ok(None) };
     // A new pod that does not start must not keep other members from a new image.
     let is_blocked = blocked_by(view.desired, view.observed, view.now).is_some();
     let is_recreated = |member: &Member| !is_blocked && needs_new_pod(view, member);
-    let is_left = |member: &&Member| {
+    let is_pending = |member: &&Member| {
         (is_recreated(member) || has_other_image(view, member, &rollout.to))
             && runs_its_image(view, member)
     };
-    let mut left: Vec<&Member> = view.managed().filter(is_left).collect();
-    left.sort_by_key(|member| (member.id == leader, member.number));
-    let Some(member) = left.first().copied() else { return Ok(None) };
+    let mut pending: Vec<&Member> = view.managed().filter(is_pending).collect();
+    pending.sort_by_key(|member| (member.id == leader, member.number));
+    let Some(member) = pending.first().copied() else { return Ok(None) };
+    // This member has failed twice with the new image. Once it is removed, a new member joins.
     if member.number.is_some_and(|number| rollout.replaced.contains(&number)) {
         let why = format!("it does not start with {} on its data", rollout.to.version);
         return Ok(view.remove(member, &why));
     }
-    let has_other_image = has_other_image(view, member, &rollout.to);
-    if has_other_image {
-        prepare::pull(view, member, rollout)?;
+    if has_other_image(view, member, &rollout.to) {
+        // Wait until the member's node has the image.
+        prepare::wait_for_image(view, member, rollout)?;
     }
     if member.id == leader && view.voters().count() > 1 {
-        return Ok(hand_over(view, member));
+        return Ok(move_leadership(view, member));
     }
     if is_recreated(member) {
         return Ok(recreate(view, member, rollout));
     }
     let Some(number) = member.number else { return Ok(None) };
+    // Whether this is the second attempt, after a rollback.
     let again = rollout.again.contains(&number);
     let step = Step::SetImage { number, image: rollout.to.clone(), again };
     Ok(Some((step, progress(view, member, rollout))))
 }
 
 /// Moves leadership to the voter that has most of the log. etcd refuses writes until the next leader has all of it.
-fn hand_over(view: &ClusterView<'_>, leader: &Member) -> Option<PlannedStep> {
+fn move_leadership(view: &ClusterView<'_>, leader: &Member) -> Option<PlannedStep> {
     let can_lead = |voter: &&Member| {
         voter.id != leader.id && view.is_healthy(voter) && revision(view, voter).is_some()
     };
-    let lag = |voter: &Member| revision(view, voter).and_then(|it| it.lag).unwrap_or(u64::MAX);
+    let lag = |voter: &Member| {
+        revision(view, voter).and_then(|revision| revision.lag).unwrap_or(u64::MAX)
+    };
     let next = view.voters().filter(can_lead).min_by_key(|voter| (lag(voter), voter.number))?;
     let step = Step::MoveLeader { to: next.id, number: next.number? };
-    let (next, name) = (view.name(next), view.name(leader));
+    let next = view.name(next);
+    let name = view.name(leader);
     Some((step, format!("moving leadership from {name} to {next}: {name} is next")))
 }
 
-fn behind(view: &ClusterView<'_>) -> Option<String> {
+/// Returns a message if a member is too far behind the leader for the rollout to go on.
+fn wait_for_lagging_member(view: &ClusterView<'_>) -> Option<String> {
     let is_behind = |member: &&Member| {
-        revision(view, member).and_then(|it| it.lag).is_some_and(|lag| lag > MAX_LAG)
+        revision(view, member).and_then(|revision| revision.lag).is_some_and(|lag| lag > MAX_LAG)
     };
     let member = view.managed().find(is_behind)?;
     Some(format!("waiting until {} has caught up", view.name(member)))
 }
 
-/// 3.7 needs a snapshot of 3.6 that was written after the storage version had become 3.6.
-fn old_storage_version(view: &ClusterView<'_>, rollout: &Rollout) -> Option<String> {
-    let (from, to) = (&rollout.from.version, &rollout.to.version);
-    if to.minor <= from.minor || !from.admits_more_learners() {
+/// Returns a message if an upgrade to the next minor version must wait for a member's storage version. etcd 3.7 needs a
+/// snapshot that was written after the storage version had become 3.6.
+fn wait_for_storage_version(view: &ClusterView<'_>, rollout: &Rollout) -> Option<String> {
+    let from = &rollout.from.version;
+    let to = &rollout.to.version;
+    if to.minor <= from.minor || !from.has_storage_version() {
         return None;
     }
     let is_current = |member: &Member| {
-        let storage = revision(view, member).and_then(|it| it.storage_version.as_ref());
-        storage.is_some_and(|it| (it.major, it.minor) >= (from.major, from.minor))
+        let storage = revision(view, member).and_then(|revision| revision.storage_version.as_ref());
+        storage.is_some_and(|version| (version.major, version.minor) >= (from.major, from.minor))
     };
     let member = view.managed().find(|member| !is_current(member))?;
     let name = view.name(member);
@@ -113,7 +127,8 @@ fn needs_new_pod(view: &ClusterView<'_>, member: &Member) -> bool {
     member.number.is_some_and(|number| is_outdated(view, number))
 }
 
-/// Records that this member gets a new pod, then deletes the old one. If it needs a successor, that joins instead.
+/// Records that this member gets a new pod, and on the next call deletes the old pod. If the member needs a successor,
+/// there is no second step: `scale_up` sees the record and adds one.
 fn recreate(view: &ClusterView<'_>, member: &Member, rollout: &Rollout) -> Option<PlannedStep> {
     let number = member.number?;
     let why = progress(view, member, rollout);
@@ -125,17 +140,17 @@ fn recreate(view: &ClusterView<'_>, member: &Member, rollout: &Rollout) -> Optio
     (!needs_successor(view, number)).then_some((step, why))
 }
 
-/// The member that stays until a new one has taken its place.
+/// The member for which the rollout wants a successor now. It stays until that successor votes.
 pub(crate) fn being_replaced<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
     let rollout = view.observed.record.rollout.as_ref();
     let rollout = rollout.filter(|rollout| rollout.rolling && rollout.stopped.is_none())?;
     let number = rollout.recreating.filter(|_| view.observed.pod_refusal.is_none())?;
     // A missing member is replaced first.
-    let is_whole = view.voters().count() >= view.desired.size;
+    let has_full_size = view.voters().count() >= view.desired.size;
     let old = view.managed().find(|member| member.number == Some(number) && !member.learner)?;
     // A member that restarts on its volume returns before its successor joins.
     let is_restarting = has_volume(view.observed, number) && !view.is_healthy(old);
-    let has_to_wait = !is_whole || is_restarting && view.count() <= view.desired.size;
+    let has_to_wait = !has_full_size || is_restarting && view.count() <= view.desired.size;
     (!has_to_wait && needs_successor(view, number) && is_outdated(view, number)).then_some(old)
 }
 
@@ -159,31 +174,33 @@ pub(super) fn remove_replaced(view: &ClusterView<'_>) -> Option<PlannedStep> {
     (view.keeps_quorum_without(old) && others.all(is_ready)).then(|| view.remove(old, why))?
 }
 
-/// Whether only other members keep the new one from so many nodes. If a node is unfit for another reason, that may be the
-/// node that would become free.
+/// Whether the successor can be scheduled only on a node that a member frees. Anti-affinity must be the only obstacle
+/// on as many nodes as there are `voters`. Otherwise the node that becomes free may be unfit for another reason.
 fn needs_node_of_member(view: &ClusterView<'_>, voters: usize) -> bool {
     let members = view.numbers();
     let mut new = view.observed.revisions.iter().filter(|(number, _)| !members.contains(number));
     new.any(|(_, revision)| {
-        let is_late = |it: &Unschedulable| view.now.duration_since(it.since) >= UNSCHEDULABLE_AFTER;
+        let is_late =
+            |pending: &Unschedulable| view.now.duration_since(pending.since) >= UNSCHEDULABLE_AFTER;
         let unschedulable = revision.unschedulable.as_ref();
-        unschedulable.is_some_and(|it| it.kept_apart_from >= voters && is_late(it))
+        unschedulable.is_some_and(|pending| pending.kept_apart_from >= voters && is_late(pending))
     })
 }
 
-/// `upgrading kv-0002 from 3.6.16 to 3.7.3 (2 of 3)`, or how its pod is replaced.
+/// Describes the change of this member for the status, such as `upgrading kv-0002 from 3.6.16 to 3.7.3 (2 of 3)`.
 pub(super) fn progress(view: &ClusterView<'_>, member: &Member, rollout: &Rollout) -> String {
     let all = view.desired.size;
     let others = view.managed().filter(|other| other.id != member.id);
-    let left = others.filter(|other| needs_change(view, other, Some(&rollout.to))).count();
-    let count = format!("({} of {all})", all.saturating_sub(left).max(1));
-    let (name, revision) = (view.name(member), revision(view, member));
+    let pending = others.filter(|other| needs_change(view, other, Some(&rollout.to))).count();
+    let count = format!("({} of {all})", all.saturating_sub(pending).max(1));
+    let name = view.name(member);
+    let revision = revision(view, member);
     let keeps_image = |revision: &MemberRevision| {
         revision.change.as_ref().is_none_or(|change| change.from == revision.image)
     };
     let is_recreated = rollout.is_recreating(member.number) && revision.is_none_or(keeps_image);
     if is_recreated || needs_new_pod(view, member) {
-        let purpose = member.number.and_then(|number| view.modes.purpose(number));
+        let purpose = member.number.and_then(|number| view.modes.change_reason(number));
         let purpose = purpose.unwrap_or("from the new template");
         return if member.number.is_none_or(|number| needs_successor(view, number)) {
             format!("replacing {name} with a new member {purpose} {count}")
@@ -191,7 +208,9 @@ pub(super) fn progress(view: &ClusterView<'_>, member: &Member, rollout: &Rollou
             format!("recreating the pod of {name} {purpose} {count}")
         };
     }
-    let from = revision.map(|it| it.change.as_ref().map_or(&it.image, |change| &change.from));
-    let from = from.map_or_else(String::new, |it| format!(" from {}", rollout.short(it)));
-    format!("upgrading {name}{from} to {} {count}", rollout.short(&rollout.to))
+    let from = revision
+        .map(|revision| revision.change.as_ref().map_or(&revision.image, |change| &change.from));
+    let from =
+        from.map_or_else(String::new, |image| format!(" from {}", rollout.image_label(image)));
+    format!("upgrading {name}{from} to {} {count}", rollout.image_label(&rollout.to))
 }

@@ -3,6 +3,10 @@
 //! A kubelet stops the old container before it pulls the new image. So a pod pulls the image on the member's node before
 //! and runs `etcd --version`. If Kubernetes refuses that pod, the rollout goes on without it after a minute: a member
 //! that does not start is rolled back.
+//!
+//! A member's *revision* is its image and its pod template. An *order* asks the backup sidecar for one backup, under an
+//! ID that makes the request safe to repeat. A rule's [`Decision`] is a step with its message, `Ok(None)` if there is
+//! nothing to do, or `Err` with what it waits for.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -16,40 +20,44 @@ use crate::values::revision::{PullState, Refusal, Rollout};
 
 /// Time until a failed backup is ordered again.
 const ORDER_AGAIN_AFTER: SignedDuration = SignedDuration::from_secs(30);
-/// Time in which a pod that Kubernetes refuses may still be accepted, for example under a quota.
-const REFUSED_FOR: SignedDuration = SignedDuration::from_mins(1);
+/// How long the rollout waits if Kubernetes refuses the pod that pulls the image. A quota, for example, may soon have
+/// room.
+const REFUSAL_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 /// Pulls the image for the first member, then stores a backup, then lets the rollout begin.
 pub(super) fn next(view: &ClusterView<'_>, rollout: &Rollout) -> Decision {
     if let Some(member) = next_to_upgrade(view, rollout) {
-        pull(view, member, rollout)?;
+        wait_for_image(view, member, rollout)?;
     }
-    backup(view, rollout)
+    back_up_and_start(view, rollout)
 }
 
 /// The image that the next member gets.
 pub(crate) fn image_to_pull(view: &ClusterView<'_>) -> Option<ImageToPull> {
-    let rollout = view.observed.record.rollout.as_ref().filter(|it| it.stopped.is_none())?;
+    let rollout =
+        view.observed.record.rollout.as_ref().filter(|rollout| rollout.stopped.is_none())?;
     let number = next_to_upgrade(view, rollout)?.number?;
     Some(ImageToPull { number, image: rollout.to.clone() })
 }
 
 /// The next member that gets the image. The leader comes last.
 fn next_to_upgrade<'a>(view: &ClusterView<'a>, rollout: &Rollout) -> Option<&'a Member> {
-    let left = view.managed().filter(|member| has_other_image(view, member, &rollout.to));
-    let left = left.filter(|member| runs_its_image(view, member));
-    left.min_by_key(|member| (Some(member.id) == view.members.leader, member.number))
+    let pending = view.managed().filter(|member| has_other_image(view, member, &rollout.to));
+    let pending = pending.filter(|member| runs_its_image(view, member));
+    pending.min_by_key(|member| (Some(member.id) == view.members.leader, member.number))
 }
 
-/// Waits until the node of this member has the image.
-pub(super) fn pull(
+/// Returns `Ok` once this member's node has the new image, or the pod that pulls it has been refused for too long.
+/// Until then, the error is the message for the status.
+pub(super) fn wait_for_image(
     view: &ClusterView<'_>,
     member: &Member,
     rollout: &Rollout,
 ) -> Result<(), String> {
-    let pull = revision(view, member).and_then(|it| it.pull.as_ref());
+    let pull = revision(view, member).and_then(|revision| revision.pull.as_ref());
     let pull = pull.filter(|pull| pull.reference == rollout.to.reference);
     let is_done = pull.is_some_and(|pull| pull.state == PullState::Done);
+    // A pod that exists can be refused by its node. If there is none, the API server may have refused it.
     let refusal = match pull.map(|pull| &pull.state) {
         Some(PullState::Refused(refusal)) => Some(refusal),
         Some(_) => None,
@@ -62,7 +70,7 @@ pub(super) fn pull(
 }
 
 fn may_be_accepted(refusal: &Refusal, now: Timestamp) -> bool {
-    now.duration_since(refusal.since) < REFUSED_FOR
+    now.duration_since(refusal.since) < REFUSAL_TIMEOUT
 }
 
 /// Why the image cannot be pulled on the node of a member.
@@ -73,10 +81,12 @@ pub(super) fn pull_problem(
 ) -> Option<String> {
     let rollout = observed.record.rollout.as_ref()?;
     let reference = &rollout.to.reference;
-    let mut left = observed.revisions.iter().filter(|(_, it)| it.image.reference != *reference);
-    left.find_map(|(&number, revision)| {
+    let mut pending =
+        observed.revisions.iter().filter(|(_, revision)| revision.image.reference != *reference);
+    pending.find_map(|(&number, revision)| {
         let pull = revision.pull.as_ref().filter(|pull| pull.reference == *reference);
-        let refusal = || observed.pull_refusal.as_ref().filter(|it| may_be_accepted(it, now));
+        let refusal =
+            || observed.pull_refusal.as_ref().filter(|refusal| may_be_accepted(refusal, now));
         let why = match pull.map(|pull| &pull.state) {
             Some(PullState::Fails(why)) => why.clone(),
             Some(PullState::Refused(refusal)) if may_be_accepted(refusal, now) => {
@@ -90,9 +100,10 @@ pub(super) fn pull_problem(
     })
 }
 
-/// Stores a backup if the version changes and there is a backup policy. Then members may be changed.
-fn backup(view: &ClusterView<'_>, rollout: &Rollout) -> Decision {
-    let roll = |rollout: Rollout| {
+/// Stores a backup if the version changes and `spec.backup` is set. Then it records `rolling`, which allows members to
+/// be changed.
+fn back_up_and_start(view: &ClusterView<'_>, rollout: &Rollout) -> Decision {
+    let start_rolling = |rollout: Rollout| {
         let why = format!("continuing with {}", rollout.name());
         Ok(Some((
             Step::SaveRecord(RecordChange::Rollout(Rollout { rolling: true, ..rollout })),
@@ -100,11 +111,11 @@ fn backup(view: &ClusterView<'_>, rollout: &Rollout) -> Decision {
         )))
     };
     if !rollout.wants_backup() {
-        return roll(rollout.clone());
+        return start_rolling(rollout.clone());
     }
     let wait = |why: &str| Err(format!("no member is changed until a backup is stored: {why}"));
     let order = match &view.observed.archive {
-        Archive::NoPolicy => return roll(rollout.clone()),
+        Archive::NoPolicy => return start_rolling(rollout.clone()),
         Archive::Unknown(why) => {
             return wait(&format!("the backup sidecar does not answer: {why}"));
         }
@@ -122,7 +133,7 @@ fn backup(view: &ClusterView<'_>, rollout: &Rollout) -> Decision {
             Ok(view.observed.record.order_id().map(order))
         }
         OrderStep::Done(stored) => {
-            roll(Rollout { backup: Some(stored.id.clone()), ..rollout.clone() })
+            start_rolling(Rollout { backup: Some(stored.id.clone()), ..rollout.clone() })
         }
         OrderStep::TryAgain => {
             let attempt = rollout.attempt.saturating_add(1);

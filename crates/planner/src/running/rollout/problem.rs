@@ -1,4 +1,7 @@
-//! Why a rollout does not go on, and whether only a person can help.
+//! Explains why a rollout is stuck, and whether only a person can help.
+//!
+//! A *rollout* gives the members a new image or pod template, one at a time. It is `stopped` once its image has failed.
+//! If the template fails, new pods get the last good one.
 
 use jiff::Timestamp;
 
@@ -12,18 +15,21 @@ use crate::values::observed::Observed;
 
 /// Why the members do not get the spec's image or template.
 pub fn rollout_problem(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<String> {
-    let all = [problem(desired, observed, now), failed_template(desired, observed)];
-    let all: Vec<String> = all.into_iter().flatten().collect();
-    (!all.is_empty()).then(|| all.join("; "))
+    let problems = [problem(desired, observed, now), failed_template(desired, observed)];
+    let problems: Vec<String> = problems.into_iter().flatten().collect();
+    (!problems.is_empty()).then(|| problems.join("; "))
 }
 
-/// Whether the [`rollout_problem`] stays until a person acts. A node, a volume or an image may still arrive, and the
-/// failure of an earlier spec is about to be forgotten.
+/// Whether the [`rollout_problem`] stays until a person acts: the image or the template has failed, or a policy refuses
+/// the new pod.
+///
+/// Waiting for a node, a volume or an image does not count. Nor does a stopped rollout whose spec has changed since,
+/// because it is about to start over.
 pub fn rollout_needs_user(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
     let has_stopped = observed.record.rollout.as_ref().is_some_and(|rollout| {
         rollout.stopped.is_some()
             && target(desired, observed).to.is_none_or(|to| to == rollout.to)
-            && rollout.template.as_ref().is_none_or(|it| *it == desired.template)
+            && rollout.template.as_ref().is_none_or(|template| *template == desired.template)
     });
     let is_refused = observed.pod_refusal.as_deref().is_some_and(refusal_needs_user)
         && blocked_by(desired, observed, now).is_some();
@@ -54,10 +60,10 @@ pub(super) fn problem(desired: &Desired, observed: &Observed, now: Timestamp) ->
     if let Some((number, why)) = blocked_by(desired, observed, now) {
         return Some(format!("{name} is waiting: {}", advice(desired, observed, number, &why)));
     }
-    let kept =
+    let consequence =
         if rollout.rolling { "it is not changed until then" } else { "no member was changed" };
     let why = pull_problem(desired, observed, now)?;
-    Some(format!("{name} is waiting: {why}; {kept}"))
+    Some(format!("{name} is waiting: {why}; {consequence}"))
 }
 
 /// What a person can do when the new pod with this number does not start.
@@ -66,15 +72,19 @@ fn advice(desired: &Desired, observed: &Observed, number: u32, why: &str) -> Str
     if let Some(refusal) = &observed.pod_refusal {
         return format!("{new} keeps its current pod ({why}): {}", Refused::of(refusal).remedy());
     }
+    // `recreating` is the member whose turn it is. If that is another member with a pod, the new pod is meant to
+    // replace it. Otherwise a member is down.
     let recreating = observed.record.rollout.as_ref().and_then(|rollout| rollout.recreating);
-    let is_there = |old: &u32| *old != number && observed.pods.contains_key(old);
-    let Some(old) = recreating.filter(is_there) else {
+    let is_other_with_pod = |old: &u32| *old != number && observed.pods.contains_key(old);
+    let Some(old) = recreating.filter(is_other_with_pod) else {
         return format!("{new} is down ({why}) and no other member is changed: correct spec.pod");
     };
-    let unschedulable = observed.revisions.get(&number).and_then(|it| it.unschedulable.as_ref());
+    // `kept_apart_from` counts the nodes that only anti-affinity rules out.
+    let unschedulable =
+        observed.revisions.get(&number).and_then(|revision| revision.unschedulable.as_ref());
     let remedy = if !has_volume(observed, number) {
         "correct spec.pod, or make room for one more pod"
-    } else if unschedulable.is_some_and(|it| it.kept_apart_from > 0) {
+    } else if unschedulable.is_some_and(|pending| pending.kept_apart_from > 0) {
         "add a node, or set spec.pod.antiAffinity to false"
     } else {
         "correct spec.storage or spec.pod, or make room for one more pod"

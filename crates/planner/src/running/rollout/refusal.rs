@@ -1,11 +1,14 @@
-//! Reads why the API server refuses a new member. Its status code is the same for a quota and a policy.
+//! Classifies the API server's refusal of a new member's pod or PVC. It reads the message, because the status code is
+//! the same for a quota and a policy.
 
-/// Whether a policy or a validation rule has refused an object in these words, so that only a person can help. Room in a
-/// quota, an object that it names and the operator's role may still arrive, and the API server may be starting.
+/// Whether this refusal comes from a policy or a validation rule, so that only a person can help. A full quota does not
+/// count, because it may have room later.
 pub fn refusal_needs_user(message: &str) -> bool {
-    let passing = ["not found", "cannot create resource", "not yet ready", "at this time"];
+    // These may pass without help: an object that the pod names or the operator's RBAC role does not exist yet, or the
+    // API server is not ready for the request.
+    let transient = ["not found", "cannot create resource", "not yet ready", "at this time"];
     matches!(Refused::of(message), Refused::Claim | Refused::Pod)
-        && !passing.iter().any(|words| message.contains(words))
+        && !transient.iter().any(|words| message.contains(words))
 }
 
 /// What was refused, and why.
@@ -21,7 +24,8 @@ pub(super) enum Refused {
 
 impl Refused {
     pub(super) fn of(message: &str) -> Self {
-        let has_any = |words: &[&str]| words.iter().any(|it| message.contains(it));
+        let has_any = |words: &[&str]| words.iter().any(|phrase| message.contains(phrase));
+        // The operator adds the prefix "PVC: " if the message does not name the PVC itself.
         let is_claim = has_any(&["persistentvolumeclaims \"", "PersistentVolumeClaim \""])
             || message.starts_with("PVC: ");
         match (is_claim, has_any(&["exceeded quota", "status unknown for quota"])) {
@@ -33,6 +37,7 @@ impl Refused {
         }
     }
 
+    /// Names the refused object in a message.
     pub(super) fn object(self) -> &'static str {
         match self {
             Self::ClaimOverQuota | Self::Claim => "the new member's PVC",
@@ -40,6 +45,7 @@ impl Refused {
         }
     }
 
+    /// Tells the user what to do.
     pub(super) fn remedy(self) -> &'static str {
         match self {
             Self::ClaimOverQuota | Self::PodOverQuota => "raise the quota, or revert the change",

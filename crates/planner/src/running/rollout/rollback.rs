@@ -9,6 +9,9 @@
 //! releases did not. A start with 3.6 takes that snapshot too, since the cluster version has changed. So a member that
 //! exits goes back to 3.6 and is tried once more. If it fails again, a new member replaces it.
 //! (etcd 3.6.16 `server/etcdserver/apply/uber_apply.go` and `server.go`, `ForceSnapshot`.)
+//!
+//! A member's *revision* is its image and its pod template. In the recorded rollout, `again` has the members that get a
+//! second attempt, `replaced` those that failed it, and `stopped` the reason why the rollout has failed.
 
 use jiff::Timestamp;
 
@@ -20,6 +23,7 @@ use crate::running::rollout::failure;
 use crate::running::rollout::failure::{ChangedMember, with_desired_template};
 use crate::running::rollout::problem::problem;
 use crate::values::desired::Desired;
+use crate::values::inputs::Inputs;
 use crate::values::modes::Modes;
 use crate::values::observed::{Member, MemberPod, Observed, PodState};
 use crate::values::plan::{Phase, Plan, PlannedStep, RecordChange, Requeue, Step};
@@ -32,37 +36,42 @@ pub(crate) fn roll_back(view: &ClusterView<'_>) -> Option<PlannedStep> {
     view.managed().filter(|member| !serves_with_image(view, member)).find_map(|member| {
         let revision = revision(view, member)?;
         let changed = ChangedMember::of(view.desired, view.observed, member.number?, revision)?;
-        Some(step(view.desired, &changed, voters, &changed.failure(view.desired, view.now)?))
+        Some(rollback_step(
+            view.desired,
+            &changed,
+            voters,
+            &changed.failure(view.desired, view.now)?,
+        ))
     })
 }
 
-/// The same while no quorum answers, unless the quorum is lost for good.
-pub(crate) fn roll_back_without_quorum(
-    desired: &Desired,
-    observed: &Observed,
-    modes: &Modes,
-    loss: &QuorumLoss,
-    now: Timestamp,
-) -> Option<Plan> {
+/// Rolls back a failed image while no quorum answers, unless the quorum is lost for good.
+///
+/// If nothing has failed, and the cluster has one or two voters, the restart of one explains the missing quorum. The
+/// plan then waits in the phase `Upgrading`.
+pub(crate) fn roll_back_without_quorum(inputs: Inputs<'_>, loss: &QuorumLoss) -> Option<Plan> {
+    let Inputs { desired, observed, modes, now, .. } = inputs;
     let rollout = observed.record.rollout.as_ref().filter(|_| !loss.is_lost())?;
     let all = observed.revisions.iter();
-    let changed = all.filter_map(|(&number, it)| ChangedMember::of(desired, observed, number, it));
+    let changed = all
+        .filter_map(|(&number, revision)| ChangedMember::of(desired, observed, number, revision));
     let changed: Vec<ChangedMember<'_>> = changed.collect();
-    // With three voters or more, others are missing too. One that reports its version may wait for those.
+    // With three voters or more, other members must be down too. A member that reports its new version may only be
+    // waiting for them, so it gets no timeout.
     let failure = |changed: &ChangedMember<'_>| match loss.voters {
         3.. if changed.answers => changed.change.failure.clone(),
         _ => changed.failure(desired, now),
     };
-    let failed = changed.iter().find_map(|it| Some((it, failure(it)?)));
+    let failed = changed.iter().find_map(|member| Some((member, failure(member)?)));
     if let Some((changed, failure)) = failed {
-        let (step, why) = step(desired, changed, loss.voters, &failure);
+        let (step, why) = rollback_step(desired, changed, loss.voters, &failure);
         return Some(Plan::act(Phase::Upgrading, step, why));
     }
     let message = if let Some(changed) = changed.first() {
-        let to = rollout.short(&rollout.to);
+        let to = rollout.image_label(&rollout.to);
         format!("upgrading {} to {to}: it is starting", desired.cluster.member(changed.number))
     } else {
-        let name = desired.cluster.member(recreated(observed, modes)?);
+        let name = desired.cluster.member(restarting_member(observed, modes)?);
         let recreating = || format!("recreating the pod of {name} from the new template");
         problem(desired, observed, now).unwrap_or_else(recreating)
     };
@@ -70,50 +79,56 @@ pub(crate) fn roll_back_without_quorum(
 }
 
 /// The member that does not run because its pod is recreated.
-fn recreated(observed: &Observed, modes: &Modes) -> Option<u32> {
+fn restarting_member(observed: &Observed, modes: &Modes) -> Option<u32> {
     let rollout = observed.record.rollout.as_ref();
-    let number = rollout.filter(|it| it.rolling && it.stopped.is_none())?.recreating?;
+    let number =
+        rollout.filter(|rollout| rollout.rolling && rollout.stopped.is_none())?.recreating?;
     let runs = |pod: &MemberPod| {
         !pod.terminating && matches!(pod.state, PodState::Running { ready: true, .. })
     };
     let is_down = !observed.pods.get(&number).is_some_and(runs);
-    // A member with a successor may have been removed already. Then its template is not why it crashes.
+    // A member that is being replaced for its storage or TLS may crash because it was already removed from etcd. That
+    // is not a restart.
     let crashes = |pod: &MemberPod| matches!(pod.state, PodState::CrashLooping(_));
     let may_be_removed =
         modes.needs_new_member(number) && observed.pods.get(&number).is_some_and(crashes);
     (has_volume(observed, number) && is_down && !may_be_removed).then_some(number)
 }
 
-fn step(
+/// Takes the next step for a member whose image has failed. The first call records the consequence: a second attempt, a
+/// replacement, or the end of the rollout. The next call finds that recorded, and changes the image back.
+fn rollback_step(
     desired: &Desired,
     changed: &ChangedMember<'_>,
     voters: usize,
     failure: &ImageFailure,
 ) -> PlannedStep {
     let ChangedMember { rollout, number, change, is_unwanted, .. } = *changed;
-    let (name, why) = (desired.cluster.member(number), &failure.why);
-    let back = || {
+    let name = desired.cluster.member(number);
+    let why = &failure.why;
+    let restore_image = || {
         let image = change.from.clone();
-        let why = format!("rolling {name} back to {}: {why}", rollout.short(&image));
+        let why = format!("rolling {name} back to {}: {why}", rollout.image_label(&image));
         (Step::SetImage { number, image, again: false }, why)
     };
+    // The spec no longer asks for this image, so there is nothing to record.
     if is_unwanted {
-        return back();
+        return restore_image();
     }
     let may_need_snapshot = failure.ended && is_from_3_6_to_3_7(rollout);
-    let (is_first, is_second) =
-        (may_need_snapshot && !change.again, may_need_snapshot && change.again);
+    let is_first_failure = may_need_snapshot && !change.again;
+    let is_second_failure = may_need_snapshot && change.again;
     let mut record = Rollout::clone(rollout);
-    if is_first && record.again.insert(number) {
+    if is_first_failure && record.again.insert(number) {
         let why = format!("{name} did not start ({why}): rolling it back to try once more");
         return (Step::SaveRecord(RecordChange::Rollout(record)), why);
     }
     // The other members need a quorum while this one is replaced.
-    if is_second && voters >= 3 && record.replaced.insert(number) {
+    if is_second_failure && voters >= 3 && record.replaced.insert(number) {
         let why = format!("{name} failed to start again ({why}): rolling it back to replace it");
         return (Step::SaveRecord(RecordChange::Rollout(record)), why);
     }
-    let goes_on = is_first || rollout.replaced.contains(&number);
+    let goes_on = is_first_failure || rollout.replaced.contains(&number);
     if !goes_on && rollout.stopped.is_none() {
         let message = format!("{name} did not start with {}: {why}", rollout.to.reference);
         record.stopped = Some(message.clone());
@@ -122,7 +137,7 @@ fn step(
             format!("stopping the upgrade: {message}"),
         );
     }
-    back()
+    restore_image()
 }
 
 fn is_from_3_6_to_3_7(rollout: &Rollout) -> bool {
@@ -132,30 +147,29 @@ fn is_from_3_6_to_3_7(rollout: &Rollout) -> bool {
 /// Records that the spec's template has failed, if a member is missing because of it. A member may have lost its pod
 /// after the spec was changed, so this does not depend on a rollout.
 pub(crate) fn fail_template(view: &ClusterView<'_>) -> Option<PlannedStep> {
-    let is_whole = view.lasting_voters() >= view.desired.size;
-    // No member is missing when a new one does not start, but its pod would be created again and again.
+    let has_full_size = view.voters_toward_size() >= view.desired.size;
+    // An additional pod whose etcd exits counts too. No member is missing then, but the pod would be created again and
+    // again.
     let has_ended = |number| {
         let revision = view.observed.revisions.get(&number);
-        revision.and_then(|it| it.failure.as_ref()).is_some_and(|failure| failure.ended)
+        revision.and_then(|revision| revision.failure.as_ref()).is_some_and(|failure| failure.ended)
     };
-    let is_missing = |number: u32| match view.managed().find(|it| it.number == Some(number)) {
+    let is_missing = |number: u32| match view.managed().find(|member| member.number == Some(number))
+    {
         Some(member) => !view.is_healthy(member),
-        None => !is_whole || has_ended(number),
+        None => !has_full_size || has_ended(number),
     };
     let needs_pod = |member: &Member| {
         member.number.is_some_and(|number| needs_pod(view.observed, number, view.now))
     };
-    let needs_pods = !is_whole || view.managed().any(needs_pod);
+    let needs_pods = !has_full_size || view.managed().any(needs_pod);
     record_failed_template(view.desired, view.observed, view.now, needs_pods, is_missing)
 }
 
-/// The same while no quorum answers. The plan has this phase.
-pub(crate) fn fail_template_without_quorum(
-    desired: &Desired,
-    observed: &Observed,
-    phase: Phase,
-    now: Timestamp,
-) -> Option<Plan> {
+/// Like [`fail_template`], while no quorum answers. Every member then counts as missing. `phase` is the phase of the
+/// returned plan.
+pub(crate) fn fail_template_without_quorum(inputs: Inputs<'_>, phase: Phase) -> Option<Plan> {
+    let Inputs { desired, observed, now, .. } = inputs;
     let mut members = observed.record.members.keys();
     let needs_pods = members.any(|number| needs_pod(observed, *number, now));
     let (step, why) = record_failed_template(desired, observed, now, needs_pods, |_| true)?;
@@ -167,6 +181,10 @@ fn needs_pod(observed: &Observed, number: u32, now: Timestamp) -> bool {
     !observed.pods.contains_key(&number) || return_step(observed, number, now).is_some()
 }
 
+/// Records the spec's template as failed, if there is a different, good template to fall back to.
+///
+/// A refusal by the API server counts only if the cluster `needs_pods`. A pod that does not start counts only if
+/// `is_missing` holds for its number.
 fn record_failed_template(
     desired: &Desired,
     observed: &Observed,
@@ -183,7 +201,7 @@ fn record_failed_template(
     let failure = || {
         let mut new = with_desired_template(desired, observed);
         new.find_map(|(number, revision)| {
-            let why = failure::of_template(desired, observed, number, revision, now)
+            let why = failure::template_failure(desired, observed, number, revision, now)
                 .filter(|_| is_missing(number))?;
             let name = desired.cluster.member(number);
             Some(format!("{name} does not start in a pod with this template: {why}"))

@@ -3,6 +3,9 @@
 //! While a rollout is under way, another version must be reachable from where the rollout began. Otherwise the rollout is
 //! finished first. A way back is open as long as one voter runs the old minor version: etcd raises the cluster version
 //! only when all voters run the new one.
+//!
+//! A *rollout* changes the members from the image `from` to the image `to`. It is `rolling` once members are being
+//! changed, and `stopped` if the new image has failed.
 
 use crate::values::desired::Desired;
 use crate::values::observed::{Membership, Observed};
@@ -10,9 +13,19 @@ use crate::values::revision::{Image, Rollout};
 use crate::values::version;
 use crate::values::version::Version;
 
-/// Of a minor version: the lowest patch from which the next minor version can be entered (etcd's upgrade guides), and a
-/// tested one.
-const FLOORS: [(u64, u64, &str); 2] = [(5, 26, "3.5.35"), (6, 11, "3.6.16")];
+/// What an upgrade from one minor version to the next requires.
+struct UpgradeSource {
+    minor: u64,
+    /// The lowest patch version from which etcd's upgrade guide allows it.
+    lowest_patch: u64,
+    /// The tested release of this minor version, which messages recommend.
+    tested: &'static str,
+}
+
+const UPGRADE_SOURCES: [UpgradeSource; 2] = [
+    UpgradeSource { minor: 5, lowest_patch: 26, tested: "3.5.35" },
+    UpgradeSource { minor: 6, lowest_patch: 11, tested: "3.6.16" },
+];
 
 /// The image that the members should run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -23,12 +36,14 @@ pub(super) struct Target {
     pub(super) message: Option<String>,
 }
 
+/// Chooses the spec's image if etcd can go there. Otherwise it keeps the image of the rollout, if there is one, and
+/// says why.
 pub(super) fn target(desired: &Desired, observed: &Observed) -> Target {
     let record = &observed.record;
     let rollout = record.rollout.as_ref();
     let base = rollout.map(|rollout| &rollout.from.version).or(record.version.as_ref());
     let (Some(wanted), Some(base)) = (&desired.image, base) else { return Target::default() };
-    let refusal = allowed(base, &wanted.version).err();
+    let refusal = check_version_change(base, &wanted.version).err();
     let Some(rollout) = rollout else {
         let to = refusal.is_none().then(|| wanted.clone());
         return Target { to, message: refusal };
@@ -36,14 +51,14 @@ pub(super) fn target(desired: &Desired, observed: &Observed) -> Target {
     if rollout.to == *wanted {
         return Target { to: Some(wanted.clone()), message: None };
     }
-    let passed = || {
-        has_moved(observed, &wanted.version).then(|| {
+    let no_way_back = || {
+        has_left_minor(observed, &wanted.version).then(|| {
             format!("no member runs {} any more, so there is no way back to it", wanted.version)
         })
     };
-    match refusal.or_else(passed) {
+    match refusal.or_else(no_way_back) {
         None => Target { to: Some(wanted.clone()), message: None },
-        // Without a change of the image there is no upgrade to finish first.
+        // A rollout that changes no image, or has failed, is not an upgrade that could finish first.
         Some(why) if rollout.from == rollout.to || rollout.stopped.is_some() => {
             Target { to: Some(rollout.to.clone()), message: Some(why) }
         }
@@ -60,31 +75,32 @@ pub fn version_refusal(desired: &Desired, observed: &Observed) -> Option<String>
     target(desired, observed).message.filter(|_| observed.has_served())
 }
 
-/// The image of new pods; none for the recorded version from the spec's repository.
+/// Chooses the image of new pods. `None` means the recorded version from the spec's repository.
 ///
-/// While members are changed, new pods get the new image, unless that has failed. Without a quorum the operator cannot tell
-/// whether all members have left the old version. A recovery must not begin with an image that has failed.
+/// New pods get the rollout's new image once it is rolling. After that image has failed, they get it only if a quorum
+/// shows that no voter runs the old minor version any more. A recovery never begins with a failed image.
 pub fn image_for_new_pods(desired: &Desired, observed: &Observed) -> Option<Image> {
     let Some(rollout) = observed.record.rollout.as_ref() else {
         return image_of_others(desired, observed);
     };
     let has_quorum = matches!(observed.membership, Membership::Known(_));
-    let is_new = match rollout.stopped {
+    let uses_new_image = match rollout.stopped {
         None => rollout.rolling,
-        Some(_) if has_quorum => has_moved(observed, &rollout.from.version),
+        Some(_) if has_quorum => has_left_minor(observed, &rollout.from.version),
         Some(_) => return Some(recovery_image(desired, observed, rollout).clone()),
     };
-    if is_new {
+    if uses_new_image {
         return Some(rollout.to.clone());
     }
     // A member with the old version cannot join a cluster that has left it.
-    let is_left = has_quorum && has_moved(observed, &rollout.from.version);
-    let lowest = is_left.then(|| lowest_above(observed, &rollout.from.version)).flatten();
+    let has_left_old_minor = has_quorum && has_left_minor(observed, &rollout.from.version);
+    let lowest =
+        has_left_old_minor.then(|| lowest_above(observed, &rollout.from.version)).flatten();
     Some(lowest.unwrap_or_else(|| rollout.from.clone()))
 }
 
-/// The image of the other members, if the spec names another version. The spec's repository may be new too, and may not
-/// have the version that runs. Before a cluster serves, there are no others to follow.
+/// The image of the running members, if the spec names another version but no rollout has begun. The spec's repository
+/// may be new too, and lack the running version. `None` for a cluster that has not served yet.
 fn image_of_others(desired: &Desired, observed: &Observed) -> Option<Image> {
     let running = observed.record.version.as_ref().filter(|_| observed.record.served)?;
     let is_other = desired.image.as_ref().is_some_and(|wanted| wanted.version != *running);
@@ -95,9 +111,10 @@ fn image_of_others(desired: &Desired, observed: &Observed) -> Option<Image> {
 /// The lowest image of a later minor version that a member runs.
 fn lowest_above(observed: &Observed, version: &Version) -> Option<Image> {
     let above = observed.revisions.values().filter(|revision| {
-        let (image, reports) = (&revision.image, &revision.reports);
+        let image = &revision.image;
+        let reports = &revision.reports;
         image.version.minor > version.minor
-            && reports.as_ref().is_some_and(|it| it.is_of(&image.version))
+            && reports.as_ref().is_some_and(|version| version.is_of(&image.version))
     });
     above.map(|revision| &revision.image).min_by_key(|image| &image.version).cloned()
 }
@@ -110,7 +127,8 @@ fn recovery_image<'a>(
     rollout: &'a Rollout,
 ) -> &'a Image {
     let is_third = |wanted: &&Image| {
-        **wanted != rollout.to && allowed(&rollout.from.version, &wanted.version).is_ok()
+        **wanted != rollout.to
+            && check_version_change(&rollout.from.version, &wanted.version).is_ok()
     };
     let wanted = desired.image.as_ref().filter(|_| observed.record.restore.is_some());
     wanted.filter(is_third).unwrap_or(&rollout.from)
@@ -118,25 +136,27 @@ fn recovery_image<'a>(
 
 /// Whether no healthy voter reports a minor version as low as this one, so that etcd may have raised the cluster version
 /// beyond it.
-fn has_moved(observed: &Observed, beyond: &Version) -> bool {
+fn has_left_minor(observed: &Observed, beyond: &Version) -> bool {
     let Membership::Known(members) = &observed.membership else { return true };
     let mut voters = members.members.iter().filter(|member| member.healthy && !member.learner);
     !voters.any(|voter| {
         let revision = voter.number.and_then(|number| observed.revisions.get(&number));
-        let reports = revision.and_then(|it| it.reports.as_ref());
-        reports.is_some_and(|it| (it.major, it.minor) <= (beyond.major, beyond.minor))
+        let reports = revision.and_then(|revision| revision.reports.as_ref());
+        reports
+            .is_some_and(|version| (version.major, version.minor) <= (beyond.major, beyond.minor))
     })
 }
 
 /// Whether the spec names another image than the rollout, and etcd could go there from where the rollout began.
-pub(super) fn is_elsewhere(desired: &Desired, rollout: &Rollout) -> bool {
+pub(super) fn spec_wants_other_image(desired: &Desired, rollout: &Rollout) -> bool {
     let other = desired.image.as_ref().filter(|wanted| **wanted != rollout.to);
-    other.is_some_and(|wanted| allowed(&rollout.from.version, &wanted.version).is_ok())
+    other.is_some_and(|wanted| check_version_change(&rollout.from.version, &wanted.version).is_ok())
 }
 
-/// Whether etcd can go from one version to another. The error says which version to write.
-fn allowed(from: &Version, to: &Version) -> Result<(), String> {
-    let (lowest, newest) = (version::LOWEST, version::DEFAULT);
+/// Checks that etcd can go from one version to another. The error tells the user which version to set.
+fn check_version_change(from: &Version, to: &Version) -> Result<(), String> {
+    let lowest = version::LOWEST;
+    let newest = version::DEFAULT;
     if !to.is_supported() {
         return Err(format!(
             "etcd {to} cannot be run: the supported versions are {lowest} to 3.7; set version: {from} or a later one, \
@@ -154,18 +174,24 @@ fn allowed(from: &Version, to: &Version) -> Result<(), String> {
     }
     let between = from.minor.saturating_add(1);
     if to.minor > between {
-        let via = FLOORS.iter().find(|(minor, ..)| *minor == between);
-        let via = via.map_or_else(|| format!("{}.{between}.0", from.major), |it| it.2.to_owned());
+        let via = UPGRADE_SOURCES.iter().find(|source| source.minor == between);
+        let via = via.map_or_else(
+            || format!("{}.{between}.0", from.major),
+            |source| source.tested.to_owned(),
+        );
         return Err(format!(
             "etcd can only be upgraded one minor version at a time, and the members run {from}: set version: {via} \
              first"
         ));
     }
-    match FLOORS.iter().find(|(minor, ..)| *minor == from.minor) {
-        Some((_, floor, tested)) if from.patch < *floor => Err(format!(
-            "an upgrade to {}.{} needs {}.{}.{floor} or later, and the members run {from}: set version: {tested} first",
-            to.major, to.minor, from.major, from.minor
-        )),
+    match UPGRADE_SOURCES.iter().find(|source| source.minor == from.minor) {
+        Some(UpgradeSource { lowest_patch, tested, .. }) if from.patch < *lowest_patch => {
+            Err(format!(
+                "an upgrade to {}.{} needs {}.{}.{lowest_patch} or later, and the members run {from}: set version: \
+                 {tested} first",
+                to.major, to.minor, from.major, from.minor
+            ))
+        }
         _ => Ok(()),
     }
 }
@@ -188,7 +214,7 @@ mod tests {
             ("3.6.16", "3.8.0", Some("cannot be run")),
             ("3.6.16", "2.3.7", Some("cannot be run")),
         ] {
-            let answer = allowed(&from.parse().unwrap(), &to.parse().unwrap());
+            let answer = check_version_change(&from.parse().unwrap(), &to.parse().unwrap());
             match (answer, refusal) {
                 (Ok(()), None) => {}
                 (Err(why), Some(words)) => assert!(why.contains(words), "{why}"),

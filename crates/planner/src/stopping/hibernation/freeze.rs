@@ -1,4 +1,7 @@
-//! Whether etcd can still accept writes that the last backup lacks.
+//! Checks that no write is missing from the last backup before all members stop.
+//!
+//! A *freeze* is an alarm by which the operator makes etcd refuse writes. It travels through the Raft log, so a member
+//! that has applied it has all earlier writes. A member is `healthy` if it answers.
 
 use crate::members::cluster_view::ClusterView;
 use crate::values::backups::BackupRef;
@@ -10,7 +13,7 @@ pub(super) fn is_frozen(view: &ClusterView<'_>) -> bool {
     has_answered(view) && !accepts_writes(view)
 }
 
-/// Whether a quorum has reported its state, and not only the member that gave the list.
+/// Whether a quorum of voters has answered the operator directly. The member list alone comes from a single member.
 pub(super) fn has_answered(view: &ClusterView<'_>) -> bool {
     view.voters().filter(|voter| voter.healthy).count() >= quorum(view.voters().count())
 }
@@ -18,22 +21,31 @@ pub(super) fn has_answered(view: &ClusterView<'_>) -> bool {
 /// Whether a voter answers that has not applied the freeze.
 pub(super) fn accepts_writes(view: &ClusterView<'_>) -> bool {
     let frozen = &view.observed.space.frozen;
-    let is_frozen = |voter: &Member| voter.number.is_some_and(|number| frozen.contains(&number));
-    view.voters().any(|voter| voter.healthy && !is_frozen(voter))
+    let has_applied_freeze =
+        |voter: &Member| voter.number.is_some_and(|number| frozen.contains(&number));
+    view.voters().any(|voter| voter.healthy && !has_applied_freeze(voter))
 }
 
 /// Whether a backup of a frozen cluster holds all writes. The sidecar may have read a member that lagged, and a
 /// frozen etcd still accepts changes of users and roles.
-pub(super) fn holds_all(view: &ClusterView<'_>, it: &Hibernation, backup: &BackupRef) -> bool {
-    let is_ours = backup.cluster_id.is_none_or(|id| id == view.members.cluster_id);
+pub(super) fn holds_all(
+    view: &ClusterView<'_>,
+    hibernation: &Hibernation,
+    backup: &BackupRef,
+) -> bool {
+    let is_same_cluster = backup.cluster_id.is_none_or(|id| id == view.members.cluster_id);
     let databases = &view.observed.space;
-    // An earlier release or an earlier definition has recorded none.
-    let has_users =
-        it.auth_revision.zip(databases.auth_revision).is_none_or(|(then, now)| then >= now);
-    is_ours && backup.revision >= databases.revision && has_users
+    // Users and roles must be unchanged since the backup was requested. The check is skipped if a revision is unknown:
+    // an earlier release or CRD records none.
+    let has_current_users = hibernation
+        .auth_revision
+        .zip(databases.auth_revision)
+        .is_none_or(|(recorded, current)| recorded >= current);
+    is_same_cluster && backup.revision >= databases.revision && has_current_users
 }
 
-/// Whether the voters whose pods stay are a quorum. Those that end must not take part in a write.
+/// Whether the healthy voters whose pods are not shutting down are a quorum. Only then may writes resume, because a
+/// write could be lost with the members that are about to stop.
 pub(crate) fn has_staying_quorum(view: &ClusterView<'_>) -> bool {
     let stays = |voter: &&Member| {
         view.is_healthy(voter) && view.pod(voter).is_some_and(|pod| !pod.shutting_down)

@@ -1,4 +1,5 @@
-//! What differs between a hibernation and a restore in place.
+//! The same rules stop all members for a hibernation (`spec.hibernated`) and for a restore in place, which takes the
+//! cluster back to earlier data. This file has what differs between the two.
 
 use crate::members::cluster_view::{ClusterView, has_volume};
 use crate::values::observed::Member;
@@ -13,6 +14,7 @@ pub(crate) enum Purpose {
 }
 
 impl Purpose {
+    /// The phase that the status shows meanwhile.
     pub(super) fn phase(self) -> Phase {
         match self {
             Self::Hibernation => Phase::Scaling,
@@ -20,6 +22,7 @@ impl Purpose {
         }
     }
 
+    /// How messages begin while the members are being stopped.
     pub(super) fn stopping(self) -> &'static str {
         match self {
             Self::Hibernation => "hibernating",
@@ -27,6 +30,8 @@ impl Purpose {
         }
     }
 
+    /// How messages begin while the members come back with the data that they had. For a restore, that means it has
+    /// failed.
     pub(super) fn returning(self) -> &'static str {
         match self {
             Self::Hibernation => "returning from hibernation",
@@ -38,11 +43,13 @@ impl Purpose {
         Plan::wait(self.phase(), Requeue::Soon, format!("{}: {why}", self.stopping()))
     }
 
+    /// Writes the progress into the status. `None` clears it, once the members are back.
     pub(super) fn record(self, hibernation: Option<Hibernation>, why: &str) -> Plan {
         Plan::act(self.phase(), Step::SaveRecord(RecordChange::Hibernation(hibernation)), why)
     }
 
-    /// Whether the members return on their volumes. Fails while only some have one.
+    /// Whether the volumes preserve the data, so that the last backup is optional. A restore in place replaces the
+    /// volumes, so it always needs the backup. For a hibernation, it fails while only some voters have a volume.
     pub(super) fn keeps_volumes(self, view: &ClusterView<'_>) -> Result<bool, String> {
         if self == Self::Restore { Ok(false) } else { is_on_volumes(view) }
     }
@@ -50,9 +57,9 @@ impl Purpose {
 
 /// Whether the data of all voters is on volumes. Fails while only some have one.
 pub(super) fn is_on_volumes(view: &ClusterView<'_>) -> Result<bool, String> {
-    let has_one =
+    let is_on_volume =
         |voter: &Member| voter.number.is_some_and(|number| has_volume(view.observed, number));
-    match (view.voters().all(has_one), view.voters().any(has_one)) {
+    match (view.voters().all(is_on_volume), view.voters().any(is_on_volume)) {
         (true, _) => Ok(true),
         (false, false) => Ok(false),
         (false, true) => Err("a member has no volume yet".into()),

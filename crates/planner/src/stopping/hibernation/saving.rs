@@ -1,4 +1,8 @@
-//! Records that the members will stop, and stores their last backup.
+//! The first half of a hibernation or a restore in place: records that all members will stop, and stores a last backup.
+//!
+//! Unless volumes preserve the data, that backup must hold every write, so etcd is frozen first. A *freeze* is an alarm
+//! by which the operator makes etcd refuse writes. An *order* asks the backup sidecar for one backup, under an ID that
+//! makes the request safe to repeat. Setting `ending` in the record allows the members to stop.
 
 use jiff::SignedDuration;
 
@@ -8,14 +12,16 @@ use crate::members::cluster_view::ClusterView;
 use crate::values::backups::{Archive, BackupRef, OrderRetry, OrderState, OrderStep};
 use crate::values::observed::Observed;
 use crate::values::plan::{Plan, Step};
-use crate::values::preflight::Way;
+use crate::values::preflight::Preflight;
 use crate::values::record::Hibernation;
 
 /// Time until a failed backup is ordered again.
 const ORDER_AGAIN_AFTER: SignedDuration = SignedDuration::from_secs(15);
-/// Members on volumes end without a last backup after this time, since nothing is lost with their pods.
+/// Members on volumes stop without a last backup after this time, since nothing is lost with their pods.
 const BACKUP_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
-const USERS_UNREAD: &str = "etcd does not report whether its users have changed";
+/// A frozen etcd still accepts changes of users and roles. Only its `auth_revision` shows whether the backup has them
+/// all.
+const AUTH_REVISION_UNKNOWN: &str = "etcd does not report whether its users have changed";
 
 /// Why the members cannot all be stopped now.
 pub(crate) fn obstacle(view: &ClusterView<'_>) -> Option<String> {
@@ -34,8 +40,12 @@ pub(crate) fn obstacle(view: &ClusterView<'_>) -> Option<String> {
 }
 
 /// Records the hibernation. The error says what it waits for.
-pub(super) fn begin(view: &ClusterView<'_>, purpose: Purpose, way: &Way) -> Result<Plan, String> {
-    if let Some(why) = obstacle(view).or_else(|| way.closed()) {
+pub(super) fn begin(
+    view: &ClusterView<'_>,
+    purpose: Purpose,
+    preflight: &Preflight,
+) -> Result<Plan, String> {
+    if let Some(why) = obstacle(view).or_else(|| preflight.why_no_new_member()) {
         return Err(why);
     }
     let has_policy = view.observed.archive != Archive::NoPolicy;
@@ -45,10 +55,11 @@ pub(super) fn begin(view: &ClusterView<'_>, purpose: Purpose, way: &Way) -> Resu
                     backup is taken first"
             .into());
     }
+    // Without `spec.backup` there is no backup to wait for.
     let ending = !has_policy;
     let auth_revision = view.observed.space.auth_revision;
     if !is_on_volumes && auth_revision.is_none() {
-        return Err(USERS_UNREAD.into());
+        return Err(AUTH_REVISION_UNKNOWN.into());
     }
     let hibernation =
         Hibernation { began: view.now, order: 0, ending, backup: None, auth_revision };
@@ -58,29 +69,38 @@ pub(super) fn begin(view: &ClusterView<'_>, purpose: Purpose, way: &Way) -> Resu
     ))
 }
 
-/// Stores the last backup. Without volumes nothing may be written any more before it is taken.
-pub(super) fn save(view: &ClusterView<'_>, it: &Hibernation, purpose: Purpose, way: &Way) -> Plan {
+/// Takes the next step toward the last backup: freezes etcd if needed, orders the backup, and records it once it is
+/// complete.
+pub(super) fn save(
+    view: &ClusterView<'_>,
+    hibernation: &Hibernation,
+    purpose: Purpose,
+    preflight: &Preflight,
+) -> Plan {
     let wait =
         |why: &str| purpose.wait(&format!("no member is stopped until its data is stored: {why}"));
     let is_on_volumes = match purpose.keeps_volumes(view) {
         Ok(is_on_volumes) => is_on_volumes,
         Err(why) => return wait(&why),
     };
-    if let Some(why) = way.closed() {
+    // No member stops while Kubernetes would refuse to create it again.
+    if let Some(why) = preflight.why_no_new_member() {
         return unfreeze(view, purpose, &why).unwrap_or_else(|| purpose.wait(&why));
     }
-    let end = |backup: Option<&BackupRef>, why| {
+    let allow_stopping = |backup: Option<&BackupRef>, why| {
+        // A recorded backup is restored on waking, which members on volumes do not need.
         let backup = backup.filter(|_| !is_on_volumes).cloned();
-        purpose.record(Some(Hibernation { ending: true, backup, ..it.clone() }), why)
+        purpose.record(Some(Hibernation { ending: true, backup, ..hibernation.clone() }), why)
     };
     let (answer, why) = match &view.observed.archive {
-        Archive::NoPolicy if is_on_volumes => return end(None, "stopping the members"),
+        Archive::NoPolicy if is_on_volumes => return allow_stopping(None, "stopping the members"),
         Archive::NoPolicy => return wait("set spec.backup again, or set spec.hibernated: false"),
         Archive::Unknown(why) => (None, format!("the backup sidecar does not answer: {why}")),
         Archive::Known { order, .. } => (Some(order), order.message()),
     };
-    // Clients keep writing until a backup shows that the store works again. The frozen etcd then gets another one.
-    if way.backups_fail && !matches!(answer, Some(OrderState::Stored(_))) {
+    // While backups fail, let clients write. Once one is stored, etcd is frozen, and the backup is repeated if it lacks
+    // a write.
+    if preflight.backups_fail && !matches!(answer, Some(OrderState::Stored(_))) {
         if let Some(plan) = unfreeze(view, purpose, "backups are failing") {
             return plan;
         }
@@ -88,18 +108,20 @@ pub(super) fn save(view: &ClusterView<'_>, it: &Hibernation, purpose: Purpose, w
         let why = "freezing etcd: it now refuses writes, so that the last backup holds everything";
         return Plan::act(purpose.phase(), Step::SetFrozen(true), why);
     }
-    let until = it.began.checked_add(BACKUP_TIMEOUT).ok().filter(|_| is_on_volumes);
+    let until = hibernation.began.checked_add(BACKUP_TIMEOUT).ok().filter(|_| is_on_volumes);
     let retry = OrderRetry { after: Some(ORDER_AGAIN_AFTER), until };
-    let are_users_unread =
-        it.auth_revision.is_some() && view.observed.space.auth_revision.is_none();
+    let is_auth_revision_unknown =
+        hibernation.auth_revision.is_some() && view.observed.space.auth_revision.is_none();
     match OrderStep::next(answer, &retry, view.now) {
-        OrderStep::Done(_) if !is_on_volumes && are_users_unread => wait(USERS_UNREAD),
-        OrderStep::Done(backup) if is_on_volumes || holds_all(view, it, backup) => {
-            end(Some(backup), "the last backup is stored: stopping the members")
+        OrderStep::Done(_) if !is_on_volumes && is_auth_revision_unknown => {
+            wait(AUTH_REVISION_UNKNOWN)
         }
-        OrderStep::GiveUp => end(None, "stopping the members without a last backup"),
+        OrderStep::Done(backup) if is_on_volumes || holds_all(view, hibernation, backup) => {
+            allow_stopping(Some(backup), "the last backup is stored: stopping the members")
+        }
+        OrderStep::GiveUp => allow_stopping(None, "stopping the members without a last backup"),
         OrderStep::Done(_) | OrderStep::TryAgain => {
-            save_again(view.observed, it, purpose, "requesting the last backup again")
+            save_again(view.observed, hibernation, purpose, "requesting the last backup again")
         }
         OrderStep::Order => match view.observed.record.order_id() {
             Some(id) => {
@@ -112,7 +134,8 @@ pub(super) fn save(view: &ClusterView<'_>, it: &Hibernation, purpose: Purpose, w
     }
 }
 
-/// Ends the freeze while the last backup has to wait. None if there is no freeze, or if too few members stay.
+/// Ends the freeze while the last backup has to wait. `None` if there is no freeze, or if the members that keep running
+/// are no quorum.
 fn unfreeze(view: &ClusterView<'_>, purpose: Purpose, why: &str) -> Option<Plan> {
     if view.observed.space.frozen.is_empty() || !has_staying_quorum(view) {
         return None;
@@ -121,16 +144,17 @@ fn unfreeze(view: &ClusterView<'_>, purpose: Purpose, why: &str) -> Option<Plan>
     Some(Plan::act(purpose.phase(), Step::SetFrozen(false), why))
 }
 
+/// Starts the last backup over. Raising `order` gives the next order a new ID.
 pub(super) fn save_again(
     observed: &Observed,
-    it: &Hibernation,
+    hibernation: &Hibernation,
     purpose: Purpose,
     why: &str,
 ) -> Plan {
-    let order = it.order.saturating_add(1);
-    let began = it.began;
-    // If the read has failed, the earlier revision is safe: at worst one more backup is ordered.
-    let auth_revision = observed.space.auth_revision.or(it.auth_revision);
+    let order = hibernation.order.saturating_add(1);
+    let began = hibernation.began;
+    // If etcd did not report its `auth_revision`, keep the earlier one: at worst one more backup is ordered.
+    let auth_revision = observed.space.auth_revision.or(hibernation.auth_revision);
     purpose
         .record(Some(Hibernation { began, order, ending: false, backup: None, auth_revision }), why)
 }

@@ -1,8 +1,9 @@
-//! Stops the members once their data is safe.
+//! The second half of a hibernation or a restore in place: stops the members once their data is safe.
+//!
+//! If the record has a `backup`, the cluster will depend on it, so it is checked again before each member stops.
+//! Otherwise the data stays on the volumes. A *freeze* is an alarm by which the operator makes etcd refuse writes.
 
 use std::collections::BTreeSet;
-
-use jiff::Timestamp;
 
 use super::freeze::{accepts_writes, holds_all};
 use super::purpose::Purpose;
@@ -10,34 +11,34 @@ use super::saving::save_again;
 use crate::members::cluster_view::{ClusterView, has_volume};
 use crate::members::descriptions::list;
 use crate::values::backups::Archive;
-use crate::values::desired::Desired;
+use crate::values::inputs::Inputs;
 use crate::values::node::NodeState;
 use crate::values::observed::{Observed, quorum};
 use crate::values::plan::{Phase, Plan, Requeue, Step};
 use crate::values::record::Hibernation;
 
-/// Ends all members. The data of each is on its volume or in the backup.
-pub(super) fn end(
-    desired: &Desired,
-    observed: &Observed,
-    it: &Hibernation,
+/// Stops the next member, or reports `Hibernated` once all have stopped. `view` is `None` if no quorum answers.
+pub(super) fn stop_members(
+    inputs: Inputs<'_>,
+    hibernation: &Hibernation,
     purpose: Purpose,
     view: Option<&ClusterView<'_>>,
-    now: Timestamp,
 ) -> Plan {
+    let Inputs { desired, observed, now, .. } = inputs;
     let wait = |why: String| purpose.wait(&why);
     let name = |number: &u32| desired.cluster.member(*number);
-    let staying = || observed.pods.iter().filter(|(_, pod)| !pod.terminating).map(|it| it.0);
-    if let Some(backup) = it.backup.as_ref().filter(|_| staying().next().is_some()) {
+    let running =
+        || observed.pods.iter().filter(|(_, pod)| !pod.terminating).map(|(number, _)| number);
+    if let Some(backup) = hibernation.backup.as_ref().filter(|_| running().next().is_some()) {
         let is_stored = observed.archive.holds(backup);
         let is_gone = matches!(observed.archive, Archive::Known { .. }) && !is_stored;
         // A person may have ended the freeze, so that clients have written since.
-        let is_whole =
-            |view: &ClusterView<'_>| !accepts_writes(view) && holds_all(view, it, backup);
-        if view.is_some_and(|view| is_gone || !is_whole(view)) {
+        let is_complete =
+            |view: &ClusterView<'_>| !accepts_writes(view) && holds_all(view, hibernation, backup);
+        if view.is_some_and(|view| is_gone || !is_complete(view)) {
             return save_again(
                 observed,
-                it,
+                hibernation,
                 purpose,
                 "the members have newer data than the backup: taking another one",
             );
@@ -52,11 +53,13 @@ pub(super) fn end(
             return wait("no member is stopped until one confirms that etcd is frozen".into());
         }
     }
-    let may_end = |number: &&u32| it.backup.is_some() || has_volume(observed, **number);
-    if let Some(number) = staying().find(may_end) {
-        let is_kept = has_volume(observed, *number) && purpose == Purpose::Restore;
-        let (step, place) = match &it.backup {
-            Some(backup) if !is_kept => {
+    let may_stop = |number: &&u32| hibernation.backup.is_some() || has_volume(observed, **number);
+    if let Some(number) = running().find(may_stop) {
+        // A restore in place keeps the volumes, to return to them if it fails. `DeletePod` also deletes the volume,
+        // whereas `RecreatePod` deletes only the pod.
+        let keeps_volume = has_volume(observed, *number) && purpose == Purpose::Restore;
+        let (step, place) = match &hibernation.backup {
+            Some(backup) if !keeps_volume => {
                 (Step::DeletePod { number: *number }, format!("in backup {}", backup.id))
             }
             _ => (Step::RecreatePod { number: *number, image: None }, "on its volume".into()),
@@ -64,26 +67,27 @@ pub(super) fn end(
         let why = format!("stopping {}: its data is {place}", name(number));
         return Plan::act(purpose.phase(), step, why);
     }
-    if let Some(number) = staying().next() {
+    if let Some(number) = running().next() {
         return wait(format!(
             "{} keeps running, because its volume is being deleted and its data would be lost",
             name(number)
         ));
     }
-    let is_away = |number: &&u32| {
-        let seen = observed.record.members.get(*number);
-        let is_away = seen.is_some_and(|seen| matches!(seen.node, NodeState::Away(_)));
+    // A member without a pod may still run: its node is not ready, or its etcd still answers.
+    let may_still_run = |number: &&u32| {
+        let member = observed.record.members.get(*number);
+        let is_away = member.is_some_and(|member| matches!(member.node, NodeState::Away(_)));
         is_away || observed.still_running.contains(*number)
     };
-    let left: BTreeSet<&u32> =
-        observed.pods.keys().chain(observed.record.members.keys().filter(is_away)).collect();
-    if !left.is_empty() {
-        let names: Vec<String> = left.iter().copied().map(name).collect();
-        let mut nodes = left.iter().filter_map(|number| observed.node_of(**number));
+    let not_stopped: BTreeSet<&u32> =
+        observed.pods.keys().chain(observed.record.members.keys().filter(may_still_run)).collect();
+    if !not_stopped.is_empty() {
+        let names: Vec<String> = not_stopped.iter().copied().map(name).collect();
+        let mut nodes = not_stopped.iter().filter_map(|number| observed.node_of(**number));
         let advice = nodes.find(|node| node.is_long_away(now)).map_or("", |node| node.advice(now));
         return wait(format!("waiting for {} to stop{advice}", list(&names)));
     }
-    let place = match &it.backup {
+    let place = match &hibernation.backup {
         Some(backup) => format!("in backup {} (revision {})", backup.id, backup.revision),
         None => "on the members' volumes".into(),
     };
@@ -91,9 +95,9 @@ pub(super) fn end(
     Plan::wait(Phase::Hibernated, Requeue::AtRest, message)
 }
 
-/// Whether enough voters are left to take writes, also if none answers the operator.
+/// Whether enough voters still have pods to accept writes, even if none answers the operator.
 fn may_have_quorum(observed: &Observed) -> bool {
-    let voters = || observed.record.members.iter().filter(|(_, seen)| seen.voter);
+    let voters = || observed.record.members.iter().filter(|(_, member)| member.voter);
     let stays = |number: &u32| observed.pods.get(number).is_some_and(|pod| !pod.terminating);
     voters().filter(|(number, _)| stays(number)).count() >= quorum(voters().count())
 }

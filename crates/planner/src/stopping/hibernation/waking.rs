@@ -1,49 +1,53 @@
-//! Brings the members back, on their volumes or from the last backup.
-
-use jiff::Timestamp;
+//! Brings the members back after a hibernation, or after a restore in place that was given up.
+//!
+//! If the record has a `backup`, stopped members have lost their data, and that backup holds all of it. Otherwise the
+//! members still have their data. A *freeze* is an alarm by which the operator makes etcd refuse writes.
 
 use super::freeze::{has_answered, has_staying_quorum};
 use super::purpose::{Purpose, is_on_volumes};
-use super::stopping::end;
+use super::stopping::stop_members;
 use crate::members::cluster_view::ClusterView;
 use crate::values::backups::{Archive, BackupRef};
-use crate::values::desired::Desired;
+use crate::values::inputs::Inputs;
 use crate::values::observed::Observed;
 use crate::values::plan::{Phase, Plan, RecordChange, Requeue, Step};
 use crate::values::record::{Hibernation, Restore, RestoreCause, RestoreStage};
 
-/// Brings the cluster back. None if that is done as for any cluster without a quorum.
+/// Takes the next step to bring the cluster back. `view` is `None` if no quorum answers.
+///
+/// Returns `None` to leave the step to the ordinary rules, which restart members on their volumes.
 pub(super) fn wake(
-    desired: &Desired,
-    observed: &Observed,
-    it: &Hibernation,
+    inputs: Inputs<'_>,
+    hibernation: &Hibernation,
     purpose: Purpose,
     view: Option<&ClusterView<'_>>,
-    now: Timestamp,
 ) -> Option<Plan> {
-    if it.backup.is_some() && view.is_some_and(has_staying_quorum) {
-        // From now on no member ends, whatever answers after the end of the freeze.
-        let staying = Hibernation { ending: false, backup: None, ..it.clone() };
+    let observed = inputs.observed;
+    if hibernation.backup.is_some() && view.is_some_and(has_staying_quorum) {
+        // Enough members still run. Drop the backup from the record before the freeze ends, so that it is never
+        // restored over newer writes.
+        let staying = Hibernation { ending: false, backup: None, ..hibernation.clone() };
         let why = format!("{}: the members keep running", purpose.returning());
         return Some(purpose.record(Some(staying), &why));
     }
-    if let Some(view) = view.filter(|_| it.backup.is_none()) {
+    if let Some(view) = view.filter(|_| hibernation.backup.is_none()) {
         if !observed.space.frozen.is_empty() {
-            // Writes that only members without a volume hold would be gone if those are about to end.
+            // Stay frozen if the quorum depends on members that are shutting down without volumes: new writes would be
+            // lost with them.
             if !has_staying_quorum(view) && is_on_volumes(view) != Ok(true) {
                 return None;
             }
             let why = "ending the freeze: etcd accepts writes again";
             return Some(Plan::act(purpose.phase(), Step::SetFrozen(false), why));
         }
-        // A member that does not answer in time says nothing about a freeze.
+        // Clear the record only once a quorum has answered, because a silent member may still be frozen.
         let why = format!("{}: recording that the members are back", purpose.returning());
         return has_answered(view).then(|| purpose.record(None, &why));
     }
-    let backup = it.backup.as_ref()?;
+    let backup = hibernation.backup.as_ref()?;
     if !observed.pods.is_empty() {
-        // Too few members are left to go on, and what they hold is stored.
-        return Some(end(desired, observed, it, purpose, view, now));
+        // The remaining members are no quorum, and the backup has their data. Stop them before restoring it.
+        return Some(stop_members(inputs, hibernation, purpose, view));
     }
     if observed.archive == Archive::NoPolicy {
         let message = format!(
@@ -59,11 +63,12 @@ pub(super) fn wake(
         backup.id,
         backup.revision
     );
-    restore(observed, backup, backup, why)
+    record_restore(observed, backup, backup, why)
 }
 
-/// Records the recovery with which members return. `saved` holds all data of the stopped ones.
-pub(crate) fn restore(
+/// Records a recovery that restores `backup` into a new first member. `saved` is the backup with all data of the
+/// stopped members; the two differ only for a restore in place. `None` if the member numbers are used up.
+pub(crate) fn record_restore(
     observed: &Observed,
     backup: &BackupRef,
     saved: &BackupRef,
