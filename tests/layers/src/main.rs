@@ -101,16 +101,24 @@ const ARCHIVE_READER: &[&str] = &[
     "internal",
 ];
 
-const LAYERS: [(&str, &[&str]); 5] = [
+const PLANNER: &[&str] =
+    &["values", "members", "starting", "running", "recovering", "stopping", "decision", "internal"];
+
+const API: &[&str] =
+    &["names", "resources", "sidecar_protocol", "init_protocol", "decisions", "internal", "public"];
+
+const LAYERS: [(&str, &[&str]); 7] = [
     ("operator/src/main.rs", OPERATOR),
     ("backup-sidecar/src/main.rs", SIDECAR),
     ("restore-init/src/main.rs", RESTORE_INIT),
     ("crates/archive/src/lib.rs", ARCHIVE),
     ("crates/archive-reader/src/lib.rs", ARCHIVE_READER),
+    (PLANNER_ROOT, PLANNER),
+    ("crates/api/src/lib.rs", API),
 ];
 
 /// In this crate, a file also counts as importing the modules that it declares.
-const PLANNER: &str = "crates/planner/src/lib.rs";
+const PLANNER_ROOT: &str = "crates/planner/src/lib.rs";
 
 /// This is one test because parsing takes most of the time, and nextest runs each test in its own process.
 #[test]
@@ -121,7 +129,7 @@ fn every_crate_keeps_its_layers_and_has_no_import_cycle() {
         let name = root.strip_prefix(workspace).unwrap().display().to_string();
         crates.insert(name, imports::read(&root));
     }
-    add_declarations(&mut crates.get_mut(PLANNER).unwrap().imports);
+    add_declarations(&mut crates.get_mut(PLANNER_ROOT).unwrap().imports);
 
     let mut problems = Vec::new();
     let mut report = |root: &str, what: &str, found: Vec<String>| {
