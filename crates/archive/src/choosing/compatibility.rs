@@ -47,13 +47,13 @@ impl Minor {
 
     /// Parses a full version, or major and minor only, as etcd writes some cluster versions. Ignores what follows a
     /// dash or a plus.
-    fn of(text: &str) -> Option<Self> {
+    fn parse(text: &str) -> Option<Self> {
         let text = text.trim();
         let text = text.strip_prefix('v').unwrap_or(text);
         let release = text.split(['-', '+']).next()?;
         let number = |part: &str| {
-            let is_plain = !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
-            is_plain.then(|| part.parse::<u32>().ok()).flatten()
+            let is_digits = !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
+            is_digits.then(|| part.parse::<u32>().ok()).flatten()
         };
         let numbers: Option<Vec<_>> = release.split('.').map(number).collect();
         match numbers?[..] {
@@ -71,9 +71,10 @@ impl fmt::Display for Minor {
 
 /// Whether etcd `wanted` (such as `3.6.16`, `v3.7.0-rc.1`) can start on a backup from this source.
 pub fn check(wanted: &str, source: &Source) -> Result<(), Incompatible> {
-    let target = Minor::of(wanted).ok_or_else(|| Incompatible::NoVersion(wanted.to_owned()))?;
-    let named = version_of_data(source);
-    let data = Minor::of(named).ok_or_else(|| Incompatible::Unnamed(named.to_owned()))?;
+    let target = Minor::parse(wanted).ok_or_else(|| Incompatible::NoVersion(wanted.to_owned()))?;
+    let data_version = version_of_data(source);
+    let data =
+        Minor::parse(data_version).ok_or_else(|| Incompatible::Unnamed(data_version.to_owned()))?;
     if target == data || target == data.next() {
         return Ok(());
     }
@@ -82,18 +83,20 @@ pub fn check(wanted: &str, source: &Source) -> Result<(), Incompatible> {
 
 /// Whether a backup from this source holds data of this minor version. False if either version is invalid.
 pub fn has_data_of(version: &str, source: &Source) -> bool {
-    let data = Minor::of(version_of_data(source));
-    data.is_some() && data == Minor::of(version)
+    let data = Minor::parse(version_of_data(source));
+    data.is_some() && data == Minor::parse(version)
 }
 
 /// The cluster version of a new etcd for the first seconds, until the leader has asked all members for their versions
 /// (`MinClusterVersion` in etcd's `api/version`). This placeholder is not the version of the data.
 const UNDECIDED: &str = "3.0.0";
 
+/// The version of a backup's data, from what its manifest records about the source member: the storage version, or else
+/// the cluster version, or else the version of the etcd binary.
 fn version_of_data(source: &Source) -> &str {
     let decided = source.cluster_version.as_ref().filter(|version| *version != UNDECIDED);
-    let noted = [source.storage_version.as_ref(), decided].into_iter().flatten();
-    noted.map(String::as_str).find(|text| !text.is_empty()).unwrap_or(&source.etcd_version)
+    let recorded = [source.storage_version.as_ref(), decided].into_iter().flatten();
+    recorded.map(String::as_str).find(|text| !text.is_empty()).unwrap_or(&source.etcd_version)
 }
 
 #[cfg(test)]

@@ -1,7 +1,13 @@
-//! Finds the revision that belongs to a time.
+//! Finds the revision that etcd had at a time, and the time of a revision.
 //!
-//! Marks have the time of the writer's clock, which may have jumped. So the marks that answer the question are compared
-//! with others: a higher revision never has an earlier time unless a clock was wrong.
+//! A *mark* is an entry of the change log that records etcd's revision at a time. It comes from a linearizable read,
+//! which was `asked` at one time and `answered` at another. The change log consists of *runs*, one for each start of a
+//! writer, and a run consists of stored objects called *pieces*. A piece's name has its revisions and the second of its
+//! last mark.
+//!
+//! The writer's clock may have jumped. So the log is searched by [`Stretch`], a part of a run whose times never
+//! decrease, and the resulting mark is compared with other marks: a higher revision never has an earlier time unless a
+//! clock was wrong. A [`Sample`] collects the marks that were read.
 
 use std::cmp::Reverse;
 
@@ -21,75 +27,81 @@ mod piece;
 mod sample;
 mod stretch;
 
-use piece::read;
-use sample::{Found, Sample};
+use piece::read_marks;
+use sample::{Sample, SampledMark};
 use stretch::Stretch;
 
 /// The most pieces, and their stored bytes, that are searched for a jump of the clock that their names hide. A day of
 /// merged pieces fits unless etcd is busy.
-const SEARCHED_PIECES: usize = 200;
-const SEARCHED_BYTES: u64 = 32 << 20;
+const MAX_SEARCHED_PIECES: usize = 200;
+const MAX_SEARCHED_BYTES: u64 = 32 << 20;
 
-/// The last mark that was answered by `time`. If the next mark has the same revision, nothing changed in between, and
-/// the result is dated `time`. If another mark contradicts it, it is asked later than it is answered, see
-/// [`Log::clock_error`](super::timeline::Log::clock_error).
-pub(super) async fn last(
+/// Returns the last mark that was answered by `time`, and its etcd cluster ID. The mark is adjusted in two cases:
+///
+/// - If other marks show that the clock went back, `asked` is set to that long after `answered`.
+///   [`Log::clock_error`](super::timeline::Log::clock_error) reads the jump from there.
+/// - Otherwise, if the next mark shows that nothing changed until `time`, `answered` is set to `time`.
+pub(super) async fn at_time(
     source: &dyn Source,
     runs: &[Run],
     time: Timestamp,
 ) -> Result<Option<(EtcdId, Mark)>> {
     let mut stretches = stretch::all(runs);
     // Stretches may overlap. The first one that begins after `time` may have the next mark.
-    stretches.truncate(stretches.partition_point(|it| it.begin <= time) + 1);
+    stretches.truncate(stretches.partition_point(|stretch| stretch.begin <= time) + 1);
     let mut sample = Sample::new(source, runs, time);
     for stretch in stretches.iter().rev() {
         let end = stretch.pieces.last().map(|listed| listed.name.time.as_second());
-        if end >= sample.last().map(|last| last.mark.answered.as_second()) {
+        // Skip a stretch that ends before the best mark so far. Without a mark yet (`None`), every stretch is read.
+        if end >= sample.last_until_time().map(|last| last.mark.answered.as_second()) {
             read_around(&mut sample, stretch, time).await?;
         }
     }
-    for (run, listed) in unchecked(&stretches, time) {
+    for (run, listed) in pieces_that_may_hide_jump(&stretches, time) {
         sample.add_if_readable(run, listed).await?;
     }
-    let Some(last) = sample.last() else { return Ok(None) };
+    let Some(last) = sample.last_until_time() else { return Ok(None) };
     // If the clock has jumped over the time, a distant next mark may have been written before the last one.
-    let is_next = |next: &Found| {
-        !sample.was_skipped(&last)
+    let follows_last = |next: &SampledMark| {
+        !sample.clock_skipped_time(&last)
             || next.mark.answered.duration_since(last.mark.answered) < LONGEST_PAUSE
     };
-    let next = sample.next().filter(|next| is_next(next) && is_idle(&last, next, time));
+    let next =
+        sample.first_after_time().filter(|next| follows_last(next) && is_idle(&last, next, time));
     let mut mark = last.mark;
-    if let Some(by) = sample.contradiction(&last).await? {
-        mark.asked = mark.answered.checked_add(by).unwrap_or(Timestamp::MAX);
+    if let Some(jump) = sample.find_backward_jump(&last).await? {
+        mark.asked = mark.answered.checked_add(jump).unwrap_or(Timestamp::MAX);
     } else if let Some(next) = next
-        && sample.contradiction(&next).await?.is_none()
+        && sample.find_backward_jump(&next).await?.is_none()
     {
         mark.answered = time;
     }
     Ok(Some((last.cluster, mark)))
 }
 
-/// Whether these marks show that nothing changed from the first one until `time`.
-fn is_idle(last: &Found, next: &Found, time: Timestamp) -> bool {
-    // A new process, or one of an earlier release, does not record a jump ahead. Only the store's clock shows it.
-    let has_jumped = next.is_postdated() && !last.is_postdated();
+/// Whether the marks before and after `time` show that nothing changed from `last` until `time`.
+fn is_idle(last: &SampledMark, next: &SampledMark, time: Timestamp) -> bool {
+    // If the writer's clock jumped ahead between the marks, `next` may really be from before `time`. A restarted
+    // writer, or that of an earlier release, does not record such a jump, so only the store's clock shows it.
+    let has_jumped = next.is_ahead_of_store() && !last.is_ahead_of_store();
     (next.cluster, next.mark.revision) == (last.cluster, last.mark.revision)
         && next.mark.asked >= time
         && !has_jumped
 }
 
-/// Reads marks of a stretch on both sides of this time. Names have whole seconds, and a piece may have no mark.
+/// Adds pieces of `stretch` to the sample until it has a mark on each side of `time`, if there is one. That may take
+/// several pieces, because names have whole seconds and a piece may have no mark.
 async fn read_around(
     sample: &mut Sample<'_>,
     stretch: &Stretch<'_>,
     time: Timestamp,
 ) -> Result<()> {
-    let (earlier, later) = stretch.pieces.split_at(first_reaching(stretch, time));
+    let (earlier, later) = stretch.pieces.split_at(first_piece_reaching(stretch, time));
     let mut has_earlier = false;
     for listed in later {
         let marks = sample.add(stretch.run.id, listed).await?;
-        has_earlier |= marks.iter().any(|it| it.mark.answered <= time);
-        if marks.iter().any(|it| it.mark.answered > time) {
+        has_earlier |= marks.iter().any(|sampled| sampled.mark.answered <= time);
+        if marks.iter().any(|sampled| sampled.mark.answered > time) {
             break;
         }
     }
@@ -102,19 +114,27 @@ async fn read_around(
     Ok(())
 }
 
-fn first_reaching(stretch: &Stretch<'_>, time: Timestamp) -> usize {
+/// The index of the first piece that ends in the second of `time` or later.
+fn first_piece_reaching(stretch: &Stretch<'_>, time: Timestamp) -> usize {
     stretch.pieces.partition_point(|listed| listed.name.time.as_second() < time.as_second())
 }
 
-/// The later pieces in which the clock may have gone back to `time`. After such a jump, earlier releases repeat the
-/// highest time in the names until the clock has reached it again. So the end of a run and repeated times come first.
-fn unchecked<'a>(stretches: &[Stretch<'a>], time: Timestamp) -> Vec<(RunId, &'a Listed)> {
+/// Selects the pieces after `time` in which the clock may have gone back although their names do not show it. The most
+/// likely come first, up to the limits of the search.
+///
+/// This only concerns runs of earlier releases, which lack `is_clock_checked`. After a jump back, they repeat the
+/// highest time in the names until the clock reaches it again. So the last pieces of a stretch rank highest, followed
+/// by the largest groups of pieces with the same time.
+fn pieces_that_may_hide_jump<'a>(
+    stretches: &[Stretch<'a>],
+    time: Timestamp,
+) -> Vec<(RunId, &'a Listed)> {
     let mut ranked = Vec::new();
     for stretch in stretches {
         if stretch.run.info.as_ref().is_some_and(RunInfo::is_clock_checked) {
             continue;
         }
-        let (_, later) = stretch.pieces.split_at(first_reaching(stretch, time));
+        let (_, later) = stretch.pieces.split_at(first_piece_reaching(stretch, time));
         let mut groups = later.chunk_by(|one, next| one.name.time == next.name.time).peekable();
         while let Some(group) = groups.next() {
             let rank = if groups.peek().is_some() { group.len() } else { usize::MAX };
@@ -123,9 +143,9 @@ fn unchecked<'a>(stretches: &[Stretch<'a>], time: Timestamp) -> Vec<(RunId, &'a 
     }
     ranked.sort_by_key(|(rank, ..)| Reverse(*rank));
     let mut bytes = 0_u64;
-    let affordable = ranked.into_iter().take(SEARCHED_PIECES).take_while(|(.., listed)| {
+    let affordable = ranked.into_iter().take(MAX_SEARCHED_PIECES).take_while(|(.., listed)| {
         bytes = bytes.saturating_add(listed.size);
-        bytes <= SEARCHED_BYTES
+        bytes <= MAX_SEARCHED_BYTES
     });
     affordable.map(|(_, run, listed)| (run, listed)).collect()
 }
@@ -133,11 +153,11 @@ fn unchecked<'a>(stretches: &[Stretch<'a>], time: Timestamp) -> Vec<(RunId, &'a 
 /// When etcd was first seen at `revision` or later, according to the piece that has this revision. The time of the
 /// piece's last mark if there is no such mark.
 pub async fn time_of(source: &dyn Source, step: Step, revision: u64) -> Result<Timestamp> {
-    let mut marks = read(source, step).await?.into_iter().map(|(_, mark)| mark);
+    let mut marks = read_marks(source, step).await?.into_iter().map(|(_, mark)| mark);
     Ok(marks.find(|mark| mark.revision >= revision).map_or(step.piece.time, |mark| mark.answered))
 }
 
 /// Reads a piece to its end, and fails if it is damaged.
 pub async fn check_piece(source: &dyn Source, step: Step) -> Result<()> {
-    read(source, step).await.map(drop)
+    read_marks(source, step).await.map(drop)
 }

@@ -3,13 +3,15 @@
 //! Within an archive the revision decides: it only grows, while clocks may go back. Between archives, such as those of
 //! a cluster before and after a restore, revisions cannot be compared, and a listing shows only times.
 //! `archive_reader` corrects this order with what the manifests record, see [`crate::manifest::Follows`].
+//!
+//! An *archive* holds the backups and the change log of one cluster UID.
 
 use std::collections::BTreeMap;
 
 use crate::{
     error::{Error, Result},
     formats::layout::{ArchivePath, BackupId},
-    listing::catalogue::{self, Committed, Listed, age},
+    listing::catalogue::{self, Committed, Listed, sort_key},
     stores::Store,
 };
 
@@ -24,25 +26,26 @@ pub struct Newest {
     pub passed_over: Vec<(BackupId, String)>,
 }
 
-/// The newest backup that is complete and not damaged, according to the list and its manifest. Fails if it finds a
-/// manifest of a later version first: that backup may be the newest.
+/// Finds the newest backup that is complete and not damaged, according to the listing and its manifest. Fails if a
+/// newer backup's manifest cannot be read for another reason, such as the format of a later release: that backup may be
+/// intact.
 pub async fn newest_whole(store: &dyn Store, backups: &[Listed]) -> Result<Option<Newest>> {
-    let mut left: Vec<&Listed> = backups.iter().collect();
+    let mut remaining: Vec<&Listed> = backups.iter().collect();
     let mut passed_over = Vec::new();
-    while let Some(listed) = newest_of(left.iter().copied()) {
-        left.retain(|one| *one != listed);
-        let flaw = match catalogue::read(store, &listed.archive, listed.id).await {
+    while let Some(listed) = newest_of(remaining.iter().copied()) {
+        remaining.retain(|other| *other != listed);
+        let damage = match catalogue::read(store, &listed.archive, listed.id).await {
             Ok(committed) => match listed.flaw(Some(committed.manifest.stored.size)) {
                 None => {
                     let listed = listed.clone();
                     return Ok(Some(Newest { listed, committed, passed_over }));
                 }
-                Some(flaw) => flaw,
+                Some(damage) => damage,
             },
             Err(error @ (Error::Damaged { .. } | Error::NotFound(_))) => error.to_string(),
             Err(error) => return Err(error),
         };
-        passed_over.push((listed.id, flaw));
+        passed_over.push((listed.id, damage));
     }
     Ok(None)
 }
@@ -52,13 +55,14 @@ pub fn newest(backups: &[Listed]) -> Option<&Listed> {
     newest_of(backups.iter())
 }
 
+/// Takes the highest ID of each archive (IDs sort by revision first), and of those backups the latest by time.
 pub(crate) fn newest_of<'a>(backups: impl Iterator<Item = &'a Listed>) -> Option<&'a Listed> {
-    let mut of_each: BTreeMap<&ArchivePath, &Listed> = BTreeMap::new();
+    let mut newest_by_archive: BTreeMap<&ArchivePath, &Listed> = BTreeMap::new();
     for listed in backups {
-        let newest = of_each.entry(&listed.archive).or_insert(listed);
+        let newest = newest_by_archive.entry(&listed.archive).or_insert(listed);
         if newest.id < listed.id {
             *newest = listed;
         }
     }
-    of_each.into_values().max_by_key(|listed| age(listed))
+    newest_by_archive.into_values().max_by_key(|listed| sort_key(listed))
 }

@@ -1,4 +1,8 @@
 //! Builds the input of a timeline from change logs and manifests.
+//!
+//! The change log consists of *runs*, one for each start of a writer, and a run consists of stored objects called
+//! *pieces*. The writer regularly merges small pieces into one and deletes them. A *mark* is an entry of the change log
+//! that records etcd's revision at a time. An *archive* holds the backups and the change log of one cluster UID.
 
 use super::{
     marks,
@@ -20,12 +24,12 @@ const MAX_SEARCHES: usize = 5;
 
 impl Log {
     /// Reads the runs of the archive with this UID. If the moment is a time, also reads the mark for that time.
-    /// A run without a readable `run.json` gets its facts from its first piece.
+    /// A run without a readable `run.json` gets its `info` from its first piece.
     pub async fn read(source: &dyn Source, uid: String, moment: Moment) -> Result<Self> {
         let mut runs = list_runs(source, &uid).await?;
         let Moment::Time(time) = moment else { return Ok(Self { uid, runs, mark: None }) };
         for _ in 0..MAX_SEARCHES {
-            let not_found = match marks::last(source, &runs, time).await {
+            let not_found = match marks::at_time(source, &runs, time).await {
                 Err(error @ Error::NotFound(_)) => error,
                 mark => return Ok(Self { uid, runs, mark: mark? }),
             };
@@ -48,7 +52,8 @@ async fn list_runs(source: &dyn Source, uid: &str) -> Result<Vec<Run>> {
 }
 
 impl From<&Manifest> for Snapshot {
-    /// Assumes that the backup is sound.
+    /// Takes the facts that choosing needs from a manifest. A manifest does not show damage, so a caller that knows of
+    /// any must clear `is_sound`.
     fn from(manifest: &Manifest) -> Self {
         Self {
             id: manifest.id,
@@ -57,6 +62,7 @@ impl From<&Manifest> for Snapshot {
             compact_revision: manifest.compact_revision,
             run: manifest.log.as_ref().map(|place| place.run),
             position: manifest.log.as_ref().map(Place::position),
+            // The ID of the backup request says whether a change of etcd's users triggered the backup.
             users_changed: manifest.request.as_deref().and_then(UsersChanged::of_order),
             auth_enabled: manifest.auth_enabled,
             is_sound: true,

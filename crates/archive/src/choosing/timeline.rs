@@ -8,10 +8,12 @@
 //!
 //! The second candidate is preferred if etcd's users changed between the earlier backup and the revision.
 //!
-//! A time resolves to the last mark in the log or the last backup before that time, whichever is newer.
+//! A time is first resolved to a revision, in [`by_time`]. Revisions are comparable only within one [`history`], which
+//! a restore of etcd ends.
 //!
-//! Revisions are comparable only within one *history*. A restore starts another history: usually with another etcd
-//! cluster ID, and otherwise with a run that says so.
+//! The change log consists of *runs*, one for each start of a writer, and a run consists of stored objects called
+//! *pieces*. A [`Step`] names a piece and its run. A run may continue an earlier run without a gap, and the first run
+//! of such a sequence is the *origin* of them all. A backup is *sound* if no damage is known.
 
 use super::{moment::Moment, refusal::Refusal};
 use crate::formats::log::{self, Step};
@@ -21,7 +23,7 @@ mod history;
 mod values;
 
 pub(super) use by_time::LONGEST_PAUSE;
-use history::{History, missing};
+use history::{History, missing_revision};
 use values::steps;
 pub use values::{Choice, Log, Snapshot, Timeline};
 
@@ -35,19 +37,21 @@ impl Timeline {
         }
     }
 
+    /// Chooses the newest sound backup, and follows the change log from there to its first gap or its end.
     fn latest(&self) -> Result<Choice<'_>, Refusal> {
-        let newest = self.sound().next().ok_or(Refusal::Nothing)?;
-        let runs = newest.going_on(&self.runs(newest));
+        let newest = self.sound_backups().next().ok_or(Refusal::Nothing)?;
+        let runs = newest.continuing_runs(&self.runs(newest));
+        // No log reaches `u64::MAX`, so the error names the first revision that the log lacks.
         let end = match log::path(&runs, newest.id.revision(), u64::MAX) {
             Err(log::Error::Gap { first, .. }) => first.saturating_sub(1),
             _ => newest.id.revision(),
         };
         let history = History { snapshots: vec![newest], runs };
-        history.lead(end).ok_or(Refusal::Nothing)
+        history.choose(end).ok_or(Refusal::Nothing)
     }
 
-    /// The log's last revision, if a hole separates it from the end of this choice. `None` if the choice has the whole
-    /// log.
+    /// Returns the last revision of the change log if it is beyond `choice`. For the choice of [`Moment::Latest`], that
+    /// means that the log continues after a gap.
     pub fn behind_hole(&self, choice: &Choice<'_>) -> Option<u64> {
         let ends = self.since(choice.snapshot).into_iter().map(|step| step.piece.last);
         ends.max().filter(|last| *last > choice.revision)
@@ -56,9 +60,10 @@ impl Timeline {
     /// The pieces of a backup's history that were written since the backup started. Includes empty pieces and pieces
     /// after a hole.
     pub fn since(&self, snapshot: &Snapshot) -> Vec<Step> {
-        let runs = snapshot.going_on(&self.runs(snapshot));
+        let runs = snapshot.continuing_runs(&self.runs(snapshot));
         let origin = snapshot.run.map(|run| log::origin(&runs, run));
-        // The clocks of the backup and the log may differ.
+        // The log's clock may be behind the backup's. So a piece with higher revisions counts whatever its time, unless
+        // its run is older than the origin of the backup's run.
         let has_later_changes = |step: &Step| {
             origin.is_some_and(|origin| step.run >= origin)
                 && step.piece.last > snapshot.id.revision()
@@ -68,31 +73,34 @@ impl Timeline {
         runs.iter().flat_map(steps).filter(is_later).collect()
     }
 
-    /// The ways to the last revision of this backup that were stored before it, oldest first: the backup before that
-    /// revision with the log, and the earlier backups of the same revision.
+    /// Lists the ways to restore the last revision of `to` from older backups, oldest first: the last backup with a lower
+    /// revision plus the change log, and each older backup of the same revision.
     pub fn earlier_ways(&self, to: &Snapshot) -> Vec<Choice<'_>> {
         let revision = to.id.revision();
-        let own = self.history_of(to);
-        let history = self.histories().into_iter().find(|(id, _)| *id == own);
+        let history_id = self.history_of(to);
+        let history = self.histories().into_iter().find(|(id, _)| *id == history_id);
         let Some((_, history)) = history else { return Vec::new() };
-        let before = history.before(revision.saturating_sub(1));
-        let mut ways = Vec::from_iter(before.and_then(|before| history.follow(before, revision)));
-        let same = history.snapshots.iter().filter(|one| one.id.revision() == revision);
-        ways.extend(same.filter(|one| one.id < to.id).map(|one| one.alone()));
+        let before = history.newest_backup_until(revision.saturating_sub(1));
+        let mut ways = Vec::from_iter(before.and_then(|before| history.with_log(before, revision)));
+        let same_revision =
+            history.snapshots.iter().filter(|backup| backup.id.revision() == revision);
+        ways.extend(same_revision.filter(|backup| backup.id < to.id).map(|backup| backup.alone()));
         ways.sort_by_key(|way| way.snapshot.id);
         ways
     }
 
+    /// Chooses from the only history that can restore `revision`. If several can, the number is ambiguous and is
+    /// refused.
     fn at_revision(&self, revision: u64) -> Result<Choice<'_>, Refusal> {
         let histories = self.histories();
-        let mut found = histories.values().filter_map(|history| history.lead(revision));
-        match (found.next(), found.next()) {
+        let mut choices = histories.values().filter_map(|history| history.choose(revision));
+        match (choices.next(), choices.next()) {
             (Some(choice), None) => Ok(choice),
             (Some(one), Some(other)) => {
                 let [one, other] = [one.snapshot.id, other.snapshot.id];
                 Err(Refusal::Histories { wanted: revision, one, other })
             }
-            (None, _) => Err(missing(histories.values(), revision)),
+            (None, _) => Err(missing_revision(histories.values(), revision)),
         }
     }
 }

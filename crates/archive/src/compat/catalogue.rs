@@ -1,13 +1,25 @@
-//! Chooses a backup from a listing alone.
+//! Chooses a backup from a listing alone, and keeps the earlier name of `pin`.
 
 use jiff::Timestamp;
 
 use crate::{
     choosing::newest::newest_of,
     error::{Error, Result},
-    formats::layout::BackupId,
-    listing::catalogue::Listed,
+    formats::layout::{ArchivePath, BackupId},
+    listing::catalogue::{Listed, pin},
+    stores::Store,
 };
+
+/// The earlier name of [`pin`].
+#[deprecated(note = "renamed to `pin`")]
+pub async fn want(
+    store: &dyn Store,
+    archive: &ArchivePath,
+    id: BackupId,
+    now: Timestamp,
+) -> Result<()> {
+    pin(store, archive, id, now).await
+}
 
 /// The newest backup that was begun at this time or before.
 #[deprecated(note = "use `archive_reader::Reader::plan`, which includes the change log")]

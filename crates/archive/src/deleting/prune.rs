@@ -105,17 +105,20 @@ async fn delete_group(store: &dyn Store, judged: &[&Listed]) -> Vec<(BackupId, R
     outcomes
 }
 
-/// The key of the manifest, and the backup.
-type Found = (Key, Listed);
+type ManifestKeyAndBackup = (Key, Listed);
 
-async fn find(store: &dyn Store, archive: &ArchivePath, id: BackupId) -> Result<Option<Found>> {
+async fn find(
+    store: &dyn Store,
+    archive: &ArchivePath,
+    id: BackupId,
+) -> Result<Option<ManifestKeyAndBackup>> {
     let listed = catalogue::list_in(store, archive, id.start()).await?;
     let found = listed.into_iter().find(|listed| listed.id == id);
     found.map(|found| Ok((archive.manifest(id)?, found))).transpose()
 }
 
 /// Lists a backup again. Fails if a client has begun to read or to keep it meanwhile.
-async fn find_unread(store: &dyn Store, judged: &Listed) -> Result<Option<Found>> {
+async fn find_unread(store: &dyn Store, judged: &Listed) -> Result<Option<ManifestKeyAndBackup>> {
     match find(store, &judged.archive, judged.id).await? {
         Some((_, now)) if now.is_kept && !judged.is_kept || now.wanted > judged.wanted => {
             Err(Error::Locked(format!("the backup {}, which a client is reading,", judged.id)))
@@ -125,7 +128,10 @@ async fn find_unread(store: &dyn Store, judged: &Listed) -> Result<Option<Found>
 }
 
 /// Deletes the manifests first, then the other objects.
-async fn delete_whole(store: &dyn Store, there: Vec<Found>) -> Vec<(BackupId, Result<()>)> {
+async fn delete_whole(
+    store: &dyn Store,
+    there: Vec<ManifestKeyAndBackup>,
+) -> Vec<(BackupId, Result<()>)> {
     let (manifests, backups): (Vec<_>, Vec<_>) = there.into_iter().unzip();
     let gone = store.delete_many(&manifests).await;
     let mut outcomes: Vec<_> = backups.iter().map(|one| one.id).zip(gone).collect();

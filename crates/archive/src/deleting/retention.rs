@@ -172,7 +172,7 @@ fn newest_of_each<'a, A: Copy + Ord>(
     for archive in archives {
         let own = |list: &'a [(A, Candidate)]| list.iter().filter(move |(of, _)| *of == archive);
         let by_revision = |list| own(list).max_by_key(|(_, one)| one.id);
-        let by_time = |list| own(list).max_by_key(|(_, one)| age(one.id));
+        let by_time = |list| own(list).max_by_key(|(_, one)| sort_key(one.id));
         let of_uid = if Some(archive) == newest { "" } else { " of its UID" };
         for (one, why) in [
             (by_revision(all), "the newest"),
@@ -191,7 +191,7 @@ fn newest_of_each<'a, A: Copy + Ord>(
 
 /// The sort key: by time, but backups from the future count as the oldest.
 pub(crate) fn rank(id: BackupId, now: Timestamp) -> (bool, (Timestamp, u64)) {
-    (!is_ahead(id, now), age(id))
+    (!is_ahead(id, now), sort_key(id))
 }
 
 fn is_ahead(id: BackupId, now: Timestamp) -> bool {
@@ -199,7 +199,7 @@ fn is_ahead(id: BackupId, now: Timestamp) -> bool {
 }
 
 /// The sort key: by time, then by revision.
-fn age(id: BackupId) -> (Timestamp, u64) {
+fn sort_key(id: BackupId) -> (Timestamp, u64) {
     (id.start(), id.revision())
 }
 

@@ -221,8 +221,8 @@ impl ArchivePath {
     }
 }
 
-/// The key of a temporary object, see [`crate::clock`].
-pub(crate) fn removing(folder: &Key, time: Timestamp) -> Result<Key> {
+/// The key of the temporary object with which `listing/clock.rs` reads the clock of the store.
+pub(crate) fn clock_probe(folder: &Key, time: Timestamp) -> Result<Key> {
     folder.join(&format!("removing-{}.json", time::print(time)))
 }
 

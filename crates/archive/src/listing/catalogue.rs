@@ -1,8 +1,12 @@
-//! Lists backups.
+//! Lists backups, reads their manifests, and pins them against deletion.
 //!
 //! A backup exists if its manifest exists. The names of the objects contain the revision, the start and the results
 //! of verifications, so a few calls list thousands of backups. Manifests are read on demand: a damaged one does not
 //! prevent the others from being listed.
+//!
+//! An *archive* holds the backups and the change log of one cluster UID. Each backup has a folder there, named after
+//! its start, and is *committed* once its manifest is written. A *verification* reads a backup back, and stores
+//! `Verified` or `Damaged` in that folder. A *restore drill* tries to restore it, and stores `Proven` or `Disproven`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -60,7 +64,8 @@ pub struct Listed {
 }
 
 impl Listed {
-    /// Whether a client has read it within [`PIN`]. `now` is the present time of the store.
+    /// Whether a client has [pinned](pin) the backup within the last [`PIN`], and so may still be reading it. `now` is
+    /// the present time of the store.
     pub fn is_read(&self, now: Timestamp) -> bool {
         self.wanted.is_some_and(|time| now.duration_since(time) < PIN)
     }
@@ -90,13 +95,15 @@ impl Listed {
     }
 
     /// Why the backup counts as damaged, judging by the listing. A restore uses such a backup only if its ID is given,
-    /// and retention does not count it as a good one. `said` is the data size from the manifest.
-    pub fn flaw(&self, said: Option<u64>) -> Option<String> {
-        match (self.stored_size, said, self.damaged) {
+    /// and retention does not count it as a good one.
+    ///
+    /// `expected_size` is the size of the data according to the manifest, if that was read.
+    pub fn flaw(&self, expected_size: Option<u64>) -> Option<String> {
+        match (self.stored_size, expected_size, self.damaged) {
             (None, ..) => Some("its data is not in the store; delete it".to_owned()),
-            (Some(there), Some(said), _) if there != said => {
-                Some(format!("its data has {there} bytes, but its manifest says {said}; delete it"))
-            }
+            (Some(size), Some(expected_size), _) if size != expected_size => Some(format!(
+                "its data has {size} bytes, but its manifest says {expected_size}; delete it"
+            )),
             (.., Some(time)) if self.is_disproven => Some(format!(
                 "it failed a restore drill that a newer backup passed at {time}; use a newer backup"
             )),
@@ -108,7 +115,7 @@ impl Listed {
     }
 }
 
-/// A manifest and the digest of its bytes, by which a restore pins the backup.
+/// A manifest and the digest of its bytes, by which a restore recognizes exactly this backup.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Committed {
     /// The manifest.
@@ -151,46 +158,53 @@ async fn list_below(store: &dyn Store, folder: &Key) -> Result<Vec<Listed>> {
 
 /// The committed backups in these folders, newest first.
 pub(crate) fn backups_in(folders: BTreeMap<(ArchivePath, Timestamp), Folder>) -> Vec<Listed> {
-    let found = folders.into_iter();
-    let found = found.flat_map(|((archive, start), folder)| folder.list(&archive, start));
-    newest_first(found.collect())
+    let folders = folders.into_iter();
+    let backups = folders.flat_map(|((archive, start), folder)| folder.list(&archive, start));
+    newest_first(backups.collect())
 }
 
-/// Sorts the backups of several archives: the newest comes first, then the newest of the rest, and so on.
+/// Sorts backups, newest first. Within an archive the ID decides, which sorts by revision. Revisions of different
+/// archives cannot be compared, so the archives are merged by [`sort_key`].
 fn newest_first(backups: Vec<Listed>) -> Vec<Listed> {
-    let mut of_each: BTreeMap<ArchivePath, Vec<Listed>> = BTreeMap::new();
+    let mut by_archive: BTreeMap<ArchivePath, Vec<Listed>> = BTreeMap::new();
     let mut sorted = Vec::with_capacity(backups.len());
     for listed in backups {
-        of_each.entry(listed.archive.clone()).or_default().push(listed);
+        by_archive.entry(listed.archive.clone()).or_default().push(listed);
     }
-    for archive in of_each.values_mut() {
+    for archive in by_archive.values_mut() {
         archive.sort_by_key(|listed| listed.id);
     }
-    while let Some(archive) = of_each.values_mut().max_by_key(|archive| archive.last().map(age)) {
+    // An exhausted archive has the lowest key, `None`, so it is only picked when all are exhausted.
+    while let Some(archive) =
+        by_archive.values_mut().max_by_key(|archive| archive.last().map(sort_key))
+    {
         let Some(newest) = archive.pop() else { break };
         sorted.push(newest);
     }
     sorted
 }
 
-/// The sort key for backups of different archives. The start is part of the ID, which stays the same if the store
-/// is copied. If the manifest is older than the start, the clock of the writer was ahead. IDs have whole seconds.
-pub(crate) fn age(listed: &Listed) -> (Timestamp, Timestamp, u64) {
+/// Orders backups of different archives by time: a newer backup has a greater key.
+///
+/// The start decides, because it is part of the ID and survives a copy of the store. If the store dates the manifest
+/// before that start, the writer's clock was ahead, and the store's time is used. Starts have whole seconds, so the
+/// exact time of the manifest and then the revision break ties.
+pub(crate) fn sort_key(listed: &Listed) -> (Timestamp, Timestamp, u64) {
     let committed = time::whole_second(listed.committed);
     (listed.id.start().min(committed), listed.committed, listed.id.revision())
 }
 
-/// The archives below a folder, also those with abandoned uploads only.
+/// Lists the archives below `folder`, or in the whole store. Includes those that only have unfinished uploads.
 pub async fn archives(store: &dyn Store, folder: Option<&Key>) -> Result<BTreeSet<ArchivePath>> {
     let all = VERSION.parse()?;
     let folder = folder.unwrap_or(&all);
     let folders = folders_below(store, folder).await?.into_keys().map(|(archive, _)| archive);
     let unfinished = store.unfinished(folder).await?;
     let unfinished = unfinished.iter().filter_map(|upload| ObjectPath::parse(&upload.key));
-    Ok(folders.chain(unfinished.map(|place| place.archive)).collect())
+    Ok(folders.chain(unfinished.map(|path| path.archive)).collect())
 }
 
-/// The folders of all backups, committed or not.
+/// Lists the folders of all backups, committed or not, by archive and start of the backup.
 pub(crate) async fn folders_below(
     store: &dyn Store,
     folder: &Key,
@@ -198,12 +212,8 @@ pub(crate) async fn folders_below(
     let mut folders: BTreeMap<_, Folder> = BTreeMap::new();
     let mut entries = store.list(folder);
     while let Some(entry) = entries.try_next().await? {
-        if let Some(place) = ObjectPath::parse(&entry.key) {
-            folders
-                .entry((place.archive, place.start))
-                .or_default()
-                .entries
-                .push((place.kind, entry));
+        if let Some(path) = ObjectPath::parse(&entry.key) {
+            folders.entry((path.archive, path.start)).or_default().entries.push((path.kind, entry));
         }
     }
     Ok(folders)
@@ -220,25 +230,18 @@ impl Folder {
         self.entries.iter().any(|(kind, _)| matches!(kind, Kind::Manifest(_)))
     }
 
-    /// The backup, if it is committed. Returns two if a person has copied a backup into the folder.
+    /// Describes the backup of each manifest in the folder. There is at most one, unless a person has copied another.
     fn list(&self, archive: &ArchivePath, start: Timestamp) -> Vec<Listed> {
         let others = || self.entries.iter().filter(|(kind, _)| !matches!(kind, Kind::Manifest(_)));
-        // Sorted by the clock of the store first: the clock of a verification may have been ahead.
-        let last = |time: fn(Kind) -> Option<Timestamp>| {
-            others()
-                .filter_map(|(kind, entry)| Some((entry.modified.as_second(), time(*kind)?)))
-                .max()
-        };
-        let proven = last(|kind| if let Kind::Proven(time) = kind { Some(time) } else { None });
-        let verified = last(|kind| if let Kind::Verified(time) = kind { Some(time) } else { None })
-            .max(proven);
-        let disproven =
-            last(|kind| if let Kind::Disproven(time) = kind { Some(time) } else { None })
-                .filter(|bad| proven.is_none_or(|good| good <= *bad));
-        let damaged = last(|kind| if let Kind::Damaged(time) = kind { Some(time) } else { None });
-        let asked =
+        let checks = self.last_checks();
+        // Any later success clears a failed verification, but only a drill clears a failed drill.
+        let passed = checks.verified.max(checks.proven);
+        let damaged = checks.damaged.filter(|failure| !failure.is_cleared_by(passed));
+        let disproven = checks.disproven.filter(|failure| !failure.is_cleared_by(checks.proven));
+        // A pin with the time `FOR_GOOD` keeps the backup indefinitely, and does not mean that a client reads it.
+        let pins =
             others().filter(|(kind, _)| matches!(kind, Kind::Wanted(time) if *time != FOR_GOOD));
-        let wanted = asked.map(|(_, entry)| entry.modified).max();
+        let wanted = pins.map(|(_, entry)| entry.modified).max();
         let is_kept = others().any(|(kind, _)| *kind == Kind::Wanted(FOR_GOOD));
         let manifests = self.entries.len().saturating_sub(others().count());
         let data = others().find(|(kind, _)| *kind == Kind::Data);
@@ -249,12 +252,8 @@ impl Folder {
                 id: BackupId::new(revision, start),
                 committed: entry.modified,
                 stored_size: data.map(|(_, entry)| entry.size),
-                verified: verified.map(|(_, time)| time),
-                // The times are whole seconds. If two results are from the same second, the bad one counts.
-                damaged: damaged
-                    .filter(|bad| verified.is_none_or(|good| good <= *bad))
-                    .max(disproven)
-                    .map(|(_, time)| time),
+                verified: passed.map(|check| check.time_in_name),
+                damaged: damaged.max(disproven).map(|check| check.time_in_name),
                 is_disproven: disproven.is_some(),
                 wanted,
                 is_kept,
@@ -263,6 +262,46 @@ impl Folder {
             })
         };
         self.entries.iter().filter_map(listed).collect()
+    }
+
+    fn last_checks(&self) -> LastChecks {
+        let mut checks = LastChecks::default();
+        for (kind, entry) in &self.entries {
+            let (last, time_in_name) = match *kind {
+                Kind::Verified(time) => (&mut checks.verified, time),
+                Kind::Damaged(time) => (&mut checks.damaged, time),
+                Kind::Proven(time) => (&mut checks.proven, time),
+                Kind::Disproven(time) => (&mut checks.disproven, time),
+                _ => continue,
+            };
+            let check = CheckTime { stored_second: entry.modified.as_second(), time_in_name };
+            *last = (*last).max(Some(check));
+        }
+        checks
+    }
+}
+
+/// When a backup last got each result of a verification or a restore drill. `None` means never, and sorts first.
+#[derive(Default)]
+struct LastChecks {
+    verified: Option<CheckTime>,
+    damaged: Option<CheckTime>,
+    proven: Option<CheckTime>,
+    disproven: Option<CheckTime>,
+}
+
+/// When a result was recorded. Sorts by the store's clock first, because the checker's clock may have been ahead.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct CheckTime {
+    stored_second: i64,
+    /// By the checker's clock.
+    time_in_name: Timestamp,
+}
+
+impl CheckTime {
+    /// Whether `success` came after this failure. The times have whole seconds, and in a tie the failure counts.
+    fn is_cleared_by(self, success: Option<Self>) -> bool {
+        success.is_some_and(|success| success > self)
     }
 }
 
@@ -298,7 +337,7 @@ pub async fn read_with_bytes(
 
 /// Records in the folder of the backup that a client reads it, so that retention keeps it for a day. Clients call this
 /// before they begin to read, and again when they continue.
-pub async fn want(
+pub async fn pin(
     store: &dyn Store,
     archive: &ArchivePath,
     id: BackupId,
@@ -315,14 +354,14 @@ pub fn read_all(
     backups: Vec<Listed>,
 ) -> impl Stream<Item = (Listed, Result<Committed>)> + Send + 'static {
     let store = store.clone();
-    let one = move |listed: Listed| {
+    let read_manifest = move |listed: Listed| {
         let store = store.clone();
         async move {
             let committed = read(&*store, &listed.archive, listed.id).await;
             (listed, committed)
         }
     };
-    stream::iter(backups).map(one).buffered(CONCURRENT_READS)
+    stream::iter(backups).map(read_manifest).buffered(CONCURRENT_READS)
 }
 
 #[cfg(test)]

@@ -9,21 +9,24 @@ use jiff::Timestamp;
 use crate::{
     base::key::Key,
     error::{Error, Result},
-    formats::layout::removing,
+    formats::layout::clock_probe,
     stores::{Store, retry},
 };
 
 /// How often a probe is written if other processes keep deleting it.
 const ATTEMPTS: u32 = 10;
 
-/// The present time of the store. A bucket reports it in its answers, so nothing is written that a retention policy
-/// would lock. Other stores get a probe in this folder, which is deleted again. The local time only names the probe.
+/// Returns the present time of the store.
+///
+/// A bucket reports its time in every response, so it is asked for a key that does not exist. That writes nothing that
+/// the bucket could lock against deletion. Other stores get a *probe*: a temporary object in `folder`, whose
+/// modification time is the result. `local` is the local time, and only names the probe.
 pub(crate) async fn now(store: &dyn Store, folder: &Key, local: Timestamp) -> Result<Timestamp> {
     let absent = folder.join("clock")?;
     if let Some(time) = retry(|| store.now(&absent)).await? {
         return Ok(time);
     }
-    let probe = removing(folder, local)?;
+    let probe = clock_probe(folder, local)?;
     let time = write_probe(store, &probe).await?;
     if let Err(error) = store.delete(&probe).await {
         tracing::debug!(
@@ -34,8 +37,10 @@ pub(crate) async fn now(store: &dyn Store, folder: &Key, local: Timestamp) -> Re
     Ok(time)
 }
 
-/// The probe is empty, so that it fits on a full disk. Another process uses the same probe in the same second. That
-/// shows the same time, but may be deleted before it is read.
+/// Writes the probe and returns its modification time. The probe is empty, so that it fits on a full disk.
+///
+/// Processes that ask in the same second share one probe. If another process deletes it before it is read, it is
+/// written again.
 async fn write_probe(store: &dyn Store, probe: &Key) -> Result<Timestamp> {
     let mut attempt = 1;
     loop {

@@ -1,6 +1,11 @@
 //! Sorts everything below a folder into archives, backups and runs, from one listing.
 //!
 //! Nothing is left out because it cannot be used. `archive_reader::Inventory` adds the manifests.
+//!
+//! An *archive* holds the backups and the change log of one cluster UID. The change log consists of *runs*, one for
+//! each start of a writer, and a run consists of stored objects called *pieces*. An *empty* piece has no changes, and
+//! only records that time has passed. If the store was opened with encryption keys, objects that are not encrypted are
+//! *unsigned*: anybody could have written them, so restores ignore them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,6 +29,7 @@ mod runs;
 mod usability;
 
 pub use crate::formats::manifest::follows::{Dated, LogEnd};
+use runs::RunCollector;
 pub use runs::StoredRun;
 pub use usability::{Obstacle, Usability};
 
@@ -50,18 +56,18 @@ pub struct Contents {
     pub runs: Vec<StoredRun>,
     /// The pieces that a verification has found damaged.
     pub damaged_pieces: BTreeSet<Step>,
-    /// Whether it has the record [`ArchivePath::concurrent`].
+    /// Whether another cluster of this name was backed up at the same time, see [`ArchivePath::concurrent`].
     pub is_concurrent: bool,
     /// The folders whose objects are missing from this listing, see [`Store::skipped_folders`].
     pub unreadable_folders: Vec<Key>,
     /// The backup with the latest start. It is not the newest if a later one has a lower revision.
     pub last_started: Option<BackupId>,
-    /// How its histories relate to earlier ones.
+    /// The stored results of comparing this archive's etcd with earlier ones of the same name, see [`crate::lineage`].
     pub markers: BTreeSet<Marker>,
 }
 
 impl Contents {
-    /// `None` without a change log.
+    /// The last run and its highest revision. `None` without a change log.
     pub fn log_end(&self) -> Option<LogEnd> {
         let last = &self.runs.last()?.run;
         let revision = last.pieces.iter().map(|piece| piece.name.last).max();
@@ -70,44 +76,50 @@ impl Contents {
 
     /// The backup or the change with the latest date, whatever its revision.
     pub fn last_dated(&self) -> Option<Dated> {
-        let pieces = self.runs.iter().flat_map(|one| &one.run.pieces).map(|piece| piece.name);
+        let pieces = self.runs.iter().flat_map(|stored| &stored.run.pieces).map(|piece| piece.name);
         let changes = pieces.filter(|name| !name.is_empty()).map(Dated::from);
         changes.chain(self.last_started.map(Dated::from)).max()
     }
 
-    /// The pieces that are marked as damaged and still exist. Marks outlive their pieces.
+    /// The damaged pieces that still exist. The record of damage stays when its piece is deleted.
     pub fn stored_damage(&self) -> impl Iterator<Item = Step> {
         self.damaged_pieces.iter().copied().filter(|step| self.has(step))
     }
 
-    /// Whether a run that is not unsigned has this piece.
+    /// Whether one of the [signed runs](Self::signed_runs) has this piece.
     pub fn has(&self, step: &Step) -> bool {
-        let mut runs = self.signed_runs().filter(|one| one.run.id == step.run);
-        runs.any(|one| one.run.pieces.binary_search_by_key(&step.piece, |it| it.name).is_ok())
+        let mut runs = self.signed_runs().filter(|stored| stored.run.id == step.run);
+        runs.any(|stored| {
+            stored.run.pieces.binary_search_by_key(&step.piece, |piece| piece.name).is_ok()
+        })
     }
 
-    /// The runs that a store with keys does not hide. Without keys, that is all of them.
+    /// All runs except the unsigned ones. Without encryption keys, no run counts as unsigned.
     pub fn signed_runs(&self) -> impl Iterator<Item = &StoredRun> {
-        self.runs.iter().filter(|one| one.usability != Usability::Unsigned)
+        self.runs.iter().filter(|stored| stored.usability != Usability::Unsigned)
     }
 
-    /// The same as [`crate::log::list`] returns them.
+    /// The signed runs as [`crate::log::list`] returns them: a run has an `info` only if its `run.json` is readable.
     pub fn listed_runs(&self) -> Vec<Run> {
         self.signed_runs().map(StoredRun::as_listed).collect()
     }
 }
 
 impl Follows {
-    /// From the listing of one name. Only names of objects count, so it includes what the writer cannot read.
+    /// Records where each archive in the listing of one cluster name ends. A new backup stores this in its manifest, to
+    /// show without a clock that it is later than all of that. Only names of objects are used, so unreadable data is
+    /// included.
     pub fn of(listing: &Listing) -> Self {
         let mut follows = Self::default();
         for listed in &listing.backups {
             follows.add_backup(&listed.archive, listed.id);
         }
         for (archive, contents) in &listing.archives {
-            let revision = contents.runs.iter().filter_map(last_change).max();
+            let revision = contents.runs.iter().filter_map(last_changed_revision).max();
             let log = contents.log_end();
-            if revision.is_some() || log.is_some() && follows.seen(archive.uid()).is_some() {
+            let has_backup = follows.seen(archive.uid()).is_some();
+            // A log without changes holds no data, so its end is only recorded beside a backup.
+            if revision.is_some() || (log.is_some() && has_backup) {
                 let revision = revision.unwrap_or_default();
                 let last = contents.last_dated();
                 follows.add(archive, Seen { revision, last, log, ..Seen::default() });
@@ -117,7 +129,7 @@ impl Follows {
     }
 }
 
-fn last_change(stored: &StoredRun) -> Option<u64> {
+fn last_changed_revision(stored: &StoredRun) -> Option<u64> {
     let names = stored.run.pieces.iter().map(|piece| piece.name);
     names.filter(|name| !name.is_empty()).map(|name| name.last).max()
 }
@@ -129,12 +141,16 @@ pub async fn list(
     is_selected: &(dyn Fn(&ArchivePath) -> bool + Sync),
 ) -> Result<Listing> {
     let Listing { backups, archives } = list_names(store, folder, is_selected).await?;
-    let reads: Vec<_> = archives.into_iter().map(|one| with_runs(store, one)).collect();
+    let reads: Vec<_> = archives
+        .into_iter()
+        .map(|(archive, contents)| read_run_infos(store, archive, contents))
+        .collect();
     let archives = stream::iter(reads).buffered(CONCURRENT_ARCHIVES).try_collect().await?;
     Ok(Listing { backups, archives })
 }
 
-/// Like [`list`], but reads no object. So no run has its facts, and each is either unsigned or incomplete.
+/// Like [`list`], but reads no object, not even `run.json`. So no run has an `info`, and each counts as unsigned or
+/// incomplete.
 pub async fn list_names(
     store: &dyn Store,
     folder: &Key,
@@ -142,11 +158,11 @@ pub async fn list_names(
 ) -> Result<Listing> {
     let keys = store.keys();
     let mut folders: BTreeMap<_, Folder> = BTreeMap::new();
-    let mut found: BTreeMap<ArchivePath, (Contents, runs::Found)> = BTreeMap::new();
+    let mut collected: BTreeMap<ArchivePath, (Contents, RunCollector)> = BTreeMap::new();
     let mut entries = store.list_stored(folder);
     while let Some(entry) = entries.try_next().await? {
         let Some(archive) = ArchivePath::of(&entry.key).filter(is_selected) else { continue };
-        let (contents, runs) = found.entry(archive.clone()).or_default();
+        let (contents, runs) = collected.entry(archive.clone()).or_default();
         if let Some(ObjectPath { start, kind, .. }) = ObjectPath::parse(&entry.key) {
             folders.entry((archive, start)).or_default().entries.push((kind, entry));
         } else if let Some(step) = log::damage::parse(&archive, &entry.key) {
@@ -159,14 +175,16 @@ pub async fn list_names(
             runs.add(&entry, &keys);
         }
     }
+    // The store also reports the unreadable folders of other listings, so some may be outside `folder`.
     for skipped in store.skipped_folders() {
-        let is_listed = skipped.below(folder).is_some();
-        if is_listed && let Some(archive) = ArchivePath::of(&skipped).filter(is_selected) {
-            found.entry(archive).or_default().0.unreadable_folders.push(skipped);
+        let is_below_folder = skipped.below(folder).is_some();
+        if is_below_folder && let Some(archive) = ArchivePath::of(&skipped).filter(is_selected) {
+            let (contents, _) = collected.entry(archive).or_default();
+            contents.unreadable_folders.push(skipped);
         }
     }
     let mut archives = BTreeMap::new();
-    for (archive, (contents, runs)) in found {
+    for (archive, (contents, runs)) in collected {
         archives.insert(archive, Contents { runs: runs.sorted(), ..contents });
     }
     for ((archive, start), folder) in &folders {
@@ -189,9 +207,10 @@ pub async fn list_names(
     Ok(Listing { backups, archives })
 }
 
-async fn with_runs(
+async fn read_run_infos(
     store: &dyn Store,
-    (archive, mut contents): (ArchivePath, Contents),
+    archive: ArchivePath,
+    mut contents: Contents,
 ) -> Result<(ArchivePath, Contents)> {
     contents.runs = runs::read_all(store, &archive, contents.runs).await?;
     Ok((archive, contents))

@@ -1,10 +1,15 @@
-//! The marks that were read for one time, and whether they contradict each other.
+//! Collects the marks that are read to resolve one requested time, and finds jumps of the writer's clock in them.
+//!
+//! A *mark* is an entry of the change log that records etcd's revision at a time. It comes from a linearizable read,
+//! which was `asked` at one time and `answered` at another. The change log consists of *runs*, one for each start of a
+//! writer, and a run consists of stored objects called *pieces*. A piece's name has its revisions and the second of its
+//! last mark. Two marks *contradict* each other if the higher revision has the earlier time.
 
 use std::collections::{BTreeMap, btree_map::Entry};
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::piece::read;
+use super::piece::read_marks;
 use crate::{
     error::{Error, Result},
     formats::{
@@ -15,24 +20,25 @@ use crate::{
 };
 
 /// How many pieces are read in search of a contradiction that their names suggest.
-const SUSPECTS: usize = 8;
-/// A clock that has run through a time has left marks this close to it.
+const MAX_SUSPECTS: usize = 8;
+/// A clock that passed through a time, and did not jump over it, has left marks this close to that time.
 const NEAR: SignedDuration = SignedDuration::from_secs(10);
 
 /// A mark and where it was found.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Found {
+pub(super) struct SampledMark {
     pub(super) cluster: EtcdId,
     pub(super) mark: Mark,
-    /// Revisions are comparable among runs of one origin.
+    /// The first of the runs that lead to the mark's run without a gap. Only marks of one origin have comparable
+    /// revisions.
     origin: RunId,
     /// When its piece was written, by the clock of the store.
     stored: Timestamp,
 }
 
-impl Found {
+impl SampledMark {
     /// Whether the writer's clock was ahead of the store's.
-    pub(super) fn is_postdated(&self) -> bool {
+    pub(super) fn is_ahead_of_store(&self) -> bool {
         self.mark.answered.duration_since(self.stored) > CLOCK_TOLERANCE
     }
 }
@@ -41,8 +47,9 @@ impl Found {
 pub(super) struct Sample<'a> {
     source: &'a dyn Source,
     runs: &'a [Run],
+    /// The requested time.
     time: Timestamp,
-    pieces: BTreeMap<Step, Vec<Found>>,
+    pieces: BTreeMap<Step, Vec<SampledMark>>,
 }
 
 impl<'a> Sample<'a> {
@@ -51,20 +58,27 @@ impl<'a> Sample<'a> {
     }
 
     /// Adds the marks of a piece, and returns them.
-    pub(super) async fn add(&mut self, run: RunId, listed: &Listed) -> Result<&[Found]> {
+    pub(super) async fn add(&mut self, run: RunId, listed: &Listed) -> Result<&[SampledMark]> {
         let step = Step { piece: listed.name, run };
         match self.pieces.entry(step) {
             Entry::Occupied(known) => Ok(known.into_mut()),
             Entry::Vacant(new) => {
                 let origin = log::origin(self.runs, run);
-                let found =
-                    |(cluster, mark)| Found { cluster, mark, origin, stored: listed.modified };
-                Ok(new.insert(read(self.source, step).await?.into_iter().map(found).collect()))
+                let to_sampled = |(cluster, mark)| SampledMark {
+                    cluster,
+                    mark,
+                    origin,
+                    stored: listed.modified,
+                };
+                Ok(new.insert(
+                    read_marks(self.source, step).await?.into_iter().map(to_sampled).collect(),
+                ))
             }
         }
     }
 
-    /// Like [`Self::add`], for a piece that the restore does not need.
+    /// Like [`Self::add`], but ignores a missing, damaged or unreadable piece. Use it for pieces that only serve to
+    /// check the clock, which must not make a restore fail.
     pub(super) async fn add_if_readable(&mut self, run: RunId, listed: &Listed) -> Result<()> {
         match self.add(run, listed).await {
             Err(Error::NotFound(_) | Error::Damaged { .. }) => Ok(()),
@@ -73,64 +87,78 @@ impl<'a> Sample<'a> {
         }
     }
 
-    fn all(&self) -> impl Iterator<Item = &Found> {
+    fn all(&self) -> impl Iterator<Item = &SampledMark> {
         self.pieces.values().flatten()
     }
 
-    /// The last mark that was answered by the time.
-    pub(super) fn last(&self) -> Option<Found> {
-        let before = self.all().filter(|it| it.mark.answered <= self.time);
-        before.max_by_key(|it| (it.mark.answered, it.mark.revision)).copied()
+    /// The last mark that was answered by the requested time.
+    pub(super) fn last_until_time(&self) -> Option<SampledMark> {
+        let before = self.all().filter(|sampled| sampled.mark.answered <= self.time);
+        before.max_by_key(|sampled| (sampled.mark.answered, sampled.mark.revision)).copied()
     }
 
-    /// The first mark that was answered after the time.
-    pub(super) fn next(&self) -> Option<Found> {
-        let after = self.all().filter(|it| it.mark.answered > self.time);
-        after.min_by_key(|it| (it.mark.answered, it.mark.revision)).copied()
+    /// The first mark that was answered after the requested time.
+    pub(super) fn first_after_time(&self) -> Option<SampledMark> {
+        let after = self.all().filter(|sampled| sampled.mark.answered > self.time);
+        after.min_by_key(|sampled| (sampled.mark.answered, sampled.mark.revision)).copied()
     }
 
-    /// Whether the clock of this mark's log has jumped over the time.
-    pub(super) fn was_skipped(&self, of: &Found) -> bool {
-        self.all().filter(|it| it.origin == of.origin).any(|Found { mark, .. }| {
-            mark.answered.duration_since(mark.asked) > CLOCK_TOLERANCE
-                && (mark.asked..mark.answered).contains(&self.time)
-        })
+    /// Whether the clock jumped ahead over the requested time, in the runs of `subject`'s origin. The writer records
+    /// such a jump as a mark that was asked by the old clock and answered by the new one.
+    pub(super) fn clock_skipped_time(&self, subject: &SampledMark) -> bool {
+        self.all().filter(|sampled| sampled.origin == subject.origin).any(
+            |SampledMark { mark, .. }| {
+                mark.answered.duration_since(mark.asked) > CLOCK_TOLERANCE
+                    && (mark.asked..mark.answered).contains(&self.time)
+            },
+        )
     }
 
-    /// How far the clock went back between this mark and one that contradicts it. Either may have the wrong time.
-    pub(super) async fn contradiction(&mut self, of: &Found) -> Result<Option<SignedDuration>> {
-        for (run, listed) in suspects(self.runs, of) {
+    /// Searches for marks that contradict `subject`, and returns the largest jump back of the clock that they show. It
+    /// is unknown which of two such marks has the wrong time.
+    pub(super) async fn find_backward_jump(
+        &mut self,
+        subject: &SampledMark,
+    ) -> Result<Option<SignedDuration>> {
+        for (run, listed) in suspects(self.runs, subject) {
             self.add_if_readable(run, listed).await?;
         }
-        let related = || self.all().filter(|it| it.origin == of.origin).map(|it| it.mark);
-        // After a jump over the time and a jump back, only one of the two clocks has ever shown that time.
-        let was_skipped = self.was_skipped(of);
-        let counts = |mark: &Mark| {
-            !was_skipped || mark.answered.duration_since(of.mark.answered).abs() <= NEAR
+        let related = || {
+            self.all()
+                .filter(|sampled| sampled.origin == subject.origin)
+                .map(|sampled| sampled.mark)
         };
-        let by = |mark: Mark| went_back(&mark, &of.mark).or(went_back(&of.mark, &mark));
-        Ok(related().filter(counts).filter_map(by).max())
+        // If the clock jumped ahead over the requested time and later back, it has shown that time only once. The marks
+        // from while it was ahead then cause no ambiguity, so only marks near `subject` are compared.
+        let clock_skipped_time = self.clock_skipped_time(subject);
+        let is_relevant = |mark: &Mark| {
+            !clock_skipped_time || mark.answered.duration_since(subject.mark.answered).abs() <= NEAR
+        };
+        let jump = |mark: Mark| went_back(&mark, &subject.mark).or(went_back(&subject.mark, &mark));
+        Ok(related().filter(is_relevant).filter_map(jump).max())
     }
 }
 
-/// A linearizable read never returns a lower revision than one that was answered before it began.
+/// Returns how far the clock went back if `lower` has the lower revision, yet was asked after `higher` was answered.
+/// With a correct clock, linearizable reads make that impossible.
 fn went_back(lower: &Mark, higher: &Mark) -> Option<SignedDuration> {
-    let by = lower.asked.duration_since(higher.answered);
-    (lower.revision < higher.revision && by > CLOCK_TOLERANCE).then_some(by)
+    let jump = lower.asked.duration_since(higher.answered);
+    (lower.revision < higher.revision && jump > CLOCK_TOLERANCE).then_some(jump)
 }
 
-/// The pieces whose names contradict the mark most. A name proves nothing: a piece without marks repeats the time of
-/// the piece before it.
-fn suspects<'a>(runs: &'a [Run], of: &Found) -> Vec<(RunId, &'a Listed)> {
+/// Selects the pieces whose names contradict `subject` most. They must be read to be sure, because a piece without
+/// marks repeats the time of the piece before it.
+fn suspects<'a>(runs: &'a [Run], subject: &SampledMark) -> Vec<(RunId, &'a Listed)> {
     let mut suspects = Vec::new();
-    for run in runs.iter().filter(|run| log::origin(runs, run.id) == of.origin) {
+    for run in runs.iter().filter(|run| log::origin(runs, run.id) == subject.origin) {
         for listed in &run.pieces {
             let time = listed.name.time;
-            let named = Mark { asked: time, answered: time, revision: listed.name.last };
-            let by = went_back(&named, &of.mark).or(went_back(&of.mark, &named));
-            suspects.extend(by.map(|by| (by, run.id, listed)));
+            let mark_from_name = Mark { asked: time, answered: time, revision: listed.name.last };
+            let jump = went_back(&mark_from_name, &subject.mark)
+                .or(went_back(&subject.mark, &mark_from_name));
+            suspects.extend(jump.map(|jump| (jump, run.id, listed)));
         }
     }
     suspects.sort_unstable();
-    suspects.into_iter().rev().take(SUSPECTS).map(|(_, run, listed)| (run, listed)).collect()
+    suspects.into_iter().rev().take(MAX_SUSPECTS).map(|(_, run, listed)| (run, listed)).collect()
 }

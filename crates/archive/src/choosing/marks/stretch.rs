@@ -1,4 +1,9 @@
-//! Splits a change log where the times in the names of its pieces go back.
+//! Splits a change log wherever the writer's clock went back, so that each part can be searched by time.
+//!
+//! The change log consists of *runs*, one for each start of a writer, and a run consists of stored objects called
+//! *pieces*. A *mark* is an entry of the change log that records etcd's revision at a time. A piece's name has its
+//! `first` and `last` revision and the `time` of its last mark. An *empty* piece has no changes: it shows that etcd was
+//! still at revision `last`.
 
 use std::cmp::Reverse;
 
@@ -6,7 +11,8 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::formats::log::{Listed, Run};
 
-/// How much earlier than its name a piece is taken to begin. Pieces are merged every ten minutes.
+/// The longest time that a piece is assumed to span, because its name only shows its end. The writer merges its small
+/// pieces every ten minutes.
 const LONGEST_PIECE: SignedDuration = SignedDuration::from_mins(20);
 
 /// Pieces of one run in the order of their revisions, whose times never decrease. Not empty.
@@ -17,15 +23,16 @@ pub(super) struct Stretch<'a> {
     pub(super) begin: Timestamp,
 }
 
-/// The stretches of all runs, by their beginning.
+/// Returns the stretches of all runs, sorted by `begin`.
 pub(super) fn all(runs: &[Run]) -> Vec<Stretch<'_>> {
     let mut stretches = Vec::new();
     for run in runs {
         let pieces = in_order(run);
-        let ascending = pieces.chunk_by(|one, next| one.name.time <= next.name.time);
+        let ascending = pieces.chunk_by(|piece, next| piece.name.time <= next.name.time);
         for (index, pieces) in ascending.enumerate() {
             let Some(first) = pieces.first() else { continue };
             let mut begin = first.name.time.checked_sub(LONGEST_PIECE).unwrap_or(Timestamp::MIN);
+            // A run's first stretch may have marks from the start of the run on.
             if index == 0 {
                 begin = begin.min(run.id.start());
             }
@@ -36,23 +43,29 @@ pub(super) fn all(runs: &[Run]) -> Vec<Stretch<'_>> {
     stretches
 }
 
-/// A killed writer may have deleted only some of the pieces that it merged into one. Those are left out.
+/// Sorts the pieces of a run by revision, and leaves out those that a merged piece covers. Such pieces remain if the
+/// writer was killed before it had deleted them.
 fn in_order(run: &Run) -> Vec<&Listed> {
     let (mut empty, mut pieces): (Vec<&Listed>, Vec<&Listed>) =
         run.pieces.iter().partition(|listed| listed.name.is_empty());
-    pieces.sort_unstable_by_key(|it| (it.name.first, Reverse((it.name.last, it.name.time))));
-    let mut end = 0;
-    pieces.retain(|listed| {
-        let is_part = listed.name.last <= end;
-        end = end.max(listed.name.last);
-        !is_part
+    // Of the pieces that start at one revision, the longest comes first, so a merged piece precedes its parts.
+    pieces.sort_unstable_by_key(|piece| {
+        (piece.name.first, Reverse((piece.name.last, piece.name.time)))
     });
+    let mut covered_until = 0;
+    pieces.retain(|listed| {
+        let is_covered = listed.name.last <= covered_until;
+        covered_until = covered_until.max(listed.name.last);
+        !is_covered
+    });
+    // An empty piece is covered if one piece has both its revision and a later one.
     empty.retain(|listed| {
         let revision = listed.name.last;
-        let next = pieces.get(pieces.partition_point(|it| it.name.last <= revision));
+        let next = pieces.get(pieces.partition_point(|piece| piece.name.last <= revision));
         next.is_none_or(|next| next.name.first > revision)
     });
     pieces.append(&mut empty);
-    pieces.sort_unstable_by_key(|it| (it.name.last, it.name.is_empty(), it.name.time));
+    // An empty piece follows the piece whose changes led to its revision.
+    pieces.sort_unstable_by_key(|piece| (piece.name.last, piece.name.is_empty(), piece.name.time));
     pieces
 }

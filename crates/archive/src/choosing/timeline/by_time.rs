@@ -1,70 +1,85 @@
-//! Chooses the data for a time.
+//! Chooses the data for a time: the last mark or the last backup before that time, whichever is newer.
+//!
+//! A *mark* is an entry of the change log that records etcd's revision at a time. That time is `answered`. The timeline
+//! was read for the requested time, so each `Log::mark` is that log's last mark up to then. An *archive* holds the
+//! backups and the change log of one cluster UID. A *run* is the part of a log that one writer stored from its start to
+//! its end. A *history* is one etcd between two restores, and a backup is *sound* if no damage is known.
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::history::missing;
+use super::history::missing_revision;
 use super::values::{Choice, Snapshot, Timeline, steps};
 use crate::choosing::refusal::Refusal;
-use crate::formats::log::{Mark, Run};
+use crate::formats::log::Run;
 
 /// An active log gets a mark at least once a minute, even while no client writes to etcd.
 pub(crate) const LONGEST_PAUSE: SignedDuration = SignedDuration::from_mins(2);
-/// Marks are half a second apart, so a backup with no mark this long after it was taken while no log was written.
-const FRESH: SignedDuration = SignedDuration::from_secs(1);
+/// Marks are normally half a second apart. If the last mark is this old, the log may have stopped, and a backup may
+/// know more.
+const MAX_FRESH_MARK_AGE: SignedDuration = SignedDuration::from_secs(1);
 /// A backup's ID has whole seconds, so the backup began up to this much later.
 const START_PRECISION: SignedDuration = SignedDuration::from_secs(1);
 
 impl Timeline {
+    /// Chooses the data for `time`. The newest sound backup that started by then decides which archive is used.
     pub(super) fn at_time(&self, time: Timestamp) -> Result<Choice<'_>, Refusal> {
-        let oldest = self.sound().min_by_key(|one| one.id.start()).ok_or(Refusal::Nothing)?;
-        if let Some(before) = self.sound().find(|one| one.id.start() <= time) {
-            let has_begun = time.duration_since(before.id.start()) >= START_PRECISION;
-            if has_begun && self.has_unlogged_changes(before, time) {
+        let oldest =
+            self.sound_backups().min_by_key(|backup| backup.id.start()).ok_or(Refusal::Nothing)?;
+        if let Some(before) = self.sound_backups().find(|backup| backup.id.start() <= time) {
+            let had_surely_begun = time.duration_since(before.id.start()) >= START_PRECISION;
+            if had_surely_begun && self.has_unlogged_changes(before, time) {
                 return Ok(before.alone());
             }
             return Ok(self.by_mark(before, time)?.unwrap_or_else(|| before.alone()));
         }
+        // All backups are later than `time`. A backup also holds earlier revisions, so a mark may still lead to data.
         let too_early = Refusal::Time { wanted: time, first: oldest.id.start() };
         self.by_mark(oldest, time).ok().flatten().ok_or(too_early)
     }
 
-    /// The choice for the mark at `time` in the backup's archive. `None` if no log was being written at that time.
+    /// Chooses the revision of the mark for `time` in the archive of `snapshot`. Returns `None` if there is no mark, or
+    /// if the mark is stale and no newer than `snapshot`. Otherwise refuses if the log had stopped long before `time`, or if
+    /// the mark's revision cannot be restored.
     fn by_mark(&self, snapshot: &Snapshot, time: Timestamp) -> Result<Option<Choice<'_>>, Refusal> {
-        let log = self.logs.iter().find(|log| log.uid == snapshot.uid);
-        let is_marked = |mark: &Mark| time.duration_since(mark.answered) < LONGEST_PAUSE;
-        let start = snapshot.id.start();
-        let oldest = if start <= time { FRESH } else { LONGEST_PAUSE };
-        let Some((cluster, mark)) = log.and_then(|log| log.mark).filter(|(_, mark)| {
-            // Otherwise the backup is newer than the mark.
-            time.duration_since(mark.answered) < oldest || mark.answered > start
-        }) else {
+        let Some(log) = self.logs.iter().find(|log| log.uid == snapshot.uid) else {
             return Ok(None);
         };
-        let run = log.and_then(|log| log.run_of(cluster, &mark));
-        let of = self.history(&snapshot.uid, Some(cluster), run, mark.answered);
-        match self.histories().into_iter().find(|(history, _)| *history == of) {
-            Some((_, history)) if is_marked(&mark) => history
-                .lead(mark.revision)
+        let Some((cluster, mark)) = log.mark else { return Ok(None) };
+        let mark_age = time.duration_since(mark.answered);
+        let backup_start = snapshot.id.start();
+        // A backup from after `time` is no alternative to the mark, so an older mark is accepted then.
+        let stale_age = if backup_start <= time { MAX_FRESH_MARK_AGE } else { LONGEST_PAUSE };
+        if mark_age >= stale_age && mark.answered <= backup_start {
+            return Ok(None);
+        }
+        let run = log.run_with_mark(cluster, &mark);
+        let history_id = self.history(&snapshot.uid, Some(cluster), run, mark.answered);
+        match self.histories().into_iter().find(|(id, _)| *id == history_id) {
+            Some((_, history)) if mark_age < LONGEST_PAUSE => history
+                .choose(mark.revision)
                 .map(Some)
-                .ok_or_else(|| missing([&history], mark.revision)),
+                .ok_or_else(|| missing_revision([&history], mark.revision)),
             _ => Err(Refusal::NoMark { wanted: time, last: mark.answered }),
         }
     }
 
-    /// Whether the log had stopped by `time`, and this backup, which may have begun since then, has later changes. The
-    /// timeline must have been read for that time.
+    /// Whether `snapshot` shows that the mark for `time` is outdated: the log had stopped by `time`, the backup may
+    /// have begun between the mark and `time`, and it has a higher revision. The timeline must have been read for
+    /// `time`.
     pub fn has_unlogged_changes(&self, snapshot: &Snapshot, time: Timestamp) -> bool {
         let Some(log) = self.logs.iter().find(|log| log.uid == snapshot.uid) else { return false };
         let Some((cluster, mark)) = log.mark else { return false };
-        let run = log.run_of(cluster, &mark);
-        let ends_at_mark =
-            |it: &Run| Some(it.id) == run && steps(it).all(|step| step.piece.last <= mark.revision);
-        let silence = time.duration_since(mark.answered);
-        let has_stopped =
-            silence >= FRESH || silence.is_positive() && log.runs.iter().any(ends_at_mark);
+        let mark_run = log.run_with_mark(cluster, &mark);
+        let ends_at_mark = |run: &Run| {
+            Some(run.id) == mark_run && steps(run).all(|step| step.piece.last <= mark.revision)
+        };
+        let mark_age = time.duration_since(mark.answered);
+        // Even with a fresh mark, the log counts as stopped if the mark's run stored no later change.
+        let has_stopped = mark_age >= MAX_FRESH_MARK_AGE
+            || mark_age.is_positive() && log.runs.iter().any(ends_at_mark);
         let start = snapshot.id.start();
         let is_between = mark.answered.duration_since(start) < START_PRECISION && start <= time;
-        let history = self.history(&log.uid, Some(cluster), run, mark.answered);
+        let history = self.history(&log.uid, Some(cluster), mark_run, mark.answered);
         let is_ahead =
             self.history_of(snapshot) == history && snapshot.id.revision() > mark.revision;
         has_stopped && is_between && is_ahead

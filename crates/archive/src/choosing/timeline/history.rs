@@ -1,4 +1,12 @@
 //! Groups a timeline into histories, and chooses within one of them.
+//!
+//! A *history* is one etcd for as long as its revisions simply continue, so a revision number means one state only
+//! within a history. A restore of etcd starts another history. Usually etcd then has another cluster ID. If it keeps
+//! its ID, the next run records the restore in `is_other_history`.
+//!
+//! The change log consists of *runs*, one for each start of a writer, and a run consists of stored objects called
+//! *pieces*. A run may continue an earlier run without a gap, and the first run of such a sequence is the *origin* of
+//! them all. A backup is *sound* if no damage is known.
 
 use std::collections::BTreeMap;
 
@@ -11,8 +19,15 @@ use crate::formats::{
     log::{self, Run, RunId},
 };
 
-/// The UID, the etcd cluster ID, and the run that started the history if an earlier one has the same cluster ID.
-type HistoryId<'a> = (&'a str, Option<EtcdId>, Option<RunId>);
+/// What tells histories apart.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct HistoryId<'a> {
+    /// The cluster UID under which the data is stored.
+    uid: &'a str,
+    etcd_cluster: Option<EtcdId>,
+    /// The run that recorded the restore, if an earlier history has the same etcd cluster ID.
+    first_run: Option<RunId>,
+}
 
 /// The backups and runs of one history.
 pub(super) struct History<'a> {
@@ -21,29 +36,36 @@ pub(super) struct History<'a> {
 }
 
 impl Timeline {
-    /// Splits the timeline into one for each history that has a sound backup. Each has one log, without a mark.
+    /// Returns a separate timeline for each history that has a sound backup. Each has one log, whose [`Log::mark`] is
+    /// unset.
     pub fn by_history(&self) -> Vec<Self> {
-        let one = |((uid, ..), history): (HistoryId<'_>, History<'_>)| Self {
+        let to_timeline = |(id, history): (HistoryId<'_>, History<'_>)| Self {
             snapshots: history.snapshots.into_iter().cloned().collect(),
-            logs: vec![Log { uid: uid.to_owned(), runs: history.runs, mark: None }],
+            logs: vec![Log { uid: id.uid.to_owned(), runs: history.runs, mark: None }],
         };
-        self.histories().into_iter().map(one).collect()
+        self.histories().into_iter().map(to_timeline).collect()
     }
 
     /// The runs in the history of this backup.
     pub fn runs(&self, of: &Snapshot) -> Vec<Run> {
         let runs = self.logs.iter().filter(|log| log.uid == of.uid).flat_map(|log| &log.runs);
-        let id = |run: &Run| run.info.as_ref().map(|info| info.cluster.etcd_cluster_id);
-        let own = self.history_of(of);
-        let history = |run: &Run| self.history(&of.uid, id(run), Some(run.id), run.id.start());
-        runs.filter(|run| history(run) == own).cloned().collect()
+        let cluster_of = |run: &Run| run.info.as_ref().map(|info| info.cluster.etcd_cluster_id);
+        let wanted = self.history_of(of);
+        let history =
+            |run: &Run| self.history(&of.uid, cluster_of(run), Some(run.id), run.id.start());
+        runs.filter(|run| history(run) == wanted).cloned().collect()
     }
 
+    /// Groups the sound backups by history. A history without a sound backup cannot be restored, and is left out.
     pub(super) fn histories(&self) -> BTreeMap<HistoryId<'_>, History<'_>> {
         let mut histories: BTreeMap<_, History<'_>> = BTreeMap::new();
-        for one in self.sound() {
-            let begin = || History { snapshots: Vec::new(), runs: self.runs(one) };
-            histories.entry(self.history_of(one)).or_insert_with(begin).snapshots.push(one);
+        for backup in self.sound_backups() {
+            let new_history = || History { snapshots: Vec::new(), runs: self.runs(backup) };
+            histories
+                .entry(self.history_of(backup))
+                .or_insert_with(new_history)
+                .snapshots
+                .push(backup);
         }
         histories
     }
@@ -52,100 +74,118 @@ impl Timeline {
         self.history(&snapshot.uid, snapshot.etcd_cluster, snapshot.run, snapshot.id.start())
     }
 
-    /// The history of a run. Without one, the history at a time, which depends on clocks.
+    /// Identifies the history of data that was written during `current_run`, by the last restore recorded up to that
+    /// run. If the run is unknown, the last restore up to `time` decides, which relies on the clocks.
     pub(super) fn history<'a>(
         &self,
         uid: &'a str,
         cluster: Option<EtcdId>,
-        own: Option<RunId>,
+        current_run: Option<RunId>,
         time: Timestamp,
     ) -> HistoryId<'a> {
-        let has_started = |run: &RunId| own.map_or(run.start() <= time, |own| *run <= own);
+        let has_started = |run: &RunId| {
+            current_run.map_or(run.start() <= time, |current_run| *run <= current_run)
+        };
         let runs = self.logs.iter().filter(|log| log.uid == uid).flat_map(|log| &log.runs);
         let infos = runs.filter_map(|run| run.info.as_ref());
-        let starts = infos.filter(|info| {
+        let restores = infos.filter(|info| {
             info.is_other_history() && Some(info.cluster.etcd_cluster_id) == cluster
         });
-        (uid, cluster, starts.map(|info| info.run).filter(has_started).max())
+        let first_run = restores.map(|info| info.run).filter(has_started).max();
+        HistoryId { uid, etcd_cluster: cluster, first_run }
     }
 
-    pub(super) fn sound(&self) -> impl Iterator<Item = &Snapshot> {
-        self.snapshots.iter().filter(|one| one.is_sound)
+    pub(super) fn sound_backups(&self) -> impl Iterator<Item = &Snapshot> {
+        self.snapshots.iter().filter(|backup| backup.is_sound)
     }
 }
 
 impl<'a> History<'a> {
     /// The newest backup up to this revision.
-    pub(super) fn before(&self, revision: u64) -> Option<&'a Snapshot> {
-        let before = self.snapshots.iter().filter(|one| one.id.revision() <= revision);
-        before.copied().max_by_key(|one| one.id)
+    pub(super) fn newest_backup_until(&self, revision: u64) -> Option<&'a Snapshot> {
+        let before = self.snapshots.iter().filter(|backup| backup.id.revision() <= revision);
+        before.copied().max_by_key(|backup| backup.id)
     }
 
-    /// This backup with the log up to the revision.
-    pub(super) fn follow(&self, snapshot: &'a Snapshot, revision: u64) -> Option<Choice<'a>> {
-        // After a restore that kept revisions, runs of another history may have the same ones.
+    /// Chooses `snapshot` plus the pieces that lead from it to `revision`. `None` if the log lacks a revision in
+    /// between.
+    pub(super) fn with_log(&self, snapshot: &'a Snapshot, revision: u64) -> Option<Choice<'a>> {
+        // Prefer the runs that share their origin with the backup's run. After a restore of etcd, other runs may have
+        // the same revision numbers for other changes.
         let origin = |run| log::origin(&self.runs, run);
-        let of_backup = snapshot.run.map(origin);
-        let own = self.runs.iter().filter(|run| Some(origin(run.id)) == of_backup);
+        let backup_origin = snapshot.run.map(origin);
+        let same_origin = self.runs.iter().filter(|run| Some(origin(run.id)) == backup_origin);
         let path = |runs: &[Run]| log::path(runs, snapshot.id.revision(), revision).ok();
-        // Each origin has a chain of its own.
-        let (pieces, joint) = match path(&own.cloned().collect::<Vec<_>>()) {
+        // `joint` makes the restore compare the log's running hash with the hash in the backup's manifest. Each origin
+        // starts a new hash, so runs of another origin cannot be compared.
+        let (pieces, joint) = match path(&same_origin.cloned().collect::<Vec<_>>()) {
             Some(pieces) => (pieces, snapshot.position),
-            None => (path(&snapshot.going_on(&self.runs))?, None),
+            None => (path(&snapshot.continuing_runs(&self.runs))?, None),
         };
         Some(Choice { snapshot, pieces, joint, revision })
     }
 
-    pub(super) fn lead(&self, revision: u64) -> Option<Choice<'a>> {
-        let followed = self.before(revision).and_then(|snapshot| self.follow(snapshot, revision));
-        let later = || {
-            // Prefer the earliest later backup, because it lacks the fewest expired leases.
-            let after = self.snapshots.iter().copied();
-            let after = after.filter(|one| (one.oldest()..one.id.revision()).contains(&revision));
-            let snapshot = after.min_by_key(|one| one.id)?;
-            Some(Choice { snapshot, pieces: Vec::new(), joint: None, revision })
-        };
-        let Some(followed) = followed else { return later() };
-        // Prefer a backup with outdated users to a backup without authentication.
-        let is_as_closed =
-            |later: &Choice<'_>| later.snapshot.auth_enabled || !followed.snapshot.auth_enabled;
-        let later = later().filter(|later| self.has_other_users(&followed) && is_as_closed(later));
-        Some(later.unwrap_or(followed))
+    /// Chooses the data for `revision`: normally the backup before it plus the change log. A later backup is used if
+    /// that is impossible, or if it would restore outdated etcd users, which only backups contain.
+    pub(super) fn choose(&self, revision: u64) -> Option<Choice<'a>> {
+        let earlier =
+            self.newest_backup_until(revision).and_then(|backup| self.with_log(backup, revision));
+        let later = self.rewind_later_backup(revision);
+        let Some(earlier) = earlier else { return later };
+        // Outdated users are better than no authentication at all.
+        let keeps_auth =
+            |later: &Choice<'_>| later.snapshot.auth_enabled || !earlier.snapshot.auth_enabled;
+        let later = later.filter(|later| self.has_outdated_users(&earlier) && keeps_auth(later));
+        Some(later.unwrap_or(earlier))
     }
 
-    /// Whether users changed between the chosen backup and the revision. Authentication counts as enabled from the last
-    /// time that etcd was seen without it, which may be before the chosen backup.
-    fn has_other_users(&self, choice: &Choice<'_>) -> bool {
+    /// Chooses a later backup in which `revision` is not yet compacted. The restore leaves out the higher revisions.
+    fn rewind_later_backup(&self, revision: u64) -> Option<Choice<'a>> {
+        let has_revision = |backup: &&Snapshot| {
+            (backup.first_revision()..backup.id.revision()).contains(&revision)
+        };
+        // The earliest backup lacks the fewest of the leases that have expired since `revision`.
+        let snapshot =
+            self.snapshots.iter().copied().filter(has_revision).min_by_key(|backup| backup.id)?;
+        Some(Choice { snapshot, pieces: Vec::new(), joint: None, revision })
+    }
+
+    /// Whether etcd's users changed during the part of the log that `choice` applies. Such a change triggers a backup,
+    /// which records its revision in `users_changed`.
+    fn has_outdated_users(&self, choice: &Choice<'_>) -> bool {
         let chosen = choice.snapshot;
-        let is_between = |later: &&Snapshot| {
-            let is_closed = later.auth_enabled && !chosen.auth_enabled;
-            let first = if is_closed { 0 } else { chosen.id.revision() };
+        let records_change = |later: &&Snapshot| {
+            let enabled_auth = later.auth_enabled && !chosen.auth_enabled;
+            // The enabling of authentication is recorded with the last revision at which etcd was seen without it,
+            // which may be before the chosen backup.
+            let first = if enabled_auth { 0 } else { chosen.id.revision() };
             let revisions = first..=choice.revision;
             later.id > chosen.id
-                && later.users_changed.is_some_and(|it| revisions.contains(&it.revision))
+                && later.users_changed.is_some_and(|change| revisions.contains(&change.revision))
         };
-        !choice.pieces.is_empty() && self.snapshots.iter().any(is_between)
+        !choice.pieces.is_empty() && self.snapshots.iter().any(records_change)
     }
 
     /// The last restorable revision before `wanted`.
-    fn end(&self, wanted: u64) -> Option<u64> {
-        let before = self.before(wanted)?;
+    fn last_revision_before(&self, wanted: u64) -> Option<u64> {
+        let before = self.newest_backup_until(wanted)?;
         let last = before.id.revision();
-        match log::path(&before.going_on(&self.runs), last, wanted) {
+        match log::path(&before.continuing_runs(&self.runs), last, wanted) {
             Err(log::Error::Gap { first, .. }) => Some(first.saturating_sub(1)),
             _ => Some(last),
         }
     }
 }
 
-pub(super) fn missing<'a>(
+/// Builds the refusal for a revision that no history has, with the nearest restorable revision on each side.
+pub(super) fn missing_revision<'a>(
     histories: impl IntoIterator<Item = &'a History<'a>>,
     wanted: u64,
 ) -> Refusal {
     let (mut before, mut after) = (None, None);
     for history in histories {
-        before = before.max(history.end(wanted));
-        let oldest = history.snapshots.iter().map(|one| one.oldest());
+        before = before.max(history.last_revision_before(wanted));
+        let oldest = history.snapshots.iter().map(|backup| backup.first_revision());
         let oldest = oldest.filter(|&oldest| oldest > wanted).min();
         after = after.into_iter().chain(oldest).min();
     }

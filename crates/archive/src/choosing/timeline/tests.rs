@@ -101,7 +101,7 @@ proptest! {
         };
         let all: Vec<_> = (0..).zip(&raw).map(one).collect();
         let has = |revision: u64| all.iter().any(|one| {
-            one.is_sound && (one.oldest()..=one.id.revision()).contains(&revision)
+            one.is_sound && (one.first_revision()..=one.id.revision()).contains(&revision)
         });
         let timeline = Timeline { snapshots: all.clone(), logs: Vec::new() };
         match timeline.choose(Moment::Revision(wanted)) {

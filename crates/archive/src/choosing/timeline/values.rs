@@ -1,4 +1,10 @@
-//! The input and the result of a choice.
+//! The input and the result of choosing the data for a restore.
+//!
+//! An *archive* holds the backups and the change log of one cluster UID. The change log consists of *runs*, one for
+//! each start of a writer, and a run consists of stored objects called *pieces*. A run may continue an earlier run
+//! without a gap, and the first run of such a sequence is the *origin* of them all. A *mark* is an entry of the change
+//! log that records etcd's revision at a time. It comes from a read of etcd, which was `asked` at one time and
+//! `answered` at another.
 
 use std::cmp::Reverse;
 
@@ -30,9 +36,9 @@ pub struct Snapshot {
     pub etcd_cluster: Option<EtcdId>,
     /// The revision up to which etcd had compacted.
     pub compact_revision: u64,
-    /// The run of the change log that its manifest names.
+    /// The run that was being written during the backup, according to the manifest.
     pub run: Option<RunId>,
-    /// The position in that run that its manifest names.
+    /// A revision of that run and the log's running hash there, which ties the backup to the run.
     pub position: Option<Position>,
     /// The change of users that triggered the backup.
     pub users_changed: Option<UsersChanged>,
@@ -54,26 +60,30 @@ pub struct Log {
 }
 
 impl Log {
-    /// How far the writer's clock went back, if that leaves the time of [`Self::mark`] in doubt.
+    /// Returns how far the writer's clock went back, if that makes the time of [`Self::mark`] uncertain. [`Self::read`]
+    /// reports such a jump by dating `asked` that much after `answered`.
     pub fn clock_error(&self) -> Option<SignedDuration> {
         let (_, mark) = self.mark?;
-        Some(mark.asked.duration_since(mark.answered)).filter(|by| *by > log::CLOCK_TOLERANCE)
+        Some(mark.asked.duration_since(mark.answered)).filter(|jump| *jump > log::CLOCK_TOLERANCE)
     }
 
-    /// The run with this mark: of the pieces that have its revision, the first to reach its time.
-    pub(super) fn run_of(&self, cluster: EtcdId, mark: &Mark) -> Option<RunId> {
+    /// Finds the run that wrote `mark`, from the names of the pieces. A name has the piece's revisions and the second
+    /// of its last mark. The earliest piece that can hold `mark` decides, and in a tie the newer run.
+    pub(super) fn run_with_mark(&self, cluster: EtcdId, mark: &Mark) -> Option<RunId> {
         let is_of_cluster = |run: &&Run| {
             run.info.as_ref().is_some_and(|info| info.cluster.etcd_cluster_id == cluster)
         };
         let steps = self.runs.iter().filter(is_of_cluster).flat_map(steps);
-        let having = steps.filter(|Step { piece, .. }| {
+        let candidates = steps.filter(|Step { piece, .. }| {
+            // A mark before the piece's first change has the revision `first - 1`.
             (piece.first.saturating_sub(1)..=piece.last).contains(&mark.revision)
                 && piece.time.as_second() >= mark.answered.as_second()
         });
-        having.min_by_key(|step| (step.piece.time, Reverse(step.run))).map(|step| step.run)
+        candidates.min_by_key(|step| (step.piece.time, Reverse(step.run))).map(|step| step.run)
     }
 }
 
+/// The run's pieces, each with the ID of the run.
 pub(super) fn steps(run: &Run) -> impl Iterator<Item = Step> {
     run.pieces.iter().map(|listed| Step { piece: listed.name, run: run.id })
 }
@@ -85,30 +95,37 @@ pub struct Choice<'a> {
     pub snapshot: &'a Snapshot,
     /// The pieces of the change log that follow the backup.
     pub pieces: Vec<Step>,
-    /// The position that the pieces must pass through to belong to the backup's history, if known.
+    /// The backup's [`Snapshot::position`], if the pieces must have the same hash there. The restore checks that, so
+    /// that it never applies another etcd's changes.
     pub joint: Option<Position>,
     /// The last revision of the restored data. Later revisions in the backup are left out.
     pub revision: u64,
 }
 
 impl Snapshot {
-    /// The runs that may continue this backup. Drops runs of another origin that ended before the backup's origin
-    /// started, because a restore undid their changes after the backup's revision.
-    pub(super) fn going_on(&self, runs: &[Run]) -> Vec<Run> {
-        let Some(own) = self.run.map(|run| log::origin(runs, run)) else { return runs.to_vec() };
-        let is_later = |run: &Run| {
-            run.pieces.iter().any(|it| it.name.time.as_second() > own.start().as_second())
+    /// Selects the runs that may continue this backup: all of them, if the backup names no run.
+    ///
+    /// Drops the runs of another origin that ended before the origin of the backup's run started. If they have higher
+    /// revisions than the backup, a restore has undone those changes.
+    pub(super) fn continuing_runs(&self, runs: &[Run]) -> Vec<Run> {
+        let Some(origin) = self.run.map(|run| log::origin(runs, run)) else { return runs.to_vec() };
+        let wrote_after_origin_began = |run: &Run| {
+            run.pieces.iter().any(|piece| piece.name.time.as_second() > origin.start().as_second())
         };
-        let goes_on =
-            |run: &&Run| run.id >= own || is_later(run) || log::origin(runs, run.id) == own;
-        runs.iter().filter(goes_on).cloned().collect()
+        // Run IDs sort in the order in which the runs began.
+        let may_continue = |run: &&Run| {
+            run.id >= origin || wrote_after_origin_began(run) || log::origin(runs, run.id) == origin
+        };
+        runs.iter().filter(may_continue).cloned().collect()
     }
 
+    /// The choice of this whole backup without the change log.
     pub(super) fn alone(&self) -> Choice<'_> {
         Choice { snapshot: self, pieces: Vec::new(), joint: None, revision: self.id.revision() }
     }
 
-    pub(super) fn oldest(&self) -> u64 {
+    /// The lowest revision that this backup can restore. etcd's revisions start at 1.
+    pub(super) fn first_revision(&self) -> u64 {
         self.compact_revision.max(1)
     }
 }

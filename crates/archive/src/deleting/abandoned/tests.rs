@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::*;
 use crate::{
     fixture::{self, at, put},
-    layout::{ATTEMPT, BackupId, removing},
+    layout::{ATTEMPT, BackupId, clock_probe},
     store::objects::Objects,
 };
 
@@ -121,7 +121,7 @@ async fn what_is_old_by_the_store_s_clock_goes_with_the_note_of_its_removal() {
     let file = std::fs::File::options().write(true).open(folder.path().join(key.as_str())).unwrap();
     file.set_modified(std::time::UNIX_EPOCH).unwrap();
     // The rest of an interrupted removal is removed too.
-    let note = removing(&key.folder().unwrap(), at("11:00:00")).unwrap();
+    let note = clock_probe(&key.folder().unwrap(), at("11:00:00")).unwrap();
     put(&store, note.clone(), "{}").await;
     let file =
         std::fs::File::options().write(true).open(folder.path().join(note.as_str())).unwrap();

@@ -106,7 +106,7 @@ async fn a_backup_that_a_reader_has_opened_since_the_list_is_kept() {
     let [read, gone] =
         [fixture::store(&store, 5, "10:00:00").await, fixture::store(&store, 9, "11:00:00").await];
     let all = listed(&store).await;
-    catalogue::want(&store, &fixture::archive(), read, fixture::at("12:00:00")).await.unwrap();
+    catalogue::pin(&store, &fixture::archive(), read, fixture::at("12:00:00")).await.unwrap();
 
     let pruned = delete_all(&store, &all.iter().collect::<Vec<_>>()).await;
 
@@ -125,7 +125,7 @@ async fn a_recent_read_is_judged_by_the_clock_of_the_store_and_not_by_that_of_th
         [fixture::store(&store, 5, "10:00:00").await, fixture::store(&store, 9, "11:00:00").await];
     let (asked, ahead) = (fixture::at("12:00:00"), "2099-01-01T00:00:00Z".parse().unwrap());
     for id in [forgotten, read] {
-        catalogue::want(&store, &fixture::archive(), id, asked).await.unwrap();
+        catalogue::pin(&store, &fixture::archive(), id, asked).await.unwrap();
     }
     let note = fixture::archive().wanted(forgotten, asked).unwrap();
     let file =

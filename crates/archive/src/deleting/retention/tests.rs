@@ -268,7 +268,7 @@ proptest! {
         let stay = stay(&backups, &policy);
         for all in [backups.clone(), backups.iter().filter(|one| !one.is_damaged).copied().collect()] {
             let by_revision = all.iter().map(|one| one.id).max();
-            let by_time = all.iter().map(|one| one.id).max_by_key(|id| age(*id));
+            let by_time = all.iter().map(|one| one.id).max_by_key(|id| sort_key(*id));
             prop_assert!(by_revision.into_iter().chain(by_time).all(|id| stay.contains(&id)));
         }
     }

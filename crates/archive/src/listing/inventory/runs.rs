@@ -1,4 +1,9 @@
-//! Finds the state of each run of a change log.
+//! Collects the runs of a change log from a listing, and finds out whether a restore can use each.
+//!
+//! The change log consists of *runs*, one for each start of a writer, and a run consists of stored objects called
+//! *pieces*. A run's `run.json` holds its `info`: the etcd cluster, and the run that it continues. If the store was
+//! opened with encryption keys, objects that are not encrypted are *unsigned*: anybody could have written them, so
+//! restores ignore them.
 
 use std::collections::BTreeMap;
 
@@ -26,14 +31,14 @@ const CONCURRENT_READS: usize = 16;
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct StoredRun {
-    /// If its `run.json` cannot be read, the facts come from its first piece. An unsigned run has none, and those of a
-    /// run whose key is missing are not authenticated.
+    /// The run. If its `run.json` cannot be read, its `info` is inferred from its first piece. An unsigned run has no
+    /// `info`, and the `info` of a run whose key is missing is not authenticated.
     pub run: Run,
     /// Whether a restore can use it, apart from damage to single pieces.
     pub usability: Usability,
     /// Whether its objects are encrypted.
     pub is_encrypted: bool,
-    /// The key that the name of its `run.json` gives.
+    /// The ID of its encryption key, which is part of the name of a signed `run.json`.
     pub key: Option<KeyId>,
     /// The state of its `run.json` alone.
     pub info_state: Usability,
@@ -52,7 +57,7 @@ impl StoredRun {
         names.any(|name| (name.first.saturating_sub(1)..=name.last).contains(&revision))
     }
 
-    /// The run as [`crate::log::list`] returns it: without inferred facts.
+    /// The run as [`crate::log::list`] returns it: without an inferred `info`.
     pub fn as_listed(&self) -> Run {
         let mut run = self.run.clone();
         if self.info_state != Usability::Usable {
@@ -65,10 +70,11 @@ impl StoredRun {
 /// The runs in a listing, by ID and by whether they are unsigned. Unsigned objects in the folder of an encrypted run
 /// count as a run of their own.
 #[derive(Debug, Default)]
-pub(super) struct Found(BTreeMap<(RunId, bool), StoredRun>);
+pub(super) struct RunCollector(BTreeMap<(RunId, bool), StoredRun>);
 
-impl Found {
-    /// Ignores objects that belong to no run.
+impl RunCollector {
+    /// Adds a listed object to its run, and ignores objects that belong to no run. `keys` are the store's encryption
+    /// keys.
     pub(super) fn add(&mut self, entry: &Entry, keys: &Keys) {
         let Some((folder, object)) = RunObject::parse(&entry.key) else { return };
         let name = folder.as_str().rsplit('/').next().unwrap_or_default();
@@ -77,78 +83,92 @@ impl Found {
             matches!(object, RunObject::SignedInfo(_) | RunObject::EncryptedPiece(_));
         let is_unsigned = !is_encrypted && !keys.is_empty();
         let new = || StoredRun::new(Run { id, info: None, pieces: Vec::new() });
-        let one = self.0.entry((id, is_unsigned)).or_insert_with(new);
-        one.is_encrypted |= is_encrypted;
+        let stored = self.0.entry((id, is_unsigned)).or_insert_with(new);
+        stored.is_encrypted |= is_encrypted;
         if is_unsigned {
-            one.usability = Usability::Unsigned;
+            stored.usability = Usability::Unsigned;
         }
         match object {
             RunObject::Piece(name) | RunObject::EncryptedPiece(name) => {
-                one.run.pieces.push(Listed { name, size: entry.size, modified: entry.modified });
+                stored.run.pieces.push(Listed { name, size: entry.size, modified: entry.modified });
             }
-            // A planted file that names another key must not replace the real one.
-            RunObject::SignedInfo(key) if one.key.is_none() || keys.contains(key) => {
-                one.key = Some(key);
+            // If a run has several signed `run.json`, prefer a key that we have, so that a forged file with an unknown
+            // key cannot make the run unreadable.
+            RunObject::SignedInfo(key) if stored.key.is_none() || keys.contains(key) => {
+                stored.key = Some(key);
             }
             RunObject::SignedInfo(_) | RunObject::Info => {}
         }
     }
 
+    /// Returns the runs, oldest first, each with its pieces sorted.
     pub(super) fn sorted(self) -> Vec<StoredRun> {
         let mut all: Vec<_> = self.0.into_values().collect();
-        for one in &mut all {
-            one.run.pieces.sort_unstable();
+        for stored in &mut all {
+            stored.run.pieces.sort_unstable();
         }
         all
     }
 }
 
-/// Adds the facts and the state to each run.
+/// Sets the `info` and the usability of each listed run.
 pub(super) async fn read_all(
     store: &dyn Store,
     archive: &ArchivePath,
     listed: Vec<StoredRun>,
 ) -> Result<Vec<StoredRun>> {
-    let reads: Vec<_> = listed.into_iter().map(|one| read(store, archive, one)).collect();
+    let reads: Vec<_> = listed.into_iter().map(|stored| read(store, archive, stored)).collect();
     let mut all: Vec<_> = stream::iter(reads).buffered(CONCURRENT_READS).try_collect().await?;
-    infer(store, archive, &mut all).await?;
+    infer_missing_infos(store, archive, &mut all).await?;
     Ok(all)
 }
 
-async fn read(store: &dyn Store, archive: &ArchivePath, mut one: StoredRun) -> Result<StoredRun> {
-    if one.usability == Usability::Unsigned {
-        return Ok(one);
+/// Reads the run's `run.json`, and sets its usability from the result. Fails only if the store as a whole fails.
+async fn read(
+    store: &dyn Store,
+    archive: &ArchivePath,
+    mut stored: StoredRun,
+) -> Result<StoredRun> {
+    if stored.usability == Usability::Unsigned {
+        return Ok(stored);
     }
-    match RunInfo::read(store, archive, one.run.id).await {
+    match RunInfo::read(store, archive, stored.run.id).await {
         Ok(info) => {
-            one.run.info = Some(info);
-            one.info_state = Usability::Usable;
+            stored.run.info = Some(info);
+            stored.info_state = Usability::Usable;
         }
-        Err(error) => one.info_state = Usability::of(&error).ok_or(error)?,
+        Err(error) => stored.info_state = Usability::of(&error).ok_or(error)?,
     }
-    one.usability = one.info_state;
+    stored.usability = stored.info_state;
+    // `run.json` is readable without the run's key, but the pieces are not. A reader without any keys only lists,
+    // prunes or copies, so the run stays usable for it.
     let keys = store.keys();
-    if !keys.is_empty() && one.key.is_some_and(|key| !keys.contains(key)) {
-        one.usability = Usability::Unreadable(Obstacle::KeyMissing);
+    if !keys.is_empty() && stored.key.is_some_and(|key| !keys.contains(key)) {
+        stored.usability = Usability::Unreadable(Obstacle::KeyMissing);
     }
-    Ok(one)
+    Ok(stored)
 }
 
-/// A restore does without `run.json` if it can read the run's first piece, so such a run is usable.
-async fn infer(store: &dyn Store, archive: &ArchivePath, all: &mut [StoredRun]) -> Result<()> {
+/// Infers each missing `info` from the run's first piece. A restore does the same, so the run is usable if that
+/// succeeds.
+async fn infer_missing_infos(
+    store: &dyn Store,
+    archive: &ArchivePath,
+    all: &mut [StoredRun],
+) -> Result<()> {
     let signed: Vec<_> =
-        all.iter_mut().filter(|one| one.usability != Usability::Unsigned).collect();
-    if signed.iter().all(|one| one.run.info.is_some()) {
+        all.iter_mut().filter(|stored| stored.usability != Usability::Unsigned).collect();
+    if signed.iter().all(|stored| stored.run.info.is_some()) {
         return Ok(());
     }
-    let mut runs: Vec<_> = signed.iter().map(|one| one.run.clone()).collect();
+    let mut runs: Vec<_> = signed.iter().map(|stored| stored.run.clone()).collect();
     let source = KnownRuns { store, archive, runs: runs.clone() };
     missing_infos(&source, archive.uid(), &mut runs).await?;
-    for one in signed.into_iter().filter(|one| one.run.info.is_none()) {
-        let inferred = runs.iter().find(|run| run.id == one.run.id);
-        one.run.info = inferred.and_then(|run| run.info.clone());
-        if one.run.info.is_some() {
-            one.usability = Usability::Usable;
+    for stored in signed.into_iter().filter(|stored| stored.run.info.is_none()) {
+        let inferred = runs.iter().find(|run| run.id == stored.run.id);
+        stored.run.info = inferred.and_then(|run| run.info.clone());
+        if stored.run.info.is_some() {
+            stored.usability = Usability::Usable;
         }
     }
     Ok(())

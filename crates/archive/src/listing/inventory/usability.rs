@@ -1,4 +1,7 @@
 //! Whether a stored backup or run can be used, and if not, why.
+//!
+//! A *run* is the part of a change log that one writer stored from its start to its end. *Keys* are the encryption
+//! keys, which also sign what is stored.
 
 use crate::error::Error;
 
@@ -25,7 +28,7 @@ pub enum Usability {
 pub enum Obstacle {
     /// It needs another key.
     KeyMissing,
-    /// It is in an archive tier, or the store cannot use its KMS key.
+    /// It is in cold storage such as S3 Glacier, or the store cannot use its KMS key.
     Inaccessible,
     /// The store refuses to return it.
     Denied,

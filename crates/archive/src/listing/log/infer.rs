@@ -1,4 +1,9 @@
-//! Infers what a lost `run.json` said. Every piece repeats the etcd cluster ID and the chain before its first change.
+//! Reconstructs a lost `run.json` ([`RunInfo`]), so that its run can still be restored.
+//!
+//! The change log consists of *runs*, one for each start of a writer, and a run consists of stored objects called
+//! *pieces*. `run.json` names the run's etcd cluster and the earlier run that it continues. The header of every piece
+//! repeats the cluster ID, and has the [`Position`] before its first change: a revision, and the running hash of all
+//! changes up to it.
 
 use super::source::{self, Source};
 use crate::{
@@ -11,18 +16,20 @@ use crate::{
     },
 };
 
-/// `runs` are sorted oldest first. A run whose first piece cannot be read stays without facts.
+/// Fills in `info` for each run that lacks it, unless the run's first piece cannot be read either. `runs` must be
+/// sorted oldest first, and `uid` is the cluster UID under which they are stored.
 pub(crate) async fn missing_infos(source: &dyn Source, uid: &str, runs: &mut [Run]) -> Result<()> {
     for index in 0..runs.len() {
         let Some((earlier, [run, ..])) = runs.split_at_mut_checked(index) else { continue };
         if run.info.is_none() {
-            run.info = info(source, uid, run, earlier).await?;
+            run.info = infer_info(source, uid, run, earlier).await?;
         }
     }
     Ok(())
 }
 
-async fn info(
+/// Derives the info of `run` from its first piece and the `earlier` runs. `None` without a readable first piece.
+async fn infer_info(
     source: &dyn Source,
     uid: &str,
     run: &Run,
@@ -36,20 +43,25 @@ async fn info(
         bytes => bytes?,
     };
     let Ok(piece) = PieceReader::open(run.id, step.piece, &bytes[..]) else { return Ok(None) };
-    let (cluster, at) = (EtcdId(piece.etcd_cluster()), piece.position());
-    // Readers compare only the etcd cluster ID, so the cluster's name need not be known.
+    let cluster = EtcdId(piece.etcd_cluster());
+    let start = piece.position();
+    // Readers compare only the etcd cluster ID, so the namespace and the name are placeholders.
     let archive = ArchivePath::new(OUTSIDE_KUBERNETES, "unknown", uid)?;
     let mut info = RunInfo::new(run.id, &archive, cluster);
-    info.after = Some(at.revision);
-    if at != Position::begin(run.id, at.revision) {
-        // A wrong guess cannot give wrong data: the chain is compared when the pieces are read.
-        let leads_here = |before: &&Run| {
+    info.after = Some(start.revision);
+    // A run that continues no other starts its hash from its own ID. With any other hash, assume that it continues the
+    // last earlier run of this etcd that was at the same revision. A piece starts out at revision `first - 1`.
+    if start != Position::begin(run.id, start.revision) {
+        // A wrong guess cannot give wrong data: the hashes are compared when the pieces are read.
+        let reaches_start = |before: &&Run| {
             before.info.as_ref().is_some_and(|info| info.cluster.etcd_cluster_id == cluster)
                 && before.pieces.iter().any(|listed| {
-                    (listed.name.first.saturating_sub(1)..=listed.name.last).contains(&at.revision)
+                    (listed.name.first.saturating_sub(1)..=listed.name.last)
+                        .contains(&start.revision)
                 })
         };
-        info.continues = earlier.iter().rfind(leads_here).map(|before| Place::new(before.id, &at));
+        info.continues =
+            earlier.iter().rfind(reaches_start).map(|before| Place::new(before.id, &start));
     }
     Ok(Some(info))
 }

@@ -1,4 +1,8 @@
 //! Lists the runs and pieces of a change log. It lists nothing below `snapshots/`.
+//!
+//! The change log consists of *runs*, one for each start of a writer, and a run consists of stored objects called
+//! *pieces*. Below the log's folder, a run has the keys `<run ID>/<piece name>`, and `<run ID>/run.json` ([`INFO`]),
+//! which describes it. Other keys are ignored. An *archive* holds the backups and the change log of one cluster UID.
 
 use std::collections::BTreeMap;
 
@@ -34,22 +38,25 @@ pub async fn list(store: &dyn Store, archive: &ArchivePath) -> Result<Vec<Run>> 
                 let listed = Listed { name, size: entry.size, modified: entry.modified };
                 runs.entry(run).or_default().push(listed);
             }
+            // A run is listed even if it has no piece yet.
             Err(_) if name == INFO => drop(runs.entry(run).or_default()),
             Err(_) => {}
         }
     }
-    let read: Vec<_> =
-        runs.into_iter().map(|(id, pieces)| read(store, archive, id, pieces)).collect();
-    stream::iter(read).buffered(CONCURRENT_READS).try_collect().await
+    let reads: Vec<_> =
+        runs.into_iter().map(|(id, pieces)| read_run(store, archive, id, pieces)).collect();
+    stream::iter(reads).buffered(CONCURRENT_READS).try_collect().await
 }
 
-/// The store's current time. Expiry uses this time, because the local clock may be a day ahead. Writes an object into
-/// the store to read the store's clock.
+/// The store's current time. Expiry uses this time, because the local clock may be a day ahead. May write a temporary
+/// object to read the store's clock. `local` is the local time, and only names that object.
 pub async fn now(store: &dyn Store, archive: &ArchivePath, local: Timestamp) -> Result<Timestamp> {
     clock::now(store, &folder(archive)?, local).await
 }
 
-async fn read(
+/// Builds a run from its pieces and its `run.json`. If only that object is missing or unreadable, the run has no
+/// `info`, so that one bad object does not hide the whole log.
+async fn read_run(
     store: &dyn Store,
     archive: &ArchivePath,
     id: RunId,
