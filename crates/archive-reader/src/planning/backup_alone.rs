@@ -8,10 +8,11 @@ use crate::planning::restore_plan::Target;
 use crate::planning::warning::{Code, Warning};
 
 impl Reader {
-    /// Warnings about the later data that is left out if this backup is used alone.
+    /// Warns of the later data that is left out if backup `id` is restored without the change log. It finds that data
+    /// by planning a restore from the same backup to the end of the log.
     pub async fn warnings_if_alone(&self, id: BackupId) -> Vec<Warning> {
         let target = Target { backup: Some(id), moment: Some(Moment::Latest), or_earlier: true };
-        // The backup alone can be restored whatever is wrong with the log.
+        // The backup alone can be restored whatever is wrong with the log, so an error is only a warning.
         let latest = match self.plan(target).await {
             Ok(latest) => latest,
             Err(error) => {
@@ -20,11 +21,15 @@ impl Reader {
             }
         };
         let end = latest.revision;
-        let log = (end > id.revision()).then(|| {
+        let omitted_log = (end > id.revision()).then(|| {
             format!("the change log up to revision {end} is left out; add --at {end} to include it")
         });
-        let own =
-            log.into_iter().chain(latest.inexact).map(|text| Warning::new(Code::LaterData, text));
-        own.chain(latest.later.into_iter().map(Warning::from)).collect()
+        // `inexact` describes changes that even the log cannot restore, and `later` lists other newer data in the
+        // store.
+        let warnings = omitted_log
+            .into_iter()
+            .chain(latest.inexact)
+            .map(|text| Warning::new(Code::LaterData, text));
+        warnings.chain(latest.later.into_iter().map(Warning::from)).collect()
     }
 }

@@ -1,11 +1,15 @@
 //! Lists the backups that a plan may start from, and reads no more manifests than its target needs.
+//!
+//! An *archive* holds the backups and the change log of one cluster UID. A cluster that was recreated under its name
+//! has several archives. A [`Row`] is a backup as a listing shows it, and a [`Catalog`] has backups with the details
+//! from their manifests.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use archive::layout::{ArchivePath, BackupId};
 
-use crate::base::cluster_name::{is_namesake, one_cluster};
+use crate::base::cluster_name::{has_same_name, one_cluster};
 use crate::base::error::Result;
 use crate::inventory::Inventory;
 use crate::inventory::backup::Backup;
@@ -18,13 +22,16 @@ use crate::sources::Row;
 
 /// The backups that a plan may start from.
 pub(super) struct Candidates {
+    /// The backups whose manifests were read, newest first. For `latest`, that includes the damaged backups that were
+    /// skipped.
     pub catalog: Catalog,
     /// The archives whose change logs are read.
     pub archives: BTreeSet<ArchivePath>,
     pub start: Start,
     /// The listed backups of the cluster's name, newest first. Empty if a named backup was read without a listing.
     rows: Vec<Row>,
-    /// For `latest`. It is listed before the change logs, so that a running log is never ahead of the plan.
+    /// For `latest`: what is stored under the cluster's name, to warn of data that is later than the plan. It is listed
+    /// before the plan reads the change logs, so that what a running log writes meanwhile causes no warning.
     pub overview: Option<Inventory>,
 }
 
@@ -40,7 +47,10 @@ pub(super) enum Start {
 
 impl Candidates {
     /// The newest backup and its stored size for each UID except that of `chosen`.
-    pub(super) fn namesakes(&self, chosen: &ArchivePath) -> BTreeMap<String, (BackupId, u64)> {
+    pub(super) fn newest_of_other_uids(
+        &self,
+        chosen: &ArchivePath,
+    ) -> BTreeMap<String, (BackupId, u64)> {
         let others = self.rows.iter().filter(|row| row.archive() != chosen);
         let entry = |row: &Row| (row.archive().uid().to_owned(), (row.id(), row.stored_size()));
         // Oldest first, so that the newest of each UID stays.
@@ -49,14 +59,16 @@ impl Candidates {
 }
 
 impl Reader {
+    /// Lists the candidates for `target`: the backup that it names, all backups for a revision or a time, or the newest
+    /// for `latest`. `archive` restricts the search for a named backup.
     pub(super) async fn candidates(
         &self,
         archive: Option<&ArchivePath>,
         target: Target,
     ) -> Result<Candidates> {
         if let Some(id) = target.backup {
-            let mut named = self.named(archive, id).await?;
-            // A named backup can be restored without permission to list.
+            let mut named = self.named_candidate(archive, id).await?;
+            // A named backup can be restored without permission to list, so errors only leave the overview out.
             if target.is_latest()
                 && let Ok(Some(listing)) = self.source.names().await
             {
@@ -67,6 +79,7 @@ impl Reader {
         if !target.is_latest() {
             let rows = self.rows().await?;
             let archives = archives_of(&rows);
+            // Fails if the archives belong to clusters of different names.
             one_cluster(&archives)?;
             let catalog = self.describe_all(rows.clone()).await?;
             return Ok(Candidates {
@@ -84,20 +97,27 @@ impl Reader {
         Ok(Candidates { catalog, archives, start, rows, overview: Some(overview) })
     }
 
-    async fn named(&self, within: Option<&ArchivePath>, id: BackupId) -> Result<Candidates> {
+    /// Makes backup `id` the only candidate. If the source has a single archive, the manifest is read without a
+    /// listing. Otherwise the backup is searched in the archive `within`, or in all archives.
+    async fn named_candidate(
+        &self,
+        within: Option<&ArchivePath>,
+        id: BackupId,
+    ) -> Result<Candidates> {
         let (backup, committed, rows) = if let Some(archive) = self.source.only_archive() {
             let committed = self.source.manifest(&archive, id).await?;
+            // If the source is a sidecar, its archive path may be a placeholder. The manifest has the real UID.
             let uid = &committed.manifest.cluster.uid;
             let archive = ArchivePath::new(archive.namespace(), archive.cluster(), uid)?;
             let backup = Arc::new(Backup::new(self.source.url(), &archive, &committed));
             (backup, committed, Vec::new())
         } else {
             let mut rows = self.rows().await?;
-            let mut meant = rows.clone();
-            meant.retain(|row| within.is_none_or(|archive| row.archive() == archive));
-            let backup = self.by_id(meant, id).await?;
+            let mut searched = rows.clone();
+            searched.retain(|row| within.is_none_or(|archive| row.archive() == archive));
+            let backup = self.by_id(searched, id).await?;
             let committed = self.source.manifest(&backup.archive, id).await?;
-            rows.retain(|row| is_namesake(row.archive(), &backup.archive));
+            rows.retain(|row| has_same_name(row.archive(), &backup.archive));
             (backup, committed, rows)
         };
         Ok(Candidates {

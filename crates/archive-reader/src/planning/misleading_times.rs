@@ -1,4 +1,8 @@
 //! Removes the marks and backups from a timeline that would give a wrong answer for a time.
+//!
+//! A [`Timeline`] has the backups (`snapshots`) and change logs from which a restore chooses. The [`Catalog`] knows
+//! more about the same backups, such as when they finished. A *mark* is an entry of the change log that records etcd's
+//! revision at the time `answered`. `Log::mark` is a log's last mark up to the requested time.
 
 use std::collections::BTreeSet;
 
@@ -9,38 +13,52 @@ use jiff::Timestamp;
 use crate::inventory::backup::Backup;
 use crate::inventory::catalog::Catalog;
 
-/// The timeline dates backups in whole seconds. Their finish shows whether one of the same second was before `time`.
+/// Removes a log's mark if an undamaged backup shows that etcd changed between that mark and `time`, so that the backup
+/// is chosen instead.
+///
+/// The timeline handles that itself, except for a backup that started in the same second as `time`, because starts have
+/// whole seconds. Such a backup counts here if it had finished by `time`.
 pub(super) fn drop_outdated_marks(timeline: &mut Timeline, catalog: &Catalog, time: Timestamp) {
     let has_finished = |snapshot: &Snapshot| {
-        let is_it = |one: &Backup| (one.id, one.archive.uid()) == (snapshot.id, &*snapshot.uid);
-        catalog.backups.iter().any(|one| is_it(one) && one.stored.finish_time <= time)
+        let is_same =
+            |backup: &Backup| (backup.id, backup.archive.uid()) == (snapshot.id, &*snapshot.uid);
+        catalog.backups.iter().any(|backup| is_same(backup) && backup.stored.finish_time <= time)
     };
-    let outdated: BTreeSet<String> = timeline
+    let outdated_uids: BTreeSet<String> = timeline
         .snapshots
         .iter()
-        .filter(|one| one.is_sound && one.id.start().as_second() == time.as_second())
-        .filter(|one| has_finished(one) && timeline.has_unlogged_changes(one, time))
-        .map(|one| one.uid.clone())
+        .filter(|backup| backup.is_sound && backup.id.start().as_second() == time.as_second())
+        .filter(|backup| has_finished(backup) && timeline.has_unlogged_changes(backup, time))
+        .map(|backup| backup.uid.clone())
         .collect();
-    for log in timeline.logs.iter_mut().filter(|log| outdated.contains(&log.uid)) {
+    for log in timeline.logs.iter_mut().filter(|log| outdated_uids.contains(&log.uid)) {
         log.mark = None;
     }
 }
 
-/// A later backup of the same revision shows that nothing has changed in between, but not if etcd was replaced then.
-pub(super) fn drop_false_witnesses(
+/// Removes the later backups that have the planned `revision`, but are from an etcd that has replaced that of `chosen`.
+///
+/// A later backup of the same revision normally proves that nothing changed in between, which makes the plan exact. A
+/// replaced etcd may have reached that number with other data.
+pub(super) fn drop_backups_of_replacement(
     timeline: &mut Timeline,
     catalog: &Catalog,
     chosen: &Backup,
     revision: u64,
 ) {
-    let has_begun_since =
-        |it: &Lineage| !it.earlier.is_empty() && it.began.start() > chosen.id.start();
-    let same =
-        catalog.backups.iter().filter(|one| one.id > chosen.id && one.id.revision() == revision);
-    for other in same.filter(|one| {
-        one.archive == chosen.archive && one.lineage.as_ref().is_some_and(has_begun_since)
-    }) {
-        timeline.snapshots.retain(|one| (one.id, &*one.uid) != (other.id, other.archive.uid()));
+    // A lineage names the first backup of its etcd (`began`), and the etcds that came before it (`earlier`).
+    let is_replacement = |lineage: &Lineage| {
+        !lineage.earlier.is_empty() && lineage.began.start() > chosen.id.start()
+    };
+    for later in catalog
+        .backups
+        .iter()
+        .filter(|backup| backup.archive == chosen.archive && backup.id > chosen.id)
+    {
+        if later.id.revision() == revision && later.lineage.as_ref().is_some_and(is_replacement) {
+            timeline.snapshots.retain(|snapshot| {
+                (snapshot.id, &*snapshot.uid) != (later.id, later.archive.uid())
+            });
+        }
     }
 }

@@ -1,6 +1,8 @@
-//! Gives the operator's [`Selector`] the backups of a store, and resolves moments for it.
+//! Selects the data for a restore that the operator performs.
 //!
-//! The commands call [`crate::Reader::plan`] alone, and print a note about other clusters, because a person reads their
+//! Several clusters, each with its own UID, may have stored backups under one name. [`Selector`] decides which of them
+//! is meant. This file gives it the backups, and resolves a revision or a time for it. The command line does not use
+//! the selector: it calls [`crate::Reader::plan`] and prints a note about other clusters, because a person reads its
 //! output.
 
 #[cfg(test)]
@@ -14,7 +16,9 @@ use crate::inventory::catalog::Catalog;
 use crate::planning::restore_plan::{RestorePlan, Target};
 
 impl Catalog {
-    /// Selects from the backups of all clusters of one name. `plan` resolves the target in the archive with a UID.
+    /// Selects the data for `target` from the backups of all clusters of one name, or only of the cluster `uid`.
+    /// `purpose` says whether the restore creates a cluster or is in place. `plan` is called with a UID, and must plan
+    /// the target within that cluster's data.
     pub async fn select<F: Future<Output = Result<RestorePlan>>>(
         &self,
         target: Target,
@@ -31,16 +35,20 @@ impl Catalog {
             }
             (None, Some(Moment::Time(time))) => Wanted::Time(time),
         };
-        let resolve = |uid| async move { point(plan(uid).await, purpose) };
+        let resolve = |uid| async move { resolved_point(plan(uid).await, purpose) };
         let selection = self.selector().select(wanted, uid, purpose, resolve).await?;
+        // `plan` reads the store again, and may choose a backup that is newer than this catalog.
         selection.ok_or_else(|| Error::Unavailable("the selected backup is not listed yet".into()))
     }
 
+    /// Builds a selector for these backups, and tells it which are *unsigned*: not encrypted although keys are in use,
+    /// so that anybody could have written them.
     fn selector(&self) -> Selector<'_> {
-        let cluster = self.backups.first().map_or("", |one| one.archive.cluster());
-        let mut selector = Selector::new(cluster, self.backups.iter().map(|one| &one.stored));
-        let unsigned = self.backups.iter().filter(|one| one.usability() == Usability::Unsigned);
-        selector.unsigned = unsigned.map(|one| &one.stored).collect();
+        let cluster = self.backups.first().map_or("", |backup| backup.archive.cluster());
+        let mut selector = Selector::new(cluster, self.backups.iter().map(|backup| &backup.stored));
+        let unsigned =
+            self.backups.iter().filter(|backup| backup.usability() == Usability::Unsigned);
+        selector.unsigned = unsigned.map(|backup| &backup.stored).collect();
         selector
     }
 }
@@ -57,13 +65,15 @@ impl RestorePlan {
     }
 }
 
-/// `None` if a backup is chosen from the list instead.
-fn point(planned: Result<RestorePlan>, purpose: Purpose) -> Result<Option<RestorePoint>> {
-    let is_unlogged = match &planned {
+/// Turns the result of planning into the selector's answer. Returns `None` if no change log leads to the moment and
+/// `purpose` accepts an inexact result. The selector then takes the last backup before the moment.
+fn resolved_point(planned: Result<RestorePlan>, purpose: Purpose) -> Result<Option<RestorePoint>> {
+    let is_not_in_log = match &planned {
+        // `is_marked` is false if the log has recorded no revision up to that time.
         Ok(plan) => matches!(plan.target.moment, Some(Moment::Time(_))) && !plan.is_marked,
         Err(error) => matches!(error, Error::NotFound(_)),
     };
-    if is_unlogged && purpose.accepts_inexact() {
+    if is_not_in_log && purpose.accepts_inexact() {
         return Ok(None);
     }
     Ok(Some(planned?.point()))

@@ -1,22 +1,37 @@
-//! Chooses the pieces of the change log whose record of etcd's passwords may apply to a plan.
+//! Chooses where to look for signs that etcd had authentication enabled at the restored moment.
+//!
+//! Users and passwords are only in backups, so a backup from before authentication was enabled restores unprotected
+//! data. The change log records whether it is enabled, which lets a restore notice that. A *piece* is a stored object
+//! of the log, and a [`Step`] names one.
 
 use archive::log::Step;
 use archive::timeline::{Choice, Moment, Timeline};
 use jiff::{SignedDuration, Timestamp};
 
-/// A log notices within this time that it is locked out.
-const NOTICED: SignedDuration = SignedDuration::from_secs(2);
+/// The log's writer notices within this time that etcd has begun to refuse it for lack of a password.
+const LOCKOUT_NOTICED_WITHIN: SignedDuration = SignedDuration::from_secs(2);
 
-/// The log learns of passwords after the fact. It then orders a backup, which later plans prefer. A log that the
-/// passwords have locked out gets no such backup, and its last pieces are the only record.
-pub(super) fn with_users(timeline: &Timeline, choice: &Choice<'_>, moment: Moment) -> Vec<Step> {
+/// Returns the pieces whose record of authentication may apply to `choice`. For `latest`, those are all pieces since
+/// the chosen backup. Otherwise they are the pieces that end at the chosen revision.
+///
+/// The writer notices authentication only after it was enabled. It then requests a backup, which plans prefer. If the
+/// writer is locked out, there is no such backup, and its last pieces are the only record. So if the chosen backup is
+/// the newest, all pieces up to shortly after the choice's last piece count too.
+pub(super) fn pieces_with_auth_state(
+    timeline: &Timeline,
+    choice: &Choice<'_>,
+    moment: Moment,
+) -> Vec<Step> {
     let mut steps = timeline.since(choice.snapshot);
     if moment != Moment::Latest {
-        let is_newest = timeline.snapshots.iter().all(|it| it.id <= choice.snapshot.id);
-        let written = choice.pieces.last().filter(|_| is_newest).map(|step| step.piece.time);
-        let is_soon =
-            |time: Timestamp| written.is_some_and(|it| time.duration_since(it) <= NOTICED);
-        steps.retain(|step| step.piece.last == choice.revision || is_soon(step.piece.time));
+        let is_newest = timeline.snapshots.iter().all(|backup| backup.id <= choice.snapshot.id);
+        let choice_end = choice.pieces.last().filter(|_| is_newest).map(|step| step.piece.time);
+        let is_within_notice_time = |time: Timestamp| {
+            choice_end.is_some_and(|end| time.duration_since(end) <= LOCKOUT_NOTICED_WITHIN)
+        };
+        steps.retain(|step| {
+            step.piece.last == choice.revision || is_within_notice_time(step.piece.time)
+        });
     }
     steps
 }

@@ -1,4 +1,7 @@
 //! Decides whether a plan goes to the requested moment, falls back to an earlier one, or is refused.
+//!
+//! A [`Timeline`] has the backups (`snapshots`) and change logs to choose from, and a [`Choice`] is one backup plus the
+//! part of the log that leads to a revision.
 
 use archive::timeline::{Choice, Moment, Refusal, Timeline};
 
@@ -13,7 +16,7 @@ const UNIX_TIMES: std::ops::Range<u64> = 1_577_836_800..2_000_000_000;
 
 /// A moment that the stored data can restore.
 pub(super) struct Reached<'a> {
-    /// The backup and the pieces that lead to `moment`.
+    /// The backup and the part of the log that lead to `moment`.
     pub choice: Choice<'a>,
     pub moment: Moment,
     pub fit: Fit,
@@ -25,18 +28,23 @@ pub(super) enum Fit {
     Fallback { why: String },
 }
 
-/// A time in the future falls back to the latest state. Any other fallback needs [`Target::or_earlier`].
+/// Chooses the data for `moment`, or for a fallback if that cannot be restored.
+///
+/// A time in the future always falls back to the latest state. A revision or a time that the stored data lacks falls
+/// back to the last one before it, but only with [`Target::or_earlier`].
 pub(super) fn reach(
     timeline: &Timeline,
     target: Target,
     moment: Moment,
 ) -> Result<Reached<'_>, Refusal> {
     let choice = timeline.choose(moment);
-    let (instead, why) = match (moment, &choice) {
-        // The writer's clock may be ahead of this one, so a time that the log covers is never in the future.
+    let (fallback, why) = match (moment, &choice) {
+        // The log's clock may be ahead of the local one, so a time that the log covers is never in the future.
         (Moment::Time(time), _)
             if time > now()
-                && !choice.as_ref().is_ok_and(|it| inexact::time(timeline, it, time).1) =>
+                && !choice
+                    .as_ref()
+                    .is_ok_and(|choice| inexact::last_seen(timeline, choice, time).is_exact) =>
         {
             let (time, now) = (seconds(time), seconds(now()));
             (Moment::Latest, format!("{time} is in the future; it is {now} now"))
@@ -46,15 +54,17 @@ pub(super) fn reach(
             (Moment::Revision(*before), missing_after(*before, &why))
         }
         (_, Err(Refusal::NoMark { wanted, last })) if target.or_earlier => {
-            (Moment::Time(*last), inexact::uncovered(*wanted, *last))
+            (Moment::Time(*last), inexact::uncovered_message(*wanted, *last))
         }
         _ => return Ok(Reached { choice: choice?, moment, fit: Fit::AsRequested }),
     };
-    Ok(Reached { choice: timeline.choose(instead)?, moment: instead, fit: Fit::Fallback { why } })
+    Ok(Reached { choice: timeline.choose(fallback)?, moment: fallback, fit: Fit::Fallback { why } })
 }
 
 impl Reader {
-    pub(super) fn refused(&self, refusal: &Refusal) -> Error {
+    /// Turns a refusal into the error for users. Adds a hint if the revision is beyond all stored data and looks like a
+    /// Unix time.
+    pub(super) fn refusal_error(&self, refusal: &Refusal) -> Error {
         let hint = match refusal {
             Refusal::Revision { wanted, after: None, .. } if UNIX_TIMES.contains(wanted) => {
                 format!(" (for a Unix time, write @{wanted})")

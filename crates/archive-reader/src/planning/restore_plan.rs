@@ -1,4 +1,7 @@
-//! What is asked for, and what a restore of it reads.
+//! The request for a restore, [`Target`], and the backup and changes that fulfill it, [`RestorePlan`].
+//!
+//! An *archive* holds the backups and the change log of one cluster UID. A *piece* is a stored object of the change
+//! log. A *mark* is an entry in a piece that records etcd's revision at a time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -26,7 +29,7 @@ pub struct Target {
     pub backup: Option<BackupId>,
     /// `None` means the backup alone if one is named, and otherwise [`Moment::Latest`].
     pub moment: Option<Moment>,
-    /// Whether to fall back to the last earlier revision if the moment is in a hole or behind damage.
+    /// Whether to fall back to the last earlier revision if the moment is in a gap of the log or after damage.
     pub or_earlier: bool,
 }
 
@@ -52,7 +55,8 @@ pub struct RestorePlan {
     pub archive: ArchivePath,
     /// The backup's manifest.
     pub manifest: Manifest,
-    /// Parsed from `manifest`, and replaced with it. Only for our own crates. Boxed, because many futures hold a plan.
+    /// The fields that later releases added to the manifest, parsed. Whoever replaces `manifest` must replace them too.
+    /// Only for our own crates. Boxed, because many futures hold a plan.
     #[doc(hidden)]
     pub extensions: Box<Extensions>,
     /// The SHA-256 of the manifest's bytes.
@@ -76,15 +80,17 @@ pub struct RestorePlan {
     pub later: Vec<Later>,
     /// The newest backup and its stored size for each other UID of this name, so that users notice a wrong choice.
     pub namesakes: BTreeMap<String, (BackupId, u64)>,
+    /// The pieces to apply to the backup, in order.
     pub(crate) pieces: Vec<Step>,
-    /// A log position that the pieces must pass through.
+    /// The revision and running hash of the log that the backup's manifest records. If set, the pieces must have the
+    /// same hash there, which shows that they continue this backup.
     pub(crate) joint: Option<Position>,
-    /// The pieces whose record of etcd's passwords may apply to this data.
+    /// The pieces that may show that etcd had authentication enabled for this data, although the backup has not.
     pub(crate) with_users: Vec<Step>,
 }
 
 impl RestorePlan {
-    /// The backup without the change log.
+    /// Plans to restore a whole backup without the change log. `committed` is its manifest with the digest.
     pub(crate) fn alone(target: Target, archive: ArchivePath, committed: Committed) -> Self {
         let Committed { manifest, digest } = committed;
         Self {
@@ -119,12 +125,14 @@ impl RestorePlan {
         codes.chain(self.inexact.is_some().then_some(Code::Inexact)).collect()
     }
 
-    /// Ends the plan at an earlier revision because of damage.
+    /// Ends the plan at the earlier `revision`, because the log is damaged after it, and makes the plan inexact. The
+    /// plan's time becomes the end of the last remaining piece, or else the start of the backup.
     pub(crate) fn cut(&mut self, revision: u64, problem: &str) {
-        let is_alone = revision == self.manifest.revision;
-        self.pieces.retain(|step| !is_alone && step.piece.first <= revision);
-        let marked = self.pieces.last().map(|step| step.piece.time);
-        (self.revision, self.time) = (revision, marked.or(Some(self.manifest.id.start())));
+        let backup_suffices = revision == self.manifest.revision;
+        self.pieces.retain(|step| !backup_suffices && step.piece.first <= revision);
+        let last_piece_time = self.pieces.last().map(|step| step.piece.time);
+        self.revision = revision;
+        self.time = last_piece_time.or(Some(self.manifest.id.start()));
         self.inexact = Some(missing_after(revision, problem));
     }
 }
@@ -139,6 +147,7 @@ impl Extend<Warning> for RestorePlan {
     }
 }
 
+/// The text of [`RestorePlan::inexact`] for a plan that ends too early.
 pub(crate) fn missing_after(revision: u64, problem: &str) -> String {
     format!("changes after revision {revision} are missing: {problem}")
 }
@@ -148,8 +157,10 @@ impl fmt::Display for RestorePlan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let id = self.manifest.id;
         write!(f, "revision {} ", self.revision)?;
+        // `file` is set if the data comes from a snapshot file, whose time is unknown.
         if let Some(file) = self.extensions.file.valid() {
             write!(f, "of the file {:?}{}", file.name, file.entry_note())?;
+            // An import compresses the file, so its manifest has encodings. A file that is read in place has none.
             let is_stored = !self.manifest.stored.encodings.is_empty();
             return if is_stored { write!(f, ", imported as backup {id}") } else { Ok(()) };
         }
@@ -164,7 +175,8 @@ impl fmt::Display for RestorePlan {
 }
 
 impl Held {
-    /// What a plan restores.
+    /// Describes the data that a plan restores, so that the store can be searched for later data. Fields of the
+    /// manifest that are absent or invalid become `None`.
     pub fn of_plan(plan: &RestorePlan) -> Self {
         Self {
             archive: plan.archive.clone(),

@@ -1,4 +1,8 @@
 //! Chooses the backup from which a revision or a time is restored.
+//!
+//! The [`Timeline`] chooses among the readable backups. The [`Catalog`] lists all backups, newest first, including
+//! those that may be intact but cannot be read now ([`State::Unread`]), for example without their key. An older backup
+//! must not silently take the place of such a backup.
 
 use std::sync::Arc;
 
@@ -21,7 +25,10 @@ pub(super) struct StartingBackup {
 }
 
 impl Reader {
-    /// The backup for a revision or a time. Fails with the error of a backup that cannot be read, if that is the one.
+    /// Returns the backup that the timeline chooses for `moment`, and reads its manifest.
+    ///
+    /// If a newer backup up to that moment is unreadable, it is selected instead, so that reading it fails with the
+    /// error that tells the user what is wrong.
     pub(super) async fn starting_backup(
         &self,
         timeline: &Timeline,
@@ -35,28 +42,34 @@ impl Reader {
             Ok(Reached { moment: Moment::Revision(_), fit: Fit::AsRequested, .. })
         );
         let choice = reached.map(|reached| reached.choice.snapshot);
-        let is_chosen = |one: &Backup| {
-            choice.as_ref().is_ok_and(|it| (it.id, &*it.uid) == (one.id, one.archive.uid()))
+        let is_chosen = |backup: &Backup| {
+            choice.as_ref().is_ok_and(|snapshot| {
+                (snapshot.id, &*snapshot.uid) == (backup.id, backup.archive.uid())
+            })
         };
-        // Anybody can write an unsigned backup, so it must not block a revision that signed data has.
-        let is_unread = |one: &Backup| {
-            one.state() == State::Unread
-                && !(has_revision && one.usability() == Usability::Unsigned)
+        // An unsigned backup is not encrypted although keys are in use. Anybody can write one, so it must not block a
+        // revision that signed data has.
+        let is_unreadable = |backup: &Backup| {
+            backup.state() == State::Unread
+                && !(has_revision && backup.usability() == Usability::Unsigned)
         };
-        let is_in_time = |one: &Backup| match moment {
-            Moment::Revision(revision) => one.id.revision() <= revision,
-            Moment::Time(time) => one.id.start() <= time,
+        let is_at_or_before_moment = |backup: &Backup| match moment {
+            Moment::Revision(revision) => backup.id.revision() <= revision,
+            Moment::Time(time) => backup.id.start() <= time,
             Moment::Latest => true,
         };
         let backups = || catalog.backups.iter();
-        let found = backups().find(|one| is_chosen(one) || is_unread(one) && is_in_time(one));
-        // A backup also has the revisions before its last one.
-        match found.or_else(|| backups().rfind(|one| is_unread(one))) {
-            Some(one) => {
-                let committed = self.source.manifest(&one.archive, one.id).await?;
-                Ok(StartingBackup { backup: one.clone(), committed })
+        let best = backups().find(|backup| {
+            is_chosen(backup) || is_unreadable(backup) && is_at_or_before_moment(backup)
+        });
+        // As a last resort take the oldest unreadable backup. It is after the moment, but a backup also holds earlier
+        // revisions.
+        match best.or_else(|| backups().rfind(|backup| is_unreadable(backup))) {
+            Some(backup) => {
+                let committed = self.source.manifest(&backup.archive, backup.id).await?;
+                Ok(StartingBackup { backup: backup.clone(), committed })
             }
-            None => Err(self.refused(&choice.err().unwrap_or(Refusal::Nothing))),
+            None => Err(self.refusal_error(&choice.err().unwrap_or(Refusal::Nothing))),
         }
     }
 }

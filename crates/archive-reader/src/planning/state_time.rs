@@ -1,4 +1,8 @@
 //! Finds out when the planned data was the state of etcd.
+//!
+//! A [`Timeline`] has the backups (`snapshots`) and change logs to choose from, and a [`Choice`] is one backup plus the
+//! part of the log that leads to a revision. A *piece* is a stored object of the log, and records etcd's revision at
+//! regular times.
 
 use archive::layout::ArchivePath;
 use archive::log;
@@ -7,12 +11,13 @@ use jiff::Timestamp;
 
 use crate::base::time::now;
 use crate::listing::reader::Reader;
-use crate::planning::caveats::inexact;
+use crate::planning::caveats::inexact::{self, LastSeen};
 use crate::planning::restore_plan::RestorePlan;
 
 impl Reader {
-    /// Sets the time of the plan. Returns why the plan is not exactly `moment`.
-    pub(super) async fn date(
+    /// Sets `plan.time` to a time at which the chosen data was etcd's state. Returns why that data may not be exactly
+    /// the state at `moment`, or `None` if it is.
+    pub(super) async fn set_time_and_check(
         &self,
         plan: &mut RestorePlan,
         timeline: &Timeline,
@@ -23,33 +28,41 @@ impl Reader {
             Moment::Latest => {
                 let time = inexact::end_time(choice, &timeline.since(choice.snapshot));
                 plan.time = Some(time);
+                // Looks for stored changes that the choice lacks. `follows` is what was stored before the backup.
                 inexact::latest(timeline, choice, time, plan.extensions.follows.valid())
             }
             Moment::Time(wanted) => {
-                let (seen, is_exact) = inexact::time(timeline, choice, wanted);
+                let LastSeen { time: seen, is_exact } =
+                    inexact::last_seen(timeline, choice, wanted);
                 plan.time = Some(seen);
+                // Pending means that a running log may simply not have stored that time yet.
                 let is_pending = inexact::is_pending(timeline, choice, wanted, now());
-                let why = if is_pending { inexact::pending } else { inexact::uncovered };
-                inexact::clock(timeline, choice, wanted)
-                    .or_else(|| (!is_exact).then(|| why(wanted, seen)))
+                let message =
+                    if is_pending { inexact::pending_message } else { inexact::uncovered_message };
+                inexact::clock_went_back(timeline, choice, wanted)
+                    .or_else(|| (!is_exact).then(|| message(wanted, seen)))
             }
             Moment::Revision(revision) => {
+                // For the backup's own revision, the plan already has the backup's start as its time.
                 if revision != plan.manifest.revision {
-                    plan.time = self.time_of(&plan.archive, timeline, choice).await;
+                    plan.time = self.time_of_revision(&plan.archive, timeline, choice).await;
                 }
-                inexact::revision(timeline, choice).filter(|_| plan.target.backup.is_none())
+                // A restored etcd may use a revision number again. A named backup says which use is meant.
+                inexact::reused_revision(timeline, choice).filter(|_| plan.target.backup.is_none())
             }
         }
     }
 
-    /// `None` without a readable piece. Reading the data reports any damage that matters.
-    async fn time_of(
+    /// Reads from the change log when etcd was first seen at the chosen revision. `None` if no readable piece has it.
+    /// Errors are ignored here, because the restore reports any damage that affects its data.
+    async fn time_of_revision(
         &self,
         archive: &ArchivePath,
         timeline: &Timeline,
         choice: &Choice<'_>,
     ) -> Option<Timestamp> {
         let revision = choice.revision;
+        // A choice that takes the revision from a later backup has no pieces, so search the log for that revision.
         let step = choice.pieces.last().copied().or_else(|| {
             let runs = timeline.runs(choice.snapshot);
             log::path(&runs, revision.saturating_sub(1), revision).ok()?.pop()

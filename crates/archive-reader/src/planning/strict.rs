@@ -5,24 +5,27 @@ use crate::planning::restore_plan::RestorePlan;
 use crate::planning::warning::Warning;
 
 impl Reader {
-    /// Why `--strict` refuses this plan, with the flag that settles it.
+    /// Returns why `--strict` refuses this plan, and the flags that select the same data explicitly. It refuses if a
+    /// warning says that the user may mean other data ([`Warning::is_doubt`]). A user who names a backup has already
+    /// decided, and is never refused.
     pub fn objection(&self, plan: &RestorePlan) -> Option<String> {
         if plan.target.backup.is_some() {
             return None;
         }
-        // With `--uid`, the user has chosen against the other archives.
-        let is_in_scope = |it: &&Warning| {
-            it.later.as_ref().is_none_or(|later| self.source.selects(&later.archive))
+        // Later data of another cluster UID does not count if the user has excluded that UID with `--uid`.
+        let is_in_scope = |warning: &&Warning| {
+            warning.later.as_ref().is_none_or(|later| self.source.selects(&later.archive))
         };
-        let doubts = plan.coded_warnings.iter().filter(|it| it.is_doubt()).filter(is_in_scope);
-        let doubts: Vec<_> = doubts.map(|doubt| doubt.text.as_str()).collect();
-        // A named backup alone is restored without the change log.
+        let reasons =
+            plan.coded_warnings.iter().filter(|warning| warning.is_doubt()).filter(is_in_scope);
+        let reasons: Vec<_> = reasons.map(|warning| warning.text.as_str()).collect();
+        // `--backup` without `--at` would leave out the change log that this plan applies.
         let needs_log = plan.target.is_latest() && plan.revision > plan.manifest.revision;
-        let moment = if needs_log { " together with --at latest" } else { "" };
-        (!doubts.is_empty()).then(|| {
+        let at_flag = if needs_log { " together with --at latest" } else { "" };
+        (!reasons.is_empty()).then(|| {
             format!(
-                "--strict refuses this data: {}. If you do want revision {}, add --uid {} --backup {}{moment}",
-                doubts.join(". Also, "),
+                "--strict refuses this data: {}. If you do want revision {}, add --uid {} --backup {}{at_flag}",
+                reasons.join(". Also, "),
                 plan.revision,
                 plan.archive.uid(),
                 plan.manifest.id

@@ -3,6 +3,10 @@
 //! It lists the candidates, chooses the starting backup, follows the change log to a reachable moment, and adds the
 //! caveats. Their order matters: users see the warnings in it, and some caveats depend on whether the plan is already
 //! inexact.
+//!
+//! A plan is *inexact* if it may not restore exactly what was requested, and then needs the user's consent. Each `note`
+//! function adds a warning or makes the plan inexact. A [`Timeline`] has the backups (`snapshots`) and change logs to
+//! choose from. An *archive* holds the backups and the change log of one cluster UID.
 
 use std::collections::BTreeSet;
 
@@ -15,8 +19,8 @@ use crate::planning::candidates::{Candidates, Start};
 use crate::planning::caveats::{
     inexact, other_etcd, skipped_backups, snapshot_file, unreadable_folders, wrong_clock,
 };
-use crate::planning::misleading_times::{drop_false_witnesses, drop_outdated_marks};
-use crate::planning::password_records::with_users;
+use crate::planning::misleading_times::{drop_backups_of_replacement, drop_outdated_marks};
+use crate::planning::password_records::pieces_with_auth_state;
 use crate::planning::reachable_moment::{Fit, Reached, reach};
 use crate::planning::restore_plan::{RestorePlan, Target, missing_after};
 use crate::planning::starting_backup::StartingBackup;
@@ -28,7 +32,8 @@ impl Reader {
         self.plan_in(None, target).await
     }
 
-    /// Like [`Self::plan`], for a caller that knows the archive of the target's backup. Two UIDs may have the same ID.
+    /// Like [`Self::plan`], for a caller that knows the archive of the target's backup. Two archives may have
+    /// a backup of the same ID.
     #[doc(hidden)]
     pub async fn plan_in(
         &self,
@@ -45,22 +50,26 @@ impl Reader {
             }
         };
         snapshot_file::note(&mut plan, &*self.source);
-        Box::pin(self.note_unsettled(&mut plan)).await;
-        Box::pin(self.note_replaced(&mut plan, &candidates.catalog)).await;
+        // Boxing keeps this function's future small.
+        Box::pin(self.warn_if_unrelated_to_earlier_etcd(&mut plan)).await;
+        Box::pin(self.warn_if_revision_is_of_replaced_etcd(&mut plan, &candidates.catalog)).await;
+        // Only a plan for `latest` has an overview of the store.
         if let Some(overview) = &candidates.overview {
-            self.note_later(&mut plan, overview, &candidates.catalog);
-            Box::pin(self.note_namesakes(&mut plan)).await;
+            self.note_later_data(&mut plan, overview, &candidates.catalog);
+            Box::pin(self.note_later_data_of_other_uids(&mut plan)).await;
         }
-        plan.namesakes = candidates.namesakes(&plan.archive);
+        plan.namesakes = candidates.newest_of_other_uids(&plan.archive);
         Ok(plan)
     }
 
+    /// Plans a restore that may apply the change log to a backup. `moment` is the target's moment, or its default.
     async fn plan_with_log(
         &self,
         target: Target,
         moment: Moment,
         candidates: &Candidates,
     ) -> Result<RestorePlan> {
+        // If the log is damaged, `latest` goes on with the backups alone, and becomes inexact.
         let mut log_damage = None;
         let mut timeline =
             match self.timeline(&candidates.catalog, &candidates.archives, moment).await {
@@ -79,27 +88,32 @@ impl Reader {
                 self.starting_backup(&timeline, target, moment, &candidates.catalog).await?
             }
         };
-        // Only the manifest names the backup's place in the log; a sidecar's list does not.
-        let complete = Snapshot::from(&committed.manifest);
-        for one in &mut timeline.snapshots {
-            if (one.id, &*one.uid) == (backup.id, backup.archive.uid()) {
-                *one = complete.clone();
+        // Refresh the starting backup from its manifest, which names its position in the log. A sidecar's list of
+        // backups does not. This also marks it as undamaged, so that a damaged backup can be tried.
+        let from_manifest = Snapshot::from(&committed.manifest);
+        for snapshot in &mut timeline.snapshots {
+            if (snapshot.id, &*snapshot.uid) == (backup.id, backup.archive.uid()) {
+                *snapshot = from_manifest.clone();
             }
         }
-        let alone = Timeline { snapshots: vec![complete], logs: timeline.logs.clone() };
+        // The starting backup is decided, so choose the changes in a timeline that has no other backup.
+        let from_start = Timeline { snapshots: vec![from_manifest], logs: timeline.logs.clone() };
         let Reached { choice, moment: reached, fit } =
-            reach(&alone, target, moment).map_err(|refusal| self.refused(&refusal))?;
+            reach(&from_start, target, moment).map_err(|refusal| self.refusal_error(&refusal))?;
         let mut plan = RestorePlan::alone(target, backup.archive.clone(), committed);
-        (plan.revision, plan.joint) = (choice.revision, choice.joint);
+        plan.revision = choice.revision;
+        plan.joint = choice.joint;
         plan.pieces.clone_from(&choice.pieces);
         if matches!(reached, Moment::Time(_)) {
-            drop_false_witnesses(&mut timeline, &candidates.catalog, &backup, plan.revision);
+            drop_backups_of_replacement(&mut timeline, &candidates.catalog, &backup, plan.revision);
         }
-        let inexact = self.date(&mut plan, &timeline, &choice, reached).await;
-        plan.with_users = with_users(&timeline, &choice, reached);
+        let inexact = self.set_time_and_check(&mut plan, &timeline, &choice, reached).await;
+        plan.with_users = pieces_with_auth_state(&timeline, &choice, reached);
         let log = timeline.logs.iter().find(|log| log.uid == backup.archive.uid());
+        // A log has a mark if it recorded etcd's revision at or before the requested time.
         plan.is_marked = log.is_some_and(|log| log.mark.is_some());
-        // For a time in the future, `reached` is `Latest`.
+        // Whether the plan misses a past time only because the archive has no change log. A time in the future does not
+        // count: `reached` is then `Latest`.
         plan.lacks_only_log = matches!(reached, Moment::Time(_))
             && inexact.is_some()
             && log.is_some_and(|log| log.runs.is_empty());
@@ -112,13 +126,13 @@ impl Reader {
         unreadable_folders::note(&mut plan, reached, runs, &self.source.skipped_folders());
         if target.is_latest() {
             skipped_backups::note_damaged(&mut plan, &candidates.catalog, &backup);
-            let replaced = inexact::other_history(&timeline, choice.snapshot);
+            let replaced = inexact::later_history_warning(&timeline, choice.snapshot);
             if let Some(text) = replaced.filter(|_| plan.inexact.is_none()) {
                 plan.warn(Code::LaterData, text);
             }
         } else if target.backup.is_none() {
             skipped_backups::note_unread(&mut plan, &candidates.catalog, &backup);
-            other_etcd::note_overlap(&mut plan, &timeline);
+            other_etcd::warn_of_concurrent_etcds(&mut plan, &timeline);
             wrong_clock::note(&mut plan, &candidates.catalog, &timeline);
         }
         Ok(plan)

@@ -14,7 +14,7 @@ pub enum Code {
     LaterData,
     /// The store has a part of later data, which cannot be restored.
     IncompleteData,
-    /// The data is from an etcd that is not known to succeed the earlier one of its name.
+    /// The data is from an etcd that is not known to have the data of the earlier etcd of its name.
     UnrelatedEtcd,
     /// Several etcd clusters ran under the name at that time.
     SeveralHistories,
@@ -24,9 +24,9 @@ pub enum Code {
     WrongClock,
     /// The store did not answer a check.
     Unchecked,
-    /// A snapshot file has a limit or a flaw.
+    /// A snapshot file may be wrong or incomplete, for example because it has no checksum.
     SnapshotFile,
-    /// Retention could not be kept away from the backup.
+    /// The backup could not be pinned, so retention may delete it while it is read.
     Unpinned,
     /// Clients may have seen higher revisions than the restored etcd will have.
     LowRevision,
@@ -50,7 +50,7 @@ pub struct Warning {
     pub code: Code,
     /// The sentence.
     pub text: String,
-    /// The later data that it names.
+    /// The stored data that is newer than the selected data, if the warning is about that.
     pub later: Option<Later>,
 }
 
@@ -60,7 +60,8 @@ impl Warning {
         Self { code, text, later: None }
     }
 
-    /// Whether the user may mean other data.
+    /// Whether the warning suggests that the user may mean other data than was selected. `--strict` refuses such a
+    /// plan.
     pub fn is_doubt(&self) -> bool {
         matches!(self.code, Code::LaterData | Code::UnrelatedEtcd | Code::SeveralHistories)
     }

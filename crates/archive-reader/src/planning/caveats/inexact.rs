@@ -1,6 +1,15 @@
 //! Decides whether a choice is exactly what was asked for. Pure functions of the timeline.
+//!
+//! A [`Timeline`] has the backups (`snapshots`) and change logs to choose from, and a [`Choice`] is one backup plus the
+//! part of the log that leads to a revision. An *archive* holds the backups and the change log of one cluster UID. The
+//! change log consists of *runs*, one for each start of a writer, and a run consists of stored objects called *pieces*.
+//! A piece's name has its `last` revision and the `time` of its end, and an *empty* piece has no changes. A *mark* is
+//! an entry of the change log that records etcd's revision at the time `answered`. `Log::mark` is a log's last mark up
+//! to the requested time. A *history* is one etcd between two restores, and `Timeline::runs` returns the runs of a
+//! backup's history.
 
 use archive::{
+    inventory::Dated,
     log::{self, PieceName, Run, Step},
     manifest::Follows,
     timeline::{Choice, Snapshot, Timeline},
@@ -12,67 +21,82 @@ use crate::base::time::seconds;
 use crate::planning::restore_plan::missing_after;
 
 /// Marks are half a second apart. A mark that is older than this at the wanted time means that the log had a gap.
-const TOLERANCE: SignedDuration = SignedDuration::from_secs(2);
+const MAX_MARK_AGE: SignedDuration = SignedDuration::from_secs(2);
 /// A running log stores its marks at least once a minute.
 pub(crate) const LONGEST_PAUSE: SignedDuration = SignedDuration::from_mins(2);
 
-/// When the latest choice was last seen to be etcd's state.
+/// Returns when the choice for `latest` was last seen to be etcd's state: the end of the last piece at its revision, or
+/// the start of the backup if that is later.
 pub(crate) fn end_time(choice: &Choice<'_>, since_backup: &[Step]) -> Timestamp {
     let at_end = since_backup.iter().filter(|step| step.piece.last == choice.revision);
     at_end.map(|step| step.piece.time).fold(choice.snapshot.id.start(), Timestamp::max)
 }
 
-/// Why the latest choice, which is as of `time`, lacks changes that the archive knows about.
+/// Returns why the choice for `latest` lacks changes that are stored, or `None` if it has them all. `time` is its
+/// [`end_time`]. `follows` is from the backup's manifest, and says where each archive ended when the backup began.
 pub(crate) fn latest(
     timeline: &Timeline,
     choice: &Choice<'_>,
     time: Timestamp,
     follows: Option<&Follows>,
 ) -> Option<String> {
-    let chosen = choice.snapshot;
-    let hole = timeline.behind_hole(choice);
-    let hole =
-        hole.map(|last| format!("the change log has a gap there, and continues up to {last}"));
-    let problem = hole.or_else(|| {
-        let own: Vec<_> = timeline.runs(chosen).iter().map(|run| run.id).collect();
-        let of_this_etcd = |run: &Run| {
-            run.info.as_ref().map(|info| info.cluster.etcd_cluster_id) == chosen.etcd_cluster
-        };
-        let is_later = |run: &Run| {
-            run.pieces.iter().any(|listed| !listed.name.is_empty() && listed.name.time > time)
-        };
-        timeline.logs.iter().find_map(|log| {
-            let is_own = log.uid == chosen.uid;
-            // What the backup's writer saw is earlier, whatever its time.
-            let seen = follows.and_then(|it| it.seen(&log.uid)).unwrap_or_default();
-            let is_unseen = |name: PieceName| {
-                // In its own archive, another etcd may have continued with lower revisions.
-                let is_new = is_own && !name.is_empty() && Some(name.into()) > seen.last;
-                is_new || name.last > seen.revision
-            };
-            let mut unused = log.runs.iter().filter(|run| {
-                let is_unused = if is_own { !own.contains(&run.id) } else { of_this_etcd(run) };
-                is_unused && run.pieces.iter().any(|listed| is_unseen(listed.name))
-            });
-            let run = unused.find(|run| is_later(run))?.id;
-            let uid = &log.uid;
-            let remedy = if is_own { String::new() } else { format!("; select them with --uid {uid}") };
-            Some(format!(
-                "run {run} of the change log (UID {uid}) has later changes that do not continue this backup{remedy}"
-            ))
-        })
-    })?;
+    let problem = match timeline.behind_hole(choice) {
+        Some(last) => format!("the change log has a gap there, and continues up to {last}"),
+        None => later_unusable_run(timeline, choice.snapshot, time, follows)?,
+    };
     Some(missing_after(choice.revision, &problem))
 }
 
-/// Says so if the archive's last run is of another history than this backup. That history's backups do not count as
-/// newer while their revisions are lower.
-pub(crate) fn other_history(timeline: &Timeline, chosen: &Snapshot) -> Option<String> {
+/// Describes a run that has changes after `time`, but cannot be applied to the backup `chosen`. That is a run of another
+/// history in the same archive, or a run of the same etcd in another archive.
+fn later_unusable_run(
+    timeline: &Timeline,
+    chosen: &Snapshot,
+    time: Timestamp,
+    follows: Option<&Follows>,
+) -> Option<String> {
+    let history_runs: Vec<_> = timeline.runs(chosen).iter().map(|run| run.id).collect();
+    let is_same_etcd = |run: &Run| {
+        run.info.as_ref().map(|info| info.cluster.etcd_cluster_id) == chosen.etcd_cluster
+    };
+    let has_later_changes = |run: &Run| {
+        run.pieces.iter().any(|listed| !listed.name.is_empty() && listed.name.time > time)
+    };
+    timeline.logs.iter().find_map(|log| {
+        let is_same_archive = log.uid == chosen.uid;
+        // What was already stored when the backup began is earlier, even if a wrong clock has dated it later.
+        let end_at_backup = follows.and_then(|follows| follows.seen(&log.uid)).unwrap_or_default();
+        let is_stored_since_backup = |name: PieceName| {
+            // In the same archive, another etcd may have continued with lower revisions, so dates count too.
+            let is_dated_later =
+                !name.is_empty() && end_at_backup.last.is_none_or(|last| Dated::from(name) > last);
+            (is_same_archive && is_dated_later) || name.last > end_at_backup.revision
+        };
+        let mut unusable = log.runs.iter().filter(|run| {
+            let is_unusable =
+                if is_same_archive { !history_runs.contains(&run.id) } else { is_same_etcd(run) };
+            is_unusable && run.pieces.iter().any(|listed| is_stored_since_backup(listed.name))
+        });
+        let run = unusable.find(|run| has_later_changes(run))?.id;
+        let uid = &log.uid;
+        let remedy =
+            if is_same_archive { String::new() } else { format!("; select them with --uid {uid}") };
+        let problem = "has later changes that do not continue this backup";
+        Some(format!("run {run} of the change log (UID {uid}) {problem}{remedy}"))
+    })
+}
+
+/// Returns a warning if etcd was restored or replaced after the backup `chosen`: the archive's last run is later, and
+/// of another history. Backups sort by revision, so `latest` may pass over that history's backups while their revisions
+/// are lower.
+pub(crate) fn later_history_warning(timeline: &Timeline, chosen: &Snapshot) -> Option<String> {
     let log = timeline.logs.iter().find(|log| log.uid == chosen.uid)?;
     let last = log.runs.iter().filter(|run| run.info.is_some()).map(|run| run.id).max()?;
-    let is_later = chosen.run.map_or(last.start() >= chosen.id.start(), |own| last > own);
-    let is_own = timeline.runs(chosen).iter().any(|run| run.id == last);
-    (is_later && !is_own).then(|| {
+    // Run IDs sort in the order in which the runs began. Only a backup that names no run is compared by time.
+    let is_later =
+        chosen.run.map_or(last.start() >= chosen.id.start(), |backup_run| last > backup_run);
+    let is_same_history = timeline.runs(chosen).iter().any(|run| run.id == last);
+    (is_later && !is_same_history).then(|| {
         format!(
             "etcd was restored or replaced after this backup, when run {last} of the change log began; if `list` \
              shows a backup from after that, select it with --backup"
@@ -80,38 +104,50 @@ pub(crate) fn other_history(timeline: &Timeline, chosen: &Snapshot) -> Option<St
     })
 }
 
-/// When the choice for `wanted` was last seen to be etcd's state, and whether that makes it the state at `wanted`.
-pub(crate) fn time(
-    timeline: &Timeline,
-    choice: &Choice<'_>,
-    wanted: Timestamp,
-) -> (Timestamp, bool) {
+/// How close to a requested time the chosen data is known to have been etcd's state.
+pub(crate) struct LastSeen {
+    /// When a mark or a backup last showed the chosen revision.
+    pub time: Timestamp,
+    /// Whether the data counts as the state at the requested time.
+    pub is_exact: bool,
+}
+
+/// Finds out when the choice for `wanted` was last seen to be etcd's state. It is exact if it was seen at `wanted`, or
+/// if a mark is just before `wanted` and nothing suggests a change since that mark.
+pub(crate) fn last_seen(timeline: &Timeline, choice: &Choice<'_>, wanted: Timestamp) -> LastSeen {
     let chosen = choice.snapshot;
     let log = timeline.logs.iter().find(|log| log.uid == chosen.uid);
     let marked = log.and_then(|log| log.mark).filter(|(cluster, mark)| {
         Some(*cluster) == chosen.etcd_cluster && mark.revision == choice.revision
     });
     let marked = marked.map(|(_, mark)| mark.answered);
-    let is_same = |one: &&Snapshot| {
-        (&one.uid, one.etcd_cluster, one.id.revision())
+    let has_chosen_revision = |backup: &&Snapshot| {
+        (&backup.uid, backup.etcd_cluster, backup.id.revision())
             == (&chosen.uid, chosen.etcd_cluster, choice.revision)
     };
-    let starts = timeline.snapshots.iter().filter(is_same).map(|one| one.id.start());
+    let starts =
+        timeline.snapshots.iter().filter(has_chosen_revision).map(|backup| backup.id.start());
     // A later backup with the same revision shows that nothing changed until then.
     let seen = starts.map(|start| start.min(wanted)).chain(marked).max();
     let seen = seen.unwrap_or(chosen.id.start());
-    let is_fresh = marked.is_some_and(|it| wanted.duration_since(it) <= TOLERANCE);
-    let is_outdated = timeline.snapshots.iter().any(|one| {
-        one.uid == chosen.uid
-            && one.id.revision() > choice.revision
-            && one.id.start() <= wanted
-            && timeline.has_unlogged_changes(one, wanted)
+    let is_fresh = marked.is_some_and(|answered| wanted.duration_since(answered) <= MAX_MARK_AGE);
+    let is_outdated = timeline.snapshots.iter().any(|backup| {
+        backup.uid == chosen.uid
+            && backup.id.revision() > choice.revision
+            && backup.id.start() <= wanted
+            && timeline.has_unlogged_changes(backup, wanted)
     });
-    (seen, seen == wanted || is_fresh && !is_outdated && !is_in_hole(timeline, choice, wanted))
+    let is_shown_by_mark = is_fresh && !is_outdated && !is_in_gap(timeline, choice, wanted);
+    LastSeen { time: seen, is_exact: seen == wanted || is_shown_by_mark }
 }
 
-/// Why the mark for `wanted` may have a wrong time.
-pub(crate) fn clock(timeline: &Timeline, choice: &Choice<'_>, wanted: Timestamp) -> Option<String> {
+/// Returns why the state at `wanted` is uncertain, if the choice rests on a mark around which the log's clock went
+/// back.
+pub(crate) fn clock_went_back(
+    timeline: &Timeline,
+    choice: &Choice<'_>,
+    wanted: Timestamp,
+) -> Option<String> {
     let log = timeline.logs.iter().find(|log| log.uid == choice.snapshot.uid)?;
     log.mark.filter(|(_, mark)| mark.revision == choice.revision)?;
     Some(format!(
@@ -122,9 +158,11 @@ pub(crate) fn clock(timeline: &Timeline, choice: &Choice<'_>, wanted: Timestamp)
     ))
 }
 
-/// Whether the log lacks the next revision, which may have been written before `wanted`.
-fn is_in_hole(timeline: &Timeline, choice: &Choice<'_>, wanted: Timestamp) -> bool {
-    let (runs, last) = (timeline.runs(choice.snapshot), choice.revision);
+/// Whether `wanted` may be in a gap of the log: the revision after the choice is missing, higher ones exist, and no
+/// piece shows that etcd was still at the chosen revision at `wanted`.
+fn is_in_gap(timeline: &Timeline, choice: &Choice<'_>, wanted: Timestamp) -> bool {
+    let runs = timeline.runs(choice.snapshot);
+    let last = choice.revision;
     let names = || runs.iter().flat_map(|run| &run.pieces).map(|listed| listed.name);
     log::path(&runs, last, last.saturating_add(1)).is_err()
         && names().any(|name| name.last > last)
@@ -144,7 +182,7 @@ pub(crate) fn is_pending(
 }
 
 /// The sentence for a time that [is pending](is_pending).
-pub(crate) fn pending(wanted: Timestamp, seen: Timestamp) -> String {
+pub(crate) fn pending_message(wanted: Timestamp, seen: Timestamp) -> String {
     let (wanted, seen) = (seconds(wanted), seconds(seen));
     format!(
         "no change log covers {wanted} yet; the last known state is from {seen}. The log may not have reached that \
@@ -153,7 +191,7 @@ pub(crate) fn pending(wanted: Timestamp, seen: Timestamp) -> String {
 }
 
 /// The sentence for a time that no mark covers.
-pub(crate) fn uncovered(wanted: Timestamp, seen: Timestamp) -> String {
+pub(crate) fn uncovered_message(wanted: Timestamp, seen: Timestamp) -> String {
     let (wanted, seen) = (seconds(wanted), seconds(seen));
     format!(
         "no change log covers {wanted}; the last known state before it is from {seen}, and changes in between are \
@@ -161,22 +199,29 @@ pub(crate) fn uncovered(wanted: Timestamp, seen: Timestamp) -> String {
     )
 }
 
-/// Why the revision may mean other changes today: etcd was restored, kept its cluster ID, and passed this number again.
-pub(crate) fn revision(timeline: &Timeline, choice: &Choice<'_>) -> Option<String> {
-    let (chosen, wanted) = (choice.snapshot, choice.revision);
+/// Returns why the chosen revision is ambiguous, if etcd was later restored, kept its cluster ID, and reached that
+/// number again.
+pub(crate) fn reused_revision(timeline: &Timeline, choice: &Choice<'_>) -> Option<String> {
+    let chosen = choice.snapshot;
+    let wanted = choice.revision;
     let runs = timeline.logs.iter().filter(|log| log.uid == chosen.uid).flat_map(|log| &log.runs);
-    let later = runs
-        .filter(|run| chosen.run.map_or(run.id.start() > chosen.id.start(), |own| run.id > own));
-    let mut later = later
+    let later = runs.filter(|run| {
+        chosen.run.map_or(run.id.start() > chosen.id.start(), |backup_run| run.id > backup_run)
+    });
+    // The first run after a restore that kept the cluster ID has `is_other_history`.
+    let mut since_restore = later
         .filter_map(|run| Some((run, run.info.as_ref()?)))
         .filter(|(_, info)| Some(info.cluster.etcd_cluster_id) == chosen.etcd_cluster)
         .skip_while(|(_, info)| !info.is_other_history())
         .peekable();
-    let restored = later.peek()?.0.id.start();
-    let has_passed = later.any(|(run, info)| {
+    let (first_run, _) = since_restore.peek()?;
+    let restored = first_run.id.start();
+    let has_passed = since_restore.any(|(run, info)| {
+        // `info.after` is etcd's revision before the run's first change. A restore may bump the revision far ahead, and
+        // the numbers in between are then never used.
         let has_skipped_it = info.after.is_some_and(|after| has_jumped(wanted, after));
         let has_logged_it = run.pieces.iter().any(|listed| listed.name.last >= wanted);
-        !has_skipped_it && (info.after >= Some(wanted) || has_logged_it)
+        !has_skipped_it && (info.after.is_some_and(|after| after >= wanted) || has_logged_it)
     });
     has_passed.then(|| {
         format!(

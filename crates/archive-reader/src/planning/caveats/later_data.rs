@@ -1,4 +1,8 @@
 //! Names the stored data that is later than a plan for `latest`.
+//!
+//! A plan is *inexact* if it may not restore exactly what was requested, and then needs the user's consent. An
+//! *archive* holds the backups and the change log of one cluster UID. [`Held`] describes the planned data for the
+//! comparison. [`LaterKind::Concurrent`] is data of another cluster that ran under the same name at the same time.
 
 use std::sync::Arc;
 
@@ -11,27 +15,32 @@ use crate::planning::restore_plan::{RestorePlan, missing_after};
 use crate::planning::warning::{Code, Warning};
 
 impl Reader {
-    /// Later changes in the plan's own log make it inexact. All other later data is a warning.
-    pub(crate) fn note_later(
+    /// Adds to the plan what `overview`, a listing of the store, has beyond it. Later changes in the plan's own change
+    /// log make it inexact, and all other later data is a warning. The backups in `already_reported` are not mentioned
+    /// again.
+    pub(crate) fn note_later_data(
         &self,
         plan: &mut RestorePlan,
         overview: &Inventory,
-        skipped: &Catalog,
+        already_reported: &Catalog,
     ) {
-        for later in self.unmentioned(&Held::of_plan(plan), overview, skipped) {
-            let is_chosen = plan.target.backup.is_some();
+        for later in self.unmentioned(&Held::of_plan(plan), overview, already_reported) {
+            // A user who names a backup has already chosen between concurrent clusters.
+            let names_backup = plan.target.backup.is_some();
             if later.is_log_of(&plan.archive) {
                 let why = missing_after(plan.revision, &later.to_string());
                 plan.inexact.get_or_insert(why);
-            } else if !(is_chosen && matches!(later.kind, LaterKind::Concurrent(_))) {
+            } else if !(names_backup && matches!(later.kind, LaterKind::Concurrent(_))) {
                 plan.extend([later.into()]);
             }
         }
     }
 
-    /// Names the later data of other UIDs for a sidecar, which has no listing that would show it. The operator names a
-    /// backup, and reports later data in the status.
-    pub(crate) async fn note_namesakes(&self, plan: &mut RestorePlan) {
+    /// Warns of later backups that other UIDs have stored under the same cluster name, if the source is a sidecar. For
+    /// a store, `namesakes` returns nothing, because [`Self::note_later_data`] sees them in the listing.
+    ///
+    /// Does nothing if the target names a backup. The operator does that, and reports later data in the status itself.
+    pub(crate) async fn note_later_data_of_other_uids(&self, plan: &mut RestorePlan) {
         if plan.target.backup.is_some() {
             return;
         }
@@ -45,11 +54,11 @@ impl Reader {
             others.catalog.backups.push(Arc::new(backup));
         }
         for later in self.unmentioned(&Held::of_plan(plan), &others, &Catalog::default()) {
-            // With a UID, the user has chosen between them.
+            // The source is limited to one UID, so the user has already chosen between concurrent clusters.
             if matches!(later.kind, LaterKind::Concurrent(_)) {
                 continue;
             }
-            // The namespace and the name in a sidecar's paths are placeholders.
+            // The namespace and the name in a sidecar's paths are placeholders, so show only the UID.
             let uid = format!("UID {}", later.archive.uid());
             let text = later.to_string().replace(&later.archive.to_string(), &uid);
             plan.extend([Warning { text, ..later.into() }]);

@@ -1,4 +1,10 @@
 //! Warns if a plan may be of another etcd than the user means.
+//!
+//! Several etcds may have been backed up under one name, for example if one lost its disk and started empty. A backup's
+//! *lineage* identifies its etcd by that etcd's first backup (`began`), and lists the [`Earlier`] etcds, newest first,
+//! each with its last backup. A [`Verdict`] says whether the etcd has an earlier one's data. It is stored after the
+//! backup, so the [`Inventory`] of the store may know verdicts that a manifest lacks. An earlier etcd is *unsettled*
+//! until its data is known to be carried over, or may be left behind.
 
 use archive::layout::OUTSIDE_KUBERNETES;
 use archive::lineage::{Earlier, Verdict};
@@ -14,16 +20,24 @@ use crate::planning::restore_plan::RestorePlan;
 use crate::planning::warning::Code;
 
 impl Reader {
-    /// Each etcd counts its own revisions. Warns if a bare revision has selected one that an unrelated etcd has replaced.
-    pub(crate) async fn note_replaced(&self, plan: &mut RestorePlan, catalog: &Catalog) {
-        let is_bare =
+    /// Warns if a revision, requested without a backup, was found in an etcd that an unrelated etcd has since replaced.
+    /// Each etcd counts its own revisions, so the user may mean the present etcd.
+    pub(crate) async fn warn_if_revision_is_of_replaced_etcd(
+        &self,
+        plan: &mut RestorePlan,
+        catalog: &Catalog,
+    ) {
+        let is_revision_only =
             plan.target.backup.is_none() && matches!(plan.target.moment, Some(Moment::Revision(_)));
-        let is_own = |it: &&Earlier| {
-            it.uid == plan.archive.uid() && it.backup.start() >= plan.manifest.id.start()
+        let may_be_planned_etcd = |earlier: &&Earlier| {
+            earlier.uid == plan.archive.uid() && earlier.backup.start() >= plan.manifest.id.start()
         };
-        let mut listed =
-            catalog.backups.iter().flat_map(|it| &it.lineage).flat_map(|it| &it.earlier);
-        if !is_bare || !listed.any(|it| is_own(&it)) {
+        let mut replaced_etcds = catalog
+            .backups
+            .iter()
+            .flat_map(|backup| &backup.lineage)
+            .flat_map(|lineage| &lineage.earlier);
+        if !is_revision_only || !replaced_etcds.any(|earlier| may_be_planned_etcd(&earlier)) {
             return;
         }
         let inventory = match self.inventory_of_backups().await {
@@ -35,9 +49,13 @@ impl Reader {
                 );
             }
         };
-        let verdict_of =
-            |later: &Backup| inventory.lineage(later).earlier.iter().rfind(is_own)?.verdict;
+        // Of the etcds that ended at or after the planned backup, the oldest took that backup. The newest backup with a
+        // verdict on that etcd decides.
+        let verdict_of = |later: &Backup| {
+            inventory.lineage(later).earlier.iter().rfind(may_be_planned_etcd)?.verdict
+        };
         let last_verdict = inventory.catalog.backups.iter().find_map(|later| verdict_of(later));
+        // `Accepted` means that the user has accepted the new etcd without the earlier data.
         if matches!(
             last_verdict,
             Some(Verdict::Unrelated | Verdict::Concurrent | Verdict::Accepted)
@@ -51,27 +69,30 @@ impl Reader {
         }
     }
 
-    /// Warns of the earlier histories that the plan's has not succeeded, unless the user has chosen between them.
-    pub(crate) async fn note_unsettled(&self, plan: &mut RestorePlan) {
-        let is_chosen =
+    /// Warns if the selected etcd may lack the data of an earlier etcd of this name. A user who names a backup or a
+    /// revision has chosen an etcd, and gets no such warning.
+    pub(crate) async fn warn_if_unrelated_to_earlier_etcd(&self, plan: &mut RestorePlan) {
+        let user_has_chosen =
             plan.target.backup.is_some() || matches!(plan.target.moment, Some(Moment::Revision(_)));
         let Some(lineage) = plan.extensions.lineage.valid().cloned() else { return };
-        if is_chosen || lineage.is_settled() {
+        if user_has_chosen || lineage.is_settled() {
             return;
         }
+        // A provisional lineage may lack earlier etcds. `OUTSIDE_KUBERNETES` is the namespace of the backups of an etcd
+        // that no operator manages.
         if lineage.is_provisional && plan.archive.namespace() == OUTSIDE_KUBERNETES {
             let text = "etcd or a store did not answer during this backup, so it was not checked that this etcd has the \
                         data of the earlier one";
             plan.warn(Code::Unchecked, text.to_owned());
         }
         let error = match self.inventory_of_backups().await {
-            Ok(inventory) => return note_unsettled(plan, &inventory),
+            Ok(inventory) => return warn_of_unsettled(plan, &inventory),
             Err(error) => error,
         };
         let text =
             format!("cannot check whether this etcd has the data of the earlier one: {error}");
         plan.warn(Code::Unchecked, text);
-        // Only a stored verdict could dispel the manifest's own doubt.
+        // The stored verdicts cannot be read, so whatever the manifest lists as unsettled still counts.
         if let Some(oldest) = lineage.unsettled().last() {
             let text = format!(
                 "the selected data is from an etcd that may lack the data of the earlier etcd of this name; select the \
@@ -83,18 +104,24 @@ impl Reader {
     }
 }
 
-fn note_unsettled(plan: &mut RestorePlan, inventory: &Inventory) {
-    // A later backup of the history repeats the verdicts, which a copy of the store may lack.
+/// Warns if earlier etcds remain unsettled according to the stored verdicts, and names the flags that select the
+/// oldest.
+fn warn_of_unsettled(plan: &mut RestorePlan, inventory: &Inventory) {
+    // Use the newest backup of the planned etcd. Its manifest repeats the verdicts, whose own objects a copy of the
+    // store may lack.
     let began = plan.extensions.lineage.valid().map(|lineage| lineage.began);
     let archive = plan.archive.clone();
     let mut backups = inventory.backups_of(&archive);
-    let Some(last) = backups.find(|it| it.lineage.as_ref().map(|it| it.began) == began) else {
+    let Some(newest) =
+        backups.find(|backup| backup.lineage.as_ref().map(|lineage| lineage.began) == began)
+    else {
         return;
     };
-    let unsettled = inventory.unsettled(last);
+    let unsettled = inventory.unsettled(newest);
     let Some((oldest, between)) = unsettled.split_last() else { return };
     let others =
         if between.is_empty() { "" } else { " (`list` shows the etcds that came in between)" };
+    // `oldest` prints as a clause that says how the selected etcd relates to it.
     let flags = oldest.flags();
     let text = format!(
         "the selected data is from an etcd that {oldest}; select the earlier data with {flags}{others}"
@@ -103,16 +130,20 @@ fn note_unsettled(plan: &mut RestorePlan, inventory: &Inventory) {
 }
 
 /// Warns of each other etcd whose change log was being written at the requested time.
-pub(crate) fn note_overlap(plan: &mut RestorePlan, timeline: &Timeline) {
+pub(crate) fn warn_of_concurrent_etcds(plan: &mut RestorePlan, timeline: &Timeline) {
     let Some(Moment::Time(wanted)) = plan.target.moment else { return };
-    let (own, backed_up) = (plan.archive.uid().to_owned(), plan.manifest.finished);
+    let planned_uid = plan.archive.uid().to_owned();
+    let backed_up = plan.manifest.finished;
     let was_running = |log: &&Log| {
-        // An etcd that this one has replaced had stopped before this one was backed up.
+        // `mark.answered` is when that log last heard from its etcd, up to the requested time. A mere predecessor of
+        // the planned etcd had stopped before the planned backup finished.
         log.mark.is_some_and(|(_, mark)| {
             mark.answered > backed_up && wanted.duration_since(mark.answered) < LONGEST_PAUSE
         })
     };
-    for Log { uid, .. } in timeline.logs.iter().filter(|log| log.uid != own).filter(was_running) {
+    for Log { uid, .. } in
+        timeline.logs.iter().filter(|log| log.uid != planned_uid).filter(was_running)
+    {
         let text = format!(
             "another etcd was running under this name around {}; select its data with --uid {uid}",
             seconds(wanted)

@@ -1,4 +1,7 @@
 //! Names the newer backups that a plan has passed over.
+//!
+//! The [`Catalog`] lists backups newest first, and [`passed_over`] words why one was skipped. A plan is *inexact* if it
+//! may not restore exactly what was requested, and then needs the user's consent.
 
 use std::sync::Arc;
 
@@ -8,9 +11,11 @@ use crate::listing::newest_backup::passed_over;
 use crate::planning::restore_plan::{RestorePlan, missing_after};
 use crate::planning::warning::{Code, Warning};
 
-/// A damaged backup that is newer than the chosen one makes the plan inexact, unless the change log has all of it.
+/// For `latest`: reports each backup that is newer than `chosen`, and was therefore skipped as damaged. That makes the
+/// plan inexact, unless the change log reaches that backup's revision anyway. A plan holds only one reason for being
+/// inexact, so further ones become warnings.
 pub(crate) fn note_damaged(plan: &mut RestorePlan, catalog: &Catalog, chosen: &Arc<Backup>) {
-    for newer in catalog.backups.iter().take_while(|one| !Arc::ptr_eq(one, chosen)) {
+    for newer in catalog.backups.iter().take_while(|backup| !Arc::ptr_eq(backup, chosen)) {
         let is_covered = newer.archive == plan.archive && newer.id.revision() <= plan.revision;
         if is_covered || plan.inexact.is_some() {
             plan.warn(Code::SkippedBackup, passed_over(newer));
@@ -20,9 +25,10 @@ pub(crate) fn note_damaged(plan: &mut RestorePlan, catalog: &Catalog, chosen: &A
     }
 }
 
-/// A newer backup that cannot be read may have been the better choice for a revision or a time.
+/// For a revision or a time: warns of the first backup after `chosen` that may be intact but cannot be read now. A
+/// backup also holds earlier revisions, so it may have been the better choice.
 pub(crate) fn note_unread(plan: &mut RestorePlan, catalog: &Catalog, chosen: &Arc<Backup>) {
-    let newer = catalog.backups.iter().take_while(|one| !Arc::ptr_eq(one, chosen));
-    let unread = newer.filter(|one| one.state() == State::Unread).last();
-    plan.extend(unread.map(|one| Warning::new(Code::SkippedBackup, passed_over(one))));
+    let newer = catalog.backups.iter().take_while(|backup| !Arc::ptr_eq(backup, chosen));
+    let unread = newer.filter(|backup| backup.state() == State::Unread).last();
+    plan.extend(unread.map(|backup| Warning::new(Code::SkippedBackup, passed_over(backup))));
 }

@@ -1,4 +1,8 @@
 //! Says what is unknown about data that comes from a snapshot file.
+//!
+//! Such a file, for example from `etcdctl snapshot save`, is either read in place or was imported as a backup. Its
+//! manifest then has the field `file`. A plan is *inexact* if it may not restore exactly what was requested, and then
+//! needs the user's consent.
 
 use archive::timeline::Moment;
 
@@ -7,15 +11,18 @@ use crate::planning::restore_plan::RestorePlan;
 use crate::planning::warning::Code;
 use crate::sources::ArchiveSource;
 
-/// A backup of a file is dated by the import or by the file's modification, and the data may be much older.
+/// If the plan's data comes from a snapshot file, adds what the manifest and the source know against that file, as
+/// warnings or as reasons for being inexact.
 pub(crate) fn note(plan: &mut RestorePlan, source: &dyn ArchiveSource) {
     let Some(file) = plan.extensions.file.valid() else { return };
+    // The backup is dated by the import or by the file's modification, and the data may be much older.
     plan.time = None;
     for text in file.caveat().into_iter().chain(source.warnings()) {
         plan.warn(Code::SnapshotFile, text);
     }
     if let Some(Moment::Time(wanted)) = plan.target.moment {
         let wanted = seconds(wanted);
+        // This flag would promise that the data is the last backup from before `wanted`.
         plan.lacks_only_log = false;
         plan.inexact =
             Some(format!("a snapshot file records no times, so the state at {wanted} is unknown"));

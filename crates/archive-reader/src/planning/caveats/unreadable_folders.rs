@@ -1,4 +1,9 @@
-//! What an unreadable folder may hide, judging by its name.
+//! Checks whether a folder that the store could not list may hide data that a plan should have used.
+//!
+//! An *archive* holds the backups and the change log of one cluster UID. It has a folder for each backup and for each
+//! *run*, which is the part of the log that one writer stored. The folders are named after their starts, so their keys
+//! sort by time. A plan is *inexact* if it may not restore exactly what was requested, and then needs the user's
+//! consent.
 
 use archive::{key::Key, layout::ArchivePath, log::Run, timeline::Moment};
 use jiff::Timestamp;
@@ -6,8 +11,12 @@ use jiff::Timestamp;
 use crate::inventory::is_of_log;
 use crate::planning::restore_plan::{RestorePlan, missing_after};
 
-/// A folder that may hold later data of the plan's own archive makes `latest` inexact. For a time, it means that the
-/// plan may not be the last stored state before it. `runs` are the archive's readable ones.
+/// Adjusts the plan if one of the unreadable `folders` may hold later data of its archive. `runs` are the archive's
+/// readable runs.
+///
+/// - A plan for `latest` becomes inexact.
+/// - A plan for a time loses `lacks_only_log`, its claim to be the last stored state before that time.
+/// - A plan for a revision has that revision, whatever else is stored.
 pub(crate) fn note(plan: &mut RestorePlan, moment: Moment, runs: &[Run], folders: &[Key]) {
     let until = match moment {
         Moment::Revision(_) => return,
@@ -25,19 +34,23 @@ pub(crate) fn note(plan: &mut RestorePlan, moment: Moment, runs: &[Run], folders
     }
 }
 
-/// The folders of backups sort by their starts.
+/// Whether `folder` is that of a backup that started after the planned state, and no later than `until`. Other backups
+/// do not matter if the user has named one.
 fn is_later_backup(folder: &Key, plan: &RestorePlan, until: Option<Timestamp>) -> bool {
-    let seen = plan.time.unwrap_or(plan.manifest.id.start());
-    let Ok(seen) = plan.archive.backup(seen) else { return false };
-    let last = until.and_then(|time| plan.archive.backup(time).ok());
+    let planned_time = plan.time.unwrap_or(plan.manifest.id.start());
+    // The bounds are the folders that backups from those two times would have.
+    let Ok(lower_bound) = plan.archive.backup(planned_time) else { return false };
+    let upper_bound = until.and_then(|time| plan.archive.backup(time).ok());
+    let has_same_parent = folder.folder() == lower_bound.folder();
     plan.target.backup.is_none()
-        && folder.folder() == seen.folder()
-        && *folder > seen
-        && last.is_none_or(|last| *folder <= last)
+        && has_same_parent
+        && *folder > lower_bound
+        && upper_bound.is_none_or(|bound| *folder <= bound)
 }
 
-/// An earlier run only leaves a hole, which the readable ones show.
+/// Whether `folder` belongs to the archive's change log, and comes after all readable runs. An earlier unreadable run
+/// needs no check, because it shows as a gap in the log.
 fn is_later_log(folder: &Key, archive: &ArchivePath, runs: &[Run]) -> bool {
     let last = runs.iter().filter_map(|run| run.id.folder(archive).ok()).max();
-    is_of_log(folder, archive) && Some(folder) > last.as_ref()
+    is_of_log(folder, archive) && last.is_none_or(|last| *folder > last)
 }

@@ -1,4 +1,15 @@
 //! Notices when the dates of backups cannot show what etcd held at a wanted time.
+//!
+//! A backup's ID has its start by the writer's clock. Three things can show that this clock was wrong:
+//!
+//! - The [`Catalog`] lists backups newest first, by revisions and records where it can.
+//! - [`Backup::taken_by`] is the start, or the store's time of the manifest if that is earlier.
+//! - A manifest's [`Follows`] records what was already stored when the backup began.
+//!
+//! The change log consists of *runs*, one for each start of a writer, and a run consists of stored objects called
+//! *pieces*. A *mark* is an entry of the change log that records etcd's revision at the time `answered`. `Log::mark` is
+//! a log's last mark up to the requested time. A plan is *inexact* if it may not restore exactly what was requested,
+//! and then needs the user's consent.
 
 use std::sync::Arc;
 
@@ -15,12 +26,15 @@ use crate::inventory::catalog::Catalog;
 use crate::planning::restore_plan::RestorePlan;
 use crate::planning::warning::Code;
 
-/// A running log has a mark at least once a minute.
-const MARK_INTERVAL: SignedDuration = SignedDuration::from_mins(2);
-/// IDs that collide are dated a second later each, so a smaller disorder is not blamed on a clock.
+/// How long before the wanted time a mark's read may have begun (`asked`). A running log has a mark at least once a
+/// minute, so an older one spans a pause of the log or a jump of its clock.
+const MAX_MARK_AGE: SignedDuration = SignedDuration::from_mins(2);
+/// Times that are out of order by less than this are not blamed on a clock, because a writer whose ID is taken moves it
+/// a second ahead each time.
 const ID_TOLERANCE: SignedDuration = SignedDuration::from_mins(1);
 
-/// A contradiction makes the plan inexact. If the plan already is, the contradiction becomes a warning.
+/// Makes a plan for a time inexact if the stored dates contradict each other. If the plan is already inexact, adds a
+/// warning.
 pub(crate) fn note(plan: &mut RestorePlan, catalog: &Catalog, timeline: &Timeline) {
     match contradiction(catalog, timeline, plan) {
         Some(why) if plan.inexact.is_some() => plan.warn(Code::WrongClock, why),
@@ -32,9 +46,9 @@ pub(crate) fn note(plan: &mut RestorePlan, catalog: &Catalog, timeline: &Timelin
 /// Why the dates of the backups cannot show that this plan is the state at its time. `catalog` has all backups.
 fn contradiction(catalog: &Catalog, timeline: &Timeline, plan: &RestorePlan) -> Option<String> {
     let Some(Moment::Time(wanted)) = plan.target.moment else { return None };
-    let is_before = |one: &Arc<Backup>| one.is_good() && one.id.start() <= wanted;
-    let first_before = catalog.backups.iter().position(is_before);
-    let (newer, rest) = catalog.backups.split_at(first_before.unwrap_or(catalog.backups.len()));
+    let is_before = |backup: &Arc<Backup>| backup.is_good() && backup.id.start() <= wanted;
+    let newest_before = catalog.backups.iter().position(is_before);
+    let (newer, rest) = catalog.backups.split_at(newest_before.unwrap_or(catalog.backups.len()));
     let wanted = seconds(wanted);
     if let Some(why) = backdated(rest, wanted) {
         return Some(why);
@@ -42,44 +56,51 @@ fn contradiction(catalog: &Catalog, timeline: &Timeline, plan: &RestorePlan) -> 
     if is_logged(timeline, plan, wanted) {
         return None;
     }
-    // Otherwise only a later sight of the same revision can show that nothing changed until the wanted time.
-    let mut earliest = Timestamp::MAX;
-    for one in newer.iter().filter(|one| one.is_good()) {
-        let is_witness = one.archive == plan.archive && one.id.revision() == plan.revision;
-        if is_witness && (earliest < one.id.start() || seconds(one.taken_by()) < wanted) {
+    // Without the log, only a later backup of the same revision can show that nothing changed until the wanted time. It
+    // shows nothing if it is misdated or from another etcd.
+    let mut earliest_newer_start = Timestamp::MAX;
+    for backup in newer.iter().filter(|backup| backup.is_good()) {
+        let has_planned_revision =
+            backup.archive == plan.archive && backup.id.revision() == plan.revision;
+        let is_dated_after_newer_backup = earliest_newer_start < backup.id.start();
+        let was_stored_before_wanted = seconds(backup.taken_by()) < wanted;
+        if has_planned_revision && (is_dated_after_newer_backup || was_stored_before_wanted) {
             return Some(format!(
                 "a clock was wrong, so the state at {wanted} is unknown: backup {} was stored before the time in its ID",
-                one.id
+                backup.id
             ));
         }
-        if is_witness && is_other_etcd(one, &plan.manifest) {
+        if has_planned_revision && is_other_etcd(backup, &plan.manifest) {
             return Some(format!(
                 "etcd was restored or replaced before backup {}, so the state at {wanted} is unknown",
-                one.id
+                backup.id
             ));
         }
-        earliest = earliest.min(one.id.start());
+        earliest_newer_start = earliest_newer_start.min(backup.id.start());
     }
+    // If a clock went back from the wanted time or later, the dates around that time cannot be trusted.
     let runs = timeline.logs.iter().flat_map(|log| &log.runs);
-    let in_logs = runs.filter_map(latest_time_undone);
-    let in_backups = catalog.backups.iter().filter_map(|one| time_undone_by(one));
-    let undone = in_logs.chain(in_backups).filter(|time| *time >= wanted).min()?;
+    let in_logs = runs.filter_map(jump_back_in_run);
+    let in_backups = catalog.backups.iter().filter_map(|backup| jump_back_before_backup(backup));
+    let jumped_from = in_logs.chain(in_backups).filter(|time| *time >= wanted).min()?;
     Some(format!(
         "a clock was wrong, so the state at {wanted} is unknown: no change log covers that time, and the clock later \
          went back from {}",
-        seconds(undone)
+        seconds(jumped_from)
     ))
 }
 
-/// Says so if the first of these backups is dated before the wanted time, but was taken after one that is dated later.
+/// Checks the first of these backups, which is dated at or before `wanted`. Returns a message if it was really taken
+/// after a backup that is dated later than `wanted`.
 fn backdated(newest_first: &[Arc<Backup>], wanted: Timestamp) -> Option<String> {
     let (chosen, older) = newest_first.split_first()?;
-    let older = older.iter().find(|one| one.is_good() && seconds(one.taken_by()) > wanted);
-    // Backups of one revision are in the order of their times, so only the record shows which was the first.
+    let older = older.iter().find(|backup| backup.is_good() && seconds(backup.taken_by()) > wanted);
+    // The catalog sorts backups of one revision by time, so for those only the manifest's record shows which came
+    // first.
     let recorded = chosen.follows.as_ref().and_then(Follows::last_started);
     let bound = wanted.max(chosen.stored.finish_time);
     let recorded = recorded.filter(|id| id.start().duration_since(bound) > CLOCK_TOLERANCE);
-    let older = older.map(|one| one.id).or(recorded)?;
+    let older = older.map(|backup| backup.id).or(recorded)?;
     Some(format!(
         "a clock was wrong, so the state at {wanted} is unknown: backup {} was taken after backup {older}, but has an \
          earlier time",
@@ -87,14 +108,18 @@ fn backdated(newest_first: &[Arc<Backup>], wanted: Timestamp) -> Option<String> 
     ))
 }
 
-/// Whether a later backup has only reached the same revision again, although it has the same cluster ID.
+/// Whether `later` has the same revision as `earlier`, but is from a restored or replaced etcd. In one etcd the Raft
+/// index never decreases, and one revision always has the same number of keys.
 fn is_other_etcd(later: &Backup, earlier: &Manifest) -> bool {
     if later.id <= earlier.id || later.id.revision() != earlier.revision {
         return false;
     }
     let index = later.stored.raft_applied_index;
     index.is_some_and(|index| index < earlier.raft_applied_index)
-        || later.live_keys.zip(earlier.counts.live_keys).is_some_and(|(one, other)| one != other)
+        || later
+            .live_keys
+            .zip(earlier.counts.live_keys)
+            .is_some_and(|(after, before)| after != before)
 }
 
 /// Whether the log was running at the wanted time, and shows the plan's revision for it.
@@ -103,27 +128,30 @@ fn is_logged(timeline: &Timeline, plan: &RestorePlan, wanted: Timestamp) -> bool
     log.and_then(|log| log.mark).is_some_and(|(_, mark)| {
         mark.revision == plan.revision
             && wanted.duration_since(mark.answered) <= CLOCK_TOLERANCE
-            && wanted.duration_since(mark.asked) <= MARK_INTERVAL
+            && wanted.duration_since(mark.asked) <= MAX_MARK_AGE
     })
 }
 
-/// The latest time from which the clock of this run went back.
-fn latest_time_undone(run: &Run) -> Option<Timestamp> {
+/// Returns the latest time from which the clock of this run went back. In the order of their revisions, the times of
+/// its pieces would otherwise never decrease.
+fn jump_back_in_run(run: &Run) -> Option<Timestamp> {
     let mut names: Vec<_> = run.pieces.iter().map(|listed| listed.name).collect();
     names.sort_unstable_by_key(|name| (name.last, name.time));
-    let mut reached = run.id.start();
-    let mut undone = None;
+    let mut highest_time = run.id.start();
+    let mut jumped_from = None;
     for name in names {
-        if reached.duration_since(name.time) > ID_TOLERANCE {
-            undone = Some(reached);
+        if highest_time.duration_since(name.time) > ID_TOLERANCE {
+            jumped_from = Some(highest_time);
         }
-        reached = reached.max(name.time);
+        highest_time = highest_time.max(name.time);
     }
-    undone
+    jumped_from
 }
 
-/// The latest date that this backup's writer found in its archive, if its own clock was behind that.
-fn time_undone_by(backup: &Backup) -> Option<Timestamp> {
-    let found = backup.follows.as_ref()?.seen(backup.archive.uid())?.last?.time;
-    (found.duration_since(backup.stored.finish_time) > ID_TOLERANCE).then_some(found)
+/// Returns the time from which the clock went back before this backup: the latest date that was already stored under
+/// its UID, if that is after the backup finished.
+fn jump_back_before_backup(backup: &Backup) -> Option<Timestamp> {
+    let latest_stored = backup.follows.as_ref()?.seen(backup.archive.uid())?.last?.time;
+    (latest_stored.duration_since(backup.stored.finish_time) > ID_TOLERANCE)
+        .then_some(latest_stored)
 }
