@@ -130,7 +130,7 @@ mod tests {
             observed: Observed::default(),
             chosen: None,
             restore_request: None,
-            way: planner::Way::default(),
+            way: planner::Preflight::default(),
             certificates: Arc::default(),
         }
     }

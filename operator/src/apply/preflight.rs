@@ -9,7 +9,7 @@ use api::cluster::Cluster;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::{Client, ResourceExt};
-use planner::Way;
+use planner::Preflight;
 use planner::internal::Storage;
 
 use crate::apply::dry_run::{DryRun, Room};
@@ -29,7 +29,7 @@ const BOUND_WITHIN: SignedDuration = SignedDuration::from_mins(2);
 const PROVISIONER: &str = "volume.kubernetes.io/storage-provisioner";
 
 /// What the check needs.
-pub struct WayCheck<'a> {
+pub struct PreflightCheck<'a> {
     /// The Kubernetes API.
     pub client: &'a Client,
     /// The spec of new members.
@@ -40,26 +40,32 @@ pub struct WayCheck<'a> {
     pub init_image: &'a str,
 }
 
-impl WayCheck<'_> {
-    /// The way forward. Kubernetes is asked only while the answer decides the next step.
-    pub async fn run(&self, report: &SidecarReport, no_room: &mut NoRoom, now: Timestamp) -> Way {
-        let mut way = Way::default();
-        way.backups_fail = store_problem(report).is_some();
-        way.unbound = self.unbound(now);
+impl PreflightCheck<'_> {
+    /// Runs the check. Kubernetes is asked only while the answer decides the next step.
+    pub async fn run(
+        &self,
+        report: &SidecarReport,
+        no_room: &mut NoRoom,
+        now: Timestamp,
+    ) -> Preflight {
+        let mut preflight = Preflight::default();
+        preflight.backups_fail = store_problem(report).is_some();
+        preflight.unbound = self.unbound(now);
         let tried = if self.is_due(now) { self.try_members().await } else { Ok(Room::Free) };
         let is_taken = matches!(tried, Ok(Room::Taken));
-        way.no_room_since = no_room.note(is_taken, self.current.claims.len(), now);
+        preflight.no_room_since = no_room.note(is_taken, self.current.claims.len(), now);
         match tried {
             Ok(_) => {}
             Err(error) if is_unacceptable(&error) => {
-                way.refusal = Some(format!("Kubernetes refuses new members: {}", message(&error)));
+                preflight.refusal =
+                    Some(format!("Kubernetes refuses new members: {}", message(&error)));
             }
             Err(error) => {
-                way.failure =
+                preflight.failure =
                     Some(format!("the dry run of a new member fails: {}", message(&error)));
             }
         }
-        way
+        preflight
     }
 
     /// Whether members are about to be frozen or stopped, or a restore in place is about to create its first one.

@@ -10,7 +10,7 @@ use planner::{Circumstances, Plan, UnusableCertificates};
 
 use crate::apply::modes::obstacles;
 use crate::apply::modes::wanted::with_modes;
-use crate::apply::preflight::WayCheck;
+use crate::apply::preflight::PreflightCheck;
 use crate::apply::sidecar::BackupContext;
 use crate::apply::{needed_backup, restore_source, volume_sizes};
 use crate::certificates::cache::Certificates;
@@ -113,8 +113,12 @@ pub async fn decide(
     (current.observed.source, current.chosen) =
         Box::pin(restore_source::find(&current, &backups, history)).await;
     cluster.problems.extend(history.start.problem.take());
-    let check =
-        WayCheck { client, cluster: &cluster, current: &current, init_image: &ctx.init_image };
+    let check = PreflightCheck {
+        client,
+        cluster: &cluster,
+        current: &current,
+        init_image: &ctx.init_image,
+    };
     current.way = Box::pin(check.run(&report, &mut history.no_room, now())).await;
     let mut plan = plan(&cluster, &current, now());
     let must_choose_history = open_choice.is_some();

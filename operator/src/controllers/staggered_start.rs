@@ -28,7 +28,7 @@ pub fn delay(cluster: &Cluster, ctx: &Context) -> Option<Duration> {
     if window.is_zero()
         || is_asked
         || is_away
-        || !is_calm(cluster, &pods.into_values().collect::<Vec<_>>())
+        || !is_at_rest(cluster, &pods.into_values().collect::<Vec<_>>())
     {
         return None;
     }
@@ -41,7 +41,7 @@ pub fn delay(cluster: &Cluster, ctx: &Context) -> Option<Duration> {
 }
 
 /// Whether the cluster runs as its spec says, and has a ready pod for each member and no other.
-fn is_calm(cluster: &Cluster, pods: &[Arc<Pod>]) -> bool {
+fn is_at_rest(cluster: &Cluster, pods: &[Arc<Pod>]) -> bool {
     let Some(status) = &cluster.status else { return false };
     let is_ready = |pod: &Arc<Pod>| {
         pod.metadata.deletion_timestamp.is_none()
@@ -64,7 +64,7 @@ mod tests {
     #[test]
     fn only_a_running_cluster_with_all_its_pods_ready_can_wait() {
         let container = |name: &str, state: Value| json!([{"name": name, "image": "", "imageID": "", "ready": true, "restartCount": 0, "state": state}]);
-        let calm = json!({
+        let at_rest = json!({
             "cluster": {"metadata": {"name": "kv", "generation": 2}, "spec": {"size": 1},
                 "status": {"phase": "Running", "observedGeneration": 2, "memberStatuses": [{"name": "kv-0000", "role": "Leader", "health": "Healthy"}]}},
             "pods": [{"metadata": {"name": "kv-0000"}, "status": {
@@ -72,11 +72,11 @@ mod tests {
                 "containerStatuses": container("etcd", json!({"running": {}}))}}],
         });
         let can_wait = |path: &str, value: Value| {
-            let mut all = calm.clone();
+            let mut all = at_rest.clone();
             *all.pointer_mut(path).unwrap() = value;
             let pods: Vec<Pod> = serde_json::from_value(all["pods"].take()).unwrap();
             let pods: Vec<_> = pods.into_iter().map(Arc::new).collect();
-            is_calm(&serde_json::from_value(all["cluster"].take()).unwrap(), &pods)
+            is_at_rest(&serde_json::from_value(all["cluster"].take()).unwrap(), &pods)
         };
         assert!(can_wait("/cluster/spec/size", json!(1)));
         for (path, value) in [

@@ -2,7 +2,7 @@
 
 use api::cluster::Cluster;
 use api::current::ClusterStatus;
-use api::internal::rebuild::{Address, Site, is_copied, restore_doubt};
+use api::internal::rebuild::{Address, Site, is_copied, why_restore_is_unproven};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Service;
 use kube::api::ListParams;
@@ -43,7 +43,7 @@ impl BucketSites {
         if_no_backup::policy(cluster)?;
         let addresses = Address::of_stores(cluster.spec.backup.as_ref()?);
         let namespace = cluster.metadata.namespace.as_deref()?;
-        let in_use = [restore_doubt(status).is_none(), is_copied(status)];
+        let in_use = [why_restore_is_unproven(status).is_none(), is_copied(status)];
         self.0.take_if(|last| last.addresses != addresses);
         let is_old = |last: &Lookup| {
             last.in_use != in_use || now.duration_since(last.at) >= Pace::now().stretch(CACHED_FOR)

@@ -189,7 +189,7 @@ pub async fn read(
         observed,
         chosen: None,
         restore_request,
-        way: planner::Way::default(),
+        way: planner::Preflight::default(),
         certificates,
     }))
 }

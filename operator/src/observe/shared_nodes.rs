@@ -293,7 +293,7 @@ mod tests {
             },
             chosen: None,
             restore_request: None,
-            way: planner::Way::default(),
+            way: planner::Preflight::default(),
             certificates: Arc::default(),
         }
     }

@@ -49,7 +49,7 @@ pub struct ClusterState {
     /// The `EtcdRestore` that concerns the cluster now.
     pub restore_request: Option<Arc<EtcdRestore>>,
     /// Whether members that stop could be created again.
-    pub way: planner::Way,
+    pub way: planner::Preflight,
     /// How members are reached, and what is wrong with the certificates.
     pub certificates: Arc<Certificates>,
 }

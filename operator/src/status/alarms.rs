@@ -176,7 +176,7 @@ pub(crate) mod tests {
             copied: None,
             chosen: None,
             restore_request: None,
-            way: planner::Way::default(),
+            way: planner::Preflight::default(),
             claims: BTreeMap::new(),
             certificates: Arc::default(),
         }

@@ -18,7 +18,7 @@ pub(crate) mod tests;
 
 use api::condition::{self, reason, status};
 use api::current::ClusterStatus;
-use api::internal::{Report, Verdict, recent_loss};
+use api::internal::{Recoverability, Report, recent_loss};
 use api::v1beta1::{BackupServiceStatus, Phase, RecentBackupStatus};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -163,7 +163,11 @@ fn last_success(status: &Report, before: Option<&BackupServiceStatus>) -> Option
 }
 
 /// Empties the column RESTORABLE while a problem refutes it.
-fn limit_range(after: &mut ClusterStatus, before: Option<&BackupServiceStatus>, verdict: &Verdict) {
+fn limit_range(
+    after: &mut ClusterStatus,
+    before: Option<&BackupServiceStatus>,
+    verdict: &Recoverability,
+) {
     let was_empty = before.and_then(|it| it.change_log.as_ref()?.since.as_ref()).is_none();
     let is_refuted =
         verdict.problems.iter().any(proof::breaks_range) || verdict.is_undecided && was_empty;

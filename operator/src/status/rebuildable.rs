@@ -7,7 +7,7 @@ use api::condition::{REBUILDABLE, reason, status};
 use api::current::ClusterStatus;
 use api::internal::rebuild::{
     BackupFacts, Finding, SecretSource, Site, compare, lost_with_kubernetes, needs_copy,
-    rebuild_doubt,
+    why_rebuild_is_unproven,
 };
 use api::internal::{Check, CheckResults, Report, StoreState};
 use api::sidecar::StoredBackup;
@@ -42,7 +42,7 @@ pub fn with_rebuildable(
         before.iter().find(|it| it.type_ == REBUILDABLE && it.observed_generation == generation);
     let was_true = known.is_some_and(|it| it.status == status::TRUE);
     let listed = backups.seen.backups.as_ref().map(|list| list.backups.as_slice());
-    let why_unproven = rebuild_doubt(&after, sites.unwrap_or_default());
+    let why_unproven = why_rebuild_is_unproven(&after, sites.unwrap_or_default());
     // A restart of the operator must not change the status.
     if let Some(known) = known.filter(|_| listed.is_none() && (why_unproven.is_none() || !was_true))
     {

@@ -258,7 +258,7 @@ mod tests {
             copied: None,
             chosen: None,
             restore_request: None,
-            way: planner::Way::default(),
+            way: planner::Preflight::default(),
             claims: std::collections::BTreeMap::new(),
             certificates: Arc::default(),
         }

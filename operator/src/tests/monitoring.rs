@@ -7,7 +7,7 @@ const CHART_ALERTS: &str =
     include_str!("../../../deploy/charts/etcd-backup/templates/monitoring.yaml");
 const SCRAPE: &str = include_str!("../../../deploy/monitoring/scrape.yaml");
 const METRICS: &str = concat!(include_str!("../metrics.rs"), include_str!("../metrics/drills.rs"));
-const CONDITIONS: &str = include_str!("../../../crates/api/src/condition.rs");
+const CONDITIONS: &str = include_str!("../../../crates/api/src/names/condition.rs");
 const DASHBOARD: &str = include_str!("../../../deploy/monitoring/dashboard.json");
 const MONITORING: &str = include_str!("../../../docs/metrics.md");
 const STATUS: &str = include_str!("../../../docs/status.md");

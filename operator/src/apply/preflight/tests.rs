@@ -66,11 +66,11 @@ fn restoring_in_place() -> ClusterState {
     on_volumes(false, &json!({"inPlaceRestores": [row]}))
 }
 
-async fn way(server: &FakeApiServer, current: &ClusterState) -> Way {
+async fn preflight(server: &FakeApiServer, current: &ClusterState) -> Preflight {
     let (client, _server) = server.serve();
     let cluster = &validate(&current.cluster);
     assert_eq!(cluster.storage.as_ref().and_then(crate::spec::size).and_then(bytes), bytes("1Gi"));
-    let check = WayCheck { client: &client, cluster, current, init_image: "guard:1" };
+    let check = PreflightCheck { client: &client, cluster, current, init_image: "guard:1" };
     Box::pin(check.run(&SidecarReport::default(), &mut NoRoom::default(), NOW)).await
 }
 
@@ -86,13 +86,13 @@ async fn a_denial_counts_whatever_its_code_and_a_webhook_that_is_down_is_waited_
     for path in [PODS, CLAIMS] {
         for code in [400, 401, 403, 404, 409, 422, 500] {
             let server = refusing(path, code, r#"admission webhook "p" denied the request: no"#);
-            let refusal = way(&server, &current).await.refusal;
+            let refusal = preflight(&server, &current).await.refusal;
             assert!(refusal.is_some_and(|why| why.ends_with("request: no")), "{path} {code}");
         }
-        let down = way(&refusing(path, 500, r#"failed calling webhook "p""#), &current).await;
+        let down = preflight(&refusing(path, 500, r#"failed calling webhook "p""#), &current).await;
         assert!(down.refusal.is_none() && down.failure.is_some(), "{down:?}");
         let server = refusing(path, 400, r#"admission webhook "p" does not support dry run"#);
-        assert_eq!(way(&server, &current).await, Way::default());
+        assert_eq!(preflight(&server, &current).await, Preflight::default());
     }
 }
 
@@ -130,20 +130,20 @@ async fn the_quota_of_the_present_members_counts_as_free() {
             false,
         ),
     ] {
-        let way = way(&refusing(path, 403, words), &current).await;
-        assert_eq!(way.refusal.is_none(), is_open, "{words}");
-        assert_eq!(way.no_room_since.is_some(), is_open && path == CLAIMS, "{words}");
+        let preflight = preflight(&refusing(path, 403, words), &current).await;
+        assert_eq!(preflight.refusal.is_none(), is_open, "{words}");
+        assert_eq!(preflight.no_room_since.is_some(), is_open && path == CLAIMS, "{words}");
     }
 }
 
 #[tokio::test]
 async fn a_hibernation_on_volumes_needs_only_pods_and_a_cluster_at_rest_asks_nothing() {
     let hibernating = on_volumes(true, &json!({}));
-    assert_eq!(way(&refusing(CLAIMS, 403, "no"), &hibernating).await, Way::default());
+    assert_eq!(preflight(&refusing(CLAIMS, 403, "no"), &hibernating).await, Preflight::default());
     let server = refusing(PODS, 403, "no");
-    assert_eq!(way(&server, &on_volumes(false, &json!({}))).await, Way::default());
+    assert_eq!(preflight(&server, &on_volumes(false, &json!({}))).await, Preflight::default());
     assert_eq!(server.changes(), [""; 0]);
-    assert!(way(&server, &hibernating).await.refusal.is_some());
+    assert!(preflight(&server, &hibernating).await.refusal.is_some());
 }
 
 #[tokio::test]
@@ -162,7 +162,7 @@ async fn a_new_claim_is_overdue_later_if_a_provisioner_works_on_it() {
         let annotations = is_provisioned.then(|| json!({PROVISIONER: "disks"}));
         let metadata = json!({"creationTimestamp": created, "annotations": annotations});
         current.claims.insert(3, claim(&metadata));
-        let unbound = way(&FakeApiServer::default(), &current).await.unbound;
+        let unbound = preflight(&FakeApiServer::default(), &current).await.unbound;
         assert_eq!(unbound.is_some(), is_overdue, "{minutes}: {unbound:?}");
     }
 }

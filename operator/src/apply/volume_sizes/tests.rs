@@ -56,7 +56,7 @@ fn current(claim: PersistentVolumeClaim) -> ClusterState {
         copied: None,
         chosen: None,
         restore_request: None,
-        way: planner::Way::default(),
+        way: planner::Preflight::default(),
         certificates: Arc::default(),
     }
 }

@@ -139,7 +139,7 @@ fn current(ip: &str, cluster_id: u64, id: Option<MemberId>) -> ClusterState {
         copied: None,
         chosen: None,
         restore_request: None,
-        way: planner::Way::default(),
+        way: planner::Preflight::default(),
         certificates: Arc::new(Certificates {
             connections: Some(EtcdConnections::default()),
             ..Certificates::default()

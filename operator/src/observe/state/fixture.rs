@@ -32,7 +32,7 @@ pub fn state(spec: &Value, status: &Value) -> ClusterState {
         observed: Observed { record, ..Observed::default() },
         chosen: None,
         restore_request: None,
-        way: planner::Way::default(),
+        way: planner::Preflight::default(),
         certificates: Arc::default(),
     }
 }

@@ -62,9 +62,8 @@ impl IncludedSecret {
     /// All of them; none without `includeSecrets`.
     pub fn all(cluster: &str, spec: &ClusterSpec, backup: &ValidatedBackup) -> Vec<Self> {
         let is_wanted = backup.policy.encryption.as_ref().is_some_and(|it| it.include_secrets);
-        let spec = &spec.released();
         let one = |it: SavedSecret| {
-            Some(Self { name: it.name(cluster, spec)?, entries: it.entries(spec) })
+            Some(Self { name: it.name_in(cluster, spec)?, entries: it.entries_in(spec) })
         };
         SavedSecret::ALL.into_iter().filter(|_| is_wanted).filter_map(one).collect()
     }

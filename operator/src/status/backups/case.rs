@@ -2,7 +2,7 @@
 
 use api::condition::{AVAILABLE, reason, status};
 use api::current::ClusterStatus;
-use api::internal::{Case, LOG_DELAY, Members, Report, Verdict, Writer, judge};
+use api::internal::{Case, LOG_DELAY, Members, Recoverability, Report, Writer, judge};
 use api::proof::{Gap, Rule};
 use api::v1beta1::{BackupPolicy, BackupServiceStatus, Phase};
 use jiff::{SignedDuration, Timestamp};
@@ -21,7 +21,7 @@ pub(super) fn verdict(
     after: &ClusterStatus,
     old: Option<&Condition>,
     now: Timestamp,
-) -> Verdict {
+) -> Recoverability {
     let known = after.backup_service_status.as_ref();
     let mut report =
         state.seen.status.as_deref().cloned().unwrap_or_else(Report::before_first_answer);

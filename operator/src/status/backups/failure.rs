@@ -1,13 +1,13 @@
 //! Remembers a failure and its start, because a restarted sidecar has forgotten both. Pure.
 
 use api::current::{BackupFailure, ClusterStatus};
-use api::internal::{ATTEMPTS, Check, CheckResults, Finding, Report, Verdict};
+use api::internal::{ATTEMPTS, Check, CheckResults, Finding, Recoverability, Report};
 use api::sidecar::Failing;
 
 use crate::k8s::seconds;
 
 /// Records the sidecar's failure once it is reported.
-pub(super) fn remember(after: &mut ClusterStatus, report: &Report, verdict: &Verdict) {
+pub(super) fn remember(after: &mut ClusterStatus, report: &Report, verdict: &Recoverability) {
     let (Some(failing), CheckResults::Known(checks)) = (&report.failing, &report.checks) else {
         return;
     };

@@ -148,7 +148,7 @@ fn each_doubt_alone_withholds_the_promise() {
     is_withheld("present settings", |it| it.follows_spec = false);
     is_withheld("where the bucket is", |it| it.sites = None);
     is_withheld("no backup is listed", |it| {
-        it.listed.as_mut().unwrap()[0].cluster_uid = "u-2".into()
+        it.listed.as_mut().unwrap()[0].cluster_uid = "u-2".into();
     });
     is_withheld("not checked", |it| it.report.store = StoreState::NotCheckedYet);
     is_withheld("not checked", |it| {

@@ -4,7 +4,7 @@ use api::annotations::{ALLOW_PLAIN_CLIENTS, RESTORE_FROM, SOURCE_STOPPED, START_
 use api::cluster::{Cluster, IfNoBackup};
 use api::current::StartRecord;
 use api::internal::rebuild::{ClientSettings, Finding};
-use api::internal::survey::{Holding, Namesake, Survey};
+use api::internal::survey::{Holding, Survey, SurveyedCluster};
 use api::selection::{Selected, Selection};
 use api::sidecar::StoredBackup;
 use jiff::{SignedDuration, Timestamp};
@@ -49,7 +49,7 @@ fn lost() -> Case {
     });
     let survey = Survey {
         stores: vec![Holding::Objects; 2],
-        clusters: vec![Namesake { uid: "old".into(), ..Namesake::default() }],
+        clusters: vec![SurveyedCluster { uid: "old".into(), ..SurveyedCluster::default() }],
         selection: Selection::Found(Box::new(Selected::new(backup()))),
         is_encrypted: false,
         attachments: Vec::new(),
@@ -107,7 +107,7 @@ impl Case {
         self.with(|it| it.secrets.push(name))
     }
 
-    fn beside(self, mut other: Namesake) -> Self {
+    fn beside(self, mut other: SurveyedCluster) -> Self {
         other.uid = "other".into();
         self.with(|it| it.survey.clusters.push(other))
     }
@@ -197,8 +197,9 @@ fn the_user_chooses_if_other_data_may_be_newer() {
         let backup = Box::new(StoredBackup { is_unread, damaged: Some("why".into()), ..backup() });
         selecting(Selection::Unusable { backup, previous: Some("b1".into()) })
     };
-    let remains =
-        |second| lost().beside(Namesake { remains: Some(at(second)), ..Namesake::default() });
+    let remains = |second| {
+        lost().beside(SurveyedCluster { remains: Some(at(second)), ..SurveyedCluster::default() })
+    };
     check(vec![
         (empty().volumes(), "blocked", "take-over=old"),
         (lost().volumes(), "blocked", "restore-from=new/old`"),
@@ -245,7 +246,7 @@ fn a_restore_waits_for_the_secrets_of_its_backup() {
 #[test]
 fn a_restore_waits_while_the_source_may_be_running() {
     let running = || lost().listed(0, 5).listed(130, 9);
-    let writing = Namesake { silent_seconds: Some(80), ..Namesake::default() };
+    let writing = SurveyedCluster { silent_seconds: Some(80), ..SurveyedCluster::default() };
     check(vec![
         (lost().listed(0, 180), "restore", "b2"),
         (lost().listed(0, 179), "wait 1s", "source-stopped=new"),

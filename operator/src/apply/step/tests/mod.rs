@@ -71,7 +71,7 @@ pub(crate) fn current() -> ClusterState {
         copied: None,
         chosen: None,
         restore_request: None,
-        way: planner::Way::default(),
+        way: planner::Preflight::default(),
         claims: BTreeMap::new(),
         certificates: Arc::default(),
     }
