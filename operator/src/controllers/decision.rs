@@ -19,6 +19,7 @@ use crate::controllers::context::Context;
 use crate::controllers::{evidence, freeze};
 use crate::error::Error;
 use crate::k8s::watches::{GuardedCluster, ReadFrom};
+use crate::observe::adoption_obstacle::Obstacle;
 use crate::observe::backups::archive;
 use crate::observe::history::History;
 use crate::observe::refused_pods::member_key;
@@ -41,7 +42,7 @@ pub struct Decision {
     /// Whether a recovery waits until the user has chosen one of two histories.
     pub must_choose_history: bool,
     /// What keeps the cluster from taking over the etcd of `spec.adopt`.
-    pub adoption_obstacle: Option<adoption::Obstacle>,
+    pub adoption_obstacle: Option<Obstacle>,
 }
 
 impl Decision {
@@ -108,7 +109,7 @@ pub async fn decide(
 
     let running = Box::pin(adoption::find(client, &current, &cluster, caches)).await;
     let adoption_obstacle = running.clone().and_then(Result::err);
-    current.observed.running = running.map(|it| it.map_err(adoption::Obstacle::into_message));
+    current.observed.running = running.map(|it| it.map_err(Obstacle::into_message));
     let backups = backup_context(&cluster, ctx);
     (current.observed.source, current.chosen) =
         Box::pin(restore_source::find(&current, &backups, history)).await;

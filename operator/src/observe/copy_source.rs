@@ -17,7 +17,7 @@ use crate::certificates::check::readable;
 use crate::certificates::connection::user;
 use crate::certificates::connections::EtcdConnections;
 use crate::certificates::secrets::{SecretContent, read as read_secret};
-use crate::observe::adoption::Obstacle;
+use crate::observe::adoption_obstacle::Obstacle;
 use crate::observe::member_answer::{MemberAnswer, OldMemberAnswer};
 use crate::observe::old_members::{ask_all, read_list, without_slash};
 use crate::spec::ValidatedCluster;

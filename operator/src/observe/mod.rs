@@ -5,6 +5,7 @@
 //! ([`ReadFrom`]). It always asks etcd.
 
 pub mod adoption;
+pub mod adoption_obstacle;
 pub mod backups;
 pub mod bucket_sites;
 pub mod client_access;

@@ -11,7 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use planner::internal::{recovery_needs_approval, rollout_needs_user};
 use planner::{Archive, Phase, Plan, PodState, RestoreSource};
 
-use crate::observe::adoption::Obstacle;
+use crate::observe::adoption_obstacle::Obstacle;
 use crate::observe::pods::restore::failure_reason;
 use crate::observe::state::ClusterState;
 use crate::spec::{SpecProblem, ValidatedCluster, in_place};

@@ -3,7 +3,6 @@
 //! Each sentence says what to do. The check is repeated until nothing is wrong.
 
 mod health;
-mod obstacle;
 mod owners;
 mod peers;
 mod tokens;
@@ -16,12 +15,12 @@ use planner::RunningCluster;
 use planner::names::ClusterName;
 
 use self::health::found;
-pub use self::obstacle::Obstacle;
 use self::owners::{exists, has_no_other_operator, is_first, is_free, is_unseen, owned, owner};
 use self::peers::{fits, has_room, is_reached, peer_certificate};
 use crate::k8s::objects::Objects;
 use crate::k8s::owner::{is_orphan, is_owned};
 use crate::k8s::watches::Caches;
+use crate::observe::adoption_obstacle::Obstacle;
 use crate::observe::copy_source::{CopySource, frozen};
 use crate::observe::state::ClusterState;
 use crate::spec::ValidatedCluster;

@@ -8,10 +8,10 @@ use kube::Client;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::Obstacle;
 use super::health::AnsweringCluster;
 use crate::certificates::check::readable;
 use crate::certificates::secrets::{SecretContent, read as read_secret};
+use crate::observe::adoption_obstacle::Obstacle;
 use crate::observe::short_names;
 use crate::observe::state::ClusterState;
 use crate::spec::ValidatedCluster;

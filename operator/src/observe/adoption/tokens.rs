@@ -6,8 +6,8 @@
 use etcd::Token;
 use kube::Client;
 
-use super::Obstacle;
 use crate::certificates::token_key::TokenKey;
+use crate::observe::adoption_obstacle::Obstacle;
 use crate::observe::state::ClusterState;
 
 const OR_COPY: &str = "or use spec.adopt.mode: Copy";

@@ -16,7 +16,7 @@ use serde_json::{from_value, json};
 
 use self::Fact::{Backups, Blocker, Planned, Problem, RolledBack};
 use super::{find, with_only_cause, with_ready};
-use crate::observe::adoption::Obstacle;
+use crate::observe::adoption_obstacle::Obstacle;
 use crate::observe::state::ClusterState;
 use crate::observe::waits::Waits;
 use crate::spec::{SpecProblem, ValidatedCluster, validate};
