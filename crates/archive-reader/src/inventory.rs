@@ -1,7 +1,16 @@
-//! Everything that a store holds in one scope, whether or not it can be used.
+//! Everything that a store holds about the selected clusters, whether or not it can be used.
 //!
 //! An [`Inventory`] is read once. Pure functions then answer what must be kept, what can be restored and which data is
 //! later, so that no two callers can disagree. Nothing here does I/O.
+//!
+//! | Question | Modules |
+//! |---|---|
+//! | What is stored? | `items`, `catalog`, `backup`, `backup_order`, `damage` |
+//! | What can be restored? | `restorable`, `range`, `histories` |
+//! | What must be kept? | `retention`, `log_needs`, `superseded` |
+//! | Does a store hold later data than a restore would use? | `later_data` |
+//! | Which Cluster of a name has all the data? | `ancestry` |
+//! | Does an etcd have the data of the one backed up before it? | `succession`, `origin`, `unsettled` |
 
 pub(crate) mod ancestry;
 pub(crate) mod backup;
@@ -21,7 +30,7 @@ mod superseded;
 mod unsettled;
 
 pub use items::Inventory;
-pub(crate) use items::{is_of_log, last_piece};
+pub(crate) use items::{is_of_log, last_unsigned_piece};
 pub use log_needs::LogRule;
 pub use retention::{Decision, LockRule, Rules};
 pub use unsettled::{Unsettled, divergence, last_taken};

@@ -6,7 +6,7 @@ use archive::layout::ArchivePath;
 
 use crate::base::error::{Error, Result};
 
-pub(crate) fn is_namesake(one: &ArchivePath, other: &ArchivePath) -> bool {
+pub(crate) fn has_same_name(one: &ArchivePath, other: &ArchivePath) -> bool {
     one.namespace() == other.namespace() && one.cluster() == other.cluster()
 }
 

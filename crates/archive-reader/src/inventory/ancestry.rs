@@ -1,7 +1,10 @@
-//! Decides between the Clusters of one name by what each began from.
+//! Decides which of the Clusters that have had one name holds all the data, by what each began from.
 //!
-//! Revisions and clocks cannot decide that: a rehearsed rebuild has both a higher revision and a later backup than the
-//! production cluster, and yet lacks what production has written since.
+//! Revisions and clocks cannot decide that. A Cluster that was restored from production's backups as a rehearsal has
+//! both a higher revision and a later backup than production, and yet lacks what production has written since.
+//!
+//! `record` computes what a new backup records about its Cluster's origin. `branch` compares the Clusters by those
+//! records.
 
 pub(crate) mod branch;
 pub(crate) mod record;

@@ -1,4 +1,8 @@
-//! Everything that the listing and the manifest say about one backup.
+//! Everything that is known about one backup without reading its data.
+//!
+//! The facts come from two sources. The *manifest* is the JSON object that describes the backup. The store's *listing*
+//! shows whether the data exists, and has the marks that were added later, such as the result of a verification. A
+//! backup that a sidecar lists over HTTP has only the facts in [`Backup::stored`].
 
 use api::sidecar::StoredBackup;
 use archive::{
@@ -22,7 +26,7 @@ use jiff::Timestamp;
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Backup {
-    /// The archive that contains it.
+    /// The folder of its cluster UID in the store.
     pub archive: ArchivePath,
     /// Its ID.
     pub id: BackupId,
@@ -32,23 +36,28 @@ pub struct Backup {
     pub source_member: Option<EtcdId>,
     /// Its objects, if they were listed in a store.
     pub listed: Option<Listed>,
-    /// Its keys, if its manifest was read from a store and it is encrypted.
+    /// How it is encrypted, if its manifest was read from a store and it is encrypted.
     pub encryption: Option<Encryption>,
-    /// Its attachments, if its manifest was read from a store and names any.
+    /// The small files that are stored with it, if its manifest was read from a store and names any.
     pub attachments: Option<Attached>,
-    /// What its writer found under the cluster's name, if its manifest was read from a store and records that.
+    /// How far each archive of the cluster's name went when the backup began, if its manifest was read from a store and
+    /// records that.
     pub follows: Option<Follows>,
-    /// Its history, if its manifest was read from a store and records that. It lacks the verdicts since.
+    /// The etcds that were backed up under this name before, if its manifest was read from a store and records them.
+    /// [`Inventory::lineage`](crate::Inventory::lineage) adds the results of later comparisons with them.
     pub lineage: Option<Lineage>,
+    /// The clusters whose data its cluster began from, or whose data the user has given up.
     pub(crate) ancestry: Option<Ancestry>,
+    /// The revision of etcd's users and roles.
     pub(crate) auth_revision: Option<u64>,
+    /// Until when the store refuses to delete it, according to its manifest.
     pub(crate) locked_until: Option<Timestamp>,
     /// The number of keys, if its manifest was read from a store and has it.
     pub(crate) live_keys: Option<u64>,
     /// Why the manifest cannot be read.
     unreadable: Option<Usability>,
     has_wrong_mac: bool,
-    /// `None` if the manifest cannot be read.
+    /// See [`Self::snapshot`].
     snapshot: Option<Snapshot>,
 }
 
@@ -58,14 +67,14 @@ pub struct Backup {
 pub enum State<'a> {
     /// No damage is known.
     Good,
-    /// With the reason.
+    /// It is known to be damaged, for this reason.
     Damaged(&'a str),
     /// It may be intact, but cannot be read now, see [`Backup::usability`].
     Unread,
 }
 
 impl Backup {
-    /// From the manifest alone. `store_url` is the URL of the store.
+    /// Describes a backup by its manifest alone, without the facts from the listing.
     pub fn new(store_url: &str, archive: &ArchivePath, committed: &Committed) -> Self {
         let Committed { manifest, digest } = committed;
         let stored = StoredBackup {
@@ -74,18 +83,17 @@ impl Backup {
             request: manifest.request.clone(),
             etcd_version: manifest.source.etcd_version.clone(),
             raft_applied_index: Some(manifest.raft_applied_index),
-            compact_revision: signed(manifest.compact_revision),
+            compact_revision: to_i64(manifest.compact_revision),
             auth_enabled: manifest.auth_enabled,
             raw_size: manifest.raw.size,
             stored_size: manifest.stored.size,
             manifest_digest: digest.to_string(),
             start_time: manifest.started,
             finish_time: manifest.finished,
-            revision: signed(manifest.revision),
-            ..named(store_url, archive, manifest.id)
+            revision: to_i64(manifest.revision),
+            ..described_by_id(store_url, archive, manifest.id)
         };
         let extensions = Extensions::of(manifest);
-        let (locked_until, snapshot) = (manifest.locked_until, Some(manifest.into()));
         Self {
             archive: archive.clone(),
             id: manifest.id,
@@ -98,11 +106,11 @@ impl Backup {
             lineage: extensions.lineage.into_valid(),
             ancestry: extensions.ancestry.into_valid(),
             auth_revision: extensions.auth_revision.into_valid(),
-            locked_until,
+            locked_until: manifest.locked_until,
             live_keys: manifest.counts.live_keys,
             unreadable: None,
             has_wrong_mac: false,
-            snapshot,
+            snapshot: Some(manifest.into()),
         }
     }
 
@@ -116,12 +124,11 @@ impl Backup {
             damaged: Some(error.to_string()),
             is_unread: unreadable.is_some_and(Usability::is_unread),
             is_kept: listed.is_kept,
-            ..named(store_url, &listed.archive, listed.id)
+            ..described_by_id(store_url, &listed.archive, listed.id)
         };
-        let (archive, id) = (listed.archive.clone(), listed.id);
         Self {
-            archive,
-            id,
+            archive: listed.archive.clone(),
+            id: listed.id,
             stored,
             source_member: None,
             listed: Some(listed),
@@ -139,7 +146,7 @@ impl Backup {
         }
     }
 
-    /// From a row of a sidecar's list, which does not name the backup's place in the change log.
+    /// Describes a backup by a row of a sidecar's list. The row lacks the backup's position in the change log.
     pub(crate) fn served(archive: ArchivePath, stored: StoredBackup) -> archive::Result<Self> {
         let id = stored.id.parse()?;
         let snapshot = Snapshot {
@@ -149,12 +156,14 @@ impl Backup {
             compact_revision: stored.compact_revision.unsigned_abs(),
             run: None,
             position: None,
+            // If a change of etcd's users has triggered the backup, the request ID says so.
             users_changed: stored.request.as_deref().and_then(UsersChanged::of_order),
             auth_enabled: stored.auth_enabled,
+            // `Self::snapshot` replaces this with the present state.
             is_sound: true,
         };
         let snapshot = Some(snapshot).filter(|_| !stored.is_unread);
-        // The list does not name the obstacle.
+        // The row does not say why the backup cannot be read, so a missing key stands for every reason.
         let unreadable = stored.is_unread.then_some(Usability::Unreadable(Obstacle::KeyMissing));
         Ok(Self {
             archive,
@@ -176,14 +185,16 @@ impl Backup {
         })
     }
 
-    /// Replaces what an earlier listing said: whether the data exists, the keep mark, and the last verification.
+    /// Updates the facts from the listing: known damage, the last verification, and whether it is marked to keep.
     pub(crate) fn with_listing(mut self, listed: Listed) -> Self {
         self.stored.damaged = listed.flaw(Some(self.stored.stored_size));
-        (self.stored.verified, self.stored.is_kept) = (listed.verified, listed.is_kept);
+        self.stored.verified = listed.verified;
+        self.stored.is_kept = listed.is_kept;
         Self { listed: Some(listed), ..self }
     }
 
-    /// Whether its manifest was read from a store, and the key that it names has not signed it.
+    /// Whether the manifest's MAC does not match the encryption key that the manifest names. Always false for a backup
+    /// that a sidecar has listed.
     pub fn has_wrong_mac(&self) -> bool {
         self.has_wrong_mac
     }
@@ -211,13 +222,14 @@ impl Backup {
         self.state() == State::Good
     }
 
-    /// Its start, or the store's time of its manifest if that is earlier. The writer's clock was then ahead.
+    /// The time by which the backup had begun. That is normally the start in its ID. But if the store received the
+    /// manifest before that time, the writer's clock was ahead, and the store's time counts.
     pub(crate) fn taken_by(&self) -> Timestamp {
         let start = self.id.start();
         self.listed.as_ref().map_or(start, |listed| listed.committed.min(start))
     }
 
-    /// Whether its writer could not find out which etcd was backed up before it.
+    /// Whether [`Self::lineage`] may be incomplete, because a store did not answer when the backup was taken.
     pub fn is_provisional(&self) -> bool {
         self.lineage.as_ref().is_some_and(|lineage| lineage.is_provisional)
     }
@@ -232,28 +244,39 @@ impl Backup {
         Candidate { id: self.id, is_damaged: !self.is_good(), locked_until: self.locked_until }
     }
 
-    /// The backup as the start of a change log. `now` is the store's time, if pins count.
+    /// Describes the backup as a point from which the change log can be replayed.
+    ///
+    /// A client that reads a backup pins it against deletion for a day, which [`Base::is_read`] reports. Pass the
+    /// store's time as `now` to evaluate those pins, or `None` to ignore them.
     pub fn base(&self, now: Option<Timestamp>) -> Base {
-        let (listed, snapshot) = (self.listed.as_ref(), self.snapshot.as_ref());
+        let listed = self.listed.as_ref();
+        let snapshot = self.snapshot.as_ref();
         Base {
             revision: self.id.revision(),
-            compacted: snapshot.map_or(self.id.revision(), |it| it.compact_revision),
+            compacted: snapshot.map_or(self.id.revision(), |snapshot| snapshot.compact_revision),
             start: self.id.start(),
-            committed: listed.map_or(self.stored.finish_time, |it| it.committed),
+            committed: listed.map_or(self.stored.finish_time, |listed| listed.committed),
             is_sound: self.is_good(),
             auth_enabled: self.stored.auth_enabled,
-            users_changed: snapshot.and_then(|it| it.users_changed),
+            users_changed: snapshot.and_then(|snapshot| snapshot.users_changed),
             is_read: listed.zip(now).is_some_and(|(listed, now)| listed.is_read(now)),
         }
     }
 
+    /// [`Self::base`] for callers that only ask what can be restored.
+    pub(super) fn base_ignoring_pins(&self) -> Base {
+        self.base(None)
+    }
+
+    /// The facts by which [`archive::timeline`] chooses a backup for a revision or a time. `None` if the manifest
+    /// cannot be read.
     pub(crate) fn snapshot(&self) -> Option<Snapshot> {
         Some(Snapshot { is_sound: self.is_good(), ..self.snapshot.clone()? })
     }
 }
 
-/// What the name of a backup says.
-fn named(store_url: &str, archive: &ArchivePath, id: BackupId) -> StoredBackup {
+/// A description with only what the path and the ID of a backup tell. The other fields are placeholders.
+fn described_by_id(store_url: &str, archive: &ArchivePath, id: BackupId) -> StoredBackup {
     let folder = archive.backup(id.start());
     StoredBackup {
         id: id.to_string(),
@@ -262,7 +285,7 @@ fn named(store_url: &str, archive: &ArchivePath, id: BackupId) -> StoredBackup {
         etcd_cluster_id: None,
         request: None,
         etcd_version: String::new(),
-        revision: signed(id.revision()),
+        revision: to_i64(id.revision()),
         raft_applied_index: None,
         compact_revision: 0,
         auth_enabled: false,
@@ -293,13 +316,13 @@ pub fn reason_name(reason: Reason) -> &'static str {
     }
 }
 
-/// The URL of an object without the query, which only this program understands.
+/// The URL of an object. It omits the query of the store's URL, whose options only this program understands.
 pub fn object_url(store_url: &str, key: &Key) -> String {
     let store_url = store_url.split('?').next().unwrap_or(store_url);
     format!("{}/{key}", store_url.trim_end_matches('/'))
 }
 
-/// Revisions are signed numbers in etcd.
-fn signed(revision: u64) -> i64 {
+/// Converts a revision to the signed type that etcd's API uses.
+fn to_i64(revision: u64) -> i64 {
     i64::try_from(revision).unwrap_or(i64::MAX)
 }

@@ -1,7 +1,9 @@
-//! Orders the backups of archives that share a name.
+//! Orders the backups of clusters that share a name, even if their clocks were wrong.
 //!
-//! Within an archive the revision decides. Between archives, a backup comes before all that its writer has seen. Clocks
-//! decide only where that leaves a choice.
+//! Each cluster UID has its own folder, its *archive*. Within an archive the backup ID decides, which sorts by revision
+//! and then by start time. Between archives, revisions mean nothing. So each manifest records the newest backup that
+//! its writer has *seen* in each archive ([`Follows`]), and the new backup is later than all of those. Clocks decide
+//! only where these records leave a choice.
 
 use std::collections::BTreeMap;
 
@@ -10,96 +12,118 @@ use archive::manifest::Follows;
 
 use crate::inventory::backup::Backup;
 
-struct Item<'a> {
-    /// Its place in the order of the clocks.
-    place: usize,
+/// A backup with the facts that order it.
+struct OrderedBackup<'a> {
+    /// Its index in the input, which is newest first by the clocks.
+    position: usize,
     backup: &'a Backup,
+    /// What its writer has seen.
     follows: Option<&'a Follows>,
 }
 
-impl Item<'_> {
-    /// The newest backup of an archive when this one began.
-    fn found_in(&self, archive: &ArchivePath) -> Option<BackupId> {
+impl OrderedBackup<'_> {
+    /// The newest backup that `archive` had when this backup began.
+    fn newest_seen_in(&self, archive: &ArchivePath) -> Option<BackupId> {
         self.follows?.seen(archive.uid())?.backup
     }
 
-    /// A writer has seen all lower IDs too, except those whose own writers found its backup.
-    fn is_after(&self, other: &Item<'_>) -> bool {
+    /// Whether the records show that this backup was taken after `other`, which is in another archive.
+    ///
+    /// Having seen a backup counts as having seen all lower IDs of its archive. But a lower ID can be written later, so
+    /// this does not apply if the writer of `other` has seen this very backup.
+    fn is_after(&self, other: &OrderedBackup<'_>) -> bool {
         let Backup { archive, id, .. } = other.backup;
         let has_seen = self.follows.is_some_and(|follows| follows.has_backup(archive, *id));
-        has_seen && other.found_in(&self.backup.archive) != Some(self.backup.id)
+        has_seen && other.newest_seen_in(&self.backup.archive) != Some(self.backup.id)
     }
 
-    /// Sorts by ID. But after the clock went back, an unchanged etcd gets a lower ID than that of its last backup.
-    fn rank(&self) -> (BackupId, bool, BackupId) {
+    /// The key that sorts the backups of one archive, oldest first. It normally follows the ID.
+    ///
+    /// After the clock went back, a backup of an unchanged etcd gets a lower ID than the previous backup. It then sorts
+    /// directly after that previous backup.
+    fn sort_key(&self) -> (BackupId, bool, BackupId) {
         let id = self.backup.id;
-        let found = self.found_in(&self.backup.archive);
-        let higher = found.filter(|found| found.revision() == id.revision() && *found > id);
-        (higher.unwrap_or(id), higher.is_some(), id)
+        let previous = self.newest_seen_in(&self.backup.archive);
+        let higher_previous =
+            previous.filter(|previous| previous.revision() == id.revision() && *previous > id);
+        let has_clock_gone_back = higher_previous.is_some();
+        (higher_previous.unwrap_or(id), has_clock_gone_back, id)
     }
 }
 
-/// Corrects a list that is sorted by time, newest first. The backups of each name keep the places that they have.
+/// Corrects a list that is sorted by time, newest first, with what the manifests record about the order. A backup swaps
+/// positions only with backups of the same cluster name.
 pub fn newest_first<T>(by_time: Vec<T>, backup: impl Fn(&T) -> &Backup) -> Vec<T> {
     let mut names: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for (place, backup) in by_time.iter().map(backup).enumerate() {
+    for (position, backup) in by_time.iter().map(backup).enumerate() {
         let name = (backup.archive.namespace(), backup.archive.cluster());
         let follows = backup.follows.as_ref();
-        names.entry(name).or_default().push(Item { place, backup, follows });
+        names.entry(name).or_default().push(OrderedBackup { position, backup, follows });
     }
-    let mut new_places = BTreeMap::new();
+    let mut old_to_new = BTreeMap::new();
     for items in names.into_values() {
-        let places: Vec<_> = items.iter().map(|item| item.place).collect();
-        new_places.extend(merge(items).into_iter().zip(places));
+        let positions: Vec<_> = items.iter().map(|item| item.position).collect();
+        // The n-th newest backup moves to the n-th of this name's positions.
+        old_to_new.extend(merge(items).into_iter().zip(positions));
     }
-    let mut moved: Vec<_> = new_places.into_values().zip(by_time).collect();
-    moved.sort_by_key(|(place, _)| *place);
-    moved.into_iter().map(|(_, one)| one).collect()
+    // The map has every old position, so its values line up with the input.
+    let mut moved: Vec<_> = old_to_new.into_values().zip(by_time).collect();
+    moved.sort_by_key(|(position, _)| *position);
+    moved.into_iter().map(|(_, element)| element).collect()
 }
 
-/// The places of the items of one name, newest first.
-fn merge(items: Vec<Item<'_>>) -> Vec<usize> {
-    let mut archives = oldest_first(items);
-    let mut places = Vec::new();
-    while let Some(archive) = with_newest(&archives) {
+/// Merges the archives of one name. Returns the input positions of their backups, newest backup first.
+fn merge(items: Vec<OrderedBackup<'_>>) -> Vec<usize> {
+    let mut archives = by_archive_oldest_first(items);
+    let mut positions = Vec::new();
+    while let Some(archive) = archive_with_newest(&archives) {
         let newest = archives.get_mut(archive).and_then(Vec::pop);
-        places.extend(newest.map(|item| item.place));
+        positions.extend(newest.map(|item| item.position));
     }
-    places
+    positions
 }
 
-fn oldest_first(items: Vec<Item<'_>>) -> BTreeMap<&ArchivePath, Vec<Item<'_>>> {
+fn by_archive_oldest_first(
+    items: Vec<OrderedBackup<'_>>,
+) -> BTreeMap<&ArchivePath, Vec<OrderedBackup<'_>>> {
     let mut archives: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for item in items {
         let backup = item.backup;
         archives.entry(&backup.archive).or_default().push(item);
     }
-    let has_namesakes = archives.len() > 1;
+    let is_name_shared = archives.len() > 1;
     for items in archives.values_mut() {
-        if has_namesakes {
-            items.sort_by_key(Item::rank);
+        // The correction for a clock that went back serves the merge, which needs the latest record at the end of each
+        // archive. A single archive keeps the plain order of its IDs.
+        if is_name_shared {
+            items.sort_by_key(OrderedBackup::sort_key);
         } else {
             items.sort_by_key(|item| item.backup.id);
         }
-        // A backup whose manifest cannot be read is at least as late as the one before it.
-        let mut before = None;
+        // A backup whose manifest cannot be read has seen at least as much as the backup before it.
+        let mut previous_record = None;
         for item in items {
             if !item.backup.has_manifest() {
-                item.follows = before;
+                item.follows = previous_record;
             }
-            before = item.follows;
+            previous_record = item.follows;
         }
     }
     archives
 }
 
-fn with_newest<'a>(archives: &BTreeMap<&'a ArchivePath, Vec<Item<'a>>>) -> Option<&'a ArchivePath> {
+/// The archive whose *head*, its last remaining backup, is the newest. The clocks choose among the heads that no other
+/// head is recorded to come after. `None` if no backups remain.
+fn archive_with_newest<'a>(
+    archives: &BTreeMap<&'a ArchivePath, Vec<OrderedBackup<'a>>>,
+) -> Option<&'a ArchivePath> {
     let mut heads: Vec<_> = archives.values().filter_map(|items| items.last()).collect();
-    heads.sort_by_key(|item| item.place);
-    let is_followed = |item: &Item<'_>| {
-        heads.iter().any(|other| other.place != item.place && other.is_after(item))
+    heads.sort_by_key(|item| item.position);
+    let has_later_head = |item: &OrderedBackup<'_>| {
+        heads.iter().any(|other| other.position != item.position && other.is_after(item))
     };
-    // All are followed only if an archive was deleted and written again.
-    let newest: &'a Backup = heads.iter().find(|item| !is_followed(item)).or(heads.first())?.backup;
+    // The records form a cycle only if an archive was deleted and written again. The clocks decide then.
+    let newest: &'a Backup =
+        heads.iter().find(|item| !has_later_head(item)).or(heads.first())?.backup;
     Some(&newest.archive)
 }

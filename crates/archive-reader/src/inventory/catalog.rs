@@ -1,4 +1,6 @@
-//! The backups in a scope, and the choice of one.
+//! The list of the selected clusters' backups, and the choice of the latest backup or of one by ID.
+//!
+//! An *archive* is the folder with the backups of one cluster UID. A backup's ID is unique only within its archive.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,13 +13,15 @@ use crate::inventory::backup::{Backup, State};
 #[derive(Clone, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub struct Catalog {
-    /// Damaged ones included.
+    /// All backups, including damaged ones.
     pub backups: Vec<Arc<Backup>>,
 }
 
 impl Catalog {
-    /// The newest backup that is not known to be damaged. It may be [`State::Unread`]: reading it then fails, because an
-    /// older backup would silently lack data.
+    /// The newest backup that is not known to be damaged.
+    ///
+    /// A backup that cannot be read now ([`State::Unread`]), for instance without its encryption key, is not skipped.
+    /// The restore must fail then, because an older backup would silently lack data.
     pub fn latest(&self) -> Option<&Arc<Backup>> {
         self.backups.iter().find(|backup| !matches!(backup.state(), State::Damaged(_)))
     }

@@ -1,4 +1,7 @@
-//! Names the damage that an inventory shows, for commands that touch an archive without verifying it.
+//! Describes the damage that is known without reading any data, so that commands such as `prune` can warn of it.
+//!
+//! An *archive* holds the backups and the change log of one cluster UID. The log consists of *runs*, one for each time
+//! that its writer was started. A run has a description, `run.json`, and *pieces*, the objects with the changes.
 
 use archive::inventory::Usability;
 
@@ -9,25 +12,29 @@ impl Inventory {
     /// A sentence for each selected backup that is damaged, and for each damaged part of a change log.
     pub fn damage(&self, is_selected: impl Fn(&Backup) -> bool) -> Vec<String> {
         let store = &self.store;
-        let mut found = Vec::new();
+        let mut messages = Vec::new();
         for backup in self.catalog.backups.iter().filter(|backup| is_selected(backup)) {
-            if let State::Damaged(flaw) = backup.state() {
-                found.push(format!("{store} holds the damaged backup {}: {flaw}", backup.id));
+            if let State::Damaged(damage) = backup.state() {
+                messages.push(format!("{store} holds the damaged backup {}: {damage}", backup.id));
             }
         }
         for (archive, contents) in &self.archives {
             let log = format!("the change log of {archive} in {store}");
-            for stored in contents.runs.iter().filter(|it| it.info_state == Usability::Damaged) {
-                found.push(format!("{log} has a damaged run.json in run {}", stored.run.id));
+            // `info_state` is the state of the run's `run.json`.
+            for stored in
+                contents.runs.iter().filter(|stored| stored.info_state == Usability::Damaged)
+            {
+                messages.push(format!("{log} has a damaged run.json in run {}", stored.run.id));
             }
-            for step in contents.stored_damage() {
-                found.push(format!(
+            // The pieces that a verification has marked as damaged, and that still exist.
+            for damaged in contents.stored_damage() {
+                messages.push(format!(
                     "{log} has the damaged piece {}/{} (revisions {} to {}); `copy` repairs it if another store has it. \
                      Without one, take a new backup, and then delete the piece or let it expire",
-                    step.run, step.piece, step.piece.first, step.piece.last
+                    damaged.run, damaged.piece, damaged.piece.first, damaged.piece.last
                 ));
             }
         }
-        found
+        messages
     }
 }

@@ -1,4 +1,9 @@
-//! Splits an archive into its histories. Revisions are comparable only within one, see [`archive::timeline`].
+//! Splits an *archive*, the backups and the change log of one cluster UID, into its histories.
+//!
+//! A *history* is one etcd for as long as its revisions simply continue. A restore starts another history, in which the
+//! same revision may mean another change, so a backup may only be combined with the log of its own history.
+//!
+//! The log consists of *runs*, one for each time that its writer was started. *Pieces* are the objects of a run.
 
 use std::collections::BTreeSet;
 
@@ -14,6 +19,7 @@ use super::items::Inventory;
 /// The runs of one history, and its usable backups.
 pub(super) struct History {
     pub(super) runs: Vec<Run>,
+    /// The backups, as points from which the log can be replayed.
     pub(super) bases: Vec<Base>,
 }
 
@@ -27,7 +33,10 @@ pub(super) enum Pieces {
 }
 
 impl Inventory {
-    /// The runs that are not unsigned. A run without usable pieces stays, because it may start a history.
+    /// The runs of the archive's change log, with only the selected pieces.
+    ///
+    /// Unsigned runs, which are unencrypted although keys are in use, are left out because anybody could have written
+    /// them. A run without usable pieces stays, because it may show where a history starts.
     pub(super) fn log_of(&self, archive: &ArchivePath, pieces: Pieces) -> Vec<Run> {
         let Some(contents) = self.archives.get(archive) else { return Vec::new() };
         let with_pieces = |stored: &StoredRun| {
@@ -35,8 +44,10 @@ impl Inventory {
             match (stored.usability, pieces) {
                 (Usability::Unsigned, _) => return None,
                 (_, Pieces::Stored) => {}
-                (Usability::Usable, Pieces::Usable) => run.pieces.retain(|it| {
-                    !contents.damaged_pieces.contains(&Step { piece: it.name, run: stored.run.id })
+                (Usability::Usable, Pieces::Usable) => run.pieces.retain(|piece| {
+                    !contents
+                        .damaged_pieces
+                        .contains(&Step { piece: piece.name, run: stored.run.id })
                 }),
                 (
                     Usability::Damaged | Usability::Unreadable(_) | Usability::Incomplete,
@@ -55,12 +66,13 @@ impl Inventory {
             return Vec::new();
         }
         let snapshots = self.backups_of(archive).filter_map(|backup| backup.snapshot()).collect();
+        // A `mark` only serves to find the revision at a given time.
         let logs = vec![Log { uid: archive.uid().to_owned(), runs, mark: None }];
-        let history = |one: Timeline| {
-            let ids: BTreeSet<_> = one.snapshots.iter().map(|it| it.id).collect();
+        let history = |timeline: Timeline| {
+            let ids: BTreeSet<_> = timeline.snapshots.iter().map(|snapshot| snapshot.id).collect();
             let backups = self.backups_of(archive).filter(|backup| ids.contains(&backup.id));
-            let bases = backups.map(|backup| backup.base(None)).collect();
-            History { runs: one.logs.into_iter().flat_map(|log| log.runs).collect(), bases }
+            let bases = backups.map(|backup| backup.base_ignoring_pins()).collect();
+            History { runs: timeline.logs.into_iter().flat_map(|log| log.runs).collect(), bases }
         };
         Timeline { snapshots, logs }.by_history().into_iter().map(history).collect()
     }

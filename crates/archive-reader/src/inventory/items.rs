@@ -1,4 +1,9 @@
-//! The archives, backups and runs of an inventory.
+//! Defines [`Inventory`], the list of what one store holds, and its simple lookups.
+//!
+//! An *archive* is the folder with the backups and the change log of one cluster UID. The change log consists of
+//! *runs*, one for each time that its writer was started. A run consists of *pieces*, objects with the changes of some
+//! revisions. A run is *unsigned* if it is unencrypted although encryption keys are in use, so that anybody could have
+//! written it. All other runs are *trusted*.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -56,12 +61,22 @@ impl Inventory {
 
 /// Whether this is the folder of the archive's change log, or of one of its runs.
 pub(crate) fn is_of_log(folder: &Key, archive: &ArchivePath) -> bool {
-    log::folder(archive).is_ok_and(|log| *folder == log || folder.folder() == Some(log))
+    let parent = folder.folder();
+    log::folder(archive).is_ok_and(|log| *folder == log || parent == Some(log))
 }
 
-/// The piece with the highest revision in the unsigned runs, or in the others.
-pub(crate) fn last_piece(runs: &[StoredRun], is_unsigned: bool) -> Option<PieceName> {
-    let runs = runs.iter().filter(|one| (one.usability == Usability::Unsigned) == is_unsigned);
-    let names = runs.flat_map(|one| &one.run.pieces).map(|piece| piece.name);
+/// The piece with the highest changed revision in the trusted runs.
+pub(crate) fn last_trusted_piece(runs: &[StoredRun]) -> Option<PieceName> {
+    last_piece(runs.iter().filter(|stored| stored.usability != Usability::Unsigned))
+}
+
+/// The piece with the highest changed revision in the unsigned runs.
+pub(crate) fn last_unsigned_piece(runs: &[StoredRun]) -> Option<PieceName> {
+    last_piece(runs.iter().filter(|stored| stored.usability == Usability::Unsigned))
+}
+
+/// The piece with the highest changed revision. Empty pieces, which only record that etcd was idle, do not count.
+pub(super) fn last_piece<'a>(runs: impl IntoIterator<Item = &'a StoredRun>) -> Option<PieceName> {
+    let names = runs.into_iter().flat_map(|stored| &stored.run.pieces).map(|piece| piece.name);
     names.filter(|name| !name.is_empty()).max_by_key(|name| (name.last, name.time))
 }

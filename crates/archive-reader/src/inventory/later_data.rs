@@ -1,7 +1,9 @@
-//! Answers one question: given some data, does any store hold something later that it lacks?
+//! Finds stored data that is later than the data of a restore, so that no restore silently leaves writes behind.
 //!
-//! What a manifest records about the other archives decides. Only without that record do clocks decide, and then a
-//! higher revision is reason enough for doubt. Nothing here does I/O.
+//! The *held* data is what is about to be restored or served. It is compared with an *archive*: the backups and the
+//! change log of one cluster UID with the same cluster name. A backup's manifest records how far each archive went when
+//! the backup began, which is what its writer has *seen*. That record decides what is later. Without it the clocks
+//! decide, and because they may be wrong, a higher revision is reported too. Nothing here does I/O.
 
 mod backups;
 mod branches;
@@ -11,40 +13,49 @@ mod held;
 mod logs;
 mod lower_revisions;
 
-use self::compared_archive::Place;
+use self::compared_archive::ComparedArchive;
 pub use self::finding::{Later, LaterKind};
 pub use self::held::Held;
-use crate::base::cluster_name::is_namesake;
+use crate::base::cluster_name::has_same_name;
 use crate::inventory::items::Inventory;
 
-/// Everything in these stores that is, or may be, later than `held`. For each archive it names only the newest of a
-/// kind. Of each archive's backups, the inventories need only the newest.
+/// Everything in these stores that is, or may be, later than `held`. For each archive, only the newest finding of each
+/// [`LaterKind`] is returned. So the inventories may omit the older backups of an archive.
 pub fn later(held: &Held, inventories: &[Inventory]) -> Vec<Later> {
-    let mut found = Vec::new();
+    let mut findings = Vec::new();
     for inventory in inventories {
-        for archive in inventory.archives.keys().filter(|one| is_namesake(one, &held.archive)) {
-            found.extend(later_in(&Place { held, inventory, archive }).into_iter().flatten());
+        for archive in
+            inventory.archives.keys().filter(|archive| has_same_name(archive, &held.archive))
+        {
+            findings.extend(later_in(&ComparedArchive { held, inventory, archive }));
         }
     }
-    found
+    findings
 }
 
-fn later_in(place: &Place<'_>) -> [Option<Later>; 4] {
-    if branches::is_irrelevant(place) {
-        return [None, None, logs::unsigned(place), backups::incomplete(place)];
+/// The findings in one archive of one store.
+fn later_in(compared: &ComparedArchive<'_>) -> Vec<Later> {
+    let mut findings = Vec::new();
+    // An archive is irrelevant if the user has given up its data, or if no client wrote to its cluster.
+    if !branches::is_irrelevant(compared) {
+        let backup = backups::later_backup(compared);
+        // A later backup already points the user to this archive. But `Concurrent` only says that its cluster may still
+        // be running, and not that it has later data.
+        let is_archive_reported = backup
+            .as_ref()
+            .is_some_and(|finding| !matches!(finding.kind, LaterKind::Concurrent(_)));
+        if !is_archive_reported {
+            let changes = logs::later_trusted_changes(compared)
+                .or_else(|| lower_revisions::find(compared))
+                .or_else(|| branches::missing_writes(compared));
+            findings.extend(changes);
+        }
+        findings.extend(backup);
     }
-    let backup = backups::newest(place);
-    // A later backup stands for its whole archive. A cluster that may be running says nothing about which data is later.
-    let is_settled =
-        backup.as_ref().is_some_and(|found| !matches!(found.kind, LaterKind::Concurrent(_)));
-    let changes = if is_settled {
-        None
-    } else {
-        logs::trusted(place)
-            .or_else(|| lower_revisions::find(place))
-            .or_else(|| branches::unsuperseded(place))
-    };
-    [changes, backup, logs::unsigned(place), backups::incomplete(place)]
+    // The check above considers neither unencrypted changes while keys are in use, nor backups without a manifest.
+    findings.extend(logs::later_unsigned_changes(compared));
+    findings.extend(backups::later_incomplete_backup(compared));
+    findings
 }
 
 #[cfg(test)]

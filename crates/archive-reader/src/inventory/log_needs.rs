@@ -1,7 +1,15 @@
-//! The backups and pieces that a change log needs.
+//! Decides which backups must stay for a change log to be restorable, and which parts of the log may be deleted.
 //!
-//! What cannot be read now may come back with its key, so it is kept. It may also be forged or broken, so it never
-//! takes the place of something usable.
+//! - An *archive* holds the backups and the change log of one cluster UID.
+//! - The log consists of *runs*, one for each time that its writer was started. A run has a description, `run.json`
+//!   (`info` in the code), and *pieces*, the objects with the changes.
+//! - A *base* is a backup from which the log can be replayed. A *range*, or stretch, is a series of revisions that can
+//!   all be restored that way.
+//! - A *history* is one etcd for as long as its revisions simply continue. A restore starts another history.
+//! - *Unsigned* data is unencrypted although encryption keys are in use. No restore with a key trusts it.
+//!
+//! What cannot be read now may become readable with its key, so it is kept. It may also be forged or broken, so it
+//! never takes the place of something usable.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +29,7 @@ use crate::inventory::backup::Backup;
 pub enum LogRule {
     /// Every revision that its stored pieces reach. For callers that do not know the log's retention.
     Stored,
-    /// The same, and the backups that it needs to reach back this far, see [`log::needed`].
+    /// Like `Stored`, and also keeps the backups that the log needs to reach back this far, see [`log::needed`].
     StoredAnd(SignedDuration),
     /// Only this far back, with every backup of that time. Older pieces may lose their backup before they expire.
     Only(SignedDuration),
@@ -30,11 +38,11 @@ pub enum LogRule {
 /// Why a change log needs a backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Need {
-    /// A range begins with it.
+    /// The log is replayed from this backup to restore revisions that the [`LogRule`] covers.
     Start,
-    /// The log continues it, and only its manifest could tell whether it is spare.
+    /// The log may continue this backup, whose manifest cannot be read to tell whether another backup would do.
     UnreadBackup,
-    /// Only a run that cannot be read could tell whether it is spare.
+    /// A run of unknown history may continue this backup, so an older backup may be no substitute.
     UnreadRun,
 }
 
@@ -49,6 +57,7 @@ impl Inventory {
         self.log_needs(archive, rule, store_time).into_keys().collect()
     }
 
+    /// Like [`Self::needed_by_log`], with the reason for each backup. [`Need::Start`] overrides the other reasons.
     pub(super) fn log_needs(
         &self,
         archive: &ArchivePath,
@@ -56,14 +65,16 @@ impl Inventory {
         store_time: Timestamp,
     ) -> BTreeMap<BackupId, Need> {
         let runs = self.runs_of(archive);
-        let doubtful = self.doubtful_runs(archive);
+        let unknown_history = self.runs_of_unknown_history(archive);
+        // Unsigned backups that encrypted ones have replaced are not needed.
         let superseded = self.superseded(archive);
         let mut needs = BTreeMap::new();
-        for backup in self.backups_of(archive).filter(|it| !superseded.contains(&it.id)) {
+        for backup in self.backups_of(archive).filter(|backup| !superseded.contains(&backup.id)) {
+            // A run may continue a backup if it has the backup's revision or the next one.
             let continues = |run: &StoredRun| run.touches(backup.id.revision());
-            if may_be_intact(backup) && runs.iter().any(continues) {
+            if is_unread_but_may_be_intact(backup) && runs.iter().any(continues) {
                 needs.insert(backup.id, Need::UnreadBackup);
-            } else if backup.is_good() && doubtful.iter().copied().any(continues) {
+            } else if backup.is_good() && unknown_history.iter().copied().any(continues) {
                 needs.insert(backup.id, Need::UnreadRun);
             }
         }
@@ -73,26 +84,34 @@ impl Inventory {
             LogRule::StoredAnd(keep) => {
                 [self.range_starts(archive), log::needed(&bases, store_time, keep)].concat()
             }
-            LogRule::Only(keep) => since_first(bases, store_time, keep),
+            LogRule::Only(keep) => bases_within(bases, store_time, keep),
         };
-        needs.extend(starts.iter().map(|it| (BackupId::new(it.revision, it.start), Need::Start)));
+        needs.extend(
+            starts.iter().map(|base| (BackupId::new(base.revision, base.start), Need::Start)),
+        );
         needs
     }
 
-    /// A damaged piece starts another range, but may also be repaired. So the ranges count with and without it.
+    /// The backups that are needed to restore all ranges of the stored log.
+    ///
+    /// A damaged piece splits a range, but may be repaired later. So the ranges count both with and without such
+    /// pieces.
     fn range_starts(&self, archive: &ArchivePath) -> Vec<Base> {
-        let histories = [Pieces::Stored, Pieces::Usable].map(|it| self.histories(archive, it));
+        let histories =
+            [Pieces::Stored, Pieces::Usable].map(|pieces| self.histories(archive, pieces));
         let histories = histories.into_iter().flatten();
-        let stretches = histories.flat_map(|it| log::holes(&it.runs, &it.bases).stretches);
+        let stretches =
+            histories.flat_map(|history| log::holes(&history.runs, &history.bases).stretches);
         stretches.flat_map(|stretch| stretch.begins).collect()
     }
 
-    /// The runs whose history is unknown. An unreadable run may hide that etcd was restored before it. An older backup
-    /// would then seem to lead through this run and all later ones, in place of the backup that really does.
-    fn doubtful_runs(&self, archive: &ArchivePath) -> Vec<&StoredRun> {
+    /// The runs whose history is unknown: those without a description, and all from the first unreadable run that may
+    /// hide a restore of etcd. After a hidden restore, an older backup would seem to lead through those runs, in place
+    /// of the backup that really does.
+    fn runs_of_unknown_history(&self, archive: &ArchivePath) -> Vec<&StoredRun> {
         let usable = self.backups_of(archive).filter(|backup| backup.is_good());
         let oldest = usable.map(|backup| backup.id.start()).min();
-        let mut doubtful = Vec::new();
+        let mut unknown_history = Vec::new();
         let mut may_be_restored = false;
         for stored in self.runs_of(archive) {
             let info = stored.run.info.as_ref();
@@ -100,17 +119,19 @@ impl Inventory {
                 // No restore combines it with a backup that these keys can read.
                 Usability::Unsigned => continue,
                 Usability::Unreadable(_) => {
+                    // No restore lies before a run that continues the previous run without a gap. And without an older
+                    // backup, a hidden restore cannot cause a wrong choice.
                     let is_continuation = info.is_some_and(|info| info.continues.is_some());
-                    let has_older = oldest.is_some_and(|time| time <= stored.run.id.start());
-                    may_be_restored |= has_older && !is_continuation;
+                    let has_older_backup = oldest.is_some_and(|time| time <= stored.run.id.start());
+                    may_be_restored |= has_older_backup && !is_continuation;
                 }
                 Usability::Usable | Usability::Damaged | Usability::Incomplete => {}
             }
             if may_be_restored || info.is_none() {
-                doubtful.push(stored);
+                unknown_history.push(stored);
             }
         }
-        doubtful
+        unknown_history
     }
 
     /// The backups of an archive as starting points of its change log. Only usable ones are sound.
@@ -118,20 +139,23 @@ impl Inventory {
         self.backups_of(archive).map(|backup| backup.base(Some(store_time))).collect()
     }
 
-    /// The run with which the present history began, while an earlier one in the archive awaits the user's choice.
-    fn present_run(&self, archive: &ArchivePath) -> Option<log::RunId> {
+    /// Protects the log of an earlier history while the user has yet to choose between that history and the present
+    /// one. Returns the run with which the present history began, or the last run if no run records such a beginning.
+    /// `None` if no choice is pending, so that every run may expire.
+    fn first_run_that_may_expire(&self, archive: &ArchivePath) -> Option<log::RunId> {
         if self.awaiting_choice(archive).is_empty() {
             return None;
         }
-        let runs = || self.runs_of(archive).iter().rev().map(|stored| &stored.run);
-        let first =
-            runs().find(|run| run.info.as_ref().is_some_and(log::RunInfo::is_other_history));
-        first.or(runs().next()).map(|run| run.id)
+        let newest_first = || self.runs_of(archive).iter().rev().map(|stored| &stored.run);
+        let first = newest_first()
+            .find(|run| run.info.as_ref().is_some_and(log::RunInfo::is_other_history));
+        first.or(newest_first().next()).map(|run| run.id)
     }
 
-    /// The objects of an archive's change log that are older than `keep` and no longer needed, whether or not the
-    /// unreadable backups turn out to be good. Unsigned runs are left alone, and so is an archive with an unreadable
-    /// folder, which may hold the backup that the oldest pieces continue.
+    /// The objects of an archive's change log that are older than `keep` and no longer needed.
+    ///
+    /// Unsigned runs never expire here. Nor does anything in an archive with an unreadable folder, which may hold the
+    /// backup that the oldest pieces continue.
     pub fn expired(
         &self,
         archive: &ArchivePath,
@@ -143,31 +167,34 @@ impl Inventory {
         }
         let runs = self.log_of(archive, Pieces::Stored);
         let mut expired = log::expired(&runs, &self.bases(archive, store_time), store_time, keep);
-        let hopeful = self.backups_of(archive).map(|backup| Base {
-            is_sound: backup.is_good() || may_be_intact(backup),
+        // The unreadable backups may turn out to be good or bad. Only what expires in both cases is deleted.
+        let optimistic_bases = self.backups_of(archive).map(|backup| Base {
+            is_sound: backup.is_good() || is_unread_but_may_be_intact(backup),
             ..backup.base(Some(store_time))
         });
-        let if_good = log::expired(&runs, &hopeful.collect::<Vec<_>>(), store_time, keep);
+        let if_good = log::expired(&runs, &optimistic_bases.collect::<Vec<_>>(), store_time, keep);
         let pieces: BTreeSet<_> = if_good.pieces.into_iter().collect();
         expired.pieces.retain(|step| pieces.contains(step));
         expired.runs.retain(|run| if_good.runs.contains(run));
-        if let Some(present) = self.present_run(archive) {
-            expired.pieces.retain(|step| step.run >= present);
-            // The `run.json` files tell the histories apart.
+        if let Some(first_run) = self.first_run_that_may_expire(archive) {
+            expired.pieces.retain(|step| step.run >= first_run);
+            // All `run.json` files stay, because they tell the histories apart.
             expired.runs.clear();
         }
         expired
     }
 }
 
-/// Whether the backup cannot be used now, and its listing shows no damage.
-pub(super) fn may_be_intact(backup: &Backup) -> bool {
-    let has_flaw = backup.listed.as_ref().is_some_and(|listed| listed.flaw(None).is_some());
-    backup.usability().is_unread() && !has_flaw
+/// Whether the backup is unreadable or unsigned, and the listing of its objects shows no damage.
+pub(super) fn is_unread_but_may_be_intact(backup: &Backup) -> bool {
+    // Without the manifest, there is no expected size to pass.
+    let is_damaged = backup.listed.as_ref().is_some_and(|listed| listed.flaw(None).is_some());
+    backup.usability().is_unread() && !is_damaged
 }
 
-/// All backups but those before the log's first one, by both revision and time.
-fn since_first(mut bases: Vec<Base>, store_time: Timestamp, keep: SignedDuration) -> Vec<Base> {
+/// The backups that cover the last `keep`: the newest sound backup from before that period, and every backup that has a
+/// higher revision or did not start earlier. Returns all backups if none that is sound is so old.
+fn bases_within(mut bases: Vec<Base>, store_time: Timestamp, keep: SignedDuration) -> Vec<Base> {
     let border = store_time.checked_sub(keep).unwrap_or(Timestamp::MIN);
     if let Some(first) = log::first(&bases, border) {
         bases.retain(|base| base.revision > first.revision || base.start >= first.start);

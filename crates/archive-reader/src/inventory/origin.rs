@@ -1,6 +1,11 @@
-//! Decides which of several earlier histories a restored etcd comes from. Pure.
+//! Decides which of several earlier etcds of one name a restored etcd comes from. Pure.
 //!
-//! An emptied etcd may begin like the real one. Compared with each alone, a restore of it would succeed both.
+//! A *history* is one etcd for as long as its revisions simply continue. A new history is compared with each earlier
+//! one. The verdict `Restored` *settles* the earlier history and those after it: users are no longer warned that their
+//! data was left behind.
+//!
+//! Comparing pairs is not enough. Suppose that etcd A loses its disk and starts empty as B, and that the application
+//! repeats its first writes. A restore of B then resembles A too, but lacks A's data and must not settle A.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,32 +14,45 @@ use archive::lineage::{Lineage, Verdict};
 
 use super::succession::Likeness;
 
-/// The verdict on the history at `index`, once `lineage` has the verdicts on the newer ones.
+/// Returns the verdict on the earlier history at `index`. It is that of the pairwise comparison, except that `Restored`
+/// becomes `Unrelated` where it would hide a loss of data.
 ///
-/// A restore comes from the history with which it shares most. If that is among the `reported` ones, which have left
-/// another unsettled, the restore inherits this. In a tie, the worse origin counts.
+/// All indexes refer to `lineage.earlier`, which is newest first, and must already have the verdicts before `index`.
+/// `comparisons` has the pairwise results. `lacking_data` has the histories that, like B, have left an earlier one
+/// unsettled.
 pub fn verdict_by_origin(
     lineage: &Lineage,
     index: usize,
-    all: &BTreeMap<usize, Likeness>,
-    reported: &BTreeSet<usize>,
+    comparisons: &BTreeMap<usize, Likeness>,
+    lacking_data: &BTreeSet<usize>,
 ) -> Verdict {
-    let Some(own) = all.get(&index) else { return Verdict::Unrelated };
-    let origin =
-        all.iter().map(|(at, it)| (it.shared_revisions, reported.contains(at), Reverse(*at))).max();
-    let (Verdict::Restored, Some((_, true, Reverse(origin)))) = (own.verdict, origin) else {
-        return own.verdict;
-    };
-    // `Restored` also settles the newer histories, and the real data may have been restored into one of them.
-    let hides_data = lineage
-        .earlier
-        .iter()
-        .take(index)
-        .enumerate()
-        .any(|(at, newer)| !newer.is_settled && !reported.contains(&at));
-    if (index == origin || own.has_values) && !hides_data {
-        Verdict::Restored
-    } else {
-        Verdict::Unrelated
+    let Some(comparison) = comparisons.get(&index) else { return Verdict::Unrelated };
+    if comparison.verdict != Verdict::Restored {
+        return comparison.verdict;
     }
+    let origin = likeliest_origin(comparisons, lacking_data);
+    let origin_lacks_data = origin.is_some_and(|origin| lacking_data.contains(&origin));
+    if !origin_lacks_data {
+        return Verdict::Restored;
+    }
+    // A similar beginning proves nothing now. This history must be the origin itself, or the new etcd must have had at
+    // least half of its last values.
+    let has_its_data = origin == Some(index) || comparison.has_values;
+    // `Restored` also settles the newer histories, and the real data may have been restored into one of them.
+    let mut newer = lineage.earlier.iter().take(index).enumerate();
+    let hides_data =
+        newer.any(|(other, history)| !history.is_settled && !lacking_data.contains(&other));
+    if has_its_data && !hides_data { Verdict::Restored } else { Verdict::Unrelated }
+}
+
+/// The index of the history with which the new etcd shares the most revisions. In a tie, a history that lacks data wins,
+/// because that keeps the warning. After that the newest wins.
+fn likeliest_origin(
+    comparisons: &BTreeMap<usize, Likeness>,
+    lacking_data: &BTreeSet<usize>,
+) -> Option<usize> {
+    let (index, _) = comparisons.iter().max_by_key(|&(index, likeness)| {
+        (likeness.shared_revisions, lacking_data.contains(index), Reverse(*index))
+    })?;
+    Some(*index)
 }

@@ -4,11 +4,11 @@ use archive::layout::{ArchivePath, BackupId};
 use jiff::Timestamp;
 use serde::Serialize;
 
-/// Revisions without a gap, in one history.
+/// Consecutive revisions of one etcd, each of which can be restored from a backup and the changes after it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Range {
-    /// The archive.
+    /// The folder of the cluster, with its backups and its change log.
     #[serde(skip)]
     pub archive: ArchivePath,
     /// The first revision, which is a backup's.
@@ -17,7 +17,7 @@ pub struct Range {
     pub last: u64,
     /// When the first backup was started.
     pub from: Timestamp,
-    /// The time of the last mark.
+    /// The last time in the range at which the change log has recorded etcd's revision.
     pub to: Timestamp,
     /// The backups that the range needs.
     pub backups: Vec<BackupId>,

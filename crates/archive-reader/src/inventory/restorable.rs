@@ -1,4 +1,11 @@
-//! What can be restored now: only usable backups and usable pieces count.
+//! Computes which revisions can be restored now, from the usable backups and the usable parts of the change log.
+//!
+//! - An *archive* holds the backups and the change log of one cluster UID.
+//! - The log consists of *runs*, one for each time that its writer was started. *Pieces* are the objects of a run.
+//! - A *history* is one etcd for as long as its revisions simply continue. A restore starts another history.
+//! - A *base* is a backup from which the log can be replayed.
+//! - [`log::holes`] divides a log into *stretches*, in which every revision can be restored, and the *holes* between
+//!   them. A [`Range`] is a stretch together with its archive.
 
 use std::cmp::Reverse;
 
@@ -26,65 +33,90 @@ impl Inventory {
     /// backup cannot be used.
     pub fn latest_from(&self, backup: &Backup) -> Option<(u64, Vec<Step>)> {
         let runs = self.log_of(&backup.archive, Pieces::Usable);
+        // A `mark` only serves to find the revision at a given time.
         let logs = vec![Log { uid: backup.archive.uid().to_owned(), runs, mark: None }];
         let timeline = Timeline { snapshots: vec![backup.snapshot()?], logs };
         let choice = timeline.choose(Moment::Latest).ok()?;
         Some((choice.revision, choice.pieces))
     }
 
+    /// The restorable ranges of all histories of one archive, newest first.
     fn ranges(&self, archive: &ArchivePath) -> Vec<Range> {
         let histories = self.histories(archive, Pieces::Usable).into_iter();
-        let stretches = histories.flat_map(|it| log::holes(&it.runs, &it.bases).stretches);
+        let stretches =
+            histories.flat_map(|history| log::holes(&history.runs, &history.bases).stretches);
         let mut ranges: Vec<_> = stretches
-            .map(|it| Range {
+            .map(|stretch| Range {
                 archive: archive.clone(),
-                first: it.first,
-                last: it.last,
-                from: it.from,
-                to: it.to,
-                backups: it.begins.iter().map(|it| BackupId::new(it.revision, it.start)).collect(),
+                first: stretch.first,
+                last: stretch.last,
+                from: stretch.from,
+                to: stretch.to,
+                backups: stretch
+                    .begins
+                    .iter()
+                    .map(|base| BackupId::new(base.revision, base.start))
+                    .collect(),
             })
             .collect();
         ranges.sort_by_key(|range| Reverse((range.from, range.first)));
         ranges
     }
 
-    /// The same for the status of the log's writer. [`Reach::since`] is the start of the range that reaches the end of
-    /// the newest run. It is `None` if no backup leads there, so the log then needs a new one.
+    /// How far back the present etcd can be restored without a gap. The log's writer reports this in its status.
+    ///
+    /// [`Reach::since`] is the start of the range that reaches the end of the newest usable run. It is `None` if no
+    /// backup leads there, so the log then needs a new backup.
     pub fn reach(&self, archive: &ArchivePath) -> Reach {
-        let bases: Vec<_> = self.backups_of(archive).map(|backup| backup.base(None)).collect();
-        let overall = log::holes(&self.log_of(archive, Pieces::Usable), &bases);
-        let newest = self.runs_of(archive).iter().rfind(|it| it.usability == Usability::Usable);
-        let Some(newest) = newest.map(|stored| &stored.run) else { return overall };
+        let bases: Vec<_> =
+            self.backups_of(archive).map(|backup| backup.base_ignoring_pins()).collect();
+        let whole_archive = log::holes(&self.log_of(archive, Pieces::Usable), &bases);
+        let newest_run =
+            self.runs_of(archive).iter().rfind(|stored| stored.usability == Usability::Usable);
+        let Some(newest_run) = newest_run.map(|stored| &stored.run) else { return whole_archive };
         let mut histories = self.histories(archive, Pieces::Usable).into_iter();
-        let Some(current) = histories.find(|it| it.runs.iter().any(|run| run.id == newest.id))
+        let Some(current) =
+            histories.find(|history| history.runs.iter().any(|run| run.id == newest_run.id))
         else {
-            return Reach { holes: overall.holes, ..Reach::default() };
+            // The newest run's history has no usable backup.
+            return Reach { holes: whole_archive.holes, ..Reach::default() };
         };
-        let mut reach = current.reach(end_of(newest));
-        let begin = current.bases.iter().map(|base| base.start).min();
-        reach.holes.extend(overall.holes.into_iter().filter(|hole| Some(hole.to) <= begin));
+        let mut reach = current.reach(end_of(newest_run));
+        let current_start = current.bases.iter().map(|base| base.start).min();
+        // Also report the holes from before the first backup of the current history.
+        if let Some(start) = current_start {
+            reach.holes.extend(whole_archive.holes.into_iter().filter(|hole| hole.to <= start));
+        }
         reach
     }
 }
 
 impl History {
+    /// This history's stretches and holes, and the earliest point from which every revision up to `end` can be
+    /// restored.
     fn reach(&self, end: u64) -> Reach {
         let reach = log::holes(&self.runs, &self.bases);
         let to_the_end = reach.stretches.iter().filter(|stretch| stretch.last >= end);
-        // A backup begins no range until the log has stored something after it.
-        let beyond = self.bases.iter().filter(|base| base.revision >= end);
+        // A backup begins no stretch until the log has stored something after it. So if no stretch reaches the end, the
+        // newest backup at or after the end is that point.
+        let at_or_after_end = self.bases.iter().filter(|base| base.revision >= end);
         let start = to_the_end
             .map(|stretch| (stretch.first, stretch.from))
             .min()
-            .or(beyond.map(|base| (base.revision, base.start)).max());
+            .or(at_or_after_end.map(|base| (base.revision, base.start)).max());
         let first = start.map_or(0, |(revision, _)| revision);
         Reach { since: start.map(|(_, time)| time), first, ..reach }
     }
 }
 
-/// The last revision that the run's writer has stored, whether or not that piece is intact.
+/// The last revision that the run's writer has stored, whether or not that piece is intact. A run without pieces ends
+/// at the revision at which it began.
 fn end_of(run: &Run) -> u64 {
-    let after = run.info.as_ref().and_then(|info| info.after);
-    run.pieces.iter().map(|piece| piece.name.last).chain(after).max().unwrap_or_default()
+    let before_first_change = run.info.as_ref().and_then(|info| info.after);
+    run.pieces
+        .iter()
+        .map(|piece| piece.name.last)
+        .chain(before_first_change)
+        .max()
+        .unwrap_or_default()
 }

@@ -1,4 +1,12 @@
-//! What must be kept. Every route that deletes backups asks [`Inventory::decide`], and differs only in its [`Rules`].
+//! Decides which backups must be kept. All code that deletes backups asks [`Inventory::decide`], and differs only in
+//! its [`Rules`].
+//!
+//! The user's retention policy judges first. Then backups that it would delete are kept if data could be lost with
+//! them.
+//!
+//! An *archive* holds the backups and the change log of one cluster UID. A cluster name has several archives after a
+//! restore into a new cluster, or if clusters of that name are *concurrent*, which means that they run at the same
+//! time. A backup is *pinned* if the user has marked it to keep, or a client has read it in the last day.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,11 +20,11 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{
     items::{Inventory, is_of_log},
-    log_needs::{LogRule, Need, may_be_intact},
+    log_needs::{LogRule, Need, is_unread_but_may_be_intact},
 };
 use crate::inventory::backup::Backup;
 
-/// What a caller knows and wants.
+/// The settings and the times with which retention decides.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Rules {
@@ -24,7 +32,7 @@ pub struct Rules {
     pub policy: Policy,
     /// How much of the change log stays restorable.
     pub log: LogRule,
-    /// Backups that stay although the store has no marker for them.
+    /// Backups that the caller pins, in addition to those that are pinned in the store.
     pub pinned: BTreeSet<BackupId>,
     /// Until when the store locks a backup.
     pub locks: LockRule,
@@ -42,12 +50,14 @@ pub struct Rules {
 pub enum LockRule {
     /// As its manifest says.
     Manifest,
-    /// For this long after its start, or not at all. The manifests in a copy name the locks of the first store.
+    /// For this long after its start, or with `None` not at all. This is for a store that backups are copied to,
+    /// because the copied manifests name the locks of the original store.
     After(Option<SignedDuration>),
 }
 
 impl Rules {
-    /// Keeps all that the stored log reaches, and assumes that the store's clock agrees with `now`.
+    /// Rules that also keep every revision of the stored change log restorable, and assume that the store's clock
+    /// agrees with `now`.
     pub fn new(policy: Policy, now: Timestamp) -> Self {
         Self {
             policy,
@@ -60,14 +70,18 @@ impl Rules {
         }
     }
 
+    /// The backup as the policy judges it, with the lock that [`Self::locks`] gives it.
     fn candidate(&self, backup: &Backup) -> Candidate {
         let locked_until = match self.locks {
             LockRule::Manifest => backup.locked_until,
-            LockRule::After(time) => time.and_then(|it| backup.id.start().checked_add(it).ok()),
+            LockRule::After(period) => {
+                period.and_then(|period| backup.id.start().checked_add(period).ok())
+            }
         };
         Candidate { locked_until, ..backup.candidate() }
     }
 
+    /// Whether the caller may delete only the backups that it has requested, and this is not one of them.
     fn is_foreign(&self, backup: &Backup) -> bool {
         let request = backup.stored.request.as_deref().unwrap_or_default();
         self.own_requests.is_some_and(|prefix| !request.starts_with(prefix))
@@ -99,84 +113,105 @@ impl Inventory {
     /// pinned ones, those that a change log needs, and unreadable ones that no usable backup supersedes.
     pub fn decide(&self, rules: &Rules) -> Decision {
         let concurrent = self.concurrent();
-        // Backups in an unreadable folder might show that the archives are concurrent.
-        let is_complete = self.archives.values().all(|it| it.unreadable_folders.is_empty());
+        // Backups in an unreadable folder might show that the archives are concurrent, so each archive is then judged
+        // separately.
+        let is_complete =
+            self.archives.values().all(|contents| contents.unreadable_folders.is_empty());
         let separate = if is_complete { concurrent.clone() } else { self.catalog.archives() };
         let mut verdicts = self.by_policy(rules, &separate);
-        // The policy keeps the newest backup anyway, but users must learn that it was not read.
-        let newest = self.catalog.latest().filter(|backup| may_be_intact(backup));
-        let mut unread_backup = newest.map(|backup| unread_backup_warning(backup));
-        let mut unread_run = None;
+        // There is at most one warning about backups, and one about the change log. The policy keeps the newest backup
+        // anyway, but users must learn if it cannot be read.
+        let newest = self.catalog.latest().filter(|backup| is_unread_but_may_be_intact(backup));
+        let mut backup_warning = newest.map(|backup| unread_backup_warning(backup));
+        let mut log_warning = None;
         for archive in self.catalog.archives() {
             let needs = self.log_needs(&archive, rules.log, rules.store_time);
+            // Unencrypted backups that encrypted ones have replaced.
             let superseded = self.superseded(&archive);
+            // If etcd's data went back, the last backups from before and after that, until the user chooses between
+            // them.
             let awaiting_choice = self.awaiting_choice(&archive);
             let mut unreadable = self.unreadable_folders_of(&archive).iter();
-            let hides_log = unreadable.any(|folder| is_of_log(folder, &archive));
+            let has_unreadable_log_folder = unreadable.any(|folder| is_of_log(folder, &archive));
             let usable = self.backups_of(&archive).filter(|backup| backup.is_good());
             let newest_usable = usable.map(|backup| backup.id).max();
-            for (backup, verdict) in verdicts.iter_mut().filter(|(it, _)| it.archive == archive) {
+            for (backup, verdict) in
+                verdicts.iter_mut().filter(|(backup, _)| backup.archive == archive)
+            {
                 let need = needs.get(&backup.id).copied();
-                let is_later = may_be_intact(backup)
-                    && Some(backup.id) > newest_usable
+                let may_have_latest_data = is_unread_but_may_be_intact(backup)
+                    && newest_usable.is_none_or(|usable| backup.id > usable)
                     && !superseded.contains(&backup.id);
                 let is_unwanted = verdict.fate != Fate::Keep;
                 if need == Some(Need::Start) {
                     keep(verdict, "the change log begins with it");
                 } else if is_unwanted && awaiting_choice.contains(&backup.id) {
                     keep(verdict, "it is the last of one of several histories");
-                } else if is_unwanted && (is_later || need == Some(Need::UnreadBackup)) {
+                } else if is_unwanted && (may_have_latest_data || need == Some(Need::UnreadBackup))
+                {
                     keep(verdict, "it cannot be read, and may still be needed");
-                    unread_backup.get_or_insert_with(|| unread_backup_warning(backup));
-                } else if is_unwanted && (hides_log || need == Some(Need::UnreadRun)) {
+                    backup_warning.get_or_insert_with(|| unread_backup_warning(backup));
+                } else if is_unwanted
+                    && (has_unreadable_log_folder || need == Some(Need::UnreadRun))
+                {
                     keep(verdict, "a part of the change log cannot be read, and may need it");
-                    unread_run.get_or_insert_with(|| unread_run_warning(&archive));
+                    log_warning.get_or_insert_with(|| unread_run_warning(&archive));
                 } else if rules.is_foreign(backup) {
                     keep(verdict, "another process has taken it");
                 }
             }
         }
-        let warnings = unread_backup.into_iter().chain(unread_run).collect();
+        let warnings = backup_warning.into_iter().chain(log_warning).collect();
         Decision { verdicts, concurrent, warnings }
     }
 
-    /// The backups of a cluster before and after a restore are one group. Each concurrent archive has its own, so that
-    /// it does not push out the backups of another cluster.
+    /// Judges all backups by the policy, the pins and the locks alone.
+    ///
+    /// Each archive in `separate` is judged by itself, so that its backups do not displace those of another running
+    /// cluster. All other archives count as one cluster before and after its restores, and share the policy's limits.
     fn by_policy(
         &self,
         rules: &Rules,
-        concurrent: &BTreeSet<ArchivePath>,
+        separate: &BTreeSet<ArchivePath>,
     ) -> Vec<(Arc<Backup>, Verdict)> {
         let backups = &self.catalog.backups;
         let listed: Vec<_> = backups.iter().filter_map(|backup| backup.listed.clone()).collect();
         let pinned = &retention::pinned(&listed, rules.store_time) | &rules.pinned;
         let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for backup in backups {
-            let group = groups.entry(concurrent.get(&backup.archive)).or_default();
+            // The shared group has the key `None`.
+            let group = groups.entry(separate.get(&backup.archive)).or_default();
             group.push((&backup.archive, rules.candidate(backup)));
         }
-        let newest = backups.first().map(|backup| &backup.archive);
+        let newest_archive = backups.first().map(|backup| &backup.archive);
         let judged = groups.into_values().flat_map(|group| {
-            retention::judge_in_order(&group, newest, &rules.policy, &pinned, rules.now)
+            retention::judge_in_order(&group, newest_archive, &rules.policy, &pinned, rules.now)
         });
-        let by_name: BTreeMap<_, _> = backups.iter().map(|it| ((&it.archive, it.id), it)).collect();
+        let by_archive_and_id: BTreeMap<_, _> =
+            backups.iter().map(|backup| ((&backup.archive, backup.id), backup)).collect();
         let with_backup = |(archive, mut verdict): (&ArchivePath, Verdict)| {
-            let backup = *by_name.get(&(archive, verdict.id))?;
+            let backup = *by_archive_and_id.get(&(archive, verdict.id))?;
             verdict.why.push_str(kind_of_pin(backup, rules.store_time));
             Some((Arc::clone(backup), verdict))
         };
         judged.filter_map(with_backup).collect()
     }
 
-    /// The archives whose backups alternate with another archive's, or did so before an earlier prune.
+    /// The archives of concurrent clusters: those whose backups alternate with another archive's.
     pub(super) fn concurrent(&self) -> BTreeSet<ArchivePath> {
-        let mut turns: Vec<_> = self.catalog.backups.iter().map(|it| &it.archive).collect();
+        // Backups from the archives A, A, B, A, C make the turns A, B, A, C. An archive with several turns is
+        // concurrent, and so is every archive between them: here A and B.
+        let mut turns: Vec<_> = self.catalog.backups.iter().map(|backup| &backup.archive).collect();
         turns.dedup();
         let mut concurrent = BTreeSet::new();
         for (index, archive) in turns.iter().enumerate() {
             let last = turns.iter().rposition(|other| other == archive).unwrap_or(index);
             concurrent.extend(turns.get(index..last).unwrap_or_default().iter().copied());
-            if turns.len() > 1 && self.archives.get(*archive).is_some_and(|it| it.is_concurrent) {
+            // A prune may delete the backups that alternated, so it marks the archive in the store. That mark counts
+            // while another archive has backups.
+            if turns.len() > 1
+                && self.archives.get(*archive).is_some_and(|contents| contents.is_concurrent)
+            {
                 concurrent.insert(*archive);
             }
         }
@@ -184,7 +219,8 @@ impl Inventory {
     }
 }
 
-/// Completes the policy's last reason, which is the same for all pins and which scripts may match.
+/// A suffix for the verdict's reasons that says how the backup is pinned in the store, if it is. The policy's last
+/// reason has the same words for all pins, and they stay unchanged because scripts may match them.
 fn kind_of_pin(backup: &Backup, store_time: Timestamp) -> &'static str {
     match &backup.listed {
         Some(listed) if listed.is_kept => " (marked to keep)",
@@ -193,6 +229,7 @@ fn kind_of_pin(backup: &Backup, store_time: Timestamp) -> &'static str {
     }
 }
 
+/// Keeps the backup. `why` is added to other reasons to keep it, or replaces the reason to delete it now or later.
 fn keep(verdict: &mut Verdict, why: &str) {
     verdict.why = match verdict.fate {
         Fate::Keep => format!("{}, {why}", verdict.why),

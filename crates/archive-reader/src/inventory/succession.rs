@@ -1,15 +1,21 @@
-//! Decides whether an etcd succeeds the one that was backed up before it. Pure.
+//! Decides whether a new etcd was restored from the one that was backed up before it under the same name. Pure.
 //!
-//! etcd's IDs cannot tell: an emptied etcd keeps them, and a restored one gets new ones. But a restore keeps each key's
-//! value and revisions, so two databases of one origin have the same changes up to the point at which they parted.
+//! If it was not, the earlier data was left behind, and users are warned. etcd's IDs cannot tell: an emptied etcd keeps
+//! them, and a restored one gets new ones. But a restore keeps each key's value and revisions, so two databases of one
+//! origin have the same changes up to the point at which they parted. This module compares a [`Sample`] of each.
+//!
+//! A *history* is one etcd for as long as its revisions simply continue.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use archive::{digest::Digest, lineage::Verdict};
 use snapshot::Record;
 
-/// The changes and the keys that are compared. The oldest ones are the most likely to be shared.
+/// How many changes, and how many keys, a sample holds. It takes the oldest, which are the most likely to be shared.
 const SAMPLE_SIZE: usize = 10_000;
+
+/// The SHA-256 of a key's name.
+type KeyHash = [u8; 32];
 
 /// The revisions up to which equal changes may be a coincidence. An application may write the same values at each first
 /// start, as Kubernetes does with its ranges of ports.
@@ -27,7 +33,7 @@ impl Default for Thresholds {
     }
 }
 
-/// What the decision needs of one database.
+/// Hashes of the oldest changes and keys of one database. The caller sets the counts and `was_restored`.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Sample {
@@ -37,16 +43,17 @@ pub struct Sample {
     pub was_restored: bool,
     /// How many of its keys have a lease.
     pub(crate) leased_keys: u64,
-    /// By revision and place in the transaction.
+    /// The digest of each sampled change, by its revision and its index in the transaction (etcd's sub-revision).
     changes: BTreeMap<(u64, u64), Digest>,
-    /// The revision that created each of these keys, and the hash of its name.
-    creations: BTreeSet<(u64, [u8; 32])>,
+    /// The create revision and the name of each key that a sampled change has put.
+    creations: BTreeSet<(u64, KeyHash)>,
     /// The last change of each key that is not deleted, by the hash of its name.
-    live: BTreeMap<[u8; 32], LastChange>,
+    live: BTreeMap<KeyHash, LastChange>,
     /// The revision of the last stored change.
     revision: u64,
 }
 
+/// The last put of a key, with its create and mod revisions.
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct LastChange {
     created: u64,
@@ -56,7 +63,8 @@ struct LastChange {
 }
 
 impl Sample {
-    /// Call this with each stored change, oldest first.
+    /// Adds a change, if the sample has room for it. Call this with each change in the database, oldest first. A full
+    /// sample still follows the keys that it has, so that it ends with their last values.
     pub fn add(&mut self, record: &Record) {
         // The record that raises the revision of a restored database has no key.
         if record.key.is_empty() {
@@ -67,7 +75,8 @@ impl Sample {
         if self.live.len() >= SAMPLE_SIZE && !self.live.contains_key(&name) {
             return;
         }
-        let (created, modified) = (record.create_revision, record.mod_revision);
+        let created = record.create_revision;
+        let modified = record.mod_revision;
         let digest = Digest::of(&[&name[..], &created.to_be_bytes(), &record.value].concat());
         if self.changes.len() < SAMPLE_SIZE {
             self.changes.insert((modified, record.sub_revision), digest);
@@ -80,6 +89,7 @@ impl Sample {
         }
     }
 
+    /// Whether both samples have the first change of this revision, and the two changes differ.
     fn differs_at(&self, other: &Self, revision: u64) -> bool {
         let both = self.changes.get(&(revision, 0)).zip(other.changes.get(&(revision, 0)));
         both.is_some_and(|(one, other)| one != other)
@@ -91,36 +101,45 @@ impl Sample {
         shared.peek().is_some() && shared.all(|(revision, _)| !self.differs_at(other, *revision))
     }
 
-    /// Whether it could be the same etcd as `earlier`, some time later.
+    /// Whether this could be the same etcd as `earlier`, some time later: no key and no change contradicts that.
     fn may_continue(&self, earlier: &Self) -> bool {
-        let is_complete = earlier.live.len() as u64 >= earlier.keys;
-        let fits = |(name, own): (&[u8; 32], &LastChange)| match earlier.live.get(name) {
-            _ if own.created > earlier.revision => true,
-            Some(last) if own.modified > earlier.revision => last.created == own.created,
-            Some(last) => last == own,
-            None => !is_complete,
+        let has_sampled_all_keys = earlier.live.len() as u64 >= earlier.keys;
+        let fits = |(name, current): (&KeyHash, &LastChange)| match earlier.live.get(name) {
+            // The key was created since.
+            _ if current.created > earlier.revision => true,
+            // The key was overwritten since, which keeps its create revision.
+            Some(last) if current.modified > earlier.revision => last.created == current.created,
+            Some(last) => last == current,
+            // The key existed back then, so only a partial sample may lack it.
+            None => !has_sampled_all_keys,
         };
         self.live.iter().all(fits)
             && self.changes.keys().all(|(revision, _)| !self.differs_at(earlier, *revision))
     }
 
-    /// Whether it has had at least half of the last values of `earlier`. A key that was merely written again under the
-    /// same name counts as missing.
+    /// Whether this etcd has, or once had, the last values of at least half of the sampled keys of `earlier`. A key
+    /// that was created again at another revision counts as missing.
     fn has_values_of(&self, earlier: &Self) -> bool {
         let last_values = self.live.values().map(|last| &last.digest);
         let values: HashSet<_> = self.changes.values().chain(last_values).collect();
-        // An etcd that has run on may have overwritten a value, and compacted it.
+        // An etcd that has run on may have overwritten a value, and compacted it. The same create revision is then
+        // enough.
         let may_continue = self.may_continue(earlier);
         let kept = earlier.live.iter().filter(|(name, last)| {
             values.contains(&last.digest)
-                || may_continue && self.live.get(*name).is_some_and(|it| it.created == last.created)
+                || may_continue
+                    && self.live.get(*name).is_some_and(|current| current.created == last.created)
         });
         2 * kept.count() as u64 >= earlier.keys.min(SAMPLE_SIZE as u64)
     }
 
-    /// The number of revisions that both have. A key shows its creation even after that was compacted.
+    /// The number of revisions at which both made the same change. A key's create revision counts too, because it
+    /// survives compaction.
     fn count_shared(&self, other: &Self) -> usize {
-        let equal = self.changes.iter().filter(|(at, it)| other.changes.get(at) == Some(it));
+        let equal = self
+            .changes
+            .iter()
+            .filter(|(position, change)| other.changes.get(position) == Some(change));
         let changed = equal.map(|((revision, _), _)| *revision);
         let created = self.creations.intersection(&other.creations).map(|(revision, _)| *revision);
         let created = created.filter(|revision| !self.differs_at(other, *revision));
@@ -129,9 +148,10 @@ impl Sample {
 
     /// The revision of the last change that both have before their first difference.
     fn last_shared(&self, other: &Self) -> Option<u64> {
-        let comparable = self.changes.iter().filter(|(place, _)| other.changes.contains_key(place));
+        let comparable =
+            self.changes.iter().filter(|(position, _)| other.changes.contains_key(position));
         let shared =
-            comparable.take_while(|(place, change)| other.changes.get(place) == Some(change));
+            comparable.take_while(|(position, change)| other.changes.get(position) == Some(change));
         shared.last().map(|((revision, _), _)| *revision)
     }
 }
@@ -143,11 +163,15 @@ pub struct Likeness {
     pub verdict: Verdict,
     /// Whether it has had at least half of that history's last values.
     pub has_values: bool,
+    /// The number of revisions at which both made the same change.
     pub(super) shared_revisions: usize,
 }
 
 impl Thresholds {
-    /// `is_still_served` is as for [`succession`]. `is_settled` says whether another history has replaced `earlier`.
+    /// Compares the new etcd, `newcomer`, with one earlier history.
+    ///
+    /// `is_still_served` says whether the members of `earlier` still run with its data. `is_settled` says whether
+    /// `earlier` needs no warning any more, for instance because a restore has replaced it.
     pub fn compare(
         self,
         earlier: &Sample,
@@ -158,21 +182,28 @@ impl Thresholds {
         let has_values = newcomer.has_values_of(earlier);
         let last_shared = earlier.last_shared(newcomer);
         let has_same_origin = if newcomer.was_restored {
-            // If every key was overwritten and compacted since the restored point, only the creations are left.
+            // After a known restore, a few shared changes show the origin. If every key was overwritten and compacted
+            // since the restored point, only the create revisions are left to compare.
             last_shared.is_some_and(|revision| revision > self.first_revisions || has_values)
                 || earlier.begins_like(newcomer)
         } else {
-            // A replaced history may be little more than an application's first writes. Succeeding it would also
-            // settle the histories after it, which have the real data.
-            last_shared.is_some_and(|it| it > self.long_history || has_values && !is_settled)
+            // Without a sign of a restore, it takes a long shared past, or half of the values. The values do not
+            // suffice for a settled history, which may be little more than an application's first writes: `Restored`
+            // would also end the warnings about the histories after it, which have the real data.
+            last_shared
+                .is_some_and(|revision| revision > self.long_history || (has_values && !is_settled))
         };
         // A restore may leave out the keys with leases, because their clients register again.
-        let excused = if newcomer.was_restored { earlier.leased_keys } else { 0 };
-        let verdict = match (has_same_origin, earlier.keys.saturating_sub(excused)) {
-            _ if is_still_served && earlier.keys > 0 => Verdict::Concurrent,
-            (true, _) => Verdict::Restored,
-            (false, 0) => Verdict::Empty,
-            (false, _) => Verdict::Unrelated,
+        let dispensable_keys = if newcomer.was_restored { earlier.leased_keys } else { 0 };
+        let has_keys_to_lose = earlier.keys > dispensable_keys;
+        let verdict = if is_still_served && earlier.keys > 0 {
+            Verdict::Concurrent
+        } else if has_same_origin {
+            Verdict::Restored
+        } else if has_keys_to_lose {
+            Verdict::Unrelated
+        } else {
+            Verdict::Empty
         };
         Likeness { verdict, has_values, shared_revisions: earlier.count_shared(newcomer) }
     }
@@ -180,5 +211,6 @@ impl Thresholds {
 
 /// How `newcomer` relates to `earlier`. `is_still_served` says whether the earlier members still serve their history.
 pub fn succession(earlier: &Sample, newcomer: &Sample, is_still_served: bool) -> Verdict {
-    Thresholds::default().compare(earlier, newcomer, is_still_served, false).verdict
+    let is_settled = false;
+    Thresholds::default().compare(earlier, newcomer, is_still_served, is_settled).verdict
 }

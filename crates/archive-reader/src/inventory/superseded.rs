@@ -1,7 +1,10 @@
-//! Finds the unencrypted backups that encrypted ones have replaced.
+//! Finds the unencrypted backups that encrypted ones have replaced, so that retention may delete them.
 //!
-//! No restore with a key uses them or their change log. They are protected only while they lead to data that is later
-//! than every usable backup. After that they age out.
+//! Once encryption keys are in use, unencrypted backups and change logs are *unsigned*: anybody could have written
+//! them, so no restore with a key uses them. Retention still protects them while they lead to later data than every
+//! usable backup. After that they are *superseded*, and expire by the retention policy.
+//!
+//! An *archive* holds the backups and the change log of one cluster UID. Backup IDs sort by revision, then by time.
 
 use std::collections::BTreeSet;
 
@@ -12,28 +15,40 @@ use archive::{
 };
 
 use super::{
-    items::{Inventory, last_piece},
-    log_needs::may_be_intact,
+    items::{Inventory, last_unsigned_piece},
+    log_needs::is_unread_but_may_be_intact,
 };
 
 impl Inventory {
-    /// The unsigned backups of an archive that only the policy keeps.
+    /// The unsigned backups of `archive` that a usable backup supersedes, in this archive or in that of the cluster
+    /// which has replaced it. The usable backup must be at least as late as the end of the unsigned change log.
     pub(super) fn superseded(&self, archive: &ArchivePath) -> BTreeSet<BackupId> {
-        let intact = self.backups_of(archive).filter(|backup| may_be_intact(backup));
+        let intact = self.backups_of(archive).filter(|backup| is_unread_but_may_be_intact(backup));
         let unsigned = intact.filter(|backup| backup.usability() == Usability::Unsigned);
         let mut ids: BTreeSet<_> = unsigned.map(|backup| backup.id).collect();
-        let Some(newest) = ids.last().copied() else { return ids };
-        let log_end = last_piece(self.runs_of(archive), true).map_or(0, |piece| piece.last);
+        let Some(newest_unsigned) = ids.last().copied() else { return ids };
+        let unsigned_log_end =
+            last_unsigned_piece(self.runs_of(archive)).map_or(0, |piece| piece.last);
+
         let usable = self.backups_of(archive).filter(|backup| backup.is_good());
-        let own = usable.map(|backup| backup.id).max().filter(|id| id.revision() >= log_end);
-        let seen = self.seen_by_successor(archive).filter(|seen| seen.revision >= log_end);
-        let successor = seen.and_then(|seen| seen.backup);
-        // The successor may have been restored from an earlier revision, so the archive keeps its last state.
-        ids.retain(|id| Some(*id) < own || (Some(newest) <= successor && *id < newest));
+        let newest_usable = usable.map(|backup| backup.id).max();
+        let replacement = newest_usable.filter(|id| id.revision() >= unsigned_log_end);
+        let has_successor_seen_all = self.seen_by_successor(archive).is_some_and(|seen| {
+            seen.revision >= unsigned_log_end && seen.backup.is_some_and(|id| id >= newest_unsigned)
+        });
+        ids.retain(|id| {
+            let is_replaced_here = replacement.is_some_and(|replacement| *id < replacement);
+            // The successor may have been restored from an earlier revision, so the newest backup stays protected.
+            let is_replaced_by_successor = has_successor_seen_all && *id < newest_unsigned;
+            is_replaced_here || is_replaced_by_successor
+        });
         ids
     }
 
-    /// What the newest usable backup has recorded about this archive, if that backup's cluster has replaced it.
+    /// The newest backup and the highest revision of `archive`, as its successor's last usable manifest records them.
+    ///
+    /// The successor is the cluster with the newest usable backup of all archives. There is none if that backup is in
+    /// `archive` itself, or if the cluster of `archive` ran at the same time as another one.
     fn seen_by_successor(&self, archive: &ArchivePath) -> Option<Seen> {
         let newest = self.catalog.backups.iter().find(|backup| backup.is_good())?;
         if newest.archive == *archive || self.concurrent().contains(archive) {

@@ -1,4 +1,13 @@
-//! The earlier histories that a later one has not succeeded. They stay restorable until the user has chosen.
+//! Finds the data that was left behind when an etcd was emptied, reverted or replaced under the same cluster name.
+//!
+//! - A *history* is one etcd for as long as its revisions simply continue.
+//! - A backup's [`Lineage`] lists the earlier histories, newest first. The sidecar compares each with the new history,
+//!   and stores the [`Verdict`] as a [`Marker`].
+//! - An earlier history is *settled* if it was empty, if a restore has replaced it, or if the user has accepted its
+//!   loss. While it is *unsettled*, users are warned, and it stays restorable.
+//! - A backup is *provisional* if a store did not answer when it was taken, so that its lineage may be incomplete.
+//! - An *archive* holds the backups of one cluster UID, which may be of several histories. Backup IDs sort by revision,
+//!   then by start time. The *copy* is a second store to which backups are copied.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -6,7 +15,7 @@ use std::sync::Arc;
 
 use archive::{
     layout::{ArchivePath, BackupId, OUTSIDE_KUBERNETES},
-    lineage::{Lineage, Marker, Verdict},
+    lineage::{Earlier, Lineage, Marker, Verdict},
 };
 
 use super::items::Inventory;
@@ -51,7 +60,8 @@ impl fmt::Display for Unsettled {
 }
 
 impl Inventory {
-    /// The history of a backup, with all stored verdicts.
+    /// The lineage of a backup, with the verdicts that were stored since. A manifest without a lineage counts as having
+    /// no earlier histories.
     pub fn lineage(&self, backup: &Backup) -> Lineage {
         let lineage = backup.lineage.clone().unwrap_or_else(|| Lineage::first(backup.id));
         lineage.with_markers(&self.markers_of(&backup.archive))
@@ -62,46 +72,51 @@ impl Inventory {
         self.archives.get(archive).map(|contents| contents.markers.clone()).unwrap_or_default()
     }
 
-    /// The stored histories that this backup's has not succeeded, newest first.
+    /// The unsettled histories before that of `backup` which are still stored, newest first.
     pub fn unsettled(&self, backup: &Backup) -> Vec<Unsettled> {
         let lineage = self.lineage(backup);
-        let stored = lineage.unsettled().filter_map(|earlier| {
-            let Some(last) = self.last_of(backup, &earlier.uid, earlier.backup) else {
-                let archive = ArchivePath::new(
-                    backup.archive.namespace(),
-                    backup.archive.cluster(),
-                    &earlier.uid,
-                )
-                .ok()?;
-                let elsewhere = Unsettled {
-                    archive,
-                    backup: earlier.backup,
-                    verdict: earlier.verdict,
-                    is_elsewhere: true,
-                };
-                return earlier.is_in_copy.then_some(elsewhere);
-            };
-            // Most likely only the key was replaced. They are compared if it comes back.
-            if last.archive == backup.archive && !last.has_manifest() {
-                return None;
-            }
-            Some(Unsettled::new(last, earlier.verdict))
-        });
-        let mut unsettled: Vec<_> = stored.collect();
+        let mut unsettled: Vec<_> =
+            lineage.unsettled().filter_map(|earlier| self.find_stored(backup, earlier)).collect();
         if unsettled.is_empty() {
-            unsettled.extend(self.stand_in(backup, &lineage));
+            unsettled.extend(self.predecessor_of_unsettled(backup, &lineage));
         }
         if let Some(last) = self.before_provisional(backup) {
-            let may_continue = last.archive == backup.archive && last.id < backup.id;
-            let left = Unsettled::new(last, None);
-            unsettled.extend((!may_continue).then_some(left));
+            // The lineage may omit the history of `last`, and all that this history has left unsettled.
+            let may_be_same_history = last.archive == backup.archive && last.id < backup.id;
+            if !may_be_same_history {
+                unsettled.push(Unsettled::new(last, None));
+            }
             unsettled.extend(self.unsettled(last));
         }
         unsettled
     }
 
-    /// A copy may lack the unsettled history, and yet have one from which that was restored.
-    fn stand_in(&self, backup: &Backup, lineage: &Lineage) -> Option<Unsettled> {
+    /// Looks up an unsettled history from the lineage of `backup`. `None` if there is nothing to warn of, normally because
+    /// its backups were deleted.
+    fn find_stored(&self, backup: &Backup, earlier: &Earlier) -> Option<Unsettled> {
+        let Some(last) = self.last_of(backup, &earlier.uid, earlier.backup) else {
+            let in_copy = Unsettled {
+                archive: with_uid(&backup.archive, &earlier.uid)?,
+                backup: earlier.backup,
+                verdict: earlier.verdict,
+                is_elsewhere: true,
+            };
+            return earlier.is_in_copy.then_some(in_copy);
+        };
+        // An unreadable backup in the same archive most likely means that the encryption key was replaced, and not etcd.
+        // The two histories are compared if the old key comes back.
+        if last.archive == backup.archive && !last.has_manifest() {
+            return None;
+        }
+        Some(Unsettled::new(last, earlier.verdict))
+    }
+
+    /// Finds an older history to report in place of an unsettled one that this store lacks, as a copy may.
+    ///
+    /// Suppose that A was restored as B, which settled A, and that B was then emptied. If the store has nothing of B, A
+    /// is the best data left. So this returns the newest stored history before the unsettled one that is settled, but
+    /// whose data `backup` does not have.
+    fn predecessor_of_unsettled(&self, backup: &Backup, lineage: &Lineage) -> Option<Unsettled> {
         let older = lineage.earlier.iter().skip_while(|earlier| earlier.is_settled);
         let mut unrelated = older
             .filter(|earlier| earlier.is_settled && earlier.verdict == Some(Verdict::Unrelated));
@@ -110,57 +125,90 @@ impl Inventory {
         Some(Unsettled::new(last, Some(Verdict::Unrelated)))
     }
 
-    /// For a provisional backup: the last one that it has yet to be compared with. The operator vouches for each new
-    /// cluster ID of a Cluster.
+    /// The backup that a provisional `backup` has yet to be compared with: the last one before it that is readable and
+    /// not provisional. `None` if `backup` is not provisional.
     fn before_provisional(&self, backup: &Backup) -> Option<&Arc<Backup>> {
         if !backup.is_provisional() {
             return None;
         }
-        let is_comparable = |one: &Backup| {
-            let is_unmanaged =
-                [one, backup].iter().all(|it| it.archive.namespace() == OUTSIDE_KUBERNETES);
-            has_same_ids(one, backup)
-                || is_unmanaged && one.archive.cluster() == backup.archive.cluster()
+        // In Kubernetes, a new UID or etcd cluster ID is the operator's doing and needs no comparison. Outside
+        // Kubernetes, all backups of the name are compared.
+        let is_comparable = |candidate: &Backup| {
+            let is_unmanaged = candidate.archive.namespace() == OUTSIDE_KUBERNETES
+                && backup.archive.namespace() == OUTSIDE_KUBERNETES;
+            has_same_uid_and_etcd_id(candidate, backup)
+                || (is_unmanaged && candidate.archive.cluster() == backup.archive.cluster())
         };
-        let known =
-            self.catalog.backups.iter().filter(|one| one.has_manifest() && !one.is_provisional());
-        let earlier = known.filter(|one| is_comparable(one) && one.id.start() < backup.id.start());
-        earlier.max_by_key(|one| one.id.start())
-    }
-
-    /// The last backup of an earlier history than that of `later`. It was `named` when the next history began, but one
-    /// that is still running has newer ones. `None` if all are deleted.
-    pub fn last_of(&self, later: &Backup, uid: &str, named: BackupId) -> Option<&Arc<Backup>> {
-        let archive =
-            ArchivePath::new(later.archive.namespace(), later.archive.cluster(), uid).ok()?;
-        let has_begun = |one: &Backup| match &one.lineage {
-            Some(lineage) => {
-                lineage.earlier.is_empty() && !lineage.is_provisional
-                    || lineage.began.start() <= named.start()
-            }
-            None => true,
-        };
-        let of_archive = self.catalog.backups.iter().filter(|one| one.archive == archive);
-        let of_history = of_archive.filter(|one| {
-            one.id == named
-                || has_begun(one) && (archive != later.archive || one.id.start() < named.start())
+        let known = self
+            .catalog
+            .backups
+            .iter()
+            .filter(|candidate| candidate.has_manifest() && !candidate.is_provisional());
+        let earlier = known.filter(|candidate| {
+            is_comparable(candidate) && candidate.id.start() < backup.id.start()
         });
-        of_history
-            .max_by_key(|one| (one.is_good(), one.id == named && archive == later.archive, one.id))
+        earlier.max_by_key(|candidate| candidate.id.start())
     }
 
-    /// The backups that stay with the log after them, because one archive has histories that are not settled.
+    /// The last stored backup of an earlier history, preferring good backups. `None` if all are deleted.
+    ///
+    /// `uid` and `recorded_last` are from that history's entry in the lineage of `later`. `recorded_last` was its last
+    /// backup when the next history began. It may have been deleted since, and an etcd that still runs has newer ones.
+    pub fn last_of(
+        &self,
+        later: &Backup,
+        uid: &str,
+        recorded_last: BackupId,
+    ) -> Option<&Arc<Backup>> {
+        let archive = with_uid(&later.archive, uid)?;
+        // Histories that share an archive follow each other, so the earlier one has ended with `recorded_last`.
+        let shares_archive = archive == later.archive;
+        let is_of_history = |backup: &Backup| {
+            let is_after_end = shares_archive && backup.id.start() >= recorded_last.start();
+            backup.id == recorded_last
+                || (!is_after_end && !is_of_history_after(backup, recorded_last))
+        };
+        let of_archive = self.catalog.backups.iter().filter(|backup| backup.archive == archive);
+        of_archive.filter(|backup| is_of_history(backup)).max_by_key(|backup| {
+            let is_known_end = shares_archive && backup.id == recorded_last;
+            (backup.is_good(), is_known_end, backup.id)
+        })
+    }
+
+    /// The backups that retention must keep until the user has chosen between the histories of one archive: the last
+    /// backup of each unsettled or uncompared history, and that of the present one. Empty if there is nothing to
+    /// choose.
     pub(super) fn awaiting_choice(&self, archive: &ArchivePath) -> BTreeSet<BackupId> {
         let Some(last) = last_taken(self.backups_of(archive)) else { return BTreeSet::new() };
-        let own = self.unsettled(last).into_iter().filter(|earlier| earlier.archive == *archive);
-        let uncompared = self.before_provisional(last).filter(|one| one.archive == *archive);
-        let earlier = own.map(|earlier| earlier.backup).chain(uncompared.map(|one| one.id));
-        // The last one may have the lowest revision, and then looks like the oldest.
-        earlier.flat_map(|earlier| [earlier, last.id]).collect()
+        let in_archive =
+            self.unsettled(last).into_iter().filter(|earlier| earlier.archive == *archive);
+        let uncompared =
+            self.before_provisional(last).filter(|candidate| candidate.archive == *archive);
+        let mut kept: BTreeSet<_> = in_archive.map(|earlier| earlier.backup).collect();
+        kept.extend(uncompared.map(|backup| backup.id));
+        if !kept.is_empty() {
+            // The present history may have the lowest revisions, and its last backup then looks old to the policy.
+            kept.insert(last.id);
+        }
+        kept
     }
 }
 
-fn has_same_ids(one: &Backup, other: &Backup) -> bool {
+/// The archive with the same namespace and cluster name as `archive`, and this UID.
+fn with_uid(archive: &ArchivePath, uid: &str) -> Option<ArchivePath> {
+    ArchivePath::new(archive.namespace(), archive.cluster(), uid).ok()
+}
+
+/// Whether `backup` belongs to a new history that began after the backup `id`.
+fn is_of_history_after(backup: &Backup, id: BackupId) -> bool {
+    backup.lineage.as_ref().is_some_and(|lineage| {
+        // In the first history, `began` is only the first backup with a lineage. Older backups may be of the same etcd.
+        let is_first_history = lineage.earlier.is_empty() && !lineage.is_provisional;
+        !is_first_history && lineage.began.start() > id.start()
+    })
+}
+
+fn has_same_uid_and_etcd_id(one: &Backup, other: &Backup) -> bool {
     one.archive == other.archive && one.stored.etcd_cluster_id == other.stored.etcd_cluster_id
 }
 
@@ -168,26 +216,33 @@ fn has_same_ids(one: &Backup, other: &Backup) -> bool {
 pub fn last_taken<'a>(
     backups: impl IntoIterator<Item = &'a Arc<Backup>>,
 ) -> Option<&'a Arc<Backup>> {
-    let readable: Vec<_> = backups.into_iter().filter(|one| one.has_manifest()).collect();
-    let newest = *readable.iter().max_by_key(|one| one.id)?;
-    // A lower revision is later only if its writer has seen the higher one. Clocks alone may be wrong.
-    let has_seen_newest = |one: &Backup| {
-        one.follows.as_ref().is_some_and(|it| it.has_backup(&newest.archive, newest.id))
+    let readable: Vec<_> =
+        backups.into_iter().filter(|candidate| candidate.has_manifest()).collect();
+    let highest = *readable.iter().max_by_key(|candidate| candidate.id)?;
+    // The highest ID is normally the last. A lower ID is later only if its manifest records that the highest one
+    // already existed, because clocks alone may be wrong.
+    let has_seen_highest = |candidate: &Backup| {
+        candidate
+            .follows
+            .as_ref()
+            .is_some_and(|follows| follows.has_backup(&highest.archive, highest.id))
     };
-    let later = readable.into_iter().filter(|one| has_seen_newest(one));
-    later.max_by_key(|one| one.id.start()).or(Some(newest))
+    let later = readable.into_iter().filter(|candidate| has_seen_highest(candidate));
+    later.max_by_key(|candidate| candidate.id.start()).or(Some(highest))
 }
 
-/// For the backups of a Cluster: the message if its etcd has gone back without a restore.
+/// Returns a message for the user if the backups of one Cluster show that its etcd has gone back without a restore. The
+/// message names the oldest unsettled history whose last backup is still stored.
 pub fn divergence(backups: &[Arc<Backup>]) -> Option<String> {
     let mut last = last_taken(backups)?;
+    // A provisional lineage may omit histories, so the last complete lineage of the same etcd cluster decides.
     if last.is_provisional() {
-        last = last_taken(
-            backups.iter().filter(|one| !one.is_provisional() && has_same_ids(one, last)),
-        )?;
+        last = last_taken(backups.iter().filter(|candidate| {
+            !candidate.is_provisional() && has_same_uid_and_etcd_id(candidate, last)
+        }))?;
     }
     let lineage = last.lineage.as_ref()?;
-    let is_stored = |id: &BackupId| backups.iter().any(|one| one.id == *id);
+    let is_stored = |id: &BackupId| backups.iter().any(|candidate| candidate.id == *id);
     let earlier = lineage.unsettled().map(|earlier| earlier.backup).filter(is_stored).last()?;
     Some(format!(
         "etcd's data went back without a restore before {}, as when a volume is reverted. The earlier history is backup \

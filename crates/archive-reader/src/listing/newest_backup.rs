@@ -9,13 +9,13 @@ use archive::{
     layout::{ArchivePath, BackupId},
 };
 
-use crate::base::cluster_name::is_namesake;
+use crate::base::cluster_name::has_same_name;
 use crate::base::cluster_name::one_cluster;
 use crate::base::error::{Error, Result};
 use crate::inventory::backup::{Backup, State};
 use crate::inventory::catalog::Catalog;
 use crate::inventory::later_data::{Held, Later, LaterKind, later};
-use crate::inventory::{Inventory, last_piece};
+use crate::inventory::{Inventory, last_unsigned_piece};
 use crate::listing::reader::Reader;
 use crate::sources::Row;
 
@@ -161,17 +161,17 @@ impl Reader {
         let newest = self.describe_all(first).await?;
         let mut enough = BTreeMap::new();
         for one in &newest.backups {
-            let unsigned = last_piece(logs.runs_of(&one.archive), true);
+            let unsigned = last_unsigned_piece(logs.runs_of(&one.archive));
             if one.is_good() && unsigned.is_none_or(|piece| piece.last <= one.id.revision()) {
                 enough.insert(&one.archive, one.id);
             }
         }
-        let has_namesake = |archive: &ArchivePath| {
-            archives.iter().any(|other| other != archive && is_namesake(other, archive))
+        let shares_its_name = |archive: &ArchivePath| {
+            archives.iter().any(|other| other != archive && has_same_name(other, archive))
         };
         rows.retain(|row| match enough.get(row.archive()) {
             Some(id) if id.revision() != row.id().revision() => false,
-            Some(id) => *id == row.id() || has_namesake(row.archive()),
+            Some(id) => *id == row.id() || shares_its_name(row.archive()),
             None => true,
         });
         self.describe_all(rows).await
@@ -182,10 +182,10 @@ impl Inventory {
     /// For each name, the data after its latest state that a list of backups and restorable ranges does not show.
     pub fn unlisted(&self) -> Vec<Later> {
         let mut names: Vec<_> = self.archives.keys().collect();
-        names.dedup_by(|one, other| is_namesake(one, other));
+        names.dedup_by(|one, other| has_same_name(one, other));
         let mut all = Vec::new();
         for name in names {
-            let backups = self.catalog.backups.iter().filter(|it| is_namesake(&it.archive, name));
+            let backups = self.catalog.backups.iter().filter(|it| has_same_name(&it.archive, name));
             let newest = backups.min_by_key(|it| matches!(it.state(), State::Damaged(_)));
             let held = newest.map_or_else(|| Held::nothing(name), |it| Held::of_backup(it));
             let found = later(&held, slice::from_ref(self)).into_iter();

@@ -2,7 +2,7 @@
 
 use archive::{Error, Result, manifest::Follows};
 
-use crate::base::cluster_name::is_namesake;
+use crate::base::cluster_name::has_same_name;
 use crate::listing::reader::Reader;
 use crate::planning::restore_plan::RestorePlan;
 
@@ -32,8 +32,8 @@ impl Reader {
 
     async fn ends_of_name(&self, plan: &RestorePlan) -> Result<Follows> {
         if let Some(mut listing) = self.source.names().await? {
-            listing.backups.retain(|one| is_namesake(&one.archive, &plan.archive));
-            listing.archives.retain(|archive, _| is_namesake(archive, &plan.archive));
+            listing.backups.retain(|one| has_same_name(&one.archive, &plan.archive));
+            listing.archives.retain(|archive, _| has_same_name(archive, &plan.archive));
             return Ok(Follows::of(&listing));
         }
         let mut ends = Follows::default();

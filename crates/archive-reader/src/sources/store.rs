@@ -19,7 +19,7 @@ use async_trait::async_trait;
 use jiff::Timestamp;
 
 use super::{ArchiveSource, Row, elsewhere};
-use crate::base::cluster_name::{is_namesake, one_cluster};
+use crate::base::cluster_name::{has_same_name, one_cluster};
 use crate::base::time::now;
 
 const MAX_DIRECTIONS: usize = 5;
@@ -193,7 +193,7 @@ impl ArchiveSource for StoreSource {
         if self.scope.uid.is_some() {
             let own = listing.archives.keys().filter(|archive| self.scope.contains(archive));
             let own: Vec<_> = own.cloned().collect();
-            let has_name = |archive: &ArchivePath| own.iter().any(|it| is_namesake(it, archive));
+            let has_name = |archive: &ArchivePath| own.iter().any(|it| has_same_name(it, archive));
             listing.backups.retain(|listed| has_name(&listed.archive));
             listing.archives.retain(|archive, _| has_name(archive));
         }
@@ -239,7 +239,7 @@ impl ArchiveSource for StoreSource {
     }
 
     async fn pin(&self, archive: &ArchivePath, id: BackupId) -> Result<()> {
-        catalogue::want(&*self.store, archive, id, now()).await
+        catalogue::pin(&*self.store, archive, id, now()).await
     }
 
     fn data(&self, archive: &ArchivePath, manifest: &Manifest) -> Result<Arc<dyn Origin>> {

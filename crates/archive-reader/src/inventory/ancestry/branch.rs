@@ -1,11 +1,18 @@
-//! Which cluster supersedes which.
+//! Compares the clusters that have had one name, to find the one from which a restore loses no wanted writes.
+//!
+//! Each cluster UID has an *archive* with its backups and its change log, which a [`Branch`] sums up. The backups
+//! record the cluster's ancestry.
+//!
+//! An [`Ancestry`] has two lists of cluster UIDs, each UID with a revision. The cluster has the writes of its
+//! *ancestors* up to that revision, and the user has given up the writes of the *declined* clusters up to that
+//! revision.
 
 use std::{collections::BTreeSet, sync::Arc};
 
 use archive::{internal::Ancestry, inventory::Usability, layout::ArchivePath};
 
 use crate::inventory::backup::Backup;
-use crate::inventory::items::{Inventory, last_piece};
+use crate::inventory::items::{Inventory, last_trusted_piece};
 
 /// The stored data of one of the clusters that have had a name.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -16,11 +23,11 @@ pub struct Branch {
     pub revision: u64,
     /// The revision of the users and roles in its newest readable backup. 0 without authentication.
     pub auth_revision: u64,
-    /// `None` if its backups do not record that, or cannot be read.
+    /// What the cluster began from. `None` if its backups do not record that, or cannot be read.
     pub ancestry: Option<Ancestry>,
 }
 
-/// Which branch a rebuild gets.
+/// The branch from which a lost cluster is restored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BranchChoice<'a> {
     /// The newest branch records no ancestry, so revisions and clocks decide.
@@ -36,59 +43,64 @@ impl Branch {
         Self { uid: uid.to_owned(), revision, auth_revision: 0, ancestry }
     }
 
-    /// The branches of `backups`, which are newest first, in that order. `stores` has their change logs.
+    /// One branch for each archive in `backups`. Both the backups and the result are newest first. `stores` supplies
+    /// the change logs.
     ///
-    /// Unsigned data does not count, because anybody could have written it.
+    /// Unsigned data, which is unencrypted although keys are in use, does not count: anybody could have written it.
     pub fn all<'a>(
         backups: impl IntoIterator<Item = &'a Arc<Backup>>,
         stores: &[&Inventory],
     ) -> Vec<Self> {
-        let signed: Vec<_> = backups
+        let trusted: Vec<_> = backups
             .into_iter()
             .filter(|backup| backup.usability() != Usability::Unsigned)
             .collect();
         let branch_of = |archive: &ArchivePath| {
-            let own = || signed.iter().filter(|backup| backup.archive == *archive);
-            let backed_up = own().map(|backup| backup.id.revision());
+            let of_archive = || trusted.iter().filter(|backup| backup.archive == *archive);
+            let backed_up = of_archive().map(|backup| backup.id.revision());
             let pieces =
-                stores.iter().filter_map(|store| last_piece(store.runs_of(archive), false));
-            let records = own().filter_map(|backup| backup.ancestry.as_ref());
-            let newest = own().find(|backup| backup.has_manifest());
+                stores.iter().filter_map(|store| last_trusted_piece(store.runs_of(archive)));
+            let records = of_archive().filter_map(|backup| backup.ancestry.as_ref());
+            let newest = of_archive().find(|backup| backup.has_manifest());
             Self {
                 auth_revision: newest.and_then(|backup| backup.auth_revision).unwrap_or_default(),
                 uid: archive.uid().to_owned(),
                 revision: backed_up.chain(pieces.map(|piece| piece.last)).max().unwrap_or_default(),
+                // The newest complete record, or else the newest provisional one, written while a store did not answer.
                 ancestry: records.min_by_key(|record| record.is_provisional).cloned(),
             }
         };
         let mut seen = BTreeSet::new();
-        let archives = signed.iter().map(|backup| &backup.archive);
+        let archives = trusted.iter().map(|backup| &backup.archive);
         archives.filter(|archive| seen.insert(*archive)).map(branch_of).collect()
     }
 
-    /// Chooses among branches that are newest first. If several have the same data, the newest one has the latest users
-    /// and spec.
+    /// Chooses the branch that lacks nothing of the others. `branches` is newest first. If several qualify, the newest
+    /// wins, because it has the latest etcd users and Cluster spec.
     pub fn choose(branches: &[Self]) -> BranchChoice<'_> {
         if branches.first().is_none_or(|newest| newest.ancestry.is_none()) {
             return BranchChoice::Unrecorded;
         }
         let mut recorded = branches.iter().filter(|branch| branch.ancestry.is_some());
-        if let Some(complete) = recorded.find(|branch| !branches.iter().any(|it| branch.lacks(it)))
+        if let Some(complete) =
+            recorded.find(|branch| !branches.iter().any(|other| branch.lacks(other)))
         {
             return BranchChoice::Complete(complete);
         }
+        // The user need not consider a branch if another one is strictly better.
         let is_outdated = |branch: &Self| {
             branches.iter().any(|other| other.supersedes(branch) && !branch.supersedes(other))
         };
         BranchChoice::Conflict(branches.iter().filter(|branch| !is_outdated(branch)).collect())
     }
 
-    /// Whether `other` is known to hold data that this branch neither has nor has declined. Nothing is known of a branch
-    /// that no record covers.
+    /// Whether `other` is known to hold data that this branch neither has nor has declined. That is unknown, and so
+    /// false, if this branch has no ancestry, or if `other` has none and is not named in this branch's.
     pub fn lacks(&self, other: &Self) -> bool {
         let Some(ancestry) = &self.ancestry else { return false };
-        let is_covered = other.ancestry.is_some() || ancestry.settled_up_to(&other.uid).is_some();
-        is_covered && other.uid != self.uid && !self.supersedes(other)
+        let is_comparable =
+            other.ancestry.is_some() || ancestry.settled_up_to(&other.uid).is_some();
+        is_comparable && other.uid != self.uid && !self.supersedes(other)
     }
 
     /// Whether choosing this branch over `other` loses nothing that the user still wants.
@@ -96,43 +108,56 @@ impl Branch {
         if self.lacks_users_of(other) {
             return false;
         }
-        if self.has_settled(&other.uid, other.revision) {
+        if self.has_or_declines(&other.uid, other.revision) {
             return true;
         }
-        // A cluster that nobody wrote to consists of its ancestors' data, and of the user's choice against other data.
-        let Some(theirs) = other.ancestry.as_ref().filter(|_| !other.has_writes_by(other.revision))
-        else {
+        // That leaves the case that no client wrote to `other`. It then consists only of its ancestors' data, which
+        // this branch must cover, and of the user's choices against other data, which this branch must not undo.
+        if other.has_writes_by(other.revision) {
             return false;
-        };
-        theirs.ancestors.entries().all(|(uid, revision)| self.has_settled(uid, revision))
+        }
+        let Some(theirs) = &other.ancestry else { return false };
+        theirs.ancestors.entries().all(|(uid, revision)| self.has_or_declines(uid, revision))
             && !theirs.declined.entries().any(|(uid, revision)| self.brings_back(uid, revision))
     }
 
     /// Whether clients may have written to this cluster by this revision.
     pub(super) fn has_writes_by(&self, revision: u64) -> bool {
-        Some(revision) > self.ancestry.as_ref().and_then(|ancestry| ancestry.first_revision)
+        let began_at = self.ancestry.as_ref().and_then(|ancestry| ancestry.first_revision);
+        began_at.is_none_or(|began_at| revision > began_at)
     }
 
-    /// Whether `other` has changed its users or roles since this branch began from it.
+    /// Whether `other` has changed its users or roles since this branch began from it, and was not declined. Such
+    /// changes do not raise the revision of etcd's keys, so they need their own check.
     fn lacks_users_of(&self, other: &Self) -> bool {
         let Some(ancestry) = &self.ancestry else { return false };
         let inherited = ancestry.auth_revisions.get(&other.uid);
-        let is_declined = ancestry.declined.get(&other.uid) >= Some(other.revision);
+        let is_declined = reaches(ancestry.declined.get(&other.uid), other.revision);
         !is_declined && inherited.is_some_and(|revision| other.auth_revision > revision)
     }
 
-    fn has_settled(&self, uid: &str, revision: u64) -> bool {
+    /// Whether the writes of the cluster `uid` up to `revision` are all either in this branch or declined by it.
+    fn has_or_declines(&self, uid: &str, revision: u64) -> bool {
         if uid == self.uid {
             return revision <= self.revision;
         }
-        self.ancestry.as_ref().and_then(|ancestry| ancestry.settled_up_to(uid)) >= Some(revision)
+        self.ancestry
+            .as_ref()
+            .is_some_and(|ancestry| reaches(ancestry.settled_up_to(uid), revision))
     }
 
-    /// Whether this branch has data that was declined up to this revision for another branch.
+    /// Whether restoring this branch would undo another branch's choice to decline the cluster `uid` up to `revision`.
+    /// It would if this branch is that cluster, or descends from it without having made the same choice.
     fn brings_back(&self, uid: &str, revision: u64) -> bool {
         uid == self.uid
             || self.ancestry.as_ref().is_some_and(|ancestry| {
-                ancestry.ancestors.get(uid).is_some() && ancestry.declined.get(uid) < Some(revision)
+                ancestry.ancestors.get(uid).is_some()
+                    && !reaches(ancestry.declined.get(uid), revision)
             })
     }
+}
+
+/// Whether a list of an ancestry has an entry for a cluster, and that entry is at least `revision`.
+pub(super) fn reaches(entry: Option<u64>, revision: u64) -> bool {
+    entry.is_some_and(|listed| listed >= revision)
 }

@@ -1,9 +1,16 @@
-//! Computes the ancestry that a new backup records.
+//! Computes the ancestry that a new backup records. A later restore uses it to choose among the clusters of one name.
+//!
+//! An [`Ancestry`] has two lists of cluster UIDs, each UID with a revision. The cluster has the writes of its
+//! *ancestors* up to that revision, and the user has given up the writes of the *declined* clusters up to that
+//! revision. `raise` adds a cluster to a list, or raises its revision there.
+//!
+//! The inputs are the [`Provenance`], in which the operator tells how the Cluster got its data and what the user has
+//! chosen, and a [`Branch`] for each cluster of the name, which sums up its stored data.
 
 use api::internal::provenance::{Data, Others, Provenance, Start};
 use archive::internal::Ancestry;
 
-use super::branch::Branch;
+use super::branch::{Branch, reaches};
 
 /// The revision of an etcd that has no keys yet.
 const NEVER_WRITTEN: u64 = 1;
@@ -15,16 +22,17 @@ pub struct AncestryWriter<'a> {
     pub uid: &'a str,
     /// The revision of the new backup.
     pub revision: u64,
-    /// What the operator says.
+    /// How the Cluster got its data, and which data the user has given up.
     pub provenance: &'a Provenance,
     /// What the stores hold under the name, newest first.
     pub stored: &'a [Branch],
 }
 
-/// Whether `ancestry` has all choices that the user has made since the cluster's start.
+/// Whether `ancestry` has all choices that the user has made since the cluster's start. A provisional ancestry never
+/// counts, because a store did not answer when it was computed.
 pub fn is_recorded(provenance: &Provenance, ancestry: &Ancestry) -> bool {
-    let is_ancestor = |data: &Data| ancestry.ancestors.get(&data.uid) >= Some(data.revision);
-    let is_declined = |data: &Data| ancestry.declined.get(&data.uid) >= Some(data.revision);
+    let is_ancestor = |data: &Data| reaches(ancestry.ancestors.get(&data.uid), data.revision);
+    let is_declined = |data: &Data| reaches(ancestry.declined.get(&data.uid), data.revision);
     !ancestry.is_provisional
         && provenance.restored_in_place.iter().all(is_ancestor)
         && provenance.declined.iter().all(is_declined)
@@ -36,15 +44,20 @@ impl AncestryWriter<'_> {
     pub fn record(&self, previous: Option<Ancestry>) -> Ancestry {
         let mut ancestry = previous.unwrap_or_else(|| self.at_start());
         for source in &self.provenance.restored_in_place {
-            if ancestry.ancestors.get(&source.uid) < Some(source.revision) {
+            let is_already_recorded = reaches(ancestry.ancestors.get(&source.uid), source.revision);
+            if !is_already_recorded {
+                // `inherit` omits a source without writes, but this entry also shows that the restore is recorded.
                 ancestry.ancestors.raise(&source.uid, source.revision);
                 self.inherit(&mut ancestry, source);
+                // The user has chosen this revision, and so gives up the source's later writes.
                 self.decline(&mut ancestry, |branch| branch.uid == source.uid);
             }
         }
         for data in &self.provenance.declined {
             ancestry.declined.raise(&data.uid, data.revision);
         }
+        // The annotation `ignore-later-data` declines all other clusters, but only once: not what they store
+        // afterwards.
         if self.provenance.ignores_later_data && !ancestry.ignored_later_data {
             self.decline(&mut ancestry, |_| true);
             ancestry.ignored_later_data = true;
@@ -52,6 +65,7 @@ impl AncestryWriter<'_> {
         ancestry
     }
 
+    /// The ancestry for the Cluster's first backup, from how the Cluster got its first data.
     fn at_start(&self) -> Ancestry {
         let mut ancestry = Ancestry::default();
         match &self.provenance.start {
@@ -60,13 +74,16 @@ impl AncestryWriter<'_> {
             Start::Restored { source, first_revision, is_rollback } => {
                 ancestry.first_revision = Some(*first_revision);
                 self.inherit(&mut ancestry, source);
+                // In a rollback the user has asked for an earlier moment, and so gives up the source's later writes.
                 self.decline(&mut ancestry, |branch| *is_rollback && branch.uid == source.uid);
             }
-            // The revisions simply continue, and the operator reports volumes that are behind the store.
+            // The Cluster runs on the volumes of the cluster `uid` and continues its revisions, so it counts as having
+            // all of that cluster's writes so far. The operator reports volumes that are behind the store.
             Start::TakenOver { uid } => {
                 self.inherit(&mut ancestry, &Data { uid: uid.clone(), revision: self.revision });
             }
-            // The old cluster may store its last writes only later, in its final backup.
+            // The data came from a running etcd at `revision`, and replaces all that is stored. The other clusters are
+            // declined at least that far, because the old cluster may store its last writes only in its final backup.
             Start::Moved { revision } => {
                 for branch in self.stored.iter().filter(|branch| branch.uid != self.uid) {
                     ancestry.declined.raise(&branch.uid, branch.revision.max(*revision));
@@ -77,22 +94,27 @@ impl AncestryWriter<'_> {
         ancestry
     }
 
+    /// Whether the user gave up the data of `branch` by choosing how this Cluster starts.
     fn is_declined_at_start(&self, branch: &Branch) -> bool {
         let source = match &self.provenance.start {
             Start::Restored { source, .. } => Some(source),
             _ => None,
         };
-        // Whoever chooses a cluster wants all of its data, unless it is a rollback.
+        // Whoever restores a cluster wants all of its data. `at_start` handles the exception, a rollback.
         let is_source = source.is_some_and(|source| source.uid == branch.uid);
         match self.provenance.others {
             Others::Undecided => false,
             Others::Declined => !is_source,
+            // A spec may stay in Git and be applied again. It must not decline the writes of a cluster that the same
+            // spec has created before.
             Others::DeclinedBySpec => {
                 !is_source && source.is_some_and(|source| !self.may_have_begun_with(branch, source))
             }
         }
     }
 
+    /// Whether `branch` may have been restored from `source` too: it has all ancestors that such a restore gives, at
+    /// the same revisions, or its ancestry is unknown.
     fn may_have_begun_with(&self, branch: &Branch, source: &Data) -> bool {
         let Some(theirs) = &branch.ancestry else { return true };
         let mut ours = Ancestry::default();
@@ -100,9 +122,10 @@ impl AncestryWriter<'_> {
         ours.ancestors.entries().all(|(uid, revision)| theirs.ancestors.get(uid) == Some(revision))
     }
 
-    /// Adds the source, together with its own ancestors and choices.
+    /// Adds `source` as an ancestor, together with the source's ancestors and the clusters that it has declined.
     fn inherit(&self, ancestry: &mut Ancestry, source: &Data) {
         let branch = self.stored.iter().find(|branch| branch.uid == source.uid);
+        // A source that no client had written to adds nothing to its ancestors' data, and is omitted.
         if branch.is_none_or(|branch| branch.has_writes_by(source.revision)) {
             ancestry.ancestors.raise(&source.uid, source.revision);
         }
@@ -114,18 +137,21 @@ impl AncestryWriter<'_> {
             ancestry.declined.merge(&theirs.declined);
             return;
         }
-        // A cluster of an earlier release supersedes the older ones with lower revisions, as it did in that release.
+        // The source has no ancestry, as with backups of an earlier release. That release's rule applies: a cluster has
+        // the data of all older clusters with lower revisions.
         let older = self.stored.iter().skip_while(|other| *other != branch).skip(1);
         for other in older.filter(|other| other.revision < source.revision) {
             ancestry.ancestors.raise(&other.uid, other.revision);
         }
     }
 
-    /// Declines what the matching branches have stored so far, unless it is superseded anyway.
+    /// Declines what the other clusters that match have stored so far. It skips those of which this Cluster already has
+    /// or has declined everything.
     fn decline(&self, ancestry: &mut Ancestry, matches: impl Fn(&Branch) -> bool) {
-        let own = Branch::new(self.uid, self.revision, Some(ancestry.clone()));
+        let this_cluster = Branch::new(self.uid, self.revision, Some(ancestry.clone()));
         for branch in self.stored {
-            if branch.uid != own.uid && matches(branch) && !own.supersedes(branch) {
+            if branch.uid != this_cluster.uid && matches(branch) && !this_cluster.supersedes(branch)
+            {
                 ancestry.declined.raise(&branch.uid, branch.revision);
             }
         }

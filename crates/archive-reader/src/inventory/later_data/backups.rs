@@ -1,4 +1,9 @@
-//! Finds later backups.
+//! Finds backups that are later than the held data.
+//!
+//! The *held* data is what is about to be restored or served. It is compared with an *archive*: the backups and the
+//! change log of one cluster UID with the same cluster name. A backup's manifest records how far each archive went when
+//! the backup began, which is what its writer has *seen*. Manifests of earlier releases lack that record. Backup IDs
+//! sort by revision, then by start time.
 
 use archive::{
     layout::{ArchivePath, BackupId},
@@ -7,88 +12,99 @@ use archive::{
 use jiff::SignedDuration;
 
 use super::{
-    compared_archive::Place,
+    compared_archive::ComparedArchive,
     finding::{Later, LaterKind},
 };
 use crate::inventory::backup::Backup;
 
-/// A cluster without a backup for this long has stopped, however rare its backups were.
+/// A cluster without a backup for this long counts as stopped, however rare its backups were.
 const LONGEST_PAUSE: SignedDuration = SignedDuration::from_hours(8 * 24);
+/// See [`Later::revision`].
+const UNKNOWN_REVISION: u64 = 0;
 
 /// The archive's newest backup, if the held data may lack it.
-pub(super) fn newest(place: &Place<'_>) -> Option<Later> {
-    let newest = place.newest()?;
-    let kind = if place.is_own() {
-        let is_higher = newest.id.revision() > place.held.revision;
+pub(super) fn later_backup(compared: &ComparedArchive<'_>) -> Option<Later> {
+    let newest = compared.newest_backup()?;
+    let kind = if compared.is_held_archive() {
+        let is_higher = newest.id.revision() > compared.held.revision;
         is_higher.then_some(LaterKind::Backup(newest.id))?
     } else {
-        in_other_archive(place, newest)?
+        in_other_archive(compared, newest)?
     };
-    let flaw = newest.stored.damaged.clone();
-    Some(Later { flaw, ..place.found(kind, newest.id.revision()) })
+    let damage = newest.stored.damaged.clone();
+    Some(Later { flaw: damage, ..compared.finding(kind, newest.id.revision()) })
 }
 
-/// A later backup without a manifest. Only its start is known.
-pub(super) fn incomplete(place: &Place<'_>) -> Option<Later> {
-    let contents = place.inventory.archives.get(place.archive)?;
+/// The archive's last backup without a manifest, if it began after the held data. Only its start is known.
+pub(super) fn later_incomplete_backup(compared: &ComparedArchive<'_>) -> Option<Later> {
+    let contents = compared.inventory.archives.get(compared.archive)?;
     let start = *contents.incomplete.iter().max()?;
-    let is_dated_later = Some(start) > place.held.time;
-    is_dated_later.then(|| place.found(LaterKind::Incomplete(start), 0))
+    let is_dated_later = compared.held.is_dated_before(start);
+    is_dated_later.then(|| compared.finding(LaterKind::Incomplete(start), UNKNOWN_REVISION))
 }
 
-/// The held backup's record decides first, then the other's, and then the clocks.
-fn in_other_archive(place: &Place<'_>, other: &Backup) -> Option<LaterKind> {
-    let held = place.held;
-    let Some(own) = held.backup else { return Some(LaterKind::Backup(other.id)) };
-    let seen_by_own = recorded(held.follows.as_ref(), place.archive);
-    let seen_by_other = recorded(other.follows.as_ref(), &held.archive);
+/// Decides whether to report `other`, the newest backup of another cluster, and as what. The held backup's record
+/// decides first, then the record of `other`, and then the clocks and the revisions.
+fn in_other_archive(compared: &ComparedArchive<'_>, other: &Backup) -> Option<LaterKind> {
+    let held = compared.held;
+    let Some(held_backup) = held.backup else { return Some(LaterKind::Backup(other.id)) };
+    let seen_by_held = newest_seen(held.follows.as_ref(), compared.archive);
+    let seen_by_other = newest_seen(other.follows.as_ref(), &held.archive);
 
-    let is_recorded_earlier = seen_by_own >= Some(other.id);
+    let is_recorded_earlier = seen_by_held.is_some_and(|seen| seen >= other.id);
     if is_recorded_earlier {
-        // A cluster that has never seen the held archive came wholly before it.
+        // An earlier backup matters only if its cluster still runs beside the held one. A cluster that has never seen
+        // the held archive came wholly before it.
         let is_concurrent =
-            seen_by_other.is_some_and(|seen| may_be_running(place, own, other, seen));
+            seen_by_other.is_some_and(|seen| may_be_running(compared, held_backup, other, seen));
         return is_concurrent.then_some(LaterKind::Concurrent(other.id));
     }
-    let is_recorded_later = seen_by_other >= Some(own);
-    let is_dated_later = other.taken_by().as_second() > own.start().as_second();
+    let is_recorded_later = seen_by_other.is_some_and(|seen| seen >= held_backup);
+    // The start in a backup ID has only whole seconds.
+    let is_dated_later = other.taken_by().as_second() > held_backup.start().as_second();
     if is_recorded_later || is_dated_later {
         return Some(LaterKind::Backup(other.id));
     }
+    // Only the clocks say that `other` is earlier, and a higher revision suggests that they may be wrong.
     let is_higher = other.id.revision() > held.revision;
     is_higher.then_some(LaterKind::Unordered(other.id))
 }
 
-/// Tells a second cluster from an abandoned restore. `other` was taken between the held archive's backups
-/// `seen_by_other` and `own`.
+/// Whether the cluster of `other` may still have been running when the held backup began. If not, it ran only for a
+/// while, like a restore that was tried and abandoned.
+///
+/// Three backups were taken in this order: `seen_by_other` of the held cluster, `other`, and `held_backup`.
 fn may_be_running(
-    place: &Place<'_>,
-    own: BackupId,
+    compared: &ComparedArchive<'_>,
+    held_backup: BackupId,
     other: &Backup,
     seen_by_other: BackupId,
 ) -> bool {
-    // A change log stores pieces even while etcd is idle, so it shows when its cluster has stopped.
-    let pieces = place.runs().iter().flat_map(|stored| &stored.run.pieces);
+    // A change log stores objects (pieces) even while etcd is idle. So if the log was still written when `other` began,
+    // its end shows when the cluster stopped.
+    let pieces = compared.runs().iter().flat_map(|stored| &stored.run.pieces);
     let log_end = pieces.map(|piece| piece.name.time).max();
     if let Some(end) = log_end.filter(|end| *end >= other.id.start()) {
-        return end > own.start();
+        return end > held_backup.start();
     }
-    let own_previous = recorded(place.held.follows.as_ref(), &place.held.archive);
-    let has_kept_its_turn = Some(seen_by_other) >= own_previous;
-    if has_kept_its_turn {
+    // A cluster that took a backup between the held cluster's last two shows no sign of having stopped.
+    let held_previous = newest_seen(compared.held.follows.as_ref(), &compared.held.archive);
+    let is_since_held_previous = held_previous.is_none_or(|previous| seen_by_other >= previous);
+    if is_since_held_previous {
         return true;
     }
-    // If the two have alternated before, the other may only have a slower schedule.
-    let Some(other_previous) = recorded(other.follows.as_ref(), place.archive) else {
+    // If the two have alternated before, the other cluster may only have a slower schedule. It counts as running until
+    // it has paused for more than two of its intervals.
+    let Some(other_previous) = newest_seen(other.follows.as_ref(), compared.archive) else {
         return false;
     };
     let have_alternated = other_previous.start() < seen_by_other.start();
     let interval = other.id.start().duration_since(other_previous.start());
-    let pause = own.start().duration_since(other.id.start());
+    let pause = held_backup.start().duration_since(other.id.start());
     have_alternated && pause <= interval.saturating_mul(2).min(LONGEST_PAUSE)
 }
 
-/// The archive's newest backup when the writer of this record began.
-fn recorded(follows: Option<&Follows>, archive: &ArchivePath) -> Option<BackupId> {
+/// The newest backup that the writer of the record `follows` has seen in `archive`.
+fn newest_seen(follows: Option<&Follows>, archive: &ArchivePath) -> Option<BackupId> {
     follows?.seen(archive.uid())?.backup
 }

@@ -1,28 +1,40 @@
-//! Judges another archive by the ancestry of the held backup, if that records one.
+//! Finds writes of another cluster that the held data lacks, even if they are older than the held backup.
+//!
+//! The *held* data is what is about to be restored or served. It is compared with an *archive*: the backups and the
+//! change log of one cluster UID with the same cluster name.
+//!
+//! A [`Branch`] sums up the data of one cluster. Its *ancestry* records up to which revision it has the writes of other
+//! clusters, its *ancestors*, and up to which revision the user has *declined* (given up) their writes.
 
 use super::{
-    compared_archive::Place,
+    compared_archive::ComparedArchive,
     finding::{Later, LaterKind},
 };
 use crate::inventory::ancestry::branch::Branch;
 
-/// Finds writes that the held backup's writer may have seen in the store, but that its cluster did not begin from.
-pub(super) fn unsuperseded(place: &Place<'_>) -> Option<Later> {
-    let (held, other) = both_branches(place)?;
-    held.lacks(&other).then(|| place.found(LaterKind::OtherBranch, other.revision))
+/// Reports the archive if it has writes that the held cluster has neither inherited nor declined.
+pub(super) fn missing_writes(compared: &ComparedArchive<'_>) -> Option<Later> {
+    let (held, other) = held_and_other(compared)?;
+    held.lacks(&other).then(|| compared.finding(LaterKind::OtherBranch, other.revision))
 }
 
-/// Whether the user has declined the archive, or nobody wrote to it. An ancestor stays relevant, because it may still be
+/// Whether later backups and changes in the archive need no warning, because the user has declined its data, or no
+/// client wrote to its cluster. An ancestor whose writes were all inherited stays relevant, because it may still be
 /// running.
-pub(super) fn is_irrelevant(place: &Place<'_>) -> bool {
-    let Some((held, other)) = both_branches(place) else { return false };
+pub(super) fn is_irrelevant(compared: &ComparedArchive<'_>) -> bool {
+    let Some((held, other)) = held_and_other(compared) else { return false };
     let inherited = held.ancestry.as_ref().and_then(|ancestry| ancestry.ancestors.get(&other.uid));
-    held.supersedes(&other) && inherited < Some(other.revision)
+    let is_fully_inherited = inherited.is_some_and(|revision| revision >= other.revision);
+    // `supersedes` holds for all three: declined data, a cluster without writes, and inherited data.
+    held.supersedes(&other) && !is_fully_inherited
 }
 
-fn both_branches(place: &Place<'_>) -> Option<(Branch, Branch)> {
-    let Place { held, inventory, archive } = *place;
-    let ancestry = held.ancestry.clone().filter(|_| !place.is_own())?;
+/// The branches of the held data and of the compared archive. `None` if both are of the same archive, if the held
+/// backup records no ancestry, or if the archive has no backup that [`Branch::all`] trusts.
+fn held_and_other(compared: &ComparedArchive<'_>) -> Option<(Branch, Branch)> {
+    let ComparedArchive { held, inventory, archive } = *compared;
+    let ancestry = held.ancestry.clone().filter(|_| !compared.is_held_archive())?;
+    // The backups of one archive make at most one branch.
     let other = Branch::all(inventory.backups_of(archive), &[inventory]).pop()?;
     Some((Branch::new(held.archive.uid(), held.revision, Some(ancestry)), other))
 }

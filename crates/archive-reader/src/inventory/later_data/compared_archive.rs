@@ -1,4 +1,8 @@
-//! One archive in one store, as seen from the held data.
+//! The input of every search for later data: the held data, and one archive in one store.
+//!
+//! The *held* data is what is about to be restored or served. It is compared with an *archive*: the backups and the
+//! change log of one cluster UID with the same cluster name. A backup's manifest records how far each archive went when
+//! the backup began, which is what its writer has *seen*.
 
 use archive::{inventory::StoredRun, layout::ArchivePath, manifest::Seen};
 
@@ -9,46 +13,54 @@ use super::{
 use crate::inventory::backup::Backup;
 use crate::inventory::items::Inventory;
 
-pub(super) struct Place<'a> {
+/// An archive, with the held data that it is compared with.
+pub(super) struct ComparedArchive<'a> {
     pub(super) held: &'a Held,
+    /// The contents of the store that has the archive.
     pub(super) inventory: &'a Inventory,
     pub(super) archive: &'a ArchivePath,
 }
 
-impl Place<'_> {
-    pub(super) fn is_own(&self) -> bool {
+impl ComparedArchive<'_> {
+    /// Whether the held data is from this archive, in this store or in another.
+    pub(super) fn is_held_archive(&self) -> bool {
         *self.archive == self.held.archive
     }
 
+    /// Whether the held backup's manifest lists this archive among the etcds that were backed up before its own.
     pub(super) fn is_earlier_history(&self) -> bool {
         let mut earlier = self.held.lineage.iter().flat_map(|lineage| &lineage.earlier);
         earlier.any(|earlier| earlier.uid == self.archive.uid())
     }
 
+    /// The archive's change log, oldest first. It has one run for each time that its writer was started.
     pub(super) fn runs(&self) -> &[StoredRun] {
         self.inventory.runs_of(self.archive)
     }
 
-    pub(super) fn newest(&self) -> Option<&Backup> {
+    pub(super) fn newest_backup(&self) -> Option<&Backup> {
         self.inventory.backups_of(self.archive).next().map(AsRef::as_ref)
     }
 
-    /// How far this archive went when the held backup began. `None` if only clocks and revisions can tell.
-    pub(super) fn seen(&self) -> Option<Seen> {
+    /// How far this archive went when the held backup began. `None` if that is unknown, so that the caller must compare
+    /// clocks and revisions.
+    pub(super) fn seen_by_held(&self) -> Option<Seen> {
         let recorded = self.held.follows.as_ref()?.seen(self.archive.uid());
-        // Another archive with a backup may be from an earlier store, which the writer has never seen.
-        let is_new = self.is_own() || self.newest().is_none();
-        recorded.or(is_new.then(Seen::default))
+        // An archive that the record omits was still empty, which `Seen::default` stands for. The exception is another
+        // cluster's archive with a backup: it may come from an earlier store, which the writer has never listed.
+        let was_empty_if_omitted = self.is_held_archive() || self.newest_backup().is_none();
+        recorded.or(was_empty_if_omitted.then(Seen::default))
     }
 
-    pub(super) fn found(&self, kind: LaterKind, revision: u64) -> Later {
+    /// Reports later data in this archive, up to `revision`.
+    pub(super) fn finding(&self, kind: LaterKind, revision: u64) -> Later {
         Later {
             store: self.inventory.store.clone(),
             archive: self.archive.clone(),
             revision,
             kind,
             flaw: None,
-            is_own: self.is_own(),
+            is_own: self.is_held_archive(),
         }
     }
 }

@@ -1,4 +1,7 @@
-//! What was found, and its wording.
+//! The result of the search for later data, and the warning that users read.
+//!
+//! The *held* data is what is about to be restored or served. It is compared with an *archive*: the backups and the
+//! change log of one cluster UID with the same cluster name.
 
 use std::fmt;
 
@@ -17,8 +20,9 @@ pub struct Later {
     pub revision: u64,
     /// What it is.
     pub kind: LaterKind,
-    /// Why it cannot be used, if it is a backup.
+    /// Why it cannot be used, if it is a backup that is damaged or cannot be read.
     pub flaw: Option<String>,
+    /// Whether it is in the same archive as the held data, so that selecting it needs no `--uid`.
     pub(super) is_own: bool,
 }
 
@@ -28,7 +32,8 @@ pub struct Later {
 pub enum LaterKind {
     /// A later backup.
     Backup(BackupId),
-    /// The newest backup of an archive that is dated earlier but has a higher revision, when no record orders the two.
+    /// The newest backup of an archive that is dated earlier but has a higher revision, when neither manifest records
+    /// which came first.
     Unordered(BackupId),
     /// The newest backup of another cluster that may still be running under the same name.
     Concurrent(BackupId),
@@ -42,7 +47,7 @@ pub enum LaterKind {
     UnsignedLog(Option<BackupId>),
     /// The data of a backup that has no manifest, with its start.
     Incomplete(Timestamp),
-    /// Data of a Cluster that is neither an ancestor of the held one, nor was declined.
+    /// Writes of another Cluster that the held one did not begin from, and that the user has not given up.
     OtherBranch,
 }
 
@@ -50,7 +55,7 @@ impl fmt::Display for Later {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { archive, revision, .. } = self;
         let uid = archive.uid();
-        let select = |id: BackupId| match &self.flaw {
+        let advice = |id: BackupId| match &self.flaw {
             Some(flaw) => format!("it cannot be used: {flaw}"),
             None if self.is_own => format!("select it with --backup {id}"),
             None => format!("select it with --uid {uid}"),
@@ -60,20 +65,20 @@ impl fmt::Display for Later {
                 write!(
                     f,
                     "{archive} has the later backup {id} (revision {revision}); {}",
-                    select(id)
+                    advice(id)
                 )
             }
             LaterKind::Unordered(id) => write!(
                 f,
                 "{archive} is dated earlier but has a higher revision ({revision}), so it may hold later data; {}. To \
                  end this warning, take a new backup into a store that has both UIDs",
-                select(id)
+                advice(id)
             ),
             LaterKind::Concurrent(id) => write!(
                 f,
                 "two clusters may be running under one name: {archive} also has a recent backup, {id} (revision \
                  {revision}); {}. This warning ends when only one of them keeps taking backups",
-                select(id)
+                advice(id)
             ),
             LaterKind::Log if self.is_own => {
                 write!(

@@ -1,4 +1,6 @@
-//! The data that other data is compared with.
+//! Describes the data of a restore, so that [`later`](crate::later) can search the stores for anything later.
+//!
+//! An *archive* holds the backups and the change log of one cluster UID.
 
 use archive::{
     internal::Ancestry,
@@ -14,7 +16,7 @@ use crate::inventory::backup::Backup;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Held {
-    /// Its archive. Only archives of the same namespace and name count.
+    /// Its archive. It is compared only with archives of the same namespace and cluster name.
     pub archive: ArchivePath,
     /// The backup that it starts from.
     pub backup: Option<BackupId>,
@@ -22,10 +24,11 @@ pub struct Held {
     pub revision: u64,
     /// When it was last known to be etcd's state.
     pub time: Option<Timestamp>,
-    /// What the writer of its backup has seen.
+    /// How far each archive of the name went when its backup began, if the manifest records that.
     pub follows: Option<Follows>,
-    /// The history of its backup.
+    /// The etcds that were backed up under the name before this one, if the manifest records them.
     pub lineage: Option<Lineage>,
+    /// The clusters whose data it began from, or whose data the user has given up, if the manifest records them.
     pub(crate) ancestry: Option<Ancestry>,
 }
 
@@ -43,7 +46,7 @@ impl Held {
         }
     }
 
-    /// A backup without the change log.
+    /// The data of this backup alone, without any changes from the change log.
     pub fn of_backup(backup: &Backup) -> Self {
         Self {
             archive: backup.archive.clone(),
@@ -54,5 +57,10 @@ impl Held {
             lineage: backup.lineage.clone(),
             ancestry: backup.ancestry.clone(),
         }
+    }
+
+    /// Whether the clocks put this data before `time`. Data without a time is before everything.
+    pub(super) fn is_dated_before(&self, time: Timestamp) -> bool {
+        self.time.is_none_or(|held_time| held_time < time)
     }
 }

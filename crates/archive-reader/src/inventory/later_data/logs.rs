@@ -1,44 +1,59 @@
-//! Finds later changes in change logs.
+//! Finds changes in a change log that are later than the held data.
+//!
+//! The *held* data is what is about to be restored or served. It is compared with an *archive*: the backups and the
+//! change log of one cluster UID with the same cluster name. A backup's manifest records how far each archive went when
+//! the backup began, which is what its writer has *seen*.
+//!
+//! A log consists of *runs*, whose objects are *pieces*. The name of a piece has its last revision (`last`) and its
+//! time. A run is *unsigned* if it is unencrypted although encryption keys are in use, and otherwise *trusted*.
 
 use archive::{inventory::Usability, log::PieceName};
 
 use super::{
-    compared_archive::Place,
+    compared_archive::ComparedArchive,
     finding::{Later, LaterKind},
 };
-use crate::inventory::items::last_piece;
+use crate::inventory::items::{last_trusted_piece, last_unsigned_piece};
 
 /// Later changes in the runs that a restore would accept.
-pub(super) fn trusted(place: &Place<'_>) -> Option<Later> {
-    let last = last_piece(place.runs(), false).filter(|piece| is_later(place, *piece))?;
-    let is_unrecorded = !place.is_own() && place.seen().is_none();
-    let is_dated_earlier = Some(last.time) <= place.held.time;
-    let kind = match place.newest() {
+pub(super) fn later_trusted_changes(compared: &ComparedArchive<'_>) -> Option<Later> {
+    let piece = last_trusted_piece(compared.runs()).filter(|piece| is_later(compared, *piece))?;
+    let is_unrecorded = !compared.is_held_archive() && compared.seen_by_held().is_none();
+    let is_dated_earlier = !compared.held.is_dated_before(piece.time);
+    let kind = match compared.newest_backup() {
+        // The revision is higher but the time is not later, and no record says which of them to believe.
         Some(newest) if is_unrecorded && is_dated_earlier => LaterKind::Unordered(newest.id),
         Some(_) => LaterKind::Log,
         None => LaterKind::LogWithoutBackup,
     };
-    Some(place.found(kind, last.last))
+    Some(compared.finding(kind, piece.last))
 }
 
 /// Later changes in unencrypted runs, which a restore with keys ignores.
-pub(super) fn unsigned(place: &Place<'_>) -> Option<Later> {
-    let last = last_piece(place.runs(), true)?;
-    // The writer lists the store while it takes the snapshot, so it may have seen changes that the backup lacks.
-    let is_lacking =
-        if place.is_own() { last.last > place.held.revision } else { is_later(place, last) };
-    let mut backups = place.inventory.backups_of(place.archive);
-    let start = backups.find(|backup| backup.usability() == Usability::Unsigned);
-    let kind = LaterKind::UnsignedLog(start.map(|backup| backup.id));
-    is_lacking.then(|| place.found(kind, last.last))
+pub(super) fn later_unsigned_changes(compared: &ComparedArchive<'_>) -> Option<Later> {
+    let piece = last_unsigned_piece(compared.runs())?;
+    // In the held archive, the revision alone decides. The backup's writer lists the store while it takes the snapshot,
+    // so it may have seen changes that the backup lacks.
+    let is_lacking = if compared.is_held_archive() {
+        piece.last > compared.held.revision
+    } else {
+        is_later(compared, piece)
+    };
+    let mut backups = compared.inventory.backups_of(compared.archive);
+    let replay_from = backups.find(|backup| backup.usability() == Usability::Unsigned);
+    let kind = LaterKind::UnsignedLog(replay_from.map(|backup| backup.id));
+    is_lacking.then(|| compared.finding(kind, piece.last))
 }
 
-fn is_later(place: &Place<'_>, piece: PieceName) -> bool {
-    let is_higher = piece.last > place.held.revision;
-    let is_dated_later = Some(piece.time) > place.held.time;
-    let Some(seen) = place.seen() else {
-        // Between two archives neither revisions nor clocks are reliable, so either is a reason for doubt.
-        return if place.is_own() {
+/// Whether this piece of the compared archive may have changes that were made after the held data.
+fn is_later(compared: &ComparedArchive<'_>, piece: PieceName) -> bool {
+    let is_higher = piece.last > compared.held.revision;
+    let is_dated_later = compared.held.is_dated_before(piece.time);
+    let Some(seen) = compared.seen_by_held() else {
+        // There is no record. In the held archive both signs are needed: a higher piece may be from before a restore,
+        // and a piece with a later date may only lag behind the backup. Between two archives neither sign is reliable,
+        // so either is enough.
+        return if compared.is_held_archive() {
             is_higher && is_dated_later
         } else {
             is_higher || is_dated_later
@@ -47,14 +62,18 @@ fn is_later(place: &Place<'_>, piece: PieceName) -> bool {
     if piece.last <= seen.revision {
         return false;
     }
-    if place.is_own() {
+    if compared.is_held_archive() {
         return is_higher;
     }
     if seen.is_log_unknown {
-        // The piece may have been there all along. A history that was left behind is expected to be higher.
+        // The writer has not listed all of this log, so the piece may have been there all along, and another sign is
+        // needed. If the writer has listed a part, a date after that listing is such a sign.
         let is_after_listing =
-            seen.log.is_some() && place.held.backup.is_some_and(|id| piece.time > id.start());
-        return is_dated_later || is_after_listing || (is_higher && !place.is_earlier_history());
+            seen.log.is_some() && compared.held.backup.is_some_and(|id| piece.time > id.start());
+        // An etcd that the held one is known to have replaced is expected to have higher revisions.
+        let is_unexpectedly_higher = is_higher && !compared.is_earlier_history();
+        return is_dated_later || is_after_listing || is_unexpectedly_higher;
     }
+    // The other cluster's log has grown since the held backup began.
     true
 }

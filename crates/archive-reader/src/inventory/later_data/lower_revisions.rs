@@ -1,7 +1,12 @@
-//! Finds later data that hides below the highest revision of its archive.
+//! Finds data that was stored after the held data, but does not raise the highest revision of its archive.
 //!
-//! `serve` keeps its UID when etcd is replaced, and so does `once` if the cluster ID is the same. What they store then
-//! is not the end of the archive by revision.
+//! The *held* data is what is about to be restored or served. It is compared with an *archive*: the backups and the
+//! change log of one cluster UID with the same cluster name. A backup's manifest records how far each archive went when
+//! the backup began, which is what its writer has *seen*.
+//!
+//! An archive can continue with lower revisions when its etcd is emptied or restored: the sidecar's command `serve`
+//! keeps its UID then, and so does `once` if etcd's cluster ID is the same. The other searches miss that data, because
+//! they look only at the highest revision. Backup IDs, and so the "newest" backup, also go by revision.
 
 use archive::{
     inventory::{Contents, Dated},
@@ -9,65 +14,79 @@ use archive::{
 };
 
 use super::{
-    compared_archive::Place,
+    compared_archive::ComparedArchive,
     finding::{Later, LaterKind},
 };
 use crate::inventory::items::last_piece;
 
-pub(super) fn find(place: &Place<'_>) -> Option<Later> {
-    let contents = place.inventory.archives.get(place.archive)?;
-    let revision = if place.is_own() {
-        in_own_archive(place, contents)?
+/// Reports such data in the compared archive, with the backup that started last as the one to restore.
+pub(super) fn find(compared: &ComparedArchive<'_>) -> Option<Later> {
+    let contents = compared.inventory.archives.get(compared.archive)?;
+    let revision = if compared.is_held_archive() {
+        in_held_archive(compared, contents)?
     } else {
-        in_other_archive(place, contents)?
+        in_other_archive(compared, contents)?
     };
-    Some(place.found(LaterKind::LowerRevisions(contents.last_started), revision))
+    Some(compared.finding(LaterKind::LowerRevisions(contents.last_started), revision))
 }
 
-/// The pieces of the held etcd itself may lag behind its backup, so only backups count.
-fn in_own_archive(place: &Place<'_>, contents: &Contents) -> Option<u64> {
+/// The revision of the backup that started last, if it sorts before the held backup and yet was taken after it. The
+/// change log does not count here, because the log of the held etcd itself may lag behind its backup.
+fn in_held_archive(compared: &ComparedArchive<'_>, contents: &Contents) -> Option<u64> {
     let backup = contents.last_started?;
-    let is_lower = Some(backup) < place.held.backup;
-    let is_unseen = Some(Dated::from(backup)) > place.seen()?.last;
+    let is_lower = compared.held.backup.is_some_and(|held| backup < held);
+    let last_seen = compared.seen_by_held()?.last;
+    let is_unseen = last_seen.is_none_or(|last_seen| Dated::from(backup) > last_seen);
     (is_lower && is_unseen).then_some(backup.revision())
 }
 
-fn in_other_archive(place: &Place<'_>, contents: &Contents) -> Option<u64> {
-    let other =
-        Other { contents, last: contents.last_dated()?, backed_up: place.newest()?.id.revision() };
-    let is_dated_later = Some(other.last.time) > place.held.time;
-    let Some(seen @ Seen { last: Some(last_seen), .. }) = place.seen() else {
+/// The last revision of such data in another cluster's archive.
+fn in_other_archive(compared: &ComparedArchive<'_>, contents: &Contents) -> Option<u64> {
+    let other = OtherArchive {
+        contents,
+        last: contents.last_dated()?,
+        backup_revision: compared.newest_backup()?.id.revision(),
+    };
+    let is_dated_later = compared.held.is_dated_before(other.last.time);
+    // Of all that the writer has seen here, `last_seen` had the latest date, and `seen.revision` is the highest
+    // revision.
+    let Some(seen @ Seen { last: Some(last_seen), .. }) = compared.seen_by_held() else {
+        // Without a record, the clocks decide.
         let is_lower = other.last.revision < other.highest_revision();
         return (is_lower && is_dated_later).then_some(other.last.revision);
     };
     if seen.is_log_unknown && !is_dated_later {
-        // A log that lags behind the last backup was there all along, although the writer has not listed it.
+        // The writer has not listed the whole log, so changes that are not dated later may have been there all along.
+        // Only a new backup counts.
         return other.backup_after(last_seen).filter(|revision| *revision < seen.revision);
     }
+    // New data shows in a later date or, whatever the clocks say, in a log whose end has moved.
     let by_date = (other.last > last_seen).then_some(other.last.revision);
-    // An idle log of the held etcd has nothing later.
-    let by_run = other.log_end_after(seen).filter(|revision| *revision != place.held.revision);
-    // A merge gives the highest revision a later date. So that revision is new only if a lower one came in between.
+    // A log that ends at exactly the held revision is taken for an idle log of the held etcd, with nothing later.
+    let by_log_end =
+        other.log_end_after(seen).filter(|revision| *revision != compared.held.revision);
+    // Merging small objects of the log gives the highest revision a later date, without any new change. So that
+    // revision is new only if the archive had gone down to a lower one in between.
     let was_lower_before = last_seen.revision < seen.revision;
     let is_hidden = |revision: &u64| {
         *revision < seen.revision || (*revision == seen.revision && was_lower_before)
     };
-    by_date.into_iter().chain(by_run).find(is_hidden)
+    by_date.into_iter().chain(by_log_end).find(is_hidden)
 }
 
 /// An archive with a backup, other than the held one.
-struct Other<'a> {
+struct OtherArchive<'a> {
     contents: &'a Contents,
     /// Its backup or change with the latest date.
     last: Dated,
     /// The revision of its newest backup.
-    backed_up: u64,
+    backup_revision: u64,
 }
 
-impl Other<'_> {
+impl OtherArchive<'_> {
     fn highest_revision(&self) -> u64 {
-        let pieces = [false, true].map(|is_unsigned| last_piece(&self.contents.runs, is_unsigned));
-        pieces.into_iter().flatten().map(|piece| piece.last).fold(self.backed_up, u64::max)
+        let logged = last_piece(&self.contents.runs).map_or(0, |piece| piece.last);
+        logged.max(self.backup_revision)
     }
 
     /// The revision of the backup that started last, if that was after `seen`.
@@ -76,10 +95,13 @@ impl Other<'_> {
         (Dated::from(backup) > seen).then_some(backup.revision())
     }
 
-    /// The revision at which the log ends, if that end has moved. This does not depend on a clock.
+    /// The revision at which the log ends, if that end has moved since `seen`. This does not depend on a clock.
     fn log_end_after(&self, seen: Seen) -> Option<u64> {
-        let end = self.contents.log_end().filter(|end| Some(*end) > seen.log)?;
-        // A new run has only its backup at first.
-        Some(end.revision.unwrap_or(self.backed_up))
+        let end = self
+            .contents
+            .log_end()
+            .filter(|end| seen.log.is_none_or(|seen_end| *end > seen_end))?;
+        // If the log's writer has just started and stored no change yet, the backup's revision stands in.
+        Some(end.revision.unwrap_or(self.backup_revision))
     }
 }

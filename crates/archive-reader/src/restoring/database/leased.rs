@@ -13,7 +13,7 @@ use super::destination::{Destination, create};
 use super::file::DatabaseFile;
 use super::holders::Holders;
 use super::rebuild::{Counted, read_watched};
-use crate::base::cluster_name::is_namesake;
+use crate::base::cluster_name::has_same_name;
 use crate::base::error::{Error, Result, blocking};
 use crate::listing::reader::Reader;
 use crate::planning::restore_plan::RestorePlan;
@@ -116,7 +116,8 @@ impl Reader {
         let timeline =
             Timeline { snapshots: vec![Snapshot::from(&plan.manifest)], logs: vec![log] };
         let newer = backups.iter().filter(|it| {
-            is_namesake(it.archive(), &plan.archive) && it.id().start() >= plan.manifest.id.start()
+            has_same_name(it.archive(), &plan.archive)
+                && it.id().start() >= plan.manifest.id.start()
         });
         let mut last_revision = newer.map(|it| it.id().revision()).fold(after, u64::max);
         let (mut pieces, mut bytes) = (Vec::new(), 0);

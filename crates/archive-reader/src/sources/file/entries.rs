@@ -30,7 +30,7 @@ pub(super) fn of_tar(
         _ => unread(&error),
     };
     let allowance = Cell::new(MAX_TAR_HEADER);
-    let mut archive = tar::Archive::new(Rationed { stream, allowance: &allowance });
+    let mut archive = tar::Archive::new(LimitedReader { stream, allowance: &allowance });
     for entry in archive.entries().map_err(damaged)? {
         let mut entry = entry.map_err(damaged)?;
         limits.count_entry()?;
@@ -57,13 +57,13 @@ pub(super) fn of_tar(
     Ok(())
 }
 
-/// Fails once its allowance is used up.
-struct Rationed<'a> {
+/// Fails once more bytes were read than `allowance` has left. This bounds the size of tar headers.
+struct LimitedReader<'a> {
     stream: &'a mut dyn Read,
     allowance: &'a Cell<u64>,
 }
 
-impl Read for Rationed<'_> {
+impl Read for LimitedReader<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let length = self.stream.read(buffer)?;
         let left = u64::try_from(length).ok().and_then(|it| self.allowance.get().checked_sub(it));

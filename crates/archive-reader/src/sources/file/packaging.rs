@@ -54,7 +54,7 @@ pub(super) fn unpack(
     let limits = Limits::new(input);
     let others = Others::default();
     let mut search = Search { input, keys, limits: &limits, on_database, found: None, others };
-    let searched = search.stream(&mut limits.input(), Place::default());
+    let searched = search.stream(&mut limits.input(), Nesting::default());
     if let Some(refusal) = limits.refusal() {
         return Err(refusal.clone());
     }
@@ -86,9 +86,9 @@ struct Search<'a, 'b> {
     others: Others,
 }
 
-/// Where a stream is.
+/// How a stream is nested in the layers of a file.
 #[derive(Clone, Copy, Default)]
-struct Place<'a> {
+struct Nesting<'a> {
     /// The number of layers around it.
     depth: usize,
     /// The innermost of them.
@@ -98,7 +98,7 @@ struct Place<'a> {
 }
 
 impl Search<'_, '_> {
-    fn stream(&mut self, stream: &mut dyn Read, place: Place<'_>) -> Result<(), String> {
+    fn stream(&mut self, stream: &mut dyn Read, nesting: Nesting<'_>) -> Result<(), String> {
         let mut head = Vec::new();
         let read = (&mut *stream).take(snapshot::HEAD_SIZE).read_to_end(&mut head);
         read.map_err(|error| unread(&error))?;
@@ -108,11 +108,11 @@ impl Search<'_, '_> {
         let is_blank = head.iter().all(|byte| *byte == 0);
         let mut stream = Cursor::new(head).chain(stream);
         if is_database {
-            return self.database(&mut stream, place);
+            return self.database(&mut stream, nesting);
         }
         match format? {
-            Some(format) => self.layer(format, &mut stream, place),
-            None if let Some(name) = place.entry => {
+            Some(format) => self.layer(format, &mut stream, nesting),
+            None if let Some(name) = nesting.entry => {
                 // Read to its end, so that all that a decoder has produced counts against the limits.
                 skip(&mut stream, u64::MAX)?;
                 if !is_meant_as_database(name, is_blank) {
@@ -128,14 +128,14 @@ impl Search<'_, '_> {
         }
     }
 
-    fn database(&mut self, stream: &mut dyn Read, place: Place<'_>) -> Result<(), String> {
-        let name = place.entry.unwrap_or_default();
+    fn database(&mut self, stream: &mut dyn Read, nesting: Nesting<'_>) -> Result<(), String> {
+        let name = nesting.entry.unwrap_or_default();
         if let Some(first) = self.found.replace(name.to_owned()) {
             return Err(self.limits.refuse(format!(
                 "contains several files that are databases, such as {first:?} and {name:?}; unpack it, and pass one"
             )));
         }
-        self.others.entry = place.entry.map(str::to_owned);
+        self.others.entry = nesting.entry.map(str::to_owned);
         (self.on_database)(stream, self.limits)
     }
 
@@ -143,17 +143,17 @@ impl Search<'_, '_> {
         &mut self,
         format: Format,
         stream: &mut dyn Read,
-        place: Place<'_>,
+        nesting: Nesting<'_>,
     ) -> Result<(), String> {
-        if place.within == Some(format) {
+        if nesting.within == Some(format) {
             let name = format.name();
             return Err(format!("{NO_SNAPSHOT}: it holds {name} within {name}; unpack it once"));
         }
-        if place.depth == MAX_LAYERS {
+        if nesting.depth == MAX_LAYERS {
             return Err(format!("has more than {MAX_LAYERS} layers of packaging; unpack it first"));
         }
-        let (limits, depth) = (self.limits, place.depth + 1);
-        let inner = Place { depth, within: Some(format), ..place };
+        let (limits, depth) = (self.limits, nesting.depth + 1);
+        let inner = Nesting { depth, within: Some(format), ..nesting };
         match format {
             Format::Age => self.decoded(self.decrypted(&mut *stream)?, inner),
             Format::Gzip => self.decoded(Gzip::new(&mut *stream), inner),
@@ -168,9 +168,9 @@ impl Search<'_, '_> {
         skip(stream, MAX_PADDING)
     }
 
-    fn decoded(&mut self, content: impl Read, place: Place<'_>) -> Result<(), String> {
+    fn decoded(&mut self, content: impl Read, nesting: Nesting<'_>) -> Result<(), String> {
         let limits = self.limits;
-        self.stream(&mut limits.meter(content, place.depth), place)
+        self.stream(&mut limits.meter(content, nesting.depth), nesting)
     }
 
     fn decrypted<R: Read>(&self, stream: R) -> Result<impl Read + use<R>, String> {
@@ -192,7 +192,7 @@ impl Search<'_, '_> {
 
     /// A zip file is read from its end. One within another layer is copied to a file without a name, which the kernel
     /// removes with the process.
-    fn zip(&mut self, stream: &mut dyn Read, inner: Place<'_>) -> Result<(), String> {
+    fn zip(&mut self, stream: &mut dyn Read, inner: Nesting<'_>) -> Result<(), String> {
         let (input, limits) = (self.input, self.limits);
         let mut copy;
         let file = if inner.depth == 1 {
@@ -211,7 +211,12 @@ impl Search<'_, '_> {
     }
 
     /// Fails only for the file that holds the database, and at a limit.
-    fn entry(&mut self, name: &[u8], content: Content<'_>, place: Place<'_>) -> Result<(), String> {
+    fn entry(
+        &mut self,
+        name: &[u8],
+        content: Content<'_>,
+        nesting: Nesting<'_>,
+    ) -> Result<(), String> {
         let name = String::from_utf8_lossy(name);
         let delta = Deltas::named(Path::new(&*name));
         if delta.last.is_some() {
@@ -220,8 +225,8 @@ impl Search<'_, '_> {
         }
         let name: String = name.chars().take(MAX_NAME).collect();
         let had_database = self.found.is_some();
-        let place = Place { entry: Some(&name), ..place };
-        let Err(problem) = content.and_then(|content| self.stream(content, place)) else {
+        let nesting = Nesting { entry: Some(&name), ..nesting };
+        let Err(problem) = content.and_then(|content| self.stream(content, nesting)) else {
             return Ok(());
         };
         let phrase = format!("contains {name:?}, which {problem}");
