@@ -22,6 +22,7 @@ pub(super) struct Patches {
 }
 
 impl Patches {
+    /// Collects the values that differ between two moments. Both inputs are sorted by key.
     pub fn new(mut before: Values, mut after: Values, at_rest: AtRest) -> anyhow::Result<Self> {
         let mut sorter = Sorter::default();
         while let Some(key) = before.next_key().into_iter().chain(after.next_key()).min() {
@@ -29,44 +30,82 @@ impl Patches {
             let take = |values: &mut Values| {
                 if values.next_key() == Some(&key) { values.next().transpose() } else { Ok(None) }
             };
-            let (earlier, later) = (take(&mut before)?, take(&mut after)?);
+            let earlier = take(&mut before)?;
+            let later = take(&mut after)?;
             let revision = later.as_ref().map(|row| row.revision);
             let [earlier, later] = [earlier, later].map(|row| row.and_then(|row| row.value));
             if earlier != later {
-                let place = place(revision, &key);
-                for (side, value) in [(0, earlier), (1, later)] {
-                    let head = [side, u8::from(value.is_some())];
-                    sorter.push(&place, &[&head[..], &value.unwrap_or_default()].concat())?;
+                let sort_key = sort_key(revision, &key);
+                for (side, value) in [(Side::Earlier, earlier), (Side::Later, later)] {
+                    sorter.push(&sort_key, &SortedValue { value }.encode(side))?;
                 }
             }
         }
         Ok(Self { values: sorter.finish()?.entries()?, at_rest })
     }
 
-    /// Call it for every difference, in order.
+    /// Returns the patch for the next difference. Call it for every difference, in order.
     pub fn take(&mut self, difference: &Difference) -> anyhow::Result<String> {
         let key = parse_key(difference.key.key.as_bytes());
-        if self.values.next_key() != Some(&place(difference.revision, &key)) {
+        if self.values.next_key() != Some(&sort_key(difference.revision, &key)) {
             return Ok("# the value is the same\n".to_owned());
         }
-        let (earlier, later) = (self.next_value()?, self.next_value()?);
+        let earlier = self.next_value()?;
+        let later = self.next_value()?;
         Ok(patch(&self.at_rest, &key, [earlier.as_deref(), later.as_deref()]))
     }
 
     fn next_value(&mut self) -> anyhow::Result<Option<Vec<u8>>> {
         let (_, entry) = self.values.next().context("a temporary file is incomplete")??;
-        Ok(match &entry[..] {
-            [_, 1, value @ ..] => Some(value.to_vec()),
-            _ => None,
-        })
+        Ok(SortedValue::decode(&entry).value)
     }
 }
 
-fn place(revision: Option<u64>, key: &[u8]) -> Vec<u8> {
+/// Which of the two compared moments a value is from.
+#[derive(Clone, Copy)]
+enum Side {
+    Earlier,
+    Later,
+}
+
+/// A value as the sorter holds it: a byte for its [`Side`], a byte that says whether it exists, and then its bytes.
+struct SortedValue {
+    /// `None` if the key has no value at that moment, which differs from an empty value.
+    value: Option<Vec<u8>>,
+}
+
+impl SortedValue {
+    const ABSENT: u8 = 0;
+    const PRESENT: u8 = 1;
+
+    fn encode(self, side: Side) -> Vec<u8> {
+        // The sorter orders entries with the same key by their bytes, so this puts the earlier value first.
+        let side = match side {
+            Side::Earlier => 0,
+            Side::Later => 1,
+        };
+        match self.value {
+            Some(value) => [&[side, Self::PRESENT][..], &value].concat(),
+            None => vec![side, Self::ABSENT],
+        }
+    }
+
+    fn decode(entry: &[u8]) -> Self {
+        match entry {
+            [_side, Self::PRESENT, value @ ..] => Self { value: Some(value.to_vec()) },
+            _ => Self { value: None },
+        }
+    }
+}
+
+/// Sorts like [`archive_reader::differences`]: by the revision of the key's last change, with 0 if there is none, and
+/// then by key.
+fn sort_key(revision: Option<u64>, key: &[u8]) -> Vec<u8> {
     [&revision.unwrap_or(0).to_be_bytes(), key].concat()
 }
 
-/// The earlier and the later value differ.
+/// The unified diff from the earlier to the later of two different values. If both look the same as text, returns a
+/// comment that says what differs.
 fn patch(at_rest: &AtRest, key: &[u8], values: [Option<&[u8]>; 2]) -> String {
     let text = |value| plain::lines(at_rest, key, value);
     let [old, new] = values.map(|value| value.map(text).unwrap_or_default());
