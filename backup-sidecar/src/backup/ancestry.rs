@@ -1,4 +1,12 @@
-//! Finds the ancestry of a Cluster's new backup. Usually that is a copy of the last backup's record.
+//! Builds the [`Ancestry`] record in the manifest of a Cluster's new backup.
+//!
+//! A Cluster that is created again keeps its name but gets a new UID, and each UID has its own *archive* (folder of
+//! backups). The record says which other UIDs' data the Cluster has (*ancestors*), and which data the user has given up
+//! (*declined*). It is made from the [`Provenance`], in which the operator reports how the Cluster started and the
+//! user's *choices*: restores in place, and annotations that decline data.
+//!
+//! Usually the record repeats that of the last backup. If a store does not answer, the record is *provisional*, and the
+//! next backup completes it. The *copy* is the optional second store.
 
 use std::time::Duration;
 
@@ -17,13 +25,13 @@ use crate::cluster_archive::{branches, with_timeout};
 
 /// How long a finished upload waits for slow stores.
 const TIMEOUT: Duration = Duration::from_secs(20);
-/// Clients wait too, and the backup after the recovery completes the record.
+/// The limit before a recovery from quorum loss. It is shorter because etcd's clients are waiting.
 const TIMEOUT_BEFORE_RECOVERY: Duration = Duration::from_secs(5);
 const COPY_TIMEOUT: Duration = Duration::from_secs(5);
-/// `once` and earlier releases write no record, so this many backups are searched for the last one.
+/// How many backups are searched for the last record. The command `once` and earlier releases write no record.
 const SEARCHED_BACKUPS: usize = 20;
 
-/// Whether this backup has all of the user's choices.
+/// Whether the backup's record is complete and has all of the user's choices. True without a `provenance`.
 pub(crate) fn has_choices(backup: &Manifest, provenance: Option<&Provenance>) -> bool {
     let ancestry = Extensions::of(backup).ancestry.into_valid().unwrap_or_default();
     provenance.is_none_or(|provenance| is_recorded(provenance, &ancestry))
@@ -33,23 +41,28 @@ pub(crate) fn has_choices(backup: &Manifest, provenance: Option<&Provenance>) ->
 #[derive(Default)]
 struct EarlierRecords {
     /// `None` until a backup has recorded the cluster's start. A cluster that began under an earlier release gets an
-    /// empty record, so that the archives before it are judged as they were.
+    /// empty record, so that an upgrade does not change how it ranks against other UIDs.
     complete: Option<Ancestry>,
     /// The IDs of the backups with a provisional record.
     provisional: Vec<String>,
+    /// Whether a manifest could not be read, for example because its encryption key is missing.
     has_unreadable: bool,
 }
 
 impl EarlierRecords {
-    /// The record of the new backup.
+    /// Returns the record of the new backup: the previous record with the user's new choices.
     fn next(self, writer: AncestryWriter<'_>) -> Ancestry {
         let previous = self.complete.or_else(|| complete_record(writer.stored, writer.uid));
-        let first_backup = writer.provenance.first_backup.as_ref();
-        let is_lost = previous.is_none()
-            && first_backup.map_or(self.has_unreadable, |id| !self.provisional.contains(id));
+        let had_complete_record = match &writer.provenance.first_backup {
+            // Assume that the cluster's first backup had one, unless that backup is known to be provisional.
+            Some(first_backup) => !self.provisional.contains(first_backup),
+            None => self.has_unreadable,
+        };
+        let is_record_lost = previous.is_none() && had_complete_record;
         let mut ancestry = writer.record(previous);
-        if is_lost {
-            // Others may have written since the user chose, so only the choices that name a revision still count.
+        if is_record_lost {
+            // Some choices decline whatever is stored at that time. Applied again, they would also decline what other
+            // clusters have written since. With nothing in `stored`, only the choices that name a revision count.
             ancestry.declined = AncestryWriter { stored: &[], ..writer }.record(None).declined;
         }
         ancestry
@@ -57,7 +70,9 @@ impl EarlierRecords {
 }
 
 impl NewBackup<'_> {
-    /// `before` is what was stored under the cluster's name, if that was listed. The backup is stored whatever fails.
+    /// Returns the record for this backup. An error or a timeout makes it provisional, and never fails the backup.
+    ///
+    /// `before` lists what was stored under the cluster's name. If it is `None`, the store is listed again.
     pub(super) async fn ancestry(
         &self,
         provenance: &Provenance,
@@ -67,10 +82,10 @@ impl NewBackup<'_> {
         let writer =
             AncestryWriter { uid, revision: self.manifest.revision, provenance, stored: &[] };
         let search = Box::pin(self.find_ancestry(writer, before));
-        let is_first = before
+        let is_first_backup = before
             .is_some_and(|it| it.backups.iter().all(|listed| listed.archive != *self.archive));
         with_timeout(
-            time_limit(self.manifest.reason, is_first),
+            time_limit(self.manifest.reason, is_first_backup),
             "reading the earlier backups",
             search,
         )
@@ -81,6 +96,7 @@ impl NewBackup<'_> {
         })
     }
 
+    /// Builds a complete record. Reads the archives of other UIDs, in both stores, only if the record depends on them.
     async fn find_ancestry(
         &self,
         writer: AncestryWriter<'_>,
@@ -94,31 +110,34 @@ impl NewBackup<'_> {
         };
         let records = self.earlier_records(&listing).await?;
         let previous = &records.complete;
+        // A cluster that started empty and has declined nothing has no relation to other UIDs.
         let began_alone =
             provenance.start == Start::Empty && provenance.others == Others::Undecided;
-        let has_news = !is_recorded(provenance, &previous.clone().unwrap_or_default());
-        if (previous.is_some() || began_alone) && !has_news {
+        let has_new_choices = !is_recorded(provenance, &previous.clone().unwrap_or_default());
+        if (previous.is_some() || began_alone) && !has_new_choices {
             return Ok(records.next(writer));
         }
-        let first = reader.overview_of(listing).await?;
+        let first_store = reader.overview_of(listing).await?;
         let copy = match Box::pin(self.overview_of_copy()).await {
             Ok(copy) => copy,
             // After the loss of the first store, only the copy knows the ancestors.
-            Err(error) if previous.is_none() && !has_other_archive(&first, writer.uid) => {
+            Err(error) if previous.is_none() && !has_other_archive(&first_store, writer.uid) => {
                 return Err(error);
             }
             Err(_) => Inventory::default(),
         };
-        let stored = branches::of_stores(&first, &copy);
+        let stored = branches::of_stores(&first_store, &copy);
         Ok(records.next(AncestryWriter { stored: &stored, ..writer }))
     }
 
+    /// Reads this cluster's manifests, newest first, until one has a complete record.
     async fn earlier_records(&self, listing: &Listing) -> Result<EarlierRecords> {
         let own = listing.backups.iter().filter(|listed| listed.archive == *self.archive);
         let mut records = EarlierRecords::default();
         for listed in own.take(SEARCHED_BACKUPS) {
             let manifest = match catalogue::read(&**self.store, self.archive, listed.id).await {
                 Ok(committed) => committed.manifest,
+                // The manifest itself is unusable, so a retry would not help.
                 Err(error) if Usability::of(&error).is_some() => {
                     records.has_unreadable = true;
                     continue;
@@ -131,12 +150,14 @@ impl NewBackup<'_> {
                     break;
                 }
                 Some(_) => records.provisional.push(listed.id.to_string()),
+                // An empty record stands in, unless an older backup has a real one.
                 None => records.complete = Some(Ancestry::default()),
             }
         }
         Ok(records)
     }
 
+    /// Returns the newest backups of each archive in the copy. The result is empty if there is no copy.
     async fn overview_of_copy(&self) -> Result<Inventory> {
         let Some(copy) = self.copy else { return Ok(Inventory::default()) };
         let reading = async { copy.opened().await?.overview().await };
@@ -144,15 +165,21 @@ impl NewBackup<'_> {
     }
 }
 
-/// The first backup always waits, because after a recovery the operator no longer knows how the cluster began.
-fn time_limit(reason: Reason, is_first: bool) -> Duration {
-    if reason == Reason::BeforeRecovery && !is_first { TIMEOUT_BEFORE_RECOVERY } else { TIMEOUT }
+/// How long a backup waits for its record. A cluster's first backup always gets the full time, because after a recovery
+/// the operator no longer knows how the cluster began.
+fn time_limit(reason: Reason, is_first_backup: bool) -> Duration {
+    if reason == Reason::BeforeRecovery && !is_first_backup {
+        TIMEOUT_BEFORE_RECOVERY
+    } else {
+        TIMEOUT
+    }
 }
 
 fn has_other_archive(store: &Inventory, own_uid: &str) -> bool {
     store.catalog.backups.iter().any(|backup| backup.archive.uid() != own_uid)
 }
 
+/// Returns the record that either store has for `uid`, unless it is provisional. A [`Branch`] sums up one UID's data.
 fn complete_record(stored: &[Branch], uid: &str) -> Option<Ancestry> {
     let own = stored.iter().find(|branch| branch.uid == uid)?;
     own.ancestry.clone().filter(|ancestry| !ancestry.is_provisional)

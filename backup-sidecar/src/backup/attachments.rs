@@ -1,4 +1,7 @@
-//! Reads the files that are attached to each backup, and decides when they need a new one.
+//! Reads the *attachments*, and decides when a change in them needs a new backup.
+//!
+//! Attachments are small files that are stored encrypted beside a backup: those from `--attach`, the cluster's Secrets,
+//! and the Cluster's spec. [`Files`] has their present content, and [`Attached`] is a manifest's list of them.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -23,7 +26,7 @@ use super::secrets;
 
 /// The files are small and local, but their mount may hang.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
-/// A file that keeps changing must not push the older backups out.
+/// The least time between backups for changed files. Otherwise they could make retention delete all older backups.
 const SHORTEST_INTERVAL: Duration = Duration::from_mins(5);
 
 /// One file to attach.
@@ -33,33 +36,34 @@ pub(crate) struct Attachment {
     path: PathBuf,
     /// Whether the file need not exist.
     is_optional: bool,
-    turn: Turn,
+    reader: BlockingReader,
 }
 
 impl Attachment {
     pub(crate) fn new(name: Name, path: PathBuf, is_optional: bool) -> Self {
-        Self { name, path, is_optional, turn: Turn::default() }
+        Self { name, path, is_optional, reader: BlockingReader::default() }
     }
 
     async fn read(&self) -> io::Result<Vec<u8>> {
         let path = self.path.clone();
-        self.turn.take(move || read_file(&path)).await
+        self.reader.run(move || read_file(&path)).await
     }
 }
 
-/// Held by the thread that reads, so that a mount that hangs blocks only one thread for each file.
+/// Runs blocking reads one at a time, so that a mount that hangs blocks only one thread for each file.
 #[derive(Clone, Debug, Default)]
-struct Turn(Arc<Mutex<()>>);
+struct BlockingReader(Arc<Mutex<()>>);
 
-impl Turn {
-    async fn take<T: Send + 'static>(
+impl BlockingReader {
+    /// Runs `read` on a thread, with a timeout. The thread keeps the lock even after the timeout.
+    async fn run<T: Send + 'static>(
         &self,
         read: impl FnOnce() -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
         let reading = async {
-            let turn = self.0.clone().lock_owned().await;
+            let guard = self.0.clone().lock_owned().await;
             spawn_blocking(move || {
-                let _turn = turn;
+                let _guard = guard;
                 read()
             })
             .await?
@@ -68,7 +72,7 @@ impl Turn {
     }
 }
 
-/// Reads no more than is needed to see that the file is too large.
+/// Reads a file up to [`MAX_SIZE`], which is enough for [`Files::insert`] to reject it as too large.
 fn read_file(path: &Path) -> io::Result<Vec<u8>> {
     // Opening a named pipe would block.
     if !fs::metadata(path)?.is_file() {
@@ -84,7 +88,7 @@ fn read_file(path: &Path) -> io::Result<Vec<u8>> {
 pub(crate) struct Attachments {
     files: Arc<[Attachment]>,
     /// The folder with the cluster's Secrets.
-    secrets: Option<(PathBuf, Turn)>,
+    secrets: Option<(PathBuf, BlockingReader)>,
 }
 
 impl Attachments {
@@ -93,7 +97,7 @@ impl Attachments {
     }
 
     pub(crate) fn of_secrets(folder: PathBuf) -> Self {
-        Self { secrets: Some((folder, Turn::default())), ..Self::default() }
+        Self { secrets: Some((folder, BlockingReader::default())), ..Self::default() }
     }
 
     #[cfg(test)]
@@ -105,20 +109,21 @@ impl Attachments {
     pub(crate) async fn read(&self) -> Files {
         let reads: Vec<_> = self.files.iter().map(Attachment::read).collect();
         let mut files = self.read_secrets().await;
-        for (one, read) in self.files.iter().zip(join_all(reads).await) {
+        for (file, read) in self.files.iter().zip(join_all(reads).await) {
             match read {
-                Ok(content) => files.insert(one.name.clone(), content.into()),
-                Err(error) if one.is_optional && error.kind() == io::ErrorKind::NotFound => {}
+                Ok(content) => files.insert(file.name.clone(), content.into()),
+                Err(error) if file.is_optional && error.kind() == io::ErrorKind::NotFound => {}
                 // Without the path, which may be a secret that was passed by mistake.
-                Err(error) => files.leave_out(&one.name, &error.to_string()),
+                Err(error) => files.leave_out(&file.name, &error.to_string()),
             }
         }
         files
     }
 
+    /// Reads the mounted Secrets. If the whole folder fails, the reason is recorded under the name [`SECRETS`].
     async fn read_secrets(&self) -> Files {
-        let Some((folder, turn)) = self.secrets.clone() else { return Files::default() };
-        turn.take(move || secrets::read(&folder, read_file)).await.unwrap_or_else(|error| {
+        let Some((folder, reader)) = self.secrets.clone() else { return Files::default() };
+        reader.run(move || secrets::read(&folder, read_file)).await.unwrap_or_else(|error| {
             let mut files = Files::default();
             if let Ok(name) = SECRETS.parse() {
                 files.leave_out(&name, &error.to_string());
@@ -137,13 +142,16 @@ pub(super) fn with_spec(files: &Files, spec: Option<&Value>) -> Files {
     files
 }
 
-/// Whether the attachments include the Cluster's spec, which the manifest of an encrypted backup omits.
+/// Whether the Cluster's spec must be attached. That is so if the store has encryption keys, because the manifest of an
+/// encrypted backup omits the spec.
 pub(super) fn include_spec(store: &dyn Store) -> bool {
     !store.keys().is_empty()
 }
 
-/// Whether the backup has these files intact, so that they need no new one. Any spec will do: most changes of it do
-/// not make an idle cluster write.
+/// Whether `backup`, whose manifest lists `attached`, already has these `files` and can return them intact.
+///
+/// With `needs_spec`, the backup must also have tried to attach a spec. The spec's content is not compared, because
+/// most changes of it are not worth a backup of an idle cluster.
 pub(super) async fn are_stored(
     store: &dyn Store,
     backup: &Manifest,
@@ -165,6 +173,7 @@ pub(super) async fn are_stored(
 /// Limits how often changed files cause a backup.
 #[derive(Debug, Default)]
 pub(crate) struct Renewal {
+    /// When a backup was last due.
     last: Option<Instant>,
     /// What was logged last.
     problem: Option<String>,

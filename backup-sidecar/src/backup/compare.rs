@@ -3,6 +3,10 @@
 //! The cluster ID of etcd is not enough: it is a hash of the first members' URLs and token, so a cluster that was
 //! recreated or restored with the same ones has the same ID (see `archive::layout`). But within one cluster the
 //! revision and the raft index only grow, and the same revision has the same hash of all keys.
+//!
+//! An *archive* is the folder with the backups of one UID, and a cluster's name can have several. The *change log*
+//! stores etcd's writes between backups, in uninterrupted *runs* that consist of *pieces*. A store's `keys()` are its
+//! encryption keys.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -27,7 +31,7 @@ use crate::members::source::ReachableMember;
 const HASH_TIMEOUT: Duration = Duration::from_mins(1);
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// `None` if the error is about the object itself, so that a retry would not help.
+/// Turns an error that a retry would not fix, such as a damaged object or a missing key, into `Ok(None)`.
 pub(super) fn readable<T>(read: archive::Result<T>) -> archive::Result<Option<T>> {
     match read {
         Err(error) if Usability::of(&error).is_some() => Ok(None),
@@ -55,6 +59,7 @@ pub(crate) async fn newest(
     newest_in(store, &catalogue::list(store, archive).await?).await
 }
 
+/// Like [`newest`], for backups that are already listed.
 pub(super) async fn newest_in(
     store: &dyn Store,
     backups: &[catalogue::Listed],
@@ -72,8 +77,8 @@ pub(crate) async fn newest_of_name(
     Ok(overview.catalog.backups.first().and_then(|newest| newest.listed.clone()))
 }
 
-/// Fails if the store has no keys, but the newest backup of this cluster's name is encrypted. A crontab that has lost its
-/// key must not start to write plain backups.
+/// Fails if the store has no keys, but the newest backup of this cluster's name is encrypted: a cron job that has lost
+/// its key must not start to write plain backups. With keys, it only warns if they differ from that backup's.
 pub(crate) async fn refuse_unencrypted(
     store: &Arc<dyn Store>,
     archive: &ArchivePath,
@@ -96,7 +101,8 @@ pub(crate) async fn refuse_unencrypted(
     Err(BackupError::permanent("KeyMissing", message))
 }
 
-/// The name of its data tells, unless the data is lost.
+/// Whether the backup is encrypted. The name of its data object shows that. If that object is lost, and so has no size,
+/// the manifest is read.
 async fn is_encrypted(store: &dyn Store, backup: &catalogue::Listed) -> archive::Result<bool> {
     if backup.stored_size.is_some() {
         return Ok(backup.is_encrypted());
@@ -107,7 +113,8 @@ async fn is_encrypted(store: &dyn Store, backup: &catalogue::Listed) -> archive:
     }
 }
 
-/// Both cases may be intended, but are more often a wrong file or a forgotten flag.
+/// Warns if the present keys cannot decrypt the newest backup, or if that backup has an escrow key (a second way to
+/// decrypt it) and new backups will not. Both may be intended, but are more often a wrong file or a forgotten flag.
 async fn warn_of_other_keys(store: &dyn Store, newest: &catalogue::Listed) {
     match catalogue::read(store, &newest.archive, newest.id).await {
         Err(error) if error.reason() == "KeyMissing" => tracing::warn!(
@@ -131,14 +138,15 @@ async fn warn_of_other_keys(store: &dyn Store, newest: &catalogue::Listed) {
 
 /// Whether the newest backup has everything that the members have applied, by revision and raft index. Two clusters may
 /// agree in both, see [`has_same_keys`].
-pub(super) fn is_unchanged(newest: &Manifest, all: &[ReachableMember]) -> bool {
-    let of = |one: &ReachableMember| (one.status.raft_applied_index, revision(one));
-    let ours = (newest.raft_applied_index, newest.revision);
-    let is_same =
-        |one: &ReachableMember| one.status.cluster_id.0 == newest.cluster.etcd_cluster_id.0;
-    let members: BTreeSet<_> = newest.members.iter().map(|member| member.id.0).collect();
-    let is_member = |one: &ReachableMember| members.contains(&one.status.member_id.0);
-    all.iter().all(|one| is_same(one) && is_member(one)) && all.iter().map(of).max() == Some(ours)
+pub(super) fn is_unchanged(newest: &Manifest, members: &[ReachableMember]) -> bool {
+    let position = |member: &ReachableMember| (member.status.raft_applied_index, revision(member));
+    let backed_up = (newest.raft_applied_index, newest.revision);
+    let has_same_id =
+        |member: &ReachableMember| member.status.cluster_id.0 == newest.cluster.etcd_cluster_id.0;
+    let member_ids: BTreeSet<_> = newest.members.iter().map(|member| member.id.0).collect();
+    let is_member = |member: &ReachableMember| member_ids.contains(&member.status.member_id.0);
+    members.iter().all(|member| has_same_id(member) && is_member(member))
+        && members.iter().map(position).max() == Some(backed_up)
 }
 
 /// Whether the member still has the revision and the version of the backup. Its Raft index may have grown, as it does
@@ -152,14 +160,15 @@ pub(crate) fn has_stayed_at(newest: &Manifest, member: &ReachableMember) -> bool
         && status.raft_applied_index >= newest.raft_applied_index
 }
 
-/// Whether a change log would notice that etcd has other users than the backup. A manifest has their revision only with
-/// authentication, but an etcd that never had users is still at the first.
+/// Whether the backup's auth revision is known, so that a change log would notice changed users. A manifest records it
+/// only if authentication is enabled. But if etcd is still at auth revision 1, it never had users.
 pub(crate) async fn can_compare_users(newest: &Manifest, member: &ReachableMember) -> bool {
     Extensions::of(newest).auth_revision.valid().is_some()
         || member.client.auth_state().await.is_ok_and(|state| state.revision <= 1)
 }
 
-/// Whether the store may not return the backup's data, as in an archive tier. Credentials need not allow reading it.
+/// Whether the store fails to return the first byte of the backup's data, as in cold storage. A denied read does not
+/// count, because credentials need not allow reading.
 pub(super) async fn is_withheld(
     store: &dyn Store,
     archive: &ArchivePath,
@@ -183,26 +192,29 @@ pub(super) async fn hash(source: &ReachableMember, revision: u64) -> Option<u32>
 }
 
 /// Whether the keys have the same hash as in the newest backup. False if one of the hashes is missing.
-pub(crate) async fn has_same_keys(newest: &Manifest, all: &[ReachableMember]) -> bool {
-    let Some(one) = all.iter().max_by_key(|one| one.status.raft_applied_index) else {
+pub(crate) async fn has_same_keys(newest: &Manifest, members: &[ReachableMember]) -> bool {
+    let Some(member) = members.iter().max_by_key(|member| member.status.raft_applied_index) else {
         return false;
     };
-    let Some(ours) = newest.keys_hash else { return false };
-    hash(one, newest.revision).await == Some(ours)
+    let Some(backed_up) = newest.keys_hash else { return false };
+    hash(member, newest.revision).await == Some(backed_up)
 }
 
-/// Why this etcd is another cluster than the one in the newest backup, or was restored to an earlier state.
-pub(super) fn why_other_cluster(newest: &Manifest, all: &[ReachableMember]) -> Option<String> {
-    let is_same = all.iter().all(|one| one.status.cluster_id.0 == newest.cluster.etcd_cluster_id.0);
-    let applied = all.iter().map(|one| one.status.raft_applied_index).max()?;
-    let revision = all.iter().map(revision).max()?;
+/// Explains how etcd is behind the newest backup, which means that it is another cluster or was restored. `None` if it
+/// is not behind. Raft indexes are compared only if the cluster ID is the same.
+pub(super) fn why_other_cluster(newest: &Manifest, members: &[ReachableMember]) -> Option<String> {
+    let has_same_id =
+        members.iter().all(|member| member.status.cluster_id.0 == newest.cluster.etcd_cluster_id.0);
+    let applied = members.iter().map(|member| member.status.raft_applied_index).max()?;
+    let revision = members.iter().map(revision).max()?;
     went_back(
         newest,
-        if is_same { Progress::new(revision, applied) } else { Progress::at(revision) },
+        if has_same_id { Progress::new(revision, applied) } else { Progress::at(revision) },
     )
 }
 
-/// Why etcd is not the one that wrote the end of the change log. A restore would apply that log to its backup.
+/// Explains how etcd is behind the end of the archive's change log, or returns `None` if it is not. Such an etcd has
+/// not written that log, but a restore would apply the log to its backups.
 pub(crate) async fn why_behind_log(
     store: &dyn Store,
     archive: &ArchivePath,
@@ -214,14 +226,15 @@ pub(crate) async fn why_behind_log(
     if Progress::at(revision(member)).gone_back_from(end).is_none() {
         return Ok(None);
     }
-    // A running log has moved on since the member was asked.
+    // A running log may have moved on since the member's status was read, so confirm with a linearizable read.
     let now = member.client.moment(READ_TIMEOUT).await;
     let now = now.map_err(|error| BackupError::new(error.reason(), error))?;
-    let setback = Progress::at(now.revision).gone_back_from(end);
-    Ok(setback.map(|setback| format!("the change log has {setback}")))
+    let difference = Progress::at(now.revision).gone_back_from(end);
+    Ok(difference.map(|difference| format!("the change log has {difference}")))
 }
 
-/// `None` if the last run is of another cluster, or if these keys and credentials cannot restore it.
+/// Returns the last revision in the change log. `None` if there is no log, if its last run is from another cluster, or
+/// if that run is not [`readable`].
 async fn end_of_log(
     store: &dyn Store,
     archive: &ArchivePath,
@@ -231,22 +244,25 @@ async fn end_of_log(
         return Ok(None);
     };
     let end = run.pieces.iter().map(|piece| piece.name.last).max();
-    let is_own = run.info.is_some_and(|info| info.cluster.etcd_cluster_id.0 == cluster.0);
-    Ok(end.filter(|_| is_own).map(Progress::at))
+    let is_same_cluster = run.info.is_some_and(|info| info.cluster.etcd_cluster_id.0 == cluster.0);
+    Ok(end.filter(|_| is_same_cluster).map(Progress::at))
 }
 
-/// Whether the revision of etcd is lower than that of the newest backup: a new backup would count as an older one.
-pub(super) fn why_lower_revision(newest: &Manifest, all: &[ReachableMember]) -> Option<String> {
-    went_back(newest, Progress::at(all.iter().map(revision).max()?))
+/// Explains that etcd's revision is lower than the newest backup's, if it is. Backups are ordered by revision, so a new
+/// backup would count as an older one.
+pub(super) fn why_lower_revision(newest: &Manifest, members: &[ReachableMember]) -> Option<String> {
+    went_back(newest, Progress::at(members.iter().map(revision).max()?))
 }
 
+/// Describes how `now` is behind the newest backup. `None` if it is not behind.
 fn went_back(newest: &Manifest, now: Progress) -> Option<String> {
-    let setback = now.gone_back_from(Progress::new(newest.revision, newest.raft_applied_index))?;
-    Some(format!("the newest backup, {}, has {setback}", newest.id))
+    let difference =
+        now.gone_back_from(Progress::new(newest.revision, newest.raft_applied_index))?;
+    Some(format!("the newest backup, {}, has {difference}", newest.id))
 }
 
-fn revision(one: &ReachableMember) -> u64 {
-    u64::try_from(one.status.revision).unwrap_or_default()
+fn revision(member: &ReachableMember) -> u64 {
+    u64::try_from(member.status.revision).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -1,4 +1,11 @@
-//! Asks etcd and the change log whether a new backup simply continues an earlier one.
+//! Decides whether a new backup continues the history of the previous backup.
+//!
+//! A *history* is one etcd for as long as its revisions continue. A restore or a loss of data begins a new history, but
+//! can keep the cluster ID. So the members, the revision and the change log (the writes stored between backups) are
+//! checked too. Without an operator, keys are also compared, in two ways:
+//!
+//! - A manifest's *sample* is one hash of the first keys. It can be checked until etcd compacts that revision.
+//! - Its [`Fingerprints`] are hashes of single keys, which can still be checked after a compaction.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,44 +25,51 @@ use encryption::KeyId;
 use etcd::{Error, Fingerprint, MemberId};
 
 use super::compare::readable;
-use super::earlier_database::Lookup;
+use super::earlier_database::DatabaseLookup;
 use super::fingerprints::{Evidence, ReadKeys, SampledKeys};
 use crate::cluster_archive::both::CopyArchive;
 use crate::members::source::ReachableMember;
 
+/// How many of etcd's first keys the sample covers.
 const SAMPLED_KEYS: u16 = 32;
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A backup that is about to be committed.
 pub(super) struct NewBackup<'a> {
     pub(super) store: &'a Arc<dyn Store>,
+    /// The folder with the backups of this cluster's UID.
     pub(super) archive: &'a ArchivePath,
     pub(super) manifest: &'a Manifest,
+    /// The member that sent the snapshot.
     pub(super) source: &'a ReachableMember,
+    /// The keys that were picked from the snapshot for its fingerprints.
     pub(super) sampled_keys: &'a SampledKeys,
-    pub(super) lookup: &'a Lookup<'a>,
-    /// The copy.
+    pub(super) lookup: &'a DatabaseLookup<'a>,
+    /// The second store, to which backups are copied.
     pub(super) copy: Option<&'a CopyArchive>,
     pub(super) has_operator: bool,
 }
 
 impl NewBackup<'_> {
-    /// The operator vouches for the members and for each new cluster ID, and reports other UIDs as later data.
+    /// Whether the etcd belongs to a Cluster of the operator. It then needs fewer checks, because the operator tracks
+    /// the members and each new cluster ID, and reports the data of other UIDs.
     pub(super) fn is_managed(&self) -> bool {
         self.has_operator || self.archive.namespace() != OUTSIDE_KUBERNETES
     }
 
-    pub(super) fn has_id_of(&self, previous: &Manifest) -> bool {
+    pub(super) fn has_cluster_id_of(&self, previous: &Manifest) -> bool {
         previous.cluster.etcd_cluster_id == self.manifest.cluster.etcd_cluster_id
     }
 
-    /// The last copy of a cluster may lag behind, and cannot answer a linearizable read.
+    /// Whether the source may have no quorum, as before a recovery or a deletion. Such a member may lag behind, and
+    /// cannot answer a linearizable read.
     pub(super) fn may_lack_quorum(&self) -> bool {
         self.source.status.leader.is_none()
             || matches!(self.manifest.reason, Reason::BeforeRecovery | Reason::Final)
     }
 
-    /// `previous` is the manifest of `backup`.
+    /// Whether this backup is from the same history as the earlier `backup`, whose manifest is `previous`. `stored` is
+    /// what the store holds under the cluster's name.
     pub(super) async fn continues(
         &self,
         backup: &Backup,
@@ -63,42 +77,50 @@ impl NewBackup<'_> {
         stored: &Inventory,
     ) -> Result<bool> {
         let extensions = Extensions::of(previous);
-        let has_broken = !self.has_id_of(previous)
+        let has_broken = !self.has_cluster_id_of(previous)
             || !self.is_managed() && has_lost_majority(&voters(previous), &voters(self.manifest))
             || self.is_behind(previous).await?
-            || self.is_sampled() && has_other_keys(&**self.store, self.source, previous).await?
+            || self.compares_keys() && has_other_keys(&**self.store, self.source, previous).await?
             || self.has_log_restarted_since(previous, &extensions, stored).await?
             || Box::pin(self.contradicts(backup, previous)).await?;
         Ok(!has_broken)
     }
 
-    /// Asks etcd again, because another process may have taken `previous` during this backup.
+    /// Whether etcd has a lower revision or Raft index than the `previous` backup.
     async fn is_behind(&self, previous: &Manifest) -> Result<bool> {
         let earlier = Progress::new(previous.revision, previous.raft_applied_index);
-        let is_lower = |now: Progress| now.gone_back_from(earlier).is_some();
-        let own = Progress::new(self.manifest.revision, self.manifest.raft_applied_index);
-        if self.may_lack_quorum() || !is_lower(own) {
+        let is_behind_previous = |now: Progress| now.gone_back_from(earlier).is_some();
+        let of_snapshot = Progress::new(self.manifest.revision, self.manifest.raft_applied_index);
+        if self.may_lack_quorum() || !is_behind_previous(of_snapshot) {
             return Ok(false);
         }
+        // Another process may have taken `previous` after this snapshot, so ask etcd for its present state.
         let client = &self.source.client;
-        let moment = answer(client.moment(READ_TIMEOUT).await)?;
-        let status = answer(client.status().await)?;
+        let moment = unless_refused(client.moment(READ_TIMEOUT).await)?;
+        let status = unless_refused(client.status().await)?;
         let now =
             moment.zip(status).map(|(it, status)| Progress::new(it.revision, status.raft_index));
-        Ok(is_lower(now.unwrap_or_else(|| Progress::at(self.manifest.revision))))
+        Ok(is_behind_previous(now.unwrap_or_else(|| Progress::at(self.manifest.revision))))
     }
 
-    /// Whether the change log has found another history.
+    /// Whether the change log has found another history since the `previous` backup. The log then starts a new *run*
+    /// (an uninterrupted part), and marks that run.
     async fn has_log_restarted_since(
         &self,
         previous: &Manifest,
         extensions: &Extensions,
         stored: &Inventory,
     ) -> Result<bool> {
+        // The last run that was listed when `previous` was taken, or else the run that has its revision.
         let seen = extensions.follows.valid().and_then(|it| it.seen(self.archive.uid())?.log);
-        let known = seen.map(|end| end.run).or(previous.log.as_ref().map(|place| place.run));
+        let last_known_run =
+            seen.map(|end| end.run).or(previous.log.as_ref().map(|place| place.run));
         for run in stored.runs_of(self.archive).iter().map(|stored| stored.run.id) {
-            if known.map_or(run.start() < previous.id.start(), |known| run <= known) {
+            let is_before_previous = match last_known_run {
+                Some(known) => run <= known,
+                None => run.start() < previous.id.start(),
+            };
+            if is_before_previous {
                 continue;
             }
             // No restore uses a run that cannot be read.
@@ -110,27 +132,32 @@ impl NewBackup<'_> {
         Ok(false)
     }
 
-    fn is_sampled(&self) -> bool {
+    /// Whether this backup gets a sample and fingerprints, and is checked against those of the previous backup.
+    fn compares_keys(&self) -> bool {
         !self.is_managed() && !self.may_lack_quorum()
     }
 
-    /// `None` if the backup is not sampled, or if etcd refuses the reads.
+    /// Reads the keys for the fingerprints from etcd. `None` if no keys are compared, or if etcd refuses the reads.
     pub(super) async fn live_keys(&self) -> Result<Option<&ReadKeys>> {
-        if !self.is_sampled() {
+        if !self.compares_keys() {
             return Ok(None);
         }
-        Ok(answer(self.sampled_keys.read(&self.source.client, self.manifest.revision).await)?)
+        Ok(unless_refused(
+            self.sampled_keys.read(&self.source.client, self.manifest.revision).await,
+        )?)
     }
 
+    /// Whether etcd has a key that cannot be from the history of the earlier `backup`. The fingerprints in its
+    /// manifest, `previous`, decide. If they cannot, its database is downloaded.
     async fn contradicts(&self, backup: &Backup, previous: &Manifest) -> Result<bool> {
-        // Another process has taken it during this backup, so it may lack keys that this one has.
+        // Another process has taken `previous` after this snapshot, so keys may have been deleted in between.
         if previous.revision > self.manifest.revision {
             return Ok(false);
         }
         let Some(live) = self.live_keys().await? else { return Ok(false) };
         let (store, client) = (self.store, &self.source.client);
         let comparing = self.sampled_keys.compare(&**store, client, live, previous, self.manifest);
-        match answer(Box::pin(comparing).await)? {
+        match unless_refused(Box::pin(comparing).await)? {
             Some(Evidence::Contradiction) => Ok(true),
             Some(Evidence::Inconclusive(keys)) => {
                 self.lookup.contradicts(store, backup, keys).await
@@ -139,7 +166,7 @@ impl NewBackup<'_> {
         }
     }
 
-    /// The fingerprints for this backup's manifest. If etcd has not answered, its lineage is provisional.
+    /// The fingerprints for this backup's manifest. They are absent if the keys were not read.
     pub(super) async fn fingerprints(&self) -> Field<Fingerprints> {
         let Ok(Some(live)) = self.live_keys().await else { return Field::Absent };
         self.sampled_keys.fingerprints(&**self.store, live).map_or(Field::Absent, Field::Valid)
@@ -147,7 +174,7 @@ impl NewBackup<'_> {
 
     /// The [`sample`] for this backup's manifest.
     pub(super) async fn sample(&self) -> Result<Option<Digest>> {
-        if !self.is_sampled() {
+        if !self.compares_keys() {
             return Ok(None);
         }
         let key = self.store.keys().current();
@@ -155,7 +182,8 @@ impl NewBackup<'_> {
     }
 }
 
-/// Notices an etcd with the same IDs that has already reached the earlier one's revision.
+/// Whether etcd's first keys, at the revision of `previous`, differ from that backup's sample. This detects another
+/// etcd with the same IDs that has already reached that revision. False if either hash is unavailable.
 pub(super) async fn has_other_keys(
     store: &dyn Store,
     member: &ReachableMember,
@@ -170,8 +198,8 @@ pub(super) async fn has_other_keys(
     Ok(live.is_some_and(|live| live != stored))
 }
 
-/// A hash of the first keys at a revision. With a key it is a MAC, so that nobody can test a guess against it. `None`
-/// if etcd has compacted the revision or refuses the read.
+/// A hash of the first keys at a revision. With an encryption `key` it is a MAC, so that nobody can test a guess
+/// against it. `None` if etcd has compacted the revision or refuses the read.
 async fn sample(
     store: &dyn Store,
     member: &ReachableMember,
@@ -180,7 +208,7 @@ async fn sample(
 ) -> Result<Option<Digest>> {
     let pages = member.client.pages(b"", revision.max(1).try_into()?);
     let first = pages.between(b"", None, SAMPLED_KEYS).next().await;
-    let Some(first) = answer(first)? else { return Ok(None) };
+    let Some(first) = unless_refused(first)? else { return Ok(None) };
     let fingerprints = first.into_iter().flatten().map(Fingerprint::from);
     let bytes: Vec<u8> = fingerprints.flat_map(|it| [it.key, it.hash]).flatten().collect();
     Ok(match key {
@@ -189,8 +217,8 @@ async fn sample(
     })
 }
 
-/// `None` if etcd refuses the read, as it would for the next backup. Fails if it has not answered.
-fn answer<T>(read: Result<T, Error>) -> Result<Option<T>, Error> {
+/// Turns a lasting refusal by etcd into `Ok(None)`, because the next backup would get the same. Temporary errors stay.
+fn unless_refused<T>(read: Result<T, Error>) -> Result<Option<T>, Error> {
     match read {
         Err(error)
             if error.is_wait()
@@ -202,7 +230,7 @@ fn answer<T>(read: Result<T, Error>) -> Result<Option<T>, Error> {
     }
 }
 
-/// Whether most of the earlier voters are gone. A member that is forced to become a new cluster keeps its IDs and its
+/// Whether most of the earlier voters are gone. A member restarted with `--force-new-cluster` keeps its IDs and its
 /// data, so nothing else shows that.
 pub(crate) fn has_lost_majority(earlier: &[MemberId], present: &[MemberId]) -> bool {
     earlier.iter().filter(|id| !present.contains(id)).count() > earlier.len() / 2
@@ -220,10 +248,10 @@ mod tests {
     #[test]
     fn silence_is_unknown_and_a_lasting_refusal_is_not_retried() {
         for error in [Error::Timeout("reading".into()), Error::NoLeader, Error::Busy] {
-            assert!(answer::<()>(Err(error)).is_err());
+            assert!(unless_refused::<()>(Err(error)).is_err());
         }
         for error in [Error::Compacted, Error::AuthRequired("permission denied".into())] {
-            assert_eq!(answer::<()>(Err(error)), Ok(None));
+            assert_eq!(unless_refused::<()>(Err(error)), Ok(None));
         }
     }
 }

@@ -1,5 +1,10 @@
-//! Finds what is already stored under a cluster's name, so that the manifest can record it, and warns if a new backup
-//! changes what `latest` means in a way that users may not expect.
+//! Lists what is already stored under a cluster's name, and relates a new backup to it.
+//!
+//! A name has one *archive* (folder of backups) for each UID, and a restore of `latest` takes the newest backup of them
+//! all. To order archives without clocks, each manifest records in [`Follows`] what was stored before it. This module
+//! builds that record, and warns if `latest` may not mean what the user expects.
+//!
+//! The *copy* is the optional second store. The *change log* stores etcd's writes between backups, in *runs*.
 
 use std::slice;
 use std::sync::Arc;
@@ -28,12 +33,13 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const CLOCK_TOLERANCE: SignedDuration = SignedDuration::from_mins(2);
 
 /// A listing that can continue beside the upload, so that a store that cannot be listed does not prevent a backup.
-pub(super) enum Search {
+pub(super) enum BackgroundListing {
     Running(JoinSet<Result<Listing>>),
     Ended(Box<Result<Listing>>),
 }
 
-impl Search {
+impl BackgroundListing {
+    /// Starts to list all archives with the same cluster name as `archive`.
     pub(super) fn start(store: &Arc<dyn Store>, archive: &ArchivePath) -> Self {
         let store = store.clone();
         let folder = ArchivePath::folder_of_name(archive.namespace(), archive.cluster());
@@ -42,7 +48,7 @@ impl Search {
         Self::Running(task)
     }
 
-    /// `None` if the listing has failed, or needs longer than `limit`.
+    /// Waits for the listing. `None` if it has failed, or is still running after `limit`.
     pub(super) async fn wait(&mut self, limit: Duration) -> Option<&Listing> {
         if let Self::Running(task) = self
             && let Ok(Some(Ok(listed))) = timeout(limit, task.join_next()).await
@@ -55,6 +61,7 @@ impl Search {
         }
     }
 
+    /// Waits a last time. Warns and returns `None` if there is no listing.
     pub(super) async fn finish(mut self) -> Option<Listing> {
         self.wait(TIMEOUT).await;
         let listed = match self {
@@ -68,7 +75,8 @@ impl Search {
     }
 }
 
-/// What a new backup is later than. The copy's last list serves, because a slow copy must not delay each backup.
+/// Builds the record of what precedes a new backup: all that is listed in `before`, and the copy's backups of other
+/// UIDs. The copy's cached listing is used, because a slow copy must not delay each backup.
 pub(super) async fn follows(
     archive: &ArchivePath,
     before: &Listing,
@@ -77,16 +85,19 @@ pub(super) async fn follows(
 ) -> Follows {
     let mut follows = Follows::of(before);
     let Some(copy) = copy else { return follows };
-    // If the first store was rolled back with etcd, only the copy has the end of the history that was left.
-    let left: Vec<_> = lineage.earlier.iter().filter(|it| it.uid != archive.uid()).collect();
-    if !left.is_empty() {
+    // These are the etcds of other UIDs that this one has replaced. If the first store was rolled back together with
+    // etcd, only the copy has their last backups, so its listing is worth waiting for.
+    let earlier_histories: Vec<_> =
+        lineage.earlier.iter().filter(|it| it.uid != archive.uid()).collect();
+    if !earlier_histories.is_empty() {
         copy.await_first_listing(TIMEOUT).await;
     }
     let copied = copy.last_listed().unwrap_or_default();
-    for backup in copied.backups.iter().filter(|one| one.archive != *archive) {
+    for backup in copied.backups.iter().filter(|backup| backup.archive != *archive) {
         follows.add_copied_backup(&backup.archive, backup.id);
     }
-    for earlier in left {
+    // The copy may also have more of their change logs than the first store.
+    for earlier in earlier_histories {
         follows.set_log_unknown(&earlier.uid);
     }
     follows
@@ -98,22 +109,23 @@ pub(super) fn reader(store: &Arc<dyn Store>, archive: &ArchivePath) -> Reader {
     Reader::new(StoreSource::new(store.clone(), "", name))
 }
 
-/// Logs the warnings about a backup. `stored` is `None` if etcd was unchanged, so that nothing was written.
+/// Logs the [`warnings`] about a backup, and warns of a wrong clock. `before` is the listing from before the backup.
+/// `new_backup` is `None` if etcd was unchanged, so that nothing was written.
 pub(super) async fn warn(
     store: &Arc<dyn Store>,
     archive: &ArchivePath,
     before: Option<Listing>,
-    stored: Option<&Manifest>,
+    new_backup: Option<&Manifest>,
 ) {
     let checking = async {
         if let Some(before) = before {
             let before = reader(store, archive).overview_of(before).await?;
-            for warning in warnings(&before, archive, stored) {
+            for warning in warnings(&before, archive, new_backup) {
                 tracing::warn!("{warning}");
             }
         }
-        let Some(stored) = stored else { return Ok(()) };
-        let written = store.head(&archive.manifest(stored.id)?).await?.modified;
+        let Some(new_backup) = new_backup else { return Ok(()) };
+        let written = store.head(&archive.manifest(new_backup.id)?).await?.modified;
         let difference = SignedDuration::from_secs(now().duration_since(written).as_secs().abs());
         if difference > CLOCK_TOLERANCE {
             tracing::warn!(
@@ -128,33 +140,45 @@ pub(super) async fn warn(
     }
 }
 
-fn warnings(before: &Inventory, archive: &ArchivePath, stored: Option<&Manifest>) -> Vec<String> {
+/// Returns a warning for each of these surprises: this etcd does not become `latest`, it displaces an archive with a
+/// higher revision, attached files were dropped, or an unencrypted change log may still be written.
+fn warnings(
+    before: &Inventory,
+    archive: &ArchivePath,
+    new_backup: Option<&Manifest>,
+) -> Vec<String> {
     let previous = before.backups_of(archive).find(|it| !matches!(it.state(), State::Damaged(_)));
-    let held = previous.map_or_else(|| Held::nothing(archive), |it| Held::of_backup(it));
+    let archive_data = previous.map_or_else(|| Held::nothing(archive), |it| Held::of_backup(it));
     let mut warnings = Vec::new();
-    if let Some((previous, stored)) = previous.zip(stored) {
-        warnings.extend(outranked(before, previous, stored));
+    if let Some((previous, new_backup)) = previous.zip(new_backup) {
+        warnings.extend(why_not_latest(before, previous, new_backup));
     }
     // After a restore, the previous backup has another UID.
-    if let Some((previous, stored)) = previous.or_else(|| before.catalog.latest()).zip(stored) {
-        warnings.extend(dropped_files(previous, stored));
+    if let Some((previous, new_backup)) =
+        previous.or_else(|| before.catalog.latest()).zip(new_backup)
+    {
+        warnings.extend(dropped_files(previous, new_backup));
     }
+    // `Unsigned` means that the data was written without an encryption key, although this process has one.
     let has_plain_log =
         before.runs_of(archive).iter().any(|it| it.usability == Usability::Unsigned);
+    // That log may still be written unless an encrypted backup exists and the log has nothing later.
     let mut is_plain_log_live = previous.is_none_or(|it| it.usability() == Usability::Unsigned);
-    for later in archive_reader::later(&held, slice::from_ref(before)) {
+    // Go through all that was stored after this archive's previous backup.
+    for later in archive_reader::later(&archive_data, slice::from_ref(before)) {
         if later.archive == *archive {
             is_plain_log_live |= matches!(later.kind, LaterKind::UnsignedLog(_));
             continue;
         }
-        // Clusters that share a name on purpose take turns, and cron would send a mail for each turn.
-        if held.follows.as_ref().is_some_and(|it| it.seen(later.archive.uid()).is_some()) {
+        // Warn only of a UID that the previous backup did not know. Clusters that share a name on purpose take turns,
+        // and cron would send a mail for each turn.
+        if archive_data.follows.as_ref().is_some_and(|it| it.seen(later.archive.uid()).is_some()) {
             continue;
         }
-        match stored {
-            Some(stored) if later.revision > stored.revision => warnings.push(format!(
+        match new_backup {
+            Some(new_backup) if later.revision > new_backup.revision => warnings.push(format!(
                 "`latest` now means revision {} of {archive}, although {} has revision {}; select that one with --uid {}",
-                stored.revision,
+                new_backup.revision,
                 later.archive,
                 later.revision,
                 later.archive.uid()
@@ -177,9 +201,10 @@ fn warnings(before: &Inventory, archive: &ArchivePath, stored: Option<&Manifest>
     warnings
 }
 
-/// Leaves out the files that could not be read, which are reported with the reason.
-fn dropped_files(previous: &Backup, stored: &Manifest) -> Option<String> {
-    let attached = Extensions::of(stored).attachments.into_valid();
+/// Returns a warning if `previous` has attached files that the new backup lacks. Files that could not be read do not
+/// count, because they are reported elsewhere with the reason.
+fn dropped_files(previous: &Backup, new_backup: &Manifest) -> Option<String> {
+    let attached = Extensions::of(new_backup).attachments.into_valid();
     let mut dropped: Vec<_> = previous.attachments.as_ref()?.names().collect();
     if let Some(now) = &attached {
         dropped.retain(|name| !now.files.contains_key(*name) && !now.missing.contains_key(*name));
@@ -194,17 +219,17 @@ fn dropped_files(previous: &Backup, stored: &Manifest) -> Option<String> {
 })
 }
 
-/// Within an archive the higher ID is the newer backup. For the same revision that matters only if it lets another
-/// archive stay ahead.
-fn outranked(before: &Inventory, previous: &Backup, stored: &Manifest) -> Option<String> {
+/// Returns a warning if the new backup sorts before the `previous` backup of its archive. IDs sort by revision, then by
+/// time. That is harmless if both have the same revision and `latest` already selects this archive.
+fn why_not_latest(before: &Inventory, previous: &Backup, new_backup: &Manifest) -> Option<String> {
     let newest = before.catalog.latest()?;
     let is_same_data =
-        previous.id.revision() == stored.revision && newest.archive == previous.archive;
-    (previous.id > stored.id && !is_same_data).then(|| {
+        previous.id.revision() == new_backup.revision && newest.archive == previous.archive;
+    (previous.id > new_backup.id && !is_same_data).then(|| {
         format!(
             "backup {} does not become the latest, which remains {} of {}; check this machine's clock, and pass a new \
              --uid if etcd was restored",
-            stored.id, newest.id, newest.archive
+            new_backup.id, newest.id, newest.archive
         )
     })
 }

@@ -1,4 +1,7 @@
-//! Looks up live keys in an earlier backup's database, where its fingerprints are inconclusive.
+//! Checks that etcd continues an earlier backup, by looking up some of etcd's keys in that backup's database.
+//!
+//! If etcd was neither restored nor emptied, the backup has every key that was created up to its revision. The check
+//! downloads the whole backup, so it runs only if the hashes of keys in the manifest are inconclusive.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -19,24 +22,24 @@ use super::job::Progress;
 const TIMEOUT: Duration = Duration::from_mins(4);
 
 /// Reads earlier databases for one new backup.
-pub(super) struct Lookup<'a> {
+pub(super) struct DatabaseLookup<'a> {
     progress: &'a Progress,
     stop: &'a CancellationToken,
     has_begun: AtomicBool,
 }
 
-impl<'a> Lookup<'a> {
+impl<'a> DatabaseLookup<'a> {
     pub(super) fn new(progress: &'a Progress, stop: &'a CancellationToken) -> Self {
         Self { progress, stop, has_begun: AtomicBool::new(false) }
     }
 
-    /// What the caller must add to its own timeout.
+    /// The time that the caller must add to its own timeout: zero until a lookup has begun.
     pub(super) fn extra_time(&self) -> Duration {
         if self.has_begun.load(Ordering::Relaxed) { TIMEOUT } else { Duration::ZERO }
     }
 
-    /// Whether one of the `keys`, which were created by the backup's revision, cannot be from its history. False if the
-    /// backup cannot be read. Fails only if the process is stopping.
+    /// Whether the backup lacks one of etcd's `keys`, or has it in a conflicting state. All `keys` must have been
+    /// created up to the backup's revision. False if the backup cannot be read. Fails only if the process is stopping.
     pub(super) async fn contradicts(
         &self,
         store: &Arc<dyn Store>,
@@ -45,7 +48,7 @@ impl<'a> Lookup<'a> {
     ) -> Result<bool> {
         self.has_begun.store(true, Ordering::Relaxed);
         tracing::info!(backup = %backup.id, "reading the last backup to check that this is the same etcd");
-        let comparing = timeout(TIMEOUT, Box::pin(self.compare(store, backup, keys)));
+        let comparing = timeout(TIMEOUT, Box::pin(self.has_mismatch(store, backup, keys)));
         let compared = self.stop.run_until_cancelled(comparing).await;
         let compared = compared.context("interrupted while reading the last backup")?;
         Ok(compared.context("timed out").flatten().unwrap_or_else(|error| {
@@ -57,7 +60,8 @@ impl<'a> Lookup<'a> {
         }))
     }
 
-    async fn compare(
+    /// Downloads the backup into a temporary folder, and returns whether any of the `keys` does not match it.
+    async fn has_mismatch(
         &self,
         store: &Arc<dyn Store>,
         backup: &Backup,
@@ -67,27 +71,32 @@ impl<'a> Lookup<'a> {
         let mut plan = Box::pin(reader.plan(Target::new(Some(backup.id), None))).await?;
         let folder = ScratchFolder::in_tmpdir()
             .context("cannot create a temporary folder; set TMPDIR to a writable folder")?;
+        // Show the scheduler that the backup is not stuck.
         let on_progress = |_, _| self.progress.next_stage();
-        let mut to = Destination::new(folder.path(), true, &on_progress);
-        to.pins = false;
-        let file = Box::pin(reader.write_database(&mut plan, &to)).await?;
+        let keep_revisions = true;
+        let mut destination = Destination::new(folder.path(), keep_revisions, &on_progress);
+        // A pin would keep retention from deleting the backup for a day.
+        destination.pins = false;
+        let file = Box::pin(reader.write_database(&mut plan, &destination)).await?;
         let revision = plan.revision;
         spawn_blocking(move || {
+            // Each key, and whether it matches the backup. A key without a record does not.
             let mut by_name: BTreeMap<_, _> =
                 keys.iter().map(|key| (key.name.clone(), (key, false))).collect();
             // The last record of each key decides.
             Database::open(File::open(&file.path)?, file.size)?.records(|record| {
-                if let Some((key, is_stored)) = by_name.get_mut(&record.key) {
-                    *is_stored = can_follow(key, &record, revision);
+                if let Some((key, matches_backup)) = by_name.get_mut(&record.key) {
+                    *matches_backup = can_follow(key, &record, revision);
                 }
             })?;
-            Ok(by_name.values().any(|(_, is_stored)| !is_stored))
+            Ok(by_name.values().any(|(_, matches_backup)| !matches_backup))
         })
         .await?
     }
 }
 
-/// Whether `live` can be from a history in which `stored` was that key's state at `revision`.
+/// Whether `live` can be a later state of the key that was `stored` in a backup at `revision`: it has the same create
+/// revision, and is either unchanged or was modified after the backup.
 fn can_follow(live: &LiveKey, stored: &Record, revision: u64) -> bool {
     let is_equal = live.mod_revision == stored.mod_revision
         && live.value.is_none_or(|value| value == Digest::of(&stored.value));

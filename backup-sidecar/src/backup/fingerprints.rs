@@ -1,4 +1,11 @@
-//! Reads the keys that were sampled from a new backup, and compares them with an earlier backup's fingerprints.
+//! Detects that etcd was emptied or replaced, by comparing some of its keys with the previous backup's manifest.
+//!
+//! If etcd continues a backup, that backup has each key that was created up to its revision. A key that breaks this
+//! rule is a *contradiction*. To test the rule, a manifest stores [`Fingerprints`]: hashes of a few keys with their
+//! values, and of many more with only their name and create revision (their *creation*).
+//!
+//! A [`KeySample`] has all keys whose pseudo-random rank is below its *limit*, so two backups of one etcd sample mostly
+//! the same keys. Fingerprints *cover* a key if its rank is below their limit.
 
 use std::collections::BTreeSet;
 
@@ -18,15 +25,20 @@ use tokio::sync::OnceCell;
 const MAX_VALUE_SIZE: usize = 16 << 10;
 /// The size to claim for a key whose value is not needed.
 const WITHOUT_VALUE: usize = usize::MAX;
-/// etcd may load even the values that it does not send.
+/// Limits the load on etcd, which may load even the values that it does not send.
 const PARALLEL_READS: usize = 16;
 /// The values of this many keys are read.
 const READ_KEYS: usize = 48;
 /// If fewer of them exist, deleted keys have crowded them out, and [`MOST_READ_KEYS`] are read.
 const FEWEST_LIVE_KEYS: usize = 12;
 const MOST_READ_KEYS: usize = 384;
-/// With this many matching keys, an etcd that has kept its size needs no further check.
+/// With this many matching keys, an etcd that still has half its number of keys needs no further check.
 const CONVINCING_KEYS: usize = 12;
+/// etcd reads its present state for this revision.
+const CURRENT_REVISION: u64 = 0;
+
+/// The name of a key, and the size of its largest record in the snapshot.
+type NameAndSize<'a> = (&'a [u8], usize);
 
 /// What an earlier backup's manifest shows about the live keys.
 pub(super) enum Evidence {
@@ -37,7 +49,8 @@ pub(super) enum Evidence {
     Inconclusive(Vec<LiveKey>),
 }
 
-/// The sample of a snapshot. Only etcd can tell which of its keys exist.
+/// The keys that were sampled from the pages of a new snapshot. They include deleted keys, so etcd is asked which
+/// exist.
 pub(super) struct SampledKeys {
     sample: KeySample,
     read: OnceCell<Result<ReadKeys, Error>>,
@@ -46,6 +59,7 @@ pub(super) struct SampledKeys {
 /// The part of the sample that was read from etcd.
 pub(super) struct ReadKeys {
     asked: KeySample,
+    /// Those of the `asked` keys that exist.
     live: Vec<LiveKey>,
 }
 
@@ -62,7 +76,8 @@ impl SampledKeys {
     ) -> Result<&ReadKeys, Error> {
         let reading = self.read.get_or_init(|| async move {
             let few = ReadKeys::of(self.sample.narrowed(READ_KEYS), client, revision).await?;
-            if few.live.len() >= FEWEST_LIVE_KEYS || few.asked.limit() == self.sample.limit() {
+            let is_whole_sample = few.asked.limit() == self.sample.limit();
+            if few.live.len() >= FEWEST_LIVE_KEYS || is_whole_sample {
                 return Ok(few);
             }
             ReadKeys::of(self.sample.narrowed(MOST_READ_KEYS), client, revision).await
@@ -70,9 +85,10 @@ impl SampledKeys {
         Box::pin(reading).await.as_ref().map_err(Clone::clone)
     }
 
+    /// Builds the fingerprints for the new backup's manifest.
     pub(super) fn fingerprints(&self, store: &dyn Store, read: &ReadKeys) -> Option<Fingerprints> {
-        let keys = store.keys();
-        let hash = |bytes: &[u8]| hash(&keys, keys.current(), bytes);
+        let encryption_keys = store.keys();
+        let hash = |bytes: &[u8]| hash_or_mac(&encryption_keys, encryption_keys.current(), bytes);
         let fingerprints = Fingerprints::of(&read.live, read.asked.limit(), hash)?;
         Some(fingerprints.with_creations(&self.sample, hash))
     }
@@ -88,14 +104,20 @@ impl SampledKeys {
     ) -> Result<Evidence, Error> {
         let Extensions { encryption, fingerprints, .. } = Extensions::of(previous);
         let Some(stored) = fingerprints.valid() else {
-            return self.uncovered(client, previous.revision, |_, _| false).await;
+            // Without fingerprints, no key is covered.
+            return self.find_uncovered(client, previous.revision, |_, _| false).await;
         };
-        let (keys, revision) = (store.keys(), previous.revision);
-        let hash = |bytes: &[u8]| hash(&keys, encryption.valid().map(|it| it.key), bytes);
+        let encryption_keys = store.keys();
+        let revision = previous.revision;
+        let hash = |bytes: &[u8]| {
+            hash_or_mac(&encryption_keys, encryption.valid().map(|it| it.key), bytes)
+        };
         if stored.contradict(revision, &read.live, hash) {
             return Ok(Evidence::Contradiction);
         }
-        // A free page may hold a key that was deleted before the earlier backup, so etcd must confirm each suspect.
+        // A suspect is a sampled key that the previous backup should have, but lacks. It may come from a free page and
+        // have been deleted before that backup, so etcd must confirm it. Keys that have changed since are also read
+        // again, at the previous backup's revision.
         let is_suspect = |&(name, created): &(&[u8], u64)| {
             created <= revision && stored.lack(name, created, hash)
         };
@@ -107,11 +129,12 @@ impl SampledKeys {
         if stored.contradict(revision, &as_they_were, hash) {
             return Ok(Evidence::Contradiction);
         }
-        // The matching keys may be defaults that an application writes into every empty etcd. Churn can also replace all
-        // other keys, but it keeps their number.
+        // If over half of the keys are gone, matching names prove little: they may be defaults that an application
+        // writes into every empty etcd. So only compared values count. Normal churn replaces keys, but keeps their
+        // number.
         if key_count(new) < key_count(previous).div_ceil(2) {
             let is_covered = |name: &[u8], created| stored.cover_value(name, created);
-            return self.uncovered(client, revision, is_covered).await;
+            return self.find_uncovered(client, revision, is_covered).await;
         }
         let is_covered = |name: &[u8], created| stored.cover_name(name, created);
         let matching: BTreeSet<_> = read
@@ -126,30 +149,32 @@ impl SampledKeys {
         if matching.len() >= CONVINCING_KEYS {
             return Ok(Evidence::NoContradiction);
         }
-        self.uncovered(client, revision, is_covered).await
+        self.find_uncovered(client, revision, is_covered).await
     }
 
-    /// Reads the keys that a backup at `revision` must have, but that its fingerprints do not cover.
-    async fn uncovered(
+    /// Reads the keys that a backup at `revision` must have, but that its fingerprints do not cover. The evidence is
+    /// inconclusive if there are any. `is_covered` takes a key's name and create revision.
+    async fn find_uncovered(
         &self,
         client: &MemberClient,
         revision: u64,
         is_covered: impl Fn(&[u8], u64) -> bool,
     ) -> Result<Evidence, Error> {
-        let is_open = |name: &[u8], created| created <= revision && !is_covered(name, created);
+        let is_unchecked = |name: &[u8], created| created <= revision && !is_covered(name, created);
         let sampled: Vec<_> = self
             .sample
             .creations()
             .zip(self.sample.keys())
-            .filter_map(|((name, created), key)| is_open(name, created).then_some(key))
+            .filter_map(|((name, created), key)| is_unchecked(name, created).then_some(key))
             .collect();
         let mut keys = read_at_or_now(client, &sampled, revision).await?;
-        keys.retain(|key| is_open(&key.name, key.create_revision));
+        keys.retain(|key| is_unchecked(&key.name, key.create_revision));
         Ok(if keys.is_empty() { Evidence::NoContradiction } else { Evidence::Inconclusive(keys) })
     }
 }
 
-/// If the keys were not counted, the number of their revisions is an upper bound.
+/// The number of keys in a backup. If they were not counted, the number of revisions in etcd's bucket `key` serves as
+/// an upper bound.
 fn key_count(manifest: &Manifest) -> u64 {
     let counts = &manifest.counts;
     counts.live_keys.or_else(|| counts.buckets.get("key").copied()).unwrap_or_default()
@@ -163,29 +188,30 @@ impl ReadKeys {
     }
 
     /// The keys that were changed or deleted after `revision`, with their sizes.
-    fn changed_since(&self, revision: u64) -> Vec<(&[u8], usize)> {
+    fn changed_since(&self, revision: u64) -> Vec<NameAndSize<'_>> {
         let is_unchanged =
             |name| self.live.iter().any(|it| it.name == name && it.mod_revision <= revision);
         self.asked.keys().filter(|(name, _)| !is_unchanged(*name)).collect()
     }
 }
 
-/// What has been changed or deleted since is never compared, so the present can stand in for a compacted revision.
+/// Reads the keys at `revision`, or in their present state if etcd has compacted that revision. That is safe, because
+/// what has been changed or deleted since is never compared.
 async fn read_at_or_now(
     client: &MemberClient,
-    sampled: &[(&[u8], usize)],
+    sampled: &[NameAndSize<'_>],
     revision: u64,
 ) -> Result<Vec<LiveKey>, Error> {
     match read_keys(client, sampled, revision).await {
-        Err(Error::Compacted) => read_keys(client, sampled, 0).await,
+        Err(Error::Compacted) => read_keys(client, sampled, CURRENT_REVISION).await,
         read => read,
     }
 }
 
-/// `sampled` has the name and the size of each key.
+/// Reads the keys at `revision`, and returns those that exist.
 async fn read_keys(
     client: &MemberClient,
-    sampled: &[(&[u8], usize)],
+    sampled: &[NameAndSize<'_>],
     revision: u64,
 ) -> Result<Vec<LiveKey>, Error> {
     let mut live = Vec::new();
@@ -215,8 +241,9 @@ async fn read_key(
     }))
 }
 
-/// With a key it is a MAC, so that nobody can test a guess against it.
-fn hash(keys: &Keys, key: Option<KeyId>, bytes: &[u8]) -> Option<Digest> {
+/// Hashes `bytes`. With an encryption `key` the result is a MAC, so that nobody can test a guess against it. `None` if
+/// that key is not among `keys`.
+fn hash_or_mac(keys: &Keys, key: Option<KeyId>, bytes: &[u8]) -> Option<Digest> {
     match key {
         Some(key) => keys.sign(key, "fingerprints", bytes).map(Digest::from),
         None => Some(Digest::of(bytes)),

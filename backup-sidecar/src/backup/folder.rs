@@ -1,9 +1,9 @@
-//! Chooses the folder of a new backup.
+//! Chooses the folder of a new backup within its *archive*, which holds the backups of one cluster.
 //!
-//! Each second has one folder, so backups in quick succession get folders that are ahead of the clock. Retention can
-//! delete such a folder before its second is over. It must not be used again: a slower prune or a retried request may
-//! still delete the same keys, and with them the new backup's data. Retention keeps the newest backup, so the folders
-//! after that one are safe.
+//! A folder is named after the second in which its backup starts, or the next free second. So backups in quick
+//! succession get folders that are ahead of the clock, and retention can delete such a folder before its second is
+//! over. That name must not be used again: a slower prune or a retried request may still delete the same objects, and
+//! with them the new backup's data. Retention keeps the newest backup, so the folders after that one are safe.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,27 +11,29 @@ use std::time::Duration;
 use archive::{Result, attempt::Attempt, layout::ArchivePath, store::Store};
 use jiff::{SignedDuration, Timestamp};
 
-use super::earlier::Search;
+use super::earlier::BackgroundListing;
 use crate::clock::now;
 
-/// If listings are slower than this, so are backups, and their folders do not get ahead of the clock.
+/// How long to wait for the list of backups. If the store is slower, so are backups, and their folders do not get ahead
+/// of the clock.
 const LISTING_TIMEOUT: Duration = Duration::from_secs(2);
-/// A start that is further ahead comes from a wrong clock, whose time new backups must not inherit.
+/// How far a folder can be ahead of the clock. A later one comes from a wrong clock, and is ignored.
 const MAX_LEAD: SignedDuration = SignedDuration::from_mins(1);
 
 /// Reserves the first free folder that is neither in the past nor before a recent backup of this archive.
 pub(super) async fn reserve(
     store: &Arc<dyn Store>,
     archive: &ArchivePath,
-    search: &mut Search,
+    listing: &mut BackgroundListing,
 ) -> Result<Attempt> {
-    let listing = search.wait(LISTING_TIMEOUT).await;
+    let listing = listing.wait(LISTING_TIMEOUT).await;
     let backups = listing.map(|listing| listing.backups.as_slice()).unwrap_or_default();
-    let own = backups.iter().filter(|backup| backup.archive == *archive);
-    let start = earliest_start(own.map(|backup| backup.id.start()), now());
+    let of_archive = backups.iter().filter(|backup| backup.archive == *archive);
+    let start = earliest_start(of_archive.map(|backup| backup.id.start()), now());
     Attempt::begin(store.clone(), archive.clone(), start).await
 }
 
+/// Returns one second after the latest of the existing `starts`, or `now` if that is later.
 fn earliest_start(starts: impl Iterator<Item = Timestamp>, now: Timestamp) -> Timestamp {
     starts
         .filter(|start| start.duration_since(now) <= MAX_LEAD)

@@ -10,12 +10,12 @@ pub(crate) struct Handling {
     /// Whether etcd is read slowly, to spare its clients. That does not help clients who wait for the backup to end, or
     /// whose etcd is about to stop.
     pub is_rate_limited: bool,
-    /// Whether it counts as stored only after it was read back. An upgrade puts the data at risk, and members that
+    /// Whether the backup counts only after it was read back. An upgrade puts the data at risk, and members that
     /// stop or are deleted may leave no other copy.
     pub is_read_back: bool,
-    /// How a member is chosen if the order names none.
+    /// How a member is chosen if the request names none.
     pub any_member: Purpose,
-    /// What is required of a member that the order names.
+    /// What is required of a member that the request names.
     pub named_member: Purpose,
 }
 
@@ -32,9 +32,11 @@ impl Handling {
             Reason::Scheduled | Reason::OnDemand | Reason::Other => regular,
             Reason::BeforeUpgrade => Self { is_read_back: true, ..regular },
             Reason::BeforeHibernation | Reason::BeforeRestore => urgent,
+            // The quorum is lost, and the named member may have the last copy of the data.
             Reason::BeforeRecovery => {
                 Self { any_member: Purpose::QuorumLost, named_member: Purpose::LastCopy, ..urgent }
             }
+            // The Cluster is being deleted, and may have no quorum.
             Reason::Final => Self {
                 any_member: Purpose::QuorumLost,
                 named_member: Purpose::QuorumLost,

@@ -1,6 +1,9 @@
 //! Answers two questions before a backup: does etcd continue its archive, and has anything changed since?
 //!
 //! The single checks are in [`compare`]. This module chooses the ones that a job needs.
+//!
+//! An *archive* is the folder with the backups of one UID. The UID is that of a Cluster, is chosen by the user, or is
+//! *derived* from etcd's cluster ID. The *change log* stores etcd's writes between backups.
 
 use archive::{
     attachments::Files,
@@ -58,7 +61,7 @@ impl Comparison<'_> {
     /// Compares etcd with the newest backup and with the end of the change log.
     pub(super) async fn history(&self) -> Result<History, BackupError> {
         let Self { store, archive, job, members, is_etcd_identified, has_derived_uid } = *self;
-        // Such a backup is neither skipped nor refused.
+        // Only scheduled backups are skipped, and none is refused if both etcd and its UID are certain.
         if job.reason != Reason::Scheduled && is_etcd_identified && !has_derived_uid {
             return Ok(History::Unknown);
         }
@@ -71,9 +74,11 @@ impl Comparison<'_> {
         {
             return Ok(History::LowerRevision(why));
         }
+        // This also compares the Raft index.
         if let Some(why) = compare::why_other_cluster(&newest, members) {
             return Ok(self.behind(why));
         }
+        // When the change log requests a backup, it has already compared its end with etcd.
         if !is_etcd_identified
             && !job.is_for_log()
             && let Some(member) = members.first()
@@ -87,6 +92,8 @@ impl Comparison<'_> {
         Ok(History::Continues { newest: Box::new(newest) })
     }
 
+    /// Classifies an etcd that is behind its archive. The caller refuses the backup for `MaybeOtherCluster`, and only
+    /// warns for `Behind`.
     fn behind(&self, why: String) -> History {
         if self.has_derived_uid && self.job.reason != Reason::BeforeRecovery {
             History::MaybeOtherCluster(why)
@@ -95,6 +102,7 @@ impl Comparison<'_> {
         }
     }
 
+    /// Whether etcd has no [`Changes::OfData`] since the `newest` backup, and the change log can check its users.
     async fn has_same_data(&self, newest: &Manifest) -> bool {
         let Some(first) = self.members.first() else { return false };
         self.members.len() == newest.members.len()
@@ -114,6 +122,7 @@ impl Comparison<'_> {
         let Self { store, archive, job, members, is_etcd_identified, has_derived_uid } = *self;
         let Extensions { attachments: attached, encryption, lineage, .. } = Extensions::of(newest);
         let has_current_encryption = Encryption::is_current(encryption.valid(), &store.keys());
+        // The newest backup could not tell which etcd came before it, and only a new backup completes that record.
         let is_provisional = lineage.valid().is_some_and(|lineage| lineage.is_provisional);
         let is_same = compare::is_unchanged(newest, members)
             || matches!(changes, Changes::OfData) && Box::pin(self.has_same_data(newest)).await;
@@ -130,16 +139,19 @@ impl Comparison<'_> {
         {
             return false;
         }
-        // A service checks between its backups that the store returns the data.
+        // A backup whose data the store does not return must be replaced. A long-running service checks that between
+        // its backups, and is recognized here by an identified etcd or a cluster ID in the job.
         let checks_store = !is_etcd_identified && job.cluster.is_none();
         if checks_store && compare::is_withheld(store, archive, newest).await {
             return false;
         }
-        // Another cluster with the same ID can also have the same revision and Raft index.
+        // Another cluster with the same ID can also have the same revision and Raft index, so compare keys: the hash of
+        // all keys under a derived UID, and otherwise the hash of the first few.
         if has_derived_uid {
             return compare::has_same_keys(newest, members).await;
         }
-        let Some(member) = members.iter().max_by_key(|one| one.status.raft_applied_index) else {
+        let Some(member) = members.iter().max_by_key(|member| member.status.raft_applied_index)
+        else {
             return false;
         };
         matches!(Box::pin(has_other_keys(store, member, newest)).await, Ok(false))

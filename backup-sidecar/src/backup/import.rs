@@ -15,11 +15,12 @@ use futures::TryStreamExt;
 use jiff::SignedDuration;
 use tokio_util::sync::CancellationToken;
 
-use super::earlier::{self, Search};
+use super::earlier::{self, BackgroundListing};
 use super::{folder, job::Progress, pipeline::StreamError, read_back, upload};
 use crate::clock::now;
 
-/// Returns the manifest once the backup was read back.
+/// Uploads `file` as a new backup in `archive`, the folder of one cluster's backups. Returns the manifest once the
+/// backup was read back and checked. `lock` is how long the store's object lock protects the backup.
 pub(crate) async fn run(
     store: &Arc<dyn Store>,
     archive: &ArchivePath,
@@ -28,18 +29,21 @@ pub(crate) async fn run(
     progress: &Progress,
 ) -> anyhow::Result<Manifest> {
     let database = file.database().await?.map_err(StreamError::from);
-    let mut search = Search::start(store, archive);
-    let attempt = folder::reserve(store, archive, &mut search).await?;
+    let mut listing = BackgroundListing::start(store, archive);
+    let attempt = folder::reserve(store, archive, &mut listing).await?;
     let mut manifest = file.manifest_in(archive, attempt.start());
     manifest.locked_until = lock.and_then(|lock| attempt.start().checked_add(lock).ok());
     progress.expect_bytes(manifest.raw.size);
-    let never = CancellationToken::new();
-    let uploading = upload::run(&attempt, database, manifest.locked_until, progress, None, &never);
+    let never_stop = CancellationToken::new();
+    let rate_limit = None;
+    let uploading =
+        upload::run(&attempt, database, manifest.locked_until, progress, rate_limit, &never_stop);
     match Box::pin(uploading).await {
         Ok(streamed) => streamed.record(&mut manifest),
         Err(error) => {
             attempt.give_up(error.store_error()).await;
             match error {
+                // The file passed the same check when it was opened.
                 StreamError::Damaged(_) => {
                     bail!("the file has changed while it was read; try again")
                 }
@@ -47,12 +51,14 @@ pub(crate) async fn run(
             }
         }
     }
-    let before = search.finish().await;
+    // Record what was already stored under this name, so that backups can be ordered without clocks.
+    let before = listing.finish().await;
     if let Some(before) = &before {
         let follows = Field::Valid(Follows::of(before));
         Extensions { follows, ..Extensions::default() }.add_to(&mut manifest);
     }
     manifest.finished = now().max(manifest.started);
+    // Sealing adds what an encrypted backup needs. The commit writes the manifest, which makes the backup visible.
     attempt.seal(&mut manifest).await?;
     attempt.commit(&manifest).await?;
     earlier::warn(store, archive, before, Some(&manifest)).await;
@@ -60,12 +66,12 @@ pub(crate) async fn run(
     Ok(manifest)
 }
 
-/// Fails if the name belongs to a cluster with backups of its own. A restore of that name's newest backup would
-/// otherwise get the file.
+/// Fails if the cluster name has any backups that are not imported files. A restore of that cluster's newest backup
+/// would otherwise get the file.
 pub(crate) async fn check_name(store: &dyn Store, archive: &ArchivePath) -> anyhow::Result<()> {
     let (namespace, name) = (archive.namespace(), archive.cluster());
     let all = catalogue::list_of_name(store, namespace, name).await?;
-    if all.iter().any(|one| !one.archive.uid().starts_with(FileSource::UID_PREFIX)) {
+    if all.iter().any(|backup| !backup.archive.uid().starts_with(FileSource::UID_PREFIX)) {
         bail!(
             "{} holds backups of the cluster {namespace}/{name}, and the file would count as its newest; pass another \
              name, such as --cluster {name}-imported",

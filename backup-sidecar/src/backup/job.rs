@@ -2,6 +2,9 @@
 //!
 //! One call is one attempt. It ends with every byte stored and the manifest committed, or with a backup that no list
 //! shows. The scheduler decides when to start and when to retry.
+//!
+//! An *order* is a request for a backup outside the schedule. It comes from the operator, a user, or the *change log*,
+//! which stores etcd's writes and needs a backup to start from.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -94,7 +97,8 @@ impl Progress {
         self.read_back.fetch_max(bytes, Ordering::Relaxed);
     }
 
-    /// The bytes that came from etcd, and then back from the store. A deletion waits only while this count grows.
+    /// The bytes that came from etcd, plus those read back from the store for verification. The deletion of a Cluster
+    /// waits for its final backup only while this count grows.
     pub(crate) fn read(&self) -> u64 {
         self.received().saturating_add(self.read_back.load(Ordering::Relaxed))
     }
@@ -118,7 +122,8 @@ impl Progress {
         self.received.load(Ordering::Relaxed)
     }
 
-    /// Also counts the bytes within each part of this upload: on a slow line one part takes minutes.
+    /// Adds an upload's live byte counter to [`Self::sent`]. It also grows within a part of a multipart upload, which
+    /// can take minutes on a slow connection.
     pub fn watch(&self, upload: Moved) {
         self.uploads().push(upload);
     }
@@ -132,7 +137,7 @@ impl Progress {
         self.uploads.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Counts that the next stage has begun.
+    /// Counts a step that the byte counts do not show, so that the attempt does not look stuck.
     pub fn next_stage(&self) {
         self.stages.fetch_add(1, Ordering::Relaxed);
     }
@@ -146,7 +151,7 @@ impl Progress {
         self.is_hurried.load(Ordering::Relaxed)
     }
 
-    /// The sum of all counts: it stays the same only while the backup makes no progress.
+    /// A number that changes whenever the attempt makes progress. Reading back counts through [`Self::next_stage`].
     pub fn total(&self) -> u64 {
         let counts = [&self.received, &self.stored, &self.stages];
         let counts = counts.map(|count| count.load(Ordering::Relaxed));

@@ -1,7 +1,11 @@
-//! Finds the history of a new backup, for its manifest.
+//! Builds the [`Lineage`] record of a new backup: which history the backup belongs to, and which ones came before.
 //!
-//! This usually takes only a few small reads. If the history does not continue, [`super::succession`] compares the data
-//! later. If etcd or a store does not answer, the record is provisional, and the next backup asks again.
+//! A *history* is one etcd for as long as its revisions continue. A backup that continues the previous one repeats its
+//! record. Otherwise it begins a new history, and [`super::succession`] compares the data later. If etcd or a store
+//! does not answer, the record is *provisional*, and the next backup asks again.
+//!
+//! A cluster's name has one *archive* (folder of backups) for each UID. For a *managed* etcd, which belongs to the
+//! operator, only its own archive counts. The *copy* is the optional second store.
 
 use std::time::Duration;
 
@@ -16,28 +20,35 @@ use tokio::time::timeout;
 use super::continuity::NewBackup;
 use super::earlier;
 
-/// How long a finished upload waits for a slow store. Without a quorum, clients wait too.
+/// How long a finished upload waits for a slow store.
 const TIMEOUT: Duration = Duration::from_secs(20);
+/// The limit without a quorum. It is shorter because etcd's clients are waiting for the recovery.
 const TIMEOUT_WITHOUT_QUORUM: Duration = Duration::from_secs(5);
 
 impl NewBackup<'_> {
-    /// `before` is what was stored under the cluster's name, if that was listed during the upload. The backup is stored
-    /// whatever fails here.
+    /// Returns the record for this backup. An error or a timeout makes it provisional, and never fails the backup.
+    ///
+    /// `before` lists what was stored under the cluster's name. If it is `None`, the store is listed again.
     pub(super) async fn lineage(&self, before: Option<&Listing>) -> Lineage {
         let limit = if self.may_lack_quorum() { TIMEOUT_WITHOUT_QUORUM } else { TIMEOUT };
         let mut lineage = Lineage::first(self.manifest.id);
         let searching = async {
             let mut search = Box::pin(self.search(before, &mut lineage));
             match timeout(limit, &mut search).await {
+                // The search gets more time if it has begun to download an earlier backup.
                 Err(_) => timeout(self.lookup.extra_time(), search).await,
                 searched => searched,
             }
         };
         let (live_keys, searched) = tokio::join!(self.live_keys(), searching);
         let searched = searched.context("timed out reading the earlier backups").flatten();
+        // The sample is a hash of etcd's first keys, by which the next backup recognizes this etcd. It counts as failed
+        // if either read of keys has failed.
         let sample = live_keys.and(self.sample().await);
-        if sample.is_err() && !lineage.is_provisional && lineage.began != self.manifest.id {
-            // The next backup appends the record that this one has copied, which would list each history twice.
+        let repeats_complete_record = !lineage.is_provisional && lineage.began != self.manifest.id;
+        if sample.is_err() && repeats_complete_record {
+            // The record becomes provisional, so the next backup will append the last complete record to it. Start
+            // empty, or each earlier history would be listed twice.
             lineage = Lineage::first(self.manifest.id);
         }
         lineage.sample = sample.as_ref().ok().copied().flatten();
@@ -50,14 +61,16 @@ impl NewBackup<'_> {
         lineage
     }
 
-    /// After a failure, `lineage` has what was found until then.
+    /// Writes the record into `lineage`, which keeps the partial result after an error or a timeout.
     async fn search(&self, before: Option<&Listing>, lineage: &mut Lineage) -> Result<()> {
         *lineage = self.find(&self.newest_backups(before).await?).await?;
+        // A provisional record was inherited from the previous backup, and this backup must complete it.
         let is_retry = lineage.is_provisional;
         let mut found = lineage.clone();
         if is_retry {
             found = Box::pin(self.find_before_provisional()).await?;
         }
+        // The first store shows nothing before this backup.
         if found == Lineage::first(self.manifest.id) {
             found = Box::pin(self.find_in_copy()).await?;
         }
@@ -65,7 +78,7 @@ impl NewBackup<'_> {
         Ok(())
     }
 
-    /// The first store may have been lost together with etcd's disk. Only the copy then shows what came before.
+    /// Derives the record from the backups in the copy, because the first store may have been lost with etcd's disk.
     async fn find_in_copy(&self) -> Result<Lineage> {
         let Some(copy) = self.copy.filter(|_| !self.is_managed()) else {
             return Ok(Lineage::first(self.manifest.id));
@@ -78,63 +91,78 @@ impl NewBackup<'_> {
         Ok(lineage)
     }
 
+    /// Derives the record from all stored backups except the provisional ones.
     async fn find_before_provisional(&self) -> Result<Lineage> {
         let mut stored = earlier::reader(self.store, self.archive).inventory_of_backups().await?;
         let backups = &mut stored.catalog.backups;
-        backups.retain(|one| !one.is_provisional());
-        backups.retain(|one| !self.is_managed() || one.archive == *self.archive);
+        backups.retain(|backup| !backup.is_provisional());
+        backups.retain(|backup| !self.is_managed() || backup.archive == *self.archive);
         self.find(&stored).await
     }
 
+    /// Reads the backups that this one may continue: the newest of each archive, and the last started of its own.
     async fn newest_backups(&self, before: Option<&Listing>) -> Result<Inventory> {
         let reader = earlier::reader(self.store, self.archive);
         let mut listing = match before {
             Some(before) => before.clone(),
             None => reader.source().names().await?.unwrap_or_default(),
         };
-        listing.backups.retain(|one| !self.is_managed() || one.archive == *self.archive);
+        listing.backups.retain(|backup| !self.is_managed() || backup.archive == *self.archive);
         let mut stored = reader.overview_of(listing.clone()).await?;
         // After etcd has gone back, the last backup is not the one with the highest revision.
-        let last_started = stored.archives.get(self.archive).and_then(|it| it.last_started);
-        listing.backups.retain(|one| one.archive == *self.archive && Some(one.id) == last_started);
+        let last_started =
+            stored.archives.get(self.archive).and_then(|contents| contents.last_started);
+        listing
+            .backups
+            .retain(|backup| backup.archive == *self.archive && Some(backup.id) == last_started);
         stored.catalog.backups.extend(reader.overview_of(listing).await?.catalog.backups);
         Ok(stored)
     }
 
+    /// Derives the record from the `stored` backups. It is that of the backup which this one continues. If there is no
+    /// such backup, a new history begins after the last stored one.
     async fn find(&self, stored: &Inventory) -> Result<Lineage> {
         let reader = earlier::reader(self.store, self.archive);
-        let own = last_taken(stored.backups_of(self.archive));
-        let latest = stored.catalog.backups.iter().find(|one| one.has_manifest());
-        let other = latest.filter(|latest| latest.archive != *self.archive);
-        // The same etcd may go on under a new UID. But what a log under the old one adds needs a comparison.
-        if let Some(own) = own.or(other.filter(|other| stored.runs_of(&other.archive).is_empty())) {
-            let previous = reader.source().manifest(&own.archive, own.id).await?.manifest;
-            if self.is_managed() && !self.has_id_of(&previous) {
+        let last_here = last_taken(stored.backups_of(self.archive));
+        let latest = stored.catalog.backups.iter().find(|backup| backup.has_manifest());
+        let latest_elsewhere = latest.filter(|latest| latest.archive != *self.archive);
+        // The same etcd may go on under a new UID. But a change log under the old UID may have writes that this etcd
+        // lacks, which only the comparison of two histories shows.
+        let without_log =
+            latest_elsewhere.filter(|backup| stored.runs_of(&backup.archive).is_empty());
+        if let Some(candidate) = last_here.or(without_log) {
+            let previous =
+                reader.source().manifest(&candidate.archive, candidate.id).await?.manifest;
+            // The operator has restored the cluster, so there is nothing to compare.
+            if self.is_managed() && !self.has_cluster_id_of(&previous) {
                 return Ok(Lineage::first(self.manifest.id));
             }
-            let was_replaced = other.is_some_and(|other| has_replaced(stored, other, own));
-            if !was_replaced && self.continues(own, &previous, stored).await? {
-                return Ok(stored.lineage(own));
+            let was_replaced =
+                latest_elsewhere.is_some_and(|other| has_replaced(stored, other, candidate));
+            if !was_replaced && self.continues(candidate, &previous, stored).await? {
+                return Ok(stored.lineage(candidate));
             }
         }
-        // A user with the missing key must still learn that this etcd may lack that data.
-        let unread = stored.catalog.backups.first().filter(|newest| {
+        // A backup whose encryption key is missing also counts as an earlier history, so that whoever has the key
+        // learns that this etcd may lack its data.
+        let undecryptable = stored.catalog.backups.first().filter(|newest| {
             !self.is_managed() && newest.usability() == Usability::Unreadable(Obstacle::KeyMissing)
         });
-        Ok(match other.or(own).or(unread) {
+        Ok(match latest_elsewhere.or(last_here).or(undecryptable) {
             Some(last) => stored.lineage(last).next(last.archive.uid(), last.id, self.manifest.id),
             None => Lineage::first(self.manifest.id),
         })
     }
 }
 
-/// Whether an unrelated etcd has taken the place of `own`, which is therefore a newcomer when it returns.
-fn has_replaced(stored: &Inventory, other: &Backup, own: &Backup) -> bool {
+/// Whether the etcd of `other` has replaced that of `candidate`, because the latter was empty or the user accepted the
+/// change. A replaced etcd that returns begins a new history, but only once: its record then lists `other`'s UID.
+fn has_replaced(stored: &Inventory, other: &Backup, candidate: &Backup) -> bool {
     let has_returned_before =
-        stored.lineage(own).earlier.iter().any(|it| it.uid == other.archive.uid());
-    let was_left = stored.lineage(other).earlier.iter().any(|it| {
-        it.uid == own.archive.uid()
-            && matches!(it.verdict, Some(Verdict::Empty | Verdict::Accepted))
+        stored.lineage(candidate).earlier.iter().any(|earlier| earlier.uid == other.archive.uid());
+    let was_left = stored.lineage(other).earlier.iter().any(|earlier| {
+        earlier.uid == candidate.archive.uid()
+            && matches!(earlier.verdict, Some(Verdict::Empty | Verdict::Accepted))
     });
     was_left && !has_returned_before
 }

@@ -21,9 +21,11 @@ use super::pipeline::Streamed;
 use crate::members::source::ReachableMember;
 
 /// Timeout for listing the change log and reading one piece.
-const PLACE_TIMEOUT: Duration = Duration::from_secs(5);
+const LOG_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub(super) struct Parts<'a> {
+/// What is known about a backup after its upload.
+pub(super) struct Inputs<'a> {
+    /// The folder that was reserved for the backup.
     pub(super) attempt: &'a Attempt,
     pub(super) archive: &'a ArchivePath,
     pub(super) source: &'a ReachableMember,
@@ -31,17 +33,22 @@ pub(super) struct Parts<'a> {
     pub(super) job: &'a BackupJob,
     pub(super) finished: Timestamp,
     pub(super) lock_until: Option<Timestamp>,
+    /// The result of etcd's `HashKV`, if it was requested.
     pub(super) keys_hash: Option<u32>,
+    /// The spec of the Cluster, if an operator manages this etcd.
     pub(super) spec: Option<Value>,
 }
 
-pub(super) fn build(parts: Parts<'_>) -> Manifest {
-    let Parts { attempt, archive, source, streamed, job, finished, lock_until, keys_hash, spec } =
-        parts;
-    let (checked, start) = (streamed.checked.clone(), attempt.start());
-    let (cluster, source) = (EtcdId(source.status.cluster_id.0), member(source, &checked.contents));
+/// Describes the snapshot and its stored object. The caller adds how the backup relates to earlier ones.
+pub(super) fn build(inputs: Inputs<'_>) -> Manifest {
+    let Inputs { attempt, archive, source, streamed, job, finished, lock_until, keys_hash, spec } =
+        inputs;
+    let checked = streamed.checked.clone();
+    let start = attempt.start();
+    let cluster = EtcdId(source.status.cluster_id.0);
+    let source = describe_source(source, &checked.contents);
     let mut manifest = Manifest {
-        // If two backups begin in the same second, the folder of the second one is named after the next second.
+        // The start can be ahead of the clock: if two backups begin in one second, the later one gets the next second.
         finished: finished.max(start),
         reason: job.reason,
         request: job.request.clone(),
@@ -58,21 +65,22 @@ pub(super) fn build(parts: Parts<'_>) -> Manifest {
     manifest
 }
 
-/// The position of the backup in the change log. The backup is valid without a position.
-pub(super) async fn place(
+/// Finds the backup's revision in the change log, which stores etcd's writes between backups. `None` if the log lacks
+/// that revision or cannot be read in time. The backup is valid without a position.
+pub(super) async fn log_position(
     store: &dyn Store,
     archive: &ArchivePath,
     manifest: &Manifest,
 ) -> Option<Place> {
     let reading = log::place(store, archive, manifest.cluster.etcd_cluster_id, manifest.revision);
-    let late = |_| Err(Error::Timeout("reading the change log".into()).into());
-    timeout(PLACE_TIMEOUT, reading).await.unwrap_or_else(late).unwrap_or_else(|error| {
+    let timed_out = |_| Err(Error::Timeout("reading the change log".into()).into());
+    timeout(LOG_TIMEOUT, reading).await.unwrap_or_else(timed_out).unwrap_or_else(|error| {
         tracing::info!("the manifest will not record a position in the change log: {error}");
         None
     })
 }
 
-fn member(source: &ReachableMember, contents: &Contents) -> Source {
+fn describe_source(source: &ReachableMember, contents: &Contents) -> Source {
     Source {
         member: source.name(),
         member_id: EtcdId(source.status.member_id.0),

@@ -13,11 +13,14 @@ use crate::members::choice::{self, Purpose};
 use crate::members::cluster_info::ClusterInfoSource;
 use crate::members::source::{self, ReachableMember, SourceError};
 
-/// How long the backup of a survivor waits for other members. The operator has already compared all that answer, and
-/// clients wait.
-const OTHER_SURVIVORS: Duration = Duration::from_millis(300);
+/// How long a backup before a recovery from quorum loss waits for members other than the named one. It is short because
+/// the operator has already compared all members that answer, and clients are waiting.
+const DISCOVERY_BEFORE_RECOVERY: Duration = Duration::from_millis(300);
 
-/// Gives all members that answer, and the one to take the snapshot from. Leaves out the `failed` members.
+/// Returns all members that answer, and the member to take the snapshot from. Leaves out the `failed` members.
+///
+/// `cluster_info` has the endpoints and the cluster ID that the operator has announced. `window` is the HTTP/2 window
+/// of the connections.
 pub(super) async fn choose(
     members: &EtcdConnection,
     cluster_info: &ClusterInfoSource,
@@ -27,19 +30,21 @@ pub(super) async fn choose(
 ) -> Result<(Vec<ReachableMember>, ReachableMember), BackupError> {
     let mut members = cluster_info.with_announced_endpoints(members);
     if let Some(url) = &job.member {
-        (members.endpoints, members.server_name) = (vec![url.clone()], None);
+        members.endpoints = vec![url.clone()];
+        members.server_name = None;
     }
     let is_chosen_by_operator =
         job.reason == Reason::BeforeRecovery && job.member.is_some() && job.cluster.is_some();
-    let others = is_chosen_by_operator.then_some(OTHER_SURVIVORS);
-    let found =
-        members.find_within(expected_cluster(cluster_info, job).await, window, others).await;
+    let discovery_timeout = is_chosen_by_operator.then_some(DISCOVERY_BEFORE_RECOVERY);
+    let found = members
+        .find_within(expected_cluster(cluster_info, job).await, window, discovery_timeout)
+        .await;
     let mut all = found.map_err(|problem| {
-        // The caller has named a member of another cluster.
+        // A retry cannot help if the job names a member of another cluster.
         let is_final = problem.reason == "OtherCluster" && job.member.is_some();
         BackupError { is_final, ..problem }
     })?;
-    all.retain(|one| !failed.contains(&one.status.member_id));
+    all.retain(|member| !failed.contains(&member.status.member_id));
     let handling = Handling::of(job.reason);
     let purpose = if job.member.is_some() { handling.named_member } else { handling.any_member };
     let chosen = choice::choose(&all, purpose, job.member.as_deref()).map_err(|error| {
@@ -49,13 +54,13 @@ pub(super) async fn choose(
             None => error.into(),
         }
     })?;
-    let others: &[ReachableMember] = if job.member.is_some() { &[] } else { &all };
-    let chosen = up_to_date(chosen, others, purpose).await?.clone();
+    let fallbacks: &[ReachableMember] = if job.member.is_some() { &[] } else { &all };
+    let chosen = up_to_date(chosen, fallbacks, purpose).await?.clone();
     tracing::info!(member = chosen.name(), url = chosen.url, reason = ?job.reason, "taking a backup");
     Ok((all, chosen))
 }
 
-/// The ID of the etcd cluster that the snapshot must be from, if it is known. The ID in the order comes first.
+/// The ID of the etcd cluster that the snapshot must be from, if it is known. The ID in the job comes first.
 /// The one in the configuration file may be outdated: a recovery gives the cluster another ID. So it is ignored
 /// before a recovery.
 async fn expected_cluster(cluster_info: &ClusterInfoSource, job: &BackupJob) -> Option<ClusterId> {
@@ -65,25 +70,26 @@ async fn expected_cluster(cluster_info: &ClusterInfoSource, job: &BackupJob) -> 
     cluster_info.read().await.etcd_cluster_id
 }
 
-/// Gives the chosen member once it has all acknowledged writes. If that fails, gives the leader if it is among the
-/// others.
+/// Returns the `chosen` member once it has all acknowledged writes. If that fails, tries the leader, provided that it
+/// is among the `fallbacks`.
 async fn up_to_date<'a>(
     chosen: &'a ReachableMember,
-    others: &'a [ReachableMember],
+    fallbacks: &'a [ReachableMember],
     purpose: Purpose,
 ) -> Result<&'a ReachableMember, SourceError> {
+    // Without a leader no member can confirm that. Only a regular backup insists on it.
     if purpose != Purpose::Regular && chosen.status.leader.is_none() {
         return Ok(chosen);
     }
-    let is_up_to_date = |one: &'a ReachableMember| async move {
-        let result = source::wait_until_up_to_date(one).await;
+    let is_up_to_date = |member: &'a ReachableMember| async move {
+        let result = source::wait_until_up_to_date(member).await;
         if let Err(error) = &result {
-            tracing::warn!(member = one.name(), %error, "the member cannot confirm that it has all writes");
+            tracing::warn!(member = member.name(), %error, "the member cannot confirm that it has all writes");
         }
         result.is_ok()
     };
-    match choice::first(&choice::by_preference(chosen, others), is_up_to_date).await {
-        Some(one) => Ok(one),
+    match choice::first(&choice::by_preference(chosen, fallbacks), is_up_to_date).await {
+        Some(member) => Ok(member),
         // After the loss of the quorum this is the best copy that is left.
         None if matches!(purpose, Purpose::QuorumLost | Purpose::LastCopy) => Ok(chosen),
         None => Err(source::why_unconfirmed(chosen).await),

@@ -1,8 +1,9 @@
-//! The cluster that backups belong to.
+//! Decides which *archive* (the folder `NAMESPACE/NAME/UID` in a store) gets a cluster's backups.
 //!
 //! Within an archive the highest revision is the newest backup. So an etcd that was restored to an earlier revision and
-//! has kept its cluster ID needs another archive. A derived UID then gets a generation: `etcd-ID`, `etcd-ID-2`, and so
-//! on. Only the change log and `serve --standalone` start a generation, and all later backups go into the latest one.
+//! has kept its cluster ID needs another archive. A UID that is derived from the cluster ID then gets a *generation*:
+//! `etcd-ID`, `etcd-ID-2`, and so on. Only the change log and `serve --standalone` start a generation, and all later
+//! backups go into the latest one.
 
 use archive::{catalogue, layout::ArchivePath, store::Store};
 
@@ -21,7 +22,8 @@ pub(crate) enum Owner {
 }
 
 impl Owner {
-    /// Without a UID the namespace must be the one for clusters outside Kubernetes.
+    /// Checks the flags that name a cluster. Without a UID, the namespace must be the one for clusters outside
+    /// Kubernetes.
     pub fn new(namespace: &str, cluster: &str, uid: Option<&str>) -> Result<Self, Usage> {
         let outside = archive::layout::OUTSIDE_KUBERNETES;
         match uid {
@@ -29,6 +31,7 @@ impl Owner {
                 .map(Self::Known)
                 .map_err(|error| Usage(error.to_string())),
             None if namespace == outside => {
+                // This only validates the name, so any UID will do.
                 ArchivePath::new(namespace, cluster, "etcd")
                     .map_err(|error| Usage(error.to_string()))?;
                 Ok(Self::ByEtcd { cluster: cluster.to_owned() })
@@ -53,9 +56,10 @@ impl Owner {
             return Ok(first);
         }
         let backups = catalogue::list_of_name(store, first.namespace(), first.cluster()).await?;
-        let archives = backups.iter().map(|one| &one.archive).chain(begun);
-        let latest = archives.filter_map(|one| Some((generation(&first, one)?, one))).max();
-        Ok(latest.map_or_else(|| first.clone(), |(_, one)| one.clone()))
+        let archives = backups.iter().map(|backup| &backup.archive).chain(begun);
+        let latest =
+            archives.filter_map(|archive| Some((generation(&first, archive)?, archive))).max();
+        Ok(latest.map_or_else(|| first.clone(), |(_, archive)| archive.clone()))
     }
 
     /// The generation after `current`. `None` if the user has chosen the UID.
@@ -82,7 +86,7 @@ impl Owner {
     }
 }
 
-/// `None` if `archive` is no generation of `first`.
+/// Returns the generation number of `archive`, where `first` has 1. `None` if it is not a generation of `first`.
 fn generation(first: &ArchivePath, archive: &ArchivePath) -> Option<u32> {
     match archive.uid().strip_prefix(first.uid())? {
         "" => Some(1),

@@ -9,6 +9,9 @@
 //!
 //! Every channel is bounded, so the slowest stage or the rate limit determines the speed. Waiting for etcd and waiting
 //! for the store have timeouts; the whole has none.
+//!
+//! Each block is compressed separately into a *chunk*, and the chunks together are a valid gzip file. `age` is the
+//! optional encryption.
 
 use std::pin::pin;
 
@@ -33,8 +36,8 @@ use check::Check;
 pub(crate) use rate_limit::{Rate, RateLimiter};
 pub(crate) use streamed::Streamed;
 
-/// Gzip members that wait for the upload; each has at most 1 MiB.
-const MEMBERS_WAITING: usize = 2;
+/// How many compressed chunks may wait for the upload. Each has at most 1 MiB.
+const CHUNKS_WAITING: usize = 2;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum StreamError {
@@ -86,9 +89,9 @@ pub(crate) async fn stream(
     rate: Option<Rate>,
 ) -> Result<Streamed, StreamError> {
     let (check, checking) = Check::start();
-    let (members, waiting) = mpsc::channel(MEMBERS_WAITING);
+    let (chunks, waiting) = mpsc::channel(CHUNKS_WAITING);
     let (waiting, encrypting) = encrypt::stage(encryptor, waiting);
-    let feeding = feed(snapshot, check.clone(), members, progress, RateLimiter::new(rate));
+    let feeding = feed(snapshot, check.clone(), chunks, progress, RateLimiter::new(rate));
     let storing = store(waiting, check, upload, progress);
     let done = tokio::try_join!(feeding, storing, async { encrypting.await.map_err(Stop::from) });
     // The check ends because its channel is closed by now. If the other stages stopped because the check had ended, its
@@ -121,15 +124,17 @@ impl<E: Into<StreamError>> From<E> for Stop {
 async fn feed(
     snapshot: impl Stream<Item = Result<Bytes, StreamError>>,
     check: Check,
-    members: mpsc::Sender<Bytes>,
+    chunks: mpsc::Sender<Bytes>,
     progress: &Progress,
     mut limiter: RateLimiter,
 ) -> Result<(), Stop> {
-    let (mut snapshot, encoding) = (pin!(snapshot), Encoding::default());
-    let (mut gzip, mut blocks) = (encoding.encoder(), Parts::default());
-    let mut take = async |block: Bytes| {
+    let mut snapshot = pin!(snapshot);
+    let encoding = Encoding::default();
+    let mut gzip = encoding.encoder();
+    let mut blocks = Parts::default();
+    let mut process_block = async |block: Bytes| {
         check.raw(block.clone()).await.map_err(|()| Stop::NextStageEnded)?;
-        send_all(gzip.push(block).await?, &members).await
+        send_all(gzip.push(block).await?, &chunks).await
     };
     // etcd sends 32 KiB at a time. Larger blocks wake the other threads less often.
     while let Some(mut bytes) = snapshot.try_next().await? {
@@ -137,38 +142,40 @@ async fn feed(
         progress.add_received(u64::try_from(length).unwrap_or(u64::MAX));
         while !bytes.is_empty() {
             if let Some(block) = blocks.fill(&mut bytes, encoding.block_size()) {
-                take(block).await?;
+                process_block(block).await?;
             }
         }
+        // The scheduler can lift the rate limit during a backup.
         if !progress.is_hurried() {
             limiter.wait(length).await;
         }
     }
-    take(blocks.rest()).await?;
-    send_all(gzip.finish().await?, &members).await
+    process_block(blocks.rest()).await?;
+    send_all(gzip.finish().await?, &chunks).await
 }
 
-async fn send_all(ready: Vec<Bytes>, members: &mpsc::Sender<Bytes>) -> Result<(), Stop> {
-    for member in ready {
-        members.send(member).await.map_err(|_| Stop::NextStageEnded)?;
+async fn send_all(ready: Vec<Bytes>, chunks: &mpsc::Sender<Bytes>) -> Result<(), Stop> {
+    for chunk in ready {
+        chunks.send(chunk).await.map_err(|_| Stop::NextStageEnded)?;
     }
     Ok(())
 }
 
-/// Uploads the compressed bytes.
+/// Uploads the chunks, and passes them to the check for the digest of the stored object.
 async fn store(
-    mut members: mpsc::Receiver<Bytes>,
+    mut chunks: mpsc::Receiver<Bytes>,
     check: Check,
     upload: &mut Box<dyn Upload>,
     progress: &Progress,
 ) -> Result<(), Stop> {
     let mut stored = 0_usize;
-    while let Some(member) = members.recv().await {
-        stored = stored.saturating_add(member.len());
-        let length = u64::try_from(member.len()).unwrap_or(u64::MAX);
-        check.stored(member.clone()).await.map_err(|()| Stop::NextStageEnded)?;
-        upload.write(member).await?;
+    while let Some(chunk) = chunks.recv().await {
+        stored = stored.saturating_add(chunk.len());
+        let length = u64::try_from(chunk.len()).unwrap_or(u64::MAX);
+        check.stored(chunk.clone()).await.map_err(|()| Stop::NextStageEnded)?;
+        upload.write(chunk).await?;
         progress.add_stored(length);
+        // Tests can inject a crash at these points: after any chunk, or after three parts of a multipart upload.
         fault::point("mid-upload");
         if stored > PART.saturating_mul(3) {
             fault::point("after-parts");

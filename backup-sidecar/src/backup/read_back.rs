@@ -34,9 +34,12 @@ pub(super) async fn run(
     };
     let on_progress = |bytes, _| {
         progress.set_read_back(bytes);
+        // Show the scheduler that the backup is not stuck.
         progress.next_stage();
     };
-    match verification::run(store, archive, id, None, &on_progress).await {
+    // The check streams the backup, and needs no temporary file.
+    let spool = None;
+    match verification::run(store, archive, id, spool, &on_progress).await {
         // Take the time from the listing, so that later listings show the same time.
         Finding::Good { .. } => find().await?.and_then(|it| it.verified).ok_or_else(gone),
         Finding::Damaged(problem) => Err(BackupError::new(
@@ -44,6 +47,7 @@ pub(super) async fn run(
             format!("the backup was stored, but was damaged when it was read back: {problem}"),
         )),
         Finding::Unknown(error) => Err(error.into()),
+        // The backup was deleted before or during the check.
         _ => Err(gone()),
     }
 }

@@ -9,7 +9,14 @@ use super::{continuity::NewBackup, earlier};
 use crate::members::cluster_info::ClusterInfoSource;
 
 impl NewBackup<'_> {
-    /// `before` is what was stored under the cluster's name, if that was listed.
+    /// Returns these fields for the manifest:
+    ///
+    /// - `lineage`: whether etcd continues the previous backup, and which etcds had this cluster name before.
+    /// - `fingerprints`: hashes of some keys, by which the next backup recognizes this etcd.
+    /// - `follows`: what was already stored, which orders the backups of different UIDs without clocks.
+    /// - `ancestry`: which earlier Clusters' data this one has. It needs the operator's report, the `provenance`.
+    ///
+    /// `before` lists what was stored under the cluster's name, or is `None` if the listing has failed.
     pub(super) async fn records(
         &self,
         before: Option<&Listing>,

@@ -1,4 +1,8 @@
-//! Takes a backup of a real etcd.
+//! Takes one backup: chooses a member, skips or refuses the backup if need be, uploads the snapshot, and commits the
+//! manifest.
+//!
+//! An *archive* is the folder with the backups of one UID. The *change log* stores etcd's writes between backups, and
+//! requests a backup when it needs one to start from. At each `fault::point`, tests can inject a crash.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,8 +24,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::attachments::{self, Attachments};
 use super::continuity::NewBackup;
-use super::earlier::{self, Search};
-use super::earlier_database::Lookup;
+use super::earlier::{self, BackgroundListing};
+use super::earlier_database::DatabaseLookup;
 use super::fingerprints::SampledKeys;
 use super::handling::Handling;
 use super::history::{Changes, Comparison, History};
@@ -43,9 +47,11 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Clone, Debug)]
 pub(crate) struct EtcdBackup {
     pub members: EtcdConnection,
+    /// Determines the archive.
     pub owner: Owner,
+    /// What the operator says about the Cluster, if there is an operator.
     pub cluster_info: ClusterInfoSource,
-    /// The copy, whose backups a new one also follows.
+    /// The second store, to which backups are copied. A new manifest also records which backups were there.
     pub copy: Option<Arc<CopyArchive>>,
     /// The time for which the store locks each backup.
     pub lock: Option<SignedDuration>,
@@ -81,7 +87,8 @@ impl BackupRunner for EtcdBackup {
 }
 
 impl EtcdBackup {
-    /// Like `run`, for the first check of a process whose change log has just added entries to etcd's Raft log.
+    /// Like `run`, but a higher Raft index alone does not count as a change. This is for the first job of a process,
+    /// because the start of its change log has just added entries to etcd's Raft log.
     pub(crate) async fn run_beside_new_log(
         &self,
         store: Arc<dyn Store>,
@@ -91,6 +98,8 @@ impl EtcdBackup {
         Box::pin(self.take(store, job, progress, Changes::OfData)).await
     }
 
+    /// Takes the backup, unless it is a scheduled one and etcd has no `changes`. If a member fails to send a good
+    /// snapshot, the other members are tried.
     async fn take(
         &self,
         store: Arc<dyn Store>,
@@ -115,6 +124,8 @@ impl EtcdBackup {
         let is_unchanged = match Box::pin(comparison.history()).await? {
             History::Continues { newest } if job.reason == Reason::Scheduled => {
                 let info = self.cluster_info.read().await;
+                // The user's choices about other clusters' data are stored in manifests, so a new choice needs a
+                // backup.
                 super::ancestry::has_choices(&newest, info.provenance.as_deref())
                     && Box::pin(comparison.is_unchanged(
                         &newest,
@@ -142,7 +153,7 @@ impl EtcdBackup {
         };
         if is_unchanged {
             if !self.has_operator() {
-                let before = Search::start(&store, &archive).finish().await;
+                let before = BackgroundListing::start(&store, &archive).finish().await;
                 earlier::warn(&store, &archive, before, None).await;
             }
             return Ok(BackupOutcome::Unchanged);
@@ -172,10 +183,11 @@ impl EtcdBackup {
         if !self.has_operator() {
             earlier::warn(&store, &archive, before, Some(&manifest)).await;
         }
-        // `once` deletes no member afterwards, and its credentials need not allow reading.
-        let is_only_stored =
+        // Without an operator these reasons come from the command `once`. It deletes no member afterwards, and its
+        // credentials need not allow reading.
+        let skips_read_back =
             !self.has_operator() && matches!(job.reason, Reason::BeforeRecovery | Reason::Final);
-        let verified = if Handling::of(job.reason).is_read_back && !is_only_stored {
+        let verified = if Handling::of(job.reason).is_read_back && !skips_read_back {
             Some(read_back::run(&store, &archive, manifest.id, &progress).await?)
         } else {
             None
@@ -191,15 +203,18 @@ impl EtcdBackup {
         if Handling::of(job.reason).is_rate_limited { self.rate } else { None }
     }
 
+    /// Returns all members that answer, and the member to take the snapshot from.
     async fn choose_member(
         &self,
         job: &BackupJob,
         failed: &[MemberId],
     ) -> Result<(Vec<ReachableMember>, ReachableMember), BackupError> {
+        // A small HTTP/2 window keeps etcd from sending far ahead of the rate limit.
         let window = if self.rate(job).is_some() { Window::Small } else { Window::Large };
         member::choose(&self.members, &self.cluster_info, job, window, failed).await
     }
 
+    /// Stores a snapshot of `source` with the attached `files`. The manifest comes last, and makes the backup visible.
     async fn write(
         &self,
         store: Arc<dyn Store>,
@@ -209,8 +224,8 @@ impl EtcdBackup {
         files: &Files,
         progress: &Progress,
     ) -> Result<Written, StreamError> {
-        let mut search = Search::start(&store, archive);
-        let attempt = folder::reserve(&store, archive, &mut search).await?;
+        let mut listing = BackgroundListing::start(&store, archive);
+        let attempt = folder::reserve(&store, archive, &mut listing).await?;
         fault::point("after-attempt");
         let lock_until = self.lock.and_then(|lock| attempt.start().checked_add(lock).ok());
         let uploading = self.upload(&attempt, lock_until, source, progress, self.rate(job));
@@ -227,7 +242,7 @@ impl EtcdBackup {
             Box::pin(self.keys_hash(&*store, job, source, streamed.checked.contents.revision))
                 .await;
         let sampled_keys = SampledKeys::new(streamed.key_sample.clone());
-        let mut manifest = manifest::build(manifest::Parts {
+        let mut manifest = manifest::build(manifest::Inputs {
             attempt: &attempt,
             archive,
             source,
@@ -238,15 +253,15 @@ impl EtcdBackup {
             keys_hash,
             spec: self.cluster_info.read().await.spec,
         });
-        let (place, before) =
-            tokio::join!(manifest::place(&*store, archive, &manifest), search.finish());
-        manifest.log = place;
+        let (log_position, before) =
+            tokio::join!(manifest::log_position(&*store, archive, &manifest), listing.finish());
+        manifest.log = log_position;
         let new = NewBackup {
             store: &store,
             archive,
             manifest: &manifest,
             sampled_keys: &sampled_keys,
-            lookup: &Lookup::new(progress, &self.stop),
+            lookup: &DatabaseLookup::new(progress, &self.stop),
             source,
             copy: self.copy.as_deref(),
             has_operator: self.has_operator(),
@@ -257,9 +272,10 @@ impl EtcdBackup {
         let attached_spec = spec.filter(|_| attachments::include_spec(&*store));
         let files = attachments::with_spec(files, attached_spec.as_ref());
         attempt.attach(&mut manifest, &files).await?;
+        // Sealing adds what an encrypted backup needs.
         attempt.seal(&mut manifest).await?;
-        // Write the hold before the manifest, so that an earlier release never lists the log's first backup without its
-        // hold.
+        // A hold is a marker that keeps the retention of earlier releases from deleting the backup that the log starts
+        // from. Write it before the manifest, so that they never list the backup without it.
         if job.is_for_log() {
             keep::begin_hold(&*store, archive, manifest.id, now()).await?;
         }
@@ -268,8 +284,12 @@ impl EtcdBackup {
         Ok(Written { manifest, digest, before })
     }
 
-    /// etcd blocks writes while it computes the hash, so it is only requested if later scheduled backups need it, or if
-    /// nobody writes. A change log then has no changes by which the next process could recognize this etcd.
+    /// Returns etcd's hash of all keys, by which this etcd can be recognized later. etcd blocks writes while it
+    /// computes the hash, so it is requested in only two cases:
+    ///
+    /// - A change log without an operator starts on an idle etcd. The log then has no changes by which the next process
+    ///   could recognize this etcd.
+    /// - A scheduled backup has a UID that is derived from the cluster ID, which another etcd may share.
     async fn keys_hash(
         &self,
         store: &dyn Store,
@@ -280,7 +300,8 @@ impl EtcdBackup {
         let is_needed = if job.is_for_log() && !self.has_operator() {
             let is_idle = |now: i64| now == source.status.revision;
             // The hash is not encrypted, and could confirm a guess of a small database.
-            store.keys().is_empty()
+            let is_unencrypted = store.keys().is_empty();
+            is_unencrypted
                 && source.client.status().await.is_ok_and(|status| is_idle(status.revision))
         } else {
             matches!((&self.owner, job.reason), (Owner::ByEtcd { .. }, Reason::Scheduled))

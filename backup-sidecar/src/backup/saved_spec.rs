@@ -1,4 +1,7 @@
-//! The spec that a backup holds. A rebuild uses it, and must not undo a change of TLS or of the volumes.
+//! Detects changes of a Cluster's spec that need a new backup.
+//!
+//! Each backup holds the spec, from which a lost Cluster can be created again. That must not undo a change of TLS or of
+//! the volumes.
 
 use archive::{manifest::Manifest, store::Store};
 use serde_json::{Value, json};

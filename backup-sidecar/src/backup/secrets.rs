@@ -11,8 +11,8 @@ use archive::attachments::{Files, Name};
 
 const ATTEMPTS: usize = 5;
 
-/// All files of one version. An entry that does not exist is no problem, and neither is a missing folder: the kubelet
-/// creates it with the first Secret.
+/// Reads all files from one version of the volume, and starts again if the version changes meanwhile. Missing files are
+/// skipped. A missing folder counts as empty, because the kubelet creates it with the first Secret.
 pub(super) fn read(
     folder: &Path,
     read_file: impl Fn(&Path) -> io::Result<Vec<u8>>,
@@ -30,6 +30,7 @@ pub(super) fn read(
     Err(io::Error::other("they kept changing while they were read"))
 }
 
+/// Resolves the links in `folder`. `None` if it does not exist.
 fn current_version(folder: &Path) -> io::Result<Option<PathBuf>> {
     match folder.canonicalize() {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -37,6 +38,8 @@ fn current_version(folder: &Path) -> io::Result<Option<PathBuf>> {
     }
 }
 
+/// Reads each Secret entry that backups save. Its name in the backup is [`SECRETS`] followed by its path in `version`.
+/// A file that cannot be read is recorded with the reason.
 fn read_version(
     version: &Path,
     read_file: impl Fn(&Path) -> io::Result<Vec<u8>>,

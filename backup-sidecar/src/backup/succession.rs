@@ -1,7 +1,12 @@
-//! Compares a new history with the earlier ones of its name, and stores the verdicts.
+//! Decides whether a new etcd has the data of the etcds that were backed up under its name before.
 //!
-//! It reads stored backups, so it can be repeated at any time after a failure or a crash. Until it has succeeded, the
-//! earlier histories count as unsettled.
+//! A *history* is one etcd for as long as its revisions continue. A backup's [`Lineage`] lists the earlier histories,
+//! newest first. A *review* compares the *newcomer*, which is the last backup of the present history, with each of
+//! them. It stores each [`Verdict`] as a [`Marker`] object in the *archive*, the folder with the backups of one UID.
+//!
+//! An earlier history is *settled* if the newcomer was restored from it, if it was empty, or if the user has accepted
+//! its loss. Until then its data is kept, and a problem is reported. A review reads stored backups, so it can be
+//! repeated at any time after a failure or a crash.
 
 mod probe;
 
@@ -28,7 +33,7 @@ use super::earlier;
 use crate::error::BackupError;
 use crate::members::EtcdConnection;
 
-/// A comparison downloads two databases.
+/// The limit for one comparison, which downloads two databases.
 const COMPARISON_TIMEOUT: Duration = Duration::from_mins(50);
 
 /// The review of the history that is written into one archive.
@@ -40,13 +45,13 @@ pub(crate) struct Review<'a> {
     pub(crate) accepted: Option<&'a str>,
 }
 
-/// Whether a history that this backup has not succeeded may be left.
+/// Whether the backup's lineage has an unsettled history, or is incomplete.
 pub(crate) fn needs_review(manifest: &Manifest) -> bool {
     Extensions::of(manifest).lineage.valid().is_some_and(|lineage| !lineage.is_settled())
 }
 
 impl Review<'_> {
-    /// Like [`Self::run`], for commands that have no inventory. The operator reports the histories of a Cluster.
+    /// Lists the store, and calls [`Self::run`]. Does nothing for a Cluster, whose histories the operator reports.
     pub(crate) async fn list_and_run(&self) -> Option<BackupError> {
         if self.archive.namespace() != OUTSIDE_KUBERNETES {
             return None;
@@ -57,13 +62,14 @@ impl Review<'_> {
         Box::pin(self.run(&mut listed.ok()?)).await
     }
 
-    /// Adds the new verdicts to `inventory`, which is that of the name. Returns the problem that remains.
+    /// Reviews the newcomer, and returns a problem if an earlier history stays unsettled. `inventory` has all archives
+    /// of the cluster's name, and gets the new verdicts.
     pub(crate) async fn run(&self, inventory: &mut Inventory) -> Option<BackupError> {
         let newcomer = last_taken(inventory.backups_of(self.archive))?.clone();
-        let name = self.name_of(inventory, &newcomer);
+        let name = self.name_to_accept(inventory, &newcomer);
         let is_accepted = self.accepted == Some(name.as_str());
-        let failure = Box::pin(self.judge(inventory, &newcomer, is_accepted)).await.err();
-        // The others came after it, and are mishaps like this one.
+        let failure = Box::pin(self.record_verdicts(inventory, &newcomer, is_accepted)).await.err();
+        // Report the oldest unsettled history, which has the real data. The later ones lack that data too.
         let oldest = inventory.unsettled(&newcomer).pop()?;
         let failure = failure.map(|error| format!(" (comparing them has failed: {error:#})"));
         let message = format!(
@@ -78,9 +84,9 @@ impl Review<'_> {
         Some(BackupError::new(UNRELATED_ETCD, message))
     }
 
-    /// What `--accept-uid` must say. An archive can have several histories, and a flag that was left in place must not
-    /// accept the next mishap.
-    fn name_of(&self, inventory: &Inventory, newcomer: &Backup) -> String {
+    /// The value of `--accept-uid` that accepts the newcomer: its UID. If another history of this archive was accepted
+    /// before, the ID of this history's first backup is added, so that a forgotten flag does not accept the next loss.
+    fn name_to_accept(&self, inventory: &Inventory, newcomer: &Backup) -> String {
         let began = inventory.lineage(newcomer).began;
         let mut markers = inventory.markers_of(self.archive).into_iter();
         if markers.any(|marker| marker.verdict == Verdict::Accepted && marker.began != began) {
@@ -89,8 +95,9 @@ impl Review<'_> {
         self.archive.uid().to_owned()
     }
 
-    /// One history that cannot be read does not keep the others from being compared.
-    async fn judge(
+    /// Stores verdicts on the earlier histories, newest first, until none is unsettled. After a failed comparison it
+    /// continues with the others, and returns the first error at the end.
+    async fn record_verdicts(
         &self,
         inventory: &mut Inventory,
         newcomer: &Backup,
@@ -108,6 +115,7 @@ impl Review<'_> {
                 Some(_) if earlier.verdict.is_none() => {
                     Box::pin(comparisons.verdict(&lineage, index)).await
                 }
+                // The history has a verdict already, or has no backup in this store.
                 _ => continue,
             };
             match verdict {
@@ -125,6 +133,8 @@ impl Review<'_> {
         Ok(())
     }
 
+    /// Compares the last data of an earlier history, including its change log, with the newcomer. If that history
+    /// `is_settled`, more evidence is needed that the newcomer comes from it.
     async fn compare(
         &self,
         earlier: &Backup,
@@ -133,14 +143,17 @@ impl Review<'_> {
     ) -> anyhow::Result<Likeness> {
         let old = catalogue::read(&**self.store, &earlier.archive, earlier.id).await?.manifest;
         let new = catalogue::read(&**self.store, &newcomer.archive, newcomer.id).await?.manifest;
-        // This comes first, so that a lasting refusal does not cost two downloads at each retry.
+        // Ask first whether the earlier etcd still runs, so that a lasting refusal does not cost two downloads per
+        // retry.
         let is_still_served = Box::pin(probe::is_still_served(self.members, &old, &new)).await?;
-        let earlier = self.read(earlier, Some(Moment::Latest)).await?;
-        let newcomer = self.read(newcomer, None).await?;
+        let earlier = self.read_sample(earlier, Some(Moment::Latest)).await?;
+        let newcomer = self.read_sample(newcomer, None).await?;
         Ok(Thresholds::default().compare(&earlier, &newcomer, is_still_served, is_settled))
     }
 
-    async fn read(&self, backup: &Backup, moment: Option<Moment>) -> anyhow::Result<Sample> {
+    /// Downloads a backup, and returns a sample of its keys. With a `moment`, the change log is applied up to there, or
+    /// as far as it is intact.
+    async fn read_sample(&self, backup: &Backup, moment: Option<Moment>) -> anyhow::Result<Sample> {
         let reader = Reader::of_archive(self.store.clone(), &backup.archive);
         let mut target = Target::new(Some(backup.id), moment);
         target.or_earlier = true;
@@ -151,19 +164,22 @@ impl Review<'_> {
     }
 }
 
-/// Compares a newcomer with each earlier history at most once. Histories are identified by their place in its lineage.
+/// Compares a newcomer with each earlier history at most once. A history is identified by its index in
+/// [`Lineage::earlier`].
 struct Comparisons<'a> {
     review: &'a Review<'a>,
     newcomer: &'a Backup,
     last_backups: BTreeMap<usize, Arc<Backup>>,
-    /// The histories that were reported as unrelated, unless the user has accepted a later one.
-    reported: BTreeSet<usize>,
+    /// The histories that have themselves left an older history unsettled, so that a restore from them does not bring
+    /// the real data back. Excludes a history that the user has accepted, and all older ones.
+    unrelated: BTreeSet<usize>,
     results: BTreeMap<usize, Result<Likeness, String>>,
 }
 
 impl<'a> Comparisons<'a> {
     fn new(review: &'a Review<'a>, inventory: &Inventory, newcomer: &'a Backup) -> Self {
-        let (mut last_backups, mut reported) = (BTreeMap::new(), BTreeSet::new());
+        let mut last_backups = BTreeMap::new();
+        let mut unrelated = BTreeSet::new();
         let mut is_accepted = false;
         for (index, earlier) in inventory.lineage(newcomer).earlier.iter().enumerate() {
             let Some(last) = inventory.last_of(newcomer, &earlier.uid, earlier.backup) else {
@@ -172,34 +188,38 @@ impl<'a> Comparisons<'a> {
             let before = inventory.lineage(last).earlier;
             is_accepted |= before.iter().any(|it| it.verdict == Some(Verdict::Accepted));
             if !is_accepted && !inventory.unsettled(last).is_empty() {
-                reported.insert(index);
+                unrelated.insert(index);
             }
             last_backups.insert(index, last.clone());
         }
-        Self { review, newcomer, last_backups, reported, results: BTreeMap::new() }
+        Self { review, newcomer, last_backups, unrelated, results: BTreeMap::new() }
     }
 
+    /// Returns the verdict on the history at `index`. A newcomer that looks restored from it may really come from a
+    /// similar history in `unrelated`. So if there are any, all histories are compared to find the closest.
     async fn verdict(&mut self, lineage: &Lineage, index: usize) -> anyhow::Result<Verdict> {
-        let own = self.likeness(lineage, index).await?;
-        if own.verdict != Verdict::Restored || self.reported.is_empty() {
-            return Ok(own.verdict);
+        let direct = self.likeness(lineage, index).await?;
+        if direct.verdict != Verdict::Restored || self.unrelated.is_empty() {
+            return Ok(direct.verdict);
         }
-        let is_open = lineage.earlier.get(index).is_some_and(|it| !it.is_settled);
-        let has_data_back = is_open && own.has_values;
+        let is_unsettled = lineage.earlier.get(index).is_some_and(|it| !it.is_settled);
+        // `has_values` means that the newcomer has had at least half of that history's last values.
+        let has_data_back = is_unsettled && direct.has_values;
         let mut all = BTreeMap::new();
         for other in 0..lineage.earlier.len() {
             match self.likeness(lineage, other).await {
                 Ok(likeness) => all.extend([(other, likeness)]),
-                // The newcomer may have been restored from that one.
-                Err(error) if self.reported.contains(&other) && !has_data_back => {
+                // The newcomer may have been restored from the unreadable history, so no verdict is safe.
+                Err(error) if self.unrelated.contains(&other) && !has_data_back => {
                     return Err(error);
                 }
                 Err(_) => {}
             }
         }
-        Ok(verdict_by_origin(lineage, index, &all, &self.reported))
+        Ok(verdict_by_origin(lineage, index, &all, &self.unrelated))
     }
 
+    /// Returns what the newcomer has in common with the history at `index`. Results and errors are cached.
     async fn likeness(&mut self, lineage: &Lineage, index: usize) -> anyhow::Result<Likeness> {
         if let Some(known) = self.results.get(&index) {
             return known.clone().map_err(|error| anyhow!(error));

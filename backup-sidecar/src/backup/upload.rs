@@ -9,7 +9,8 @@ use tokio_util::sync::CancellationToken;
 use super::job::Progress;
 use super::pipeline::{self, Rate, StreamError, Streamed};
 
-/// The object is complete when this returns. After an error the caller gives up the attempt.
+/// Streams `snapshot` into the folder that `attempt` has reserved. On success the data object is complete, and the
+/// store locks it until `lock_until`. After an error the caller must give up the attempt.
 pub(super) async fn run(
     attempt: &Attempt,
     snapshot: impl Stream<Item = Result<Bytes, StreamError>>,
@@ -23,6 +24,7 @@ pub(super) async fn run(
     if let Some(bytes) = progress.remaining() {
         upload.expect_bytes(bytes);
     }
+    // Count the bytes that the upload sends as progress.
     progress.watch(upload.moved());
     let streamed = tokio::select! {
         streamed = pipeline::stream(snapshot, encryptor, &mut upload, progress, rate) => streamed,
@@ -30,7 +32,9 @@ pub(super) async fn run(
     };
     match streamed {
         Ok(streamed) => {
+            // Tests can inject a crash here.
             fault::point("before-data");
+            // Another writer may have reserved or removed the folder meanwhile.
             if !attempt.is_ours().await? {
                 return Err(attempt.taken().into());
             }

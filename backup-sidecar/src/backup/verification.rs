@@ -37,8 +37,9 @@ pub(crate) async fn run(
     }
 }
 
-/// The backup stays good without its attachments, because its data can be restored.
+/// Warns if the files attached to a backup cannot be read. The backup stays good, because its data can be restored.
 async fn warn_of_attachments(store: &dyn Store, archive: &ArchivePath, id: BackupId) {
+    // Attachments are encrypted, so they cannot be checked without a key.
     if store.keys().is_empty() {
         return;
     }
@@ -51,7 +52,10 @@ async fn warn_of_attachments(store: &dyn Store, archive: &ArchivePath, id: Backu
     }
 }
 
-/// Also returns why the result was not stored. With `spool`, the hash of `etcdutl snapshot status` is computed too.
+/// Reads and checks the whole backup, and stores the result if it is good or damaged. Returns the finding, and the
+/// error if storing it has failed.
+///
+/// `spool` is a temporary file for the database. With it, the hash of `etcdutl snapshot status` is computed too.
 pub(crate) async fn check(
     store: &Arc<dyn Store>,
     archive: &ArchivePath,
@@ -59,20 +63,23 @@ pub(crate) async fn check(
     spool: Option<File>,
     on_progress: OnProgress<'_>,
 ) -> (Finding, Option<archive::Error>) {
-    let (started, reader) = (now(), Reader::of_archive(store.clone(), archive));
+    let started = now();
+    let reader = Reader::of_archive(store.clone(), archive);
     let (finding, digest) = reader.verify(archive, id, spool, on_progress).await;
     let (problem, hash) = match &finding {
         Finding::Good { hash } => (None, *hash),
         Finding::Damaged(problem) => (Some(problem.clone()), None),
         _ => return (finding, None),
     };
-    // A damaged manifest has no digest, but gets its record: without the key, nobody sees that it was altered.
+    // The record names the manifest by its digest. A damaged manifest has none, but still needs a record, because
+    // readers without the encryption key cannot see that it was altered.
     let digest = digest.unwrap_or_else(|| Digest::of(b""));
-    let (finished, is_good) = (now(), problem.is_none());
+    let finished = now();
+    let is_good = problem.is_none();
     let record = async {
         let found = Verification::new(id, digest, Depth::Structure, [started, finished], problem);
-        let (key, found) =
-            (archive.verification(id, finished, is_good)?, Verification { hash, ..found });
+        let found = Verification { hash, ..found };
+        let key = archive.verification(id, finished, is_good)?;
         // Another process may have verified the backup in the same second.
         store.put_if_absent(&key, found.to_bytes()?, None).await
     };

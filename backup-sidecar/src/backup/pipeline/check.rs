@@ -13,18 +13,19 @@ use tokio::{
 
 use super::streamed::Streamed;
 
-/// Each has at most 1 MiB.
+/// How many chunks may wait for the thread. Each has at most 1 MiB.
 const MAX_WAITING: usize = 2;
-/// Each one costs two hashes, and three bytes of the manifest.
+/// How many of etcd's keys are sampled, so that the next backup can recognize this etcd. Each key costs two hashes, and
+/// three bytes of the manifest.
 const SAMPLED_KEYS: usize = 2048;
 
 /// Sends bytes to the thread.
 #[derive(Clone)]
 pub(super) struct Check {
-    passing: mpsc::Sender<Passing>,
+    sender: mpsc::Sender<Chunk>,
 }
 
-enum Passing {
+enum Chunk {
     Raw(Bytes),
     Stored(Bytes),
 }
@@ -32,28 +33,29 @@ enum Passing {
 impl Check {
     /// Starts the thread. It ends when all clones of the sender are dropped, or at the first error.
     pub(super) fn start() -> (Self, JoinHandle<Result<Streamed, snapshot::Error>>) {
-        let (passing, arriving) = mpsc::channel(MAX_WAITING);
-        (Self { passing }, spawn_blocking(move || run(arriving)))
+        let (sender, arriving) = mpsc::channel(MAX_WAITING);
+        (Self { sender }, spawn_blocking(move || run(arriving)))
     }
 
     /// Bytes of the database. Fails when the check has ended.
     pub(super) async fn raw(&self, bytes: Bytes) -> Result<(), ()> {
-        self.passing.send(Passing::Raw(bytes)).await.map_err(|_| ())
+        self.sender.send(Chunk::Raw(bytes)).await.map_err(|_| ())
     }
 
     /// Bytes as they are stored. Fails when the check has ended.
     pub(super) async fn stored(&self, bytes: Bytes) -> Result<(), ()> {
-        self.passing.send(Passing::Stored(bytes)).await.map_err(|_| ())
+        self.sender.send(Chunk::Stored(bytes)).await.map_err(|_| ())
     }
 }
 
-fn run(mut arriving: mpsc::Receiver<Passing>) -> Result<Streamed, snapshot::Error> {
-    let (mut checker, mut stored_size, mut stored) =
-        (sampling_checker(SAMPLED_KEYS), 0_u64, Hasher::new());
-    while let Some(passing) = arriving.blocking_recv() {
-        match passing {
-            Passing::Raw(bytes) => checker.push(&bytes)?,
-            Passing::Stored(bytes) => {
+fn run(mut arriving: mpsc::Receiver<Chunk>) -> Result<Streamed, snapshot::Error> {
+    let mut checker = sampling_checker(SAMPLED_KEYS);
+    let mut stored_size = 0_u64;
+    let mut stored = Hasher::new();
+    while let Some(chunk) = arriving.blocking_recv() {
+        match chunk {
+            Chunk::Raw(bytes) => checker.push(&bytes)?,
+            Chunk::Stored(bytes) => {
                 stored.update(&bytes);
                 stored_size =
                     stored_size.saturating_add(u64::try_from(bytes.len()).unwrap_or(u64::MAX));
@@ -61,9 +63,9 @@ fn run(mut arriving: mpsc::Receiver<Passing>) -> Result<Streamed, snapshot::Erro
         }
     }
     let key_sample = take_key_sample(&mut checker);
-    let (found, details) = checker.finish_with_details()?;
+    let (database, details) = checker.finish_with_details()?;
     Ok(Streamed {
-        checked: found,
+        checked: database,
         auth_revision: details.auth_revision,
         key_sample,
         stored_size,

@@ -27,7 +27,8 @@ pub(super) fn stage(
     (stored, ended)
 }
 
-/// Ends without an error if the upload has ended, because that stage reports the cause.
+/// Encrypts all bytes from `plain` into `stored`. A closed `stored` is no error here, because the upload reports why it
+/// has ended.
 fn run(
     mut encryptor: Encryptor,
     mut plain: Receiver<Bytes>,

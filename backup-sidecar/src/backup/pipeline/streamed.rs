@@ -6,9 +6,12 @@ use snapshot::{Checked, internal::KeySample};
 /// A complete snapshot that was checked and uploaded.
 #[derive(Debug)]
 pub(crate) struct Streamed {
+    /// What the check has found in the database.
     pub checked: Checked,
     pub auth_revision: Option<u64>,
+    /// Some of etcd's keys, by which the next backup recognizes this etcd.
     pub key_sample: KeySample,
+    /// The size after compression and encryption.
     pub stored_size: u64,
     pub stored_sha256: Digest,
 }
@@ -17,7 +20,8 @@ impl Streamed {
     /// Describes the stored object in the manifest.
     pub(crate) fn record(&self, manifest: &mut Manifest) {
         let stored = &mut manifest.stored;
-        (stored.size, stored.sha256) = (self.stored_size, self.stored_sha256);
+        stored.size = self.stored_size;
+        stored.sha256 = self.stored_sha256;
         stored.encodings = Encoding::default().names();
     }
 }

@@ -1,4 +1,6 @@
-//! Asks the members of an earlier etcd whether they still run. Silence counts as stopped, because a disaster looks the same.
+//! Asks whether an earlier etcd still runs, after a new etcd (the *newcomer*) was backed up under the same name.
+//!
+//! A member that does not answer counts as stopped, because a disaster looks the same.
 
 use std::slice;
 use std::time::Duration;
@@ -15,7 +17,8 @@ use crate::members::{EtcdConnection, TlsFiles};
 /// The earlier members are usually gone, and may not even refuse a connection.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Whether an earlier member still has a leader, and is not a member of the new etcd. Fails if one refuses to say.
+/// Whether a member in the `earlier` manifest still has a leader and that backup's revision, and is not a member of the
+/// new etcd. Fails if none does, but an address that the new etcd does not use refuses TLS or the login.
 pub(super) async fn is_still_served(
     connection: &EtcdConnection,
     earlier: &Manifest,
@@ -37,21 +40,27 @@ pub(super) async fn is_still_served(
             && status.revision.unsigned_abs() >= earlier.revision
     };
     let tls = connection.tls.as_ref().map(TlsFiles::read).transpose()?;
-    // Anybody who can write to the store can forge the addresses in a manifest without a MAC.
+    // Send the password only if the backup is encrypted, which authenticates its manifest. Otherwise anybody who can
+    // write to the store could forge the addresses.
     let user = connection.user()?.filter(|_| extensions.is_encrypted());
-    let (tls, user, others) = (tls.as_ref(), user.as_ref(), Some(Duration::ZERO));
-    let options = ConnectOptions { tls, user, others, ..ConnectOptions::default() };
-    let left = earlier.members.iter().filter(|member| !has_stayed(member.id.0));
-    let urls: Vec<_> = left.flat_map(|member| &member.client_urls).collect();
+    let options = ConnectOptions {
+        tls: tls.as_ref(),
+        user: user.as_ref(),
+        // Do not wait for members other than the one at each URL.
+        others: Some(Duration::ZERO),
+        ..ConnectOptions::default()
+    };
+    let former_members = earlier.members.iter().filter(|member| !has_stayed(member.id.0));
+    let urls: Vec<_> = former_members.flat_map(|member| &member.client_urls).collect();
     let asking: Vec<_> =
         urls.iter().map(|url| timeout(TIMEOUT, ask(url, &options, ClusterId(cluster.0)))).collect();
     let answers = join_all(asking).await;
-    let own = own_addresses(connection, earlier, newcomer);
+    let newcomer_addresses = addresses_of_newcomer(connection, earlier, newcomer);
     let mut outcome = Ok(false);
     for (url, answer) in urls.into_iter().zip(answers) {
         match answer {
             Ok(Ok(found)) if found.iter().any(serves) => return Ok(true),
-            Ok(Err(refusal)) if !own.contains(&address(url)) => {
+            Ok(Err(refusal)) if !newcomer_addresses.contains(&address(url)) => {
                 outcome =
                     Err(refusal).context(format!("the earlier etcd may still be running at {url}"));
             }
@@ -61,7 +70,8 @@ pub(super) async fn is_still_served(
     outcome
 }
 
-/// Fails only if something listens there and refuses.
+/// Returns the members of `cluster` that answer at `url`. Fails only if something listens there and refuses TLS or the
+/// login.
 async fn ask(
     url: &String,
     options: &ConnectOptions<'_>,
@@ -81,8 +91,9 @@ async fn ask(
     if is_refused { found } else { Ok(found.unwrap_or_default()) }
 }
 
-/// A member that had not started at the backup has only its peer URLs. It takes over the earlier member that had them.
-fn own_addresses<'a>(
+/// Returns the client addresses of the new etcd. A member that had not started at the backup has only peer URLs, so it
+/// is assumed to have the client URLs of the earlier member with the same peer URLs.
+fn addresses_of_newcomer<'a>(
     connection: &'a EtcdConnection,
     earlier: &'a Manifest,
     newcomer: &'a Manifest,
