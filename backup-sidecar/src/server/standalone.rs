@@ -1,13 +1,14 @@
 //! `serve --standalone`: protects an etcd that no operator manages.
 //!
 //! ```text
-//! place: which archive? ──> session: scheduler, change log and copy of that archive ──┐
+//! choose an archive ──────> session: scheduler, change log and copy of that archive ──┐
 //!    ^                                                                                │
 //!    └─────────────────────── etcd was restored or replaced ──────────────────────────┘
 //! ```
 //!
-//! A session runs the same parts as the operator's sidecar. The archive is chosen as `follow` chooses it. Every call to
-//! etcd only reads.
+//! An *archive* is the folder with the backups of one UID, and a restored etcd usually gets a new one. A *session* runs
+//! the same parts as the operator's sidecar: the scheduler takes backups, the *change log* stores etcd's writes between
+//! them, and the *copy* mirrors both to a second store. Every call to etcd only reads.
 
 mod archive_choice;
 mod crash_loop;
@@ -33,13 +34,13 @@ use tokio_util::sync::CancellationToken;
 use super::listener::{Server, listen};
 use crate::change_log::Ending;
 use crate::checks::Subject;
-use reporter::Board;
+use reporter::Reporter;
 
 pub(crate) use options::Options;
 pub(crate) use policy::read as read_policy;
 
 /// The pause after etcd has refused the change log's login.
-const PAUSE: Duration = Duration::from_secs(5);
+const LOGIN_PAUSE: Duration = Duration::from_secs(5);
 
 /// Works until SIGTERM or SIGINT. No error of etcd or of a store ends it.
 pub(crate) async fn run(options: Options) -> anyhow::Result<()> {
@@ -50,31 +51,38 @@ pub(crate) async fn run(options: Options) -> anyhow::Result<()> {
     let listener = listen(flag, options.health_listen, options.health_port)?;
     tracing::info!(health = %listener.local_addr()?, "serving");
     settings.log_policy();
-    let board = Board::new(&options);
-    let server = Server::plain(listener, routes::all(board.clone()));
+    let reporter = Reporter::new(&options);
+    let server = Server::plain(listener, routes::all(reporter.clone()));
+    // The token is never cancelled, so the health port answers until the process exits.
     let server = tokio::spawn(server.run(CancellationToken::new()));
     tokio::select! {
-        ended = Box::pin(protect(&options, &board, &stop)) => ended,
+        ended = Box::pin(protect(&options, &reporter, &stop)) => ended,
         ended = server => bail!("the health server ended unexpectedly: {ended:?}"),
     }
 }
 
-async fn protect(options: &Options, board: &Board, stop: &CancellationToken) -> anyhow::Result<()> {
+/// Runs one session after another until `stop` is cancelled.
+async fn protect(
+    options: &Options,
+    reporter: &Reporter,
+    stop: &CancellationToken,
+) -> anyhow::Result<()> {
+    // The archive from which the next choice starts. It may have no backup yet, so the store would not show it.
     let mut in_use = None;
     loop {
-        let finding = Box::pin(archive_choice::find(options, board, in_use.as_ref()));
-        let Some(place) = stop.run_until_cancelled(finding).await else { return Ok(()) };
-        let archive = place.archive.clone();
+        let finding = Box::pin(archive_choice::find(options, reporter, in_use.as_ref()));
+        let Some(chosen) = stop.run_until_cancelled(finding).await else { return Ok(()) };
+        let archive = chosen.archive.clone();
         tracing::info!(%archive, "protecting etcd");
-        let ending = Box::pin(session::run(options, board, place, stop)).await?;
-        board.end_session();
+        let ending = Box::pin(session::run(options, reporter, chosen, stop)).await?;
+        reporter.end_session();
         in_use = Some(match ending {
             Ending::Stopped => return Ok(()),
             Ending::Crashed => bail!("the change log ended unexpectedly"),
             Ending::Moved(next, _) => next,
             Ending::Failed(problem) => {
-                board.report(Subject::Login, Some(problem));
-                stop.run_until_cancelled(sleep(PAUSE)).await;
+                reporter.report(Subject::Login, Some(problem));
+                stop.run_until_cancelled(sleep(LOGIN_PAUSE)).await;
                 archive
             }
         });

@@ -1,4 +1,9 @@
-//! Waits for etcd and the store, and chooses the archive.
+//! Waits for etcd and the store, and chooses the *archive*: the folder, named by a UID, that gets the backups.
+//!
+//! The UID is derived from etcd's cluster ID. An etcd that has gone back and kept its ID moves to the next archive
+//! (`etcd-ID-2` and so on), because backups are ordered by revision. [`Destination`] decides that from the stored
+//! backups. This module also considers the *change log*, which stores etcd's writes between backups, and the *copy*, a
+//! second store that mirrors the first.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +16,7 @@ use tokio::time::{sleep, timeout};
 
 use super::etcd_watch;
 use super::options::Options;
-use super::reporter::Board;
+use super::reporter::Reporter;
 use crate::backup::compare;
 use crate::change_log::{Destination, Present};
 use crate::checks::Subject;
@@ -24,51 +29,60 @@ const LOG_TARGET: &str = "etcd_backup_sidecar::server::standalone::place";
 /// The pauses between attempts.
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
 const LONGEST_PAUSE: Duration = Duration::from_secs(10);
-/// The choice takes a few listings.
+/// The limit for one attempt, which lists the stores a few times.
 const TIMEOUT: Duration = Duration::from_mins(5);
 /// A copy that does not answer must not delay the backups for long.
 const COPY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Where the backups of the etcd that answers belong.
-pub(super) struct Place {
+pub(super) struct ChosenArchive {
+    /// The first store, with the encryption keys.
     pub(super) store: Keyed,
     pub(super) archive: ArchivePath,
     /// The state of etcd that the choice is based on.
     pub(super) present: Present,
+    /// etcd's Raft term at that time.
     pub(super) term: u64,
 }
 
-/// Retries until it succeeds. `in_use` is the archive of the last session, or the one that the log has chosen after it.
-pub(super) async fn find(options: &Options, board: &Board, in_use: Option<&ArchivePath>) -> Place {
+/// Chooses the archive, and retries until that succeeds. `in_use` is the archive that this process has chosen last,
+/// which counts even if it has no backup yet.
+pub(super) async fn find(
+    options: &Options,
+    reporter: &Reporter,
+    in_use: Option<&ArchivePath>,
+) -> ChosenArchive {
     let mut pause = FIRST_PAUSE;
     loop {
-        match Box::pin(attempt(options, board, in_use)).await {
-            Ok(place) => return place,
-            Err(problem) => board.count_failure(problem.reason),
+        match Box::pin(attempt(options, reporter, in_use)).await {
+            Ok(chosen) => return chosen,
+            Err(problem) => reporter.count_failure(problem.reason),
         }
         sleep(pause).await;
         pause = LONGEST_PAUSE.min(pause * 2);
     }
 }
 
+/// Tries once, and reports the result in the status.
 async fn attempt(
     options: &Options,
-    board: &Board,
+    reporter: &Reporter,
     in_use: Option<&ArchivePath>,
-) -> Result<Place, BackupError> {
-    let member = etcd_watch::connect(&options.members, board).await?;
+) -> Result<ChosenArchive, BackupError> {
+    let member = etcd_watch::connect(&options.members, reporter).await?;
     let chosen = timeout(TIMEOUT, Box::pin(choose(options, &member, in_use))).await;
-    let late = |_| Err(archive::Error::Timeout("listing the backups".into()).into());
-    let chosen = chosen.unwrap_or_else(late);
-    board.report(Subject::Archive, chosen.as_ref().err().cloned());
+    let timed_out = |_| Err(archive::Error::Timeout("listing the backups".into()).into());
+    let chosen = chosen.unwrap_or_else(timed_out);
+    reporter.report(Subject::Archive, chosen.as_ref().err().cloned());
     chosen
 }
 
+/// Chooses the archive for the etcd of `member`. Fails if unencrypted backups would follow encrypted ones by mistake.
 async fn choose(
     options: &Options,
     member: &ReachableMember,
     in_use: Option<&ArchivePath>,
-) -> Result<Place, BackupError> {
+) -> Result<ChosenArchive, BackupError> {
     let keyed = open(options, &options.store).await?;
     let store: Arc<dyn Store> = Arc::new(keyed.clone());
     let owner = options.owner();
@@ -78,7 +92,8 @@ async fn choose(
     let destination = Destination::read(&owner, &*store, cluster, begun).await?;
     let present = etcd_watch::read(member).await?;
     let mut archive = destination.archive(&owner, &present)?;
-    // Only a new run could show that the stored log belongs to another history. A restore would apply it to new backups.
+    // If etcd is behind a stored log, a restore would wrongly apply that log to new backups. A running change log would
+    // mark the break. Without one, only another archive keeps them apart.
     if options.policy.change_log.is_none()
         && Box::pin(compare::why_behind_log(&*store, &archive, member)).await?.is_some()
     {
@@ -87,10 +102,11 @@ async fn choose(
     if options.guards_encryption && options.keys.is_empty() {
         Box::pin(compare::refuse_unencrypted(&store, &archive)).await?;
     }
-    Ok(Place { store: keyed, archive, present, term: member.status.raft_term })
+    Ok(ChosenArchive { store: keyed, archive, present, term: member.status.raft_term })
 }
 
-/// After the loss or a rollback of the first store, only the copy shows which archives are taken.
+/// Returns the archive that the copy's contents call for, or `None` if there is no copy or it does not answer. After
+/// the loss or a rollback of the first store, only the copy shows which archives are taken.
 async fn choose_in_copy(
     options: &Options,
     first: &dyn Store,
@@ -106,8 +122,8 @@ async fn choose_in_copy(
         let present = etcd_watch::read(member).await?;
         Ok((destination.archive(&owner, &present)?, copy))
     });
-    let late = |_| Err(archive::Error::Timeout("listing the copy".into()).into());
-    let chosen = timeout(COPY_TIMEOUT, choosing).await.unwrap_or_else(late);
+    let timed_out = |_| Err(archive::Error::Timeout("listing the copy".into()).into());
+    let chosen = timeout(COPY_TIMEOUT, choosing).await.unwrap_or_else(timed_out);
     let warn = |problem: &BackupError| {
         tracing::warn!(
             target: LOG_TARGET,
@@ -116,12 +132,13 @@ async fn choose_in_copy(
         );
     };
     let (archive, copy) = chosen.inspect_err(warn).ok()?;
-    // The log notices that etcd has gone back only if the first store shows it.
+    // If etcd is behind only the copy's log, the first store was rolled back with etcd. The change log reads only the
+    // first store and would not notice, so move to the next archive here.
     let is_rolled_back = Box::pin(async {
         matches!(compare::why_behind_log(&copy, &archive, member).await, Ok(Some(_)))
             && matches!(compare::why_behind_log(first, &archive, member).await, Ok(None))
     });
-    // After an error or a timeout, the proof reports what only the copy has.
+    // After an error or a timeout the archive stays. The status later reports data that only the copy has.
     if timeout(COPY_TIMEOUT, is_rolled_back).await == Ok(true) {
         return owner.next_archive(member.status.cluster_id, &archive).ok()?;
     }

@@ -1,7 +1,8 @@
-//! Reports changed users and files that earlier processes have failed to store.
+//! Reports a service that keeps crashing before it has backed up a change of etcd's users or of the attached files.
 //!
-//! A new process gets time for its backup, so one that dies during each backup would never report them. But each of
-//! those backups has left a folder in the store, which tells a crash loop from an ordinary restart.
+//! Such a change is normally reported if no backup has it after some minutes. But a new process gets time for its
+//! backup, so a process that dies during each backup would never report it. Each of those attempts has left a folder in
+//! the store, which tells a crash loop from an ordinary restart.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -20,32 +21,38 @@ use crate::scheduler::SharedState;
 
 const INTERVAL: Duration = Duration::from_secs(5);
 const LIST_TIMEOUT: Duration = Duration::from_mins(1);
-/// The judge's delay for changed users and files.
+/// How long the attempts must have been failing. [`api::internal::judge`] gives an unsaved change the same time: five
+/// minutes until its backup is due, and two for that backup.
 const DELAY: SignedDuration = SignedDuration::from_mins(7);
 /// Older attempts may have nothing to do with the present change.
 const RECENT: SignedDuration = SignedDuration::from_hours(1);
 
-/// Lists the store only if the session begins with an unsaved change.
+/// Keeps the check [`Subject::Restarts`] up to date. The store is listed only once, and only if an unsaved change is
+/// older than this call.
 pub(super) async fn watch(shared: &SharedState, clock: Clock) -> Infallible {
-    let began = clock.now();
+    let watch_start = clock.now();
     let mut attempts = None;
     loop {
         let status = shared.status.current();
         let evidence = status.protection.and_then(|it| it.evidence).unwrap_or_default();
         let changed = evidence.users_changed.into_iter().chain(evidence.files_changed).min();
         let newest = shared.newest_good().map(|backup| backup.id.start());
-        let unsaved_since = changed.max(newest).filter(|time| changed.is_some() && *time < began);
+        // Attempts count from the change or from the newest backup, whichever is later.
+        let unsaved_since = changed
+            .map(|changed| newest.map_or(changed, |newest| changed.max(newest)))
+            .filter(|time| *time < watch_start);
         let mut problem = None;
         if let Some((since, archive)) = unsaved_since.zip(shared.archive.get()) {
             if attempts.is_none() {
                 // Other checks report a store that cannot be listed.
-                attempts = timeout(LIST_TIMEOUT, list(archive)).await.ok().and_then(Result::ok);
+                attempts =
+                    timeout(LIST_TIMEOUT, list_attempts(archive)).await.ok().and_then(Result::ok);
             }
             let Some(attempts) = &attempts else {
                 sleep(LIST_TIMEOUT).await;
                 continue;
             };
-            problem = unfinished(attempts, since, began, clock.now());
+            problem = detect_crash_loop(attempts, since, watch_start, clock.now());
         }
         match problem {
             Some(problem) => {
@@ -59,8 +66,8 @@ pub(super) async fn watch(shared: &SharedState, clock: Clock) -> Infallible {
     }
 }
 
-/// The start of each backup, finished or not.
-async fn list(archive: &ClusterArchive) -> archive::Result<Vec<Timestamp>> {
+/// Returns the start of each backup, finished or not. Each has an [`ATTEMPT`] object in a folder named after its start.
+async fn list_attempts(archive: &ClusterArchive) -> archive::Result<Vec<Timestamp>> {
     let mut entries = archive.store().list(&archive.path().folder()?.join("snapshots")?);
     let mut starts = Vec::new();
     while let Some(entry) = entries.try_next().await? {
@@ -72,19 +79,21 @@ async fn list(archive: &ClusterArchive) -> archive::Result<Vec<Timestamp>> {
     Ok(starts)
 }
 
-/// An ordinary restart can interrupt one backup.
-fn unfinished(
+/// Returns a problem if several recent backups were started between `unsaved_since` and `watch_start`, the first at
+/// least [`DELAY`] ago. A single one does not count, because an ordinary restart can interrupt a backup.
+fn detect_crash_loop(
     attempts: &[Timestamp],
     unsaved_since: Timestamp,
-    began: Timestamp,
+    watch_start: Timestamp,
     now: Timestamp,
 ) -> Option<BackupError> {
     let earlier = attempts.iter().filter(|start| {
         **start > unsaved_since
-            && start.as_second() < began.as_second()
-            && began.duration_since(**start) <= RECENT
+            && start.as_second() < watch_start.as_second()
+            && watch_start.duration_since(**start) <= RECENT
     });
-    let (count, first) = (earlier.clone().count(), *earlier.min()?);
+    let count = earlier.clone().count();
+    let first = *earlier.min()?;
     (count > 1 && now.duration_since(first) >= DELAY).then(|| {
         let message = format!(
             "users or attached files have changed since the newest backup, and {count} backups since {first:.0} were \

@@ -1,7 +1,12 @@
-//! Lets the archives expire that this mode has left after a restore. They hold the writes that the restore undid.
+//! Applies retention to the archives that `serve --standalone` no longer writes.
 //!
-//! Each archive of this mode has a marker. It was left when the first marker after its last write appeared in another
-//! archive. So an archive that only `follow` or `once` has written never expires here, nor does one that is still written.
+//! An *archive* is the folder of one UID, with its backups and its change log, which consists of *runs* of *pieces*.
+//! After a restore the service moves to a new archive. The old one is *retired*, and holds the writes that the restore
+//! undid. The *first store* gets the backups, and the *copy* mirrors them.
+//!
+//! The service puts a marker into each archive that it writes. An archive was retired when the first marker after its
+//! last write appeared in another archive. So an archive that only the commands `follow` or `once` have written never
+//! expires here, nor does one that is still written.
 
 use std::collections::BTreeMap;
 
@@ -21,16 +26,17 @@ use jiff::{SignedDuration, Timestamp};
 use crate::cluster_archive::ClusterArchive;
 use crate::retention::{carry_out, or_last_write};
 
-/// The log of another cluster with this name is silent for a while when its pod moves.
+/// The least time that a retired log is kept. It may belong to another cluster with this name, whose pod is just
+/// moving.
 const SHORTEST_KEEP: SignedDuration = SignedDuration::from_mins(10);
-/// Another cluster with this name may take only one backup a day.
+/// The least time that retired backups are kept. They may belong to another cluster that takes one backup a day.
 const DAY: SignedDuration = SignedDuration::from_hours(24);
 
 fn marker(archive: &ArchivePath) -> Result<Key> {
     archive.folder()?.join("standalone.json")
 }
 
-/// Records that this mode writes the archive, and since when.
+/// Writes the archive's marker, unless it exists. The marker's modification time says since when the archive is in use.
 pub(super) async fn mark(store: &dyn Store, archive: &ArchivePath) -> Result<()> {
     if marked_at(store, archive).await?.is_none() {
         store.put_if_absent(&marker(archive)?, Bytes::from_static(b"{}\n"), None).await?;
@@ -53,19 +59,20 @@ pub(super) fn last_write(inventory: &Inventory, archive: &ArchivePath) -> Option
     backups.map(|listed| listed.committed).chain(pieces.map(|piece| piece.modified)).max()
 }
 
-/// The archives that were left.
+/// The retired archives of one cluster name.
 #[derive(Debug)]
-pub(super) struct Left {
-    /// By the clock of the first store.
-    times: BTreeMap<ArchivePath, Timestamp>,
-    /// These keep their last backup and the log after it, because the present etcd may lack their data.
+pub(super) struct RetiredArchives {
+    /// When each archive was retired, by the clock of the first store.
+    retired_at: BTreeMap<ArchivePath, Timestamp>,
+    /// The earlier etcds whose data the present etcd may lack. Each keeps its last backup and the log after it.
     unsettled: Vec<Unsettled>,
-    /// How long their logs stay after that.
+    /// How long a log stays after its archive was retired.
     keep: SignedDuration,
 }
 
-impl Left {
-    /// `inventory` is that of the name in the first store. `keep` is the retention of the log, if one is written.
+impl RetiredArchives {
+    /// Finds the retired archives in `inventory`, which lists the cluster's name in the first store. `first` is the
+    /// archive in use there. `keep` is the retention of the log, if one is written.
     pub(super) async fn find(
         first: &ClusterArchive,
         inventory: &Inventory,
@@ -73,11 +80,13 @@ impl Left {
         now: Timestamp,
     ) -> Result<Self> {
         let mut marked = BTreeMap::new();
+        // The service only uses UIDs that are derived from etcd's cluster ID, which have this prefix.
         for archive in inventory.archives.keys().filter(|it| it.uid().starts_with("etcd-")) {
             marked.extend(marked_at(first.keyed(), archive).await?.map(|time| (archive, time)));
         }
+        // Clusters that ran at the same time under one name do not retire each other. Any policy finds them.
         let concurrent = inventory.decide(&Rules::new(Policy::default(), now)).concurrent;
-        let left_at = |archive: &ArchivePath| {
+        let retirement_of = |archive: &ArchivePath| {
             let last = last_write(inventory, archive)?;
             let others = marked.iter().filter(|(other, _)| **other != archive);
             others.map(|(_, time)| *time).filter(|time| *time >= last).min()
@@ -85,34 +94,41 @@ impl Left {
         let earlier = marked.keys().filter(|it| **it != first.path() && !concurrent.contains(**it));
         let present = last_taken(inventory.backups_of(first.path()));
         let unsettled = present.map(|backup| inventory.unsettled(backup)).unwrap_or_default();
-        let times = earlier.filter_map(|it| Some(((*it).clone(), left_at(it)?))).collect();
-        Ok(Self { times, unsettled, keep: keep.unwrap_or(DAY).max(SHORTEST_KEEP) })
+        let retired_at =
+            earlier.filter_map(|it| Some(((*it).clone(), retirement_of(it)?))).collect();
+        Ok(Self { retired_at, unsettled, keep: keep.unwrap_or(DAY).max(SHORTEST_KEEP) })
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.times.is_empty()
+        self.retired_at.is_empty()
     }
 
     /// The archives of which nothing has expired yet.
     pub(super) fn recent(&self, now: Timestamp) -> Vec<&ArchivePath> {
-        self.times.keys().filter(|archive| !self.is_older(archive, self.keep, now)).collect()
+        self.retired_at
+            .keys()
+            .filter(|archive| !self.is_retired_for(archive, self.keep, now))
+            .collect()
     }
 
-    fn is_older(&self, archive: &ArchivePath, age: SignedDuration, now: Timestamp) -> bool {
-        self.times.get(archive).is_some_and(|left| now.duration_since(*left) > age)
+    /// Whether the archive was retired more than `age` ago.
+    fn is_retired_for(&self, archive: &ArchivePath, age: SignedDuration, now: Timestamp) -> bool {
+        self.retired_at.get(archive).is_some_and(|retired| now.duration_since(*retired) > age)
     }
 
-    /// Deletes what has expired in one store. The backups that a log needs follow in the round after that log.
+    /// Deletes what has expired in one store, provided that the `current` archive has a good backup there. Backups that
+    /// an expired log needs are deleted by the next call.
     pub(super) async fn expire(
         &self,
         current: &ClusterArchive,
         inventory: &Inventory,
         mut rules: Rules,
     ) -> Result<()> {
-        let is_replaced = inventory.backups_of(current.path()).any(|backup| backup.is_good());
+        let has_current_backup =
+            inventory.backups_of(current.path()).any(|backup| backup.is_good());
         // Reading the store's clock needs a write, so the local clock decides first.
         let (logs, decision) = self.expired(inventory, &rules);
-        if !is_replaced || logs.is_empty() && decision.unwanted().is_empty() {
+        if !has_current_backup || logs.is_empty() && decision.unwanted().is_empty() {
             return Ok(());
         }
         let store = current.keyed();
@@ -127,23 +143,27 @@ impl Left {
         pruned.failed.into_iter().next().map_or(Ok(()), |(_, error)| Err(error))
     }
 
-    /// The policy counts the backups of all archives together, as in `prune`, and keeps the last one of each.
+    /// Returns the expired logs, and retention's decision on those backups that may be deleted by now. The policy
+    /// counts the backups of all archives together, as in `prune`, and keeps the last one of each.
     fn expired(
         &self,
         inventory: &Inventory,
         rules: &Rules,
     ) -> (Vec<(&ArchivePath, Expired)>, Decision) {
         let now = rules.store_time;
-        let old = self.times.keys().filter(|archive| self.is_older(archive, self.keep, now));
+        let old =
+            self.retired_at.keys().filter(|archive| self.is_retired_for(archive, self.keep, now));
         let logs = old.filter_map(|it| Some((it, self.expired_log(inventory, it, now)?))).collect();
         let mut decision = inventory.decide(rules);
         let age = self.keep.max(DAY);
-        decision.verdicts.retain(|(backup, _)| self.is_older(&backup.archive, age, now));
+        decision.verdicts.retain(|(backup, _)| self.is_retired_for(&backup.archive, age, now));
         let is_unsettled = |id| self.unsettled.iter().any(|earlier| earlier.backup == id);
         decision.verdicts.retain(|(backup, _)| !is_unsettled(backup.id));
         (logs, decision)
     }
 
+    /// Returns what may be deleted of a retired archive's log: everything, or only the pieces before the backup that an
+    /// unsettled etcd keeps.
     fn expired_log(
         &self,
         inventory: &Inventory,
@@ -155,7 +175,7 @@ impl Left {
         let Some(kept) = unsettled.map(|earlier| earlier.backup.revision()).min() else {
             return Some(log);
         };
-        // The copy may lack that backup, and then needs its log.
+        // Delete nothing if this store lacks that backup, as the copy may. It then needs the earlier pieces.
         inventory
             .backups_of(archive)
             .find(|backup| backup.is_good() && backup.id.revision() == kept)?;
@@ -165,7 +185,8 @@ impl Left {
     }
 }
 
-/// `None` if there is no log, if a restore may be reading it, or if a part of the archive cannot be judged.
+/// Returns the archive's whole log for deletion. `None` if there is no log, if a restore has recently read one of the
+/// backups, or if a part of the archive is unreadable.
 fn whole_log(inventory: &Inventory, archive: &ArchivePath, now: Timestamp) -> Option<Expired> {
     let is_unreadable = |usability| matches!(usability, Usability::Unreadable(_));
     let is_needed = inventory.backups_of(archive).any(|backup| {
@@ -173,12 +194,13 @@ fn whole_log(inventory: &Inventory, archive: &ArchivePath, now: Timestamp) -> Op
             || backup.listed.as_ref().is_some_and(|it| it.is_read(now))
     });
     let contents = inventory.archives.get(archive)?;
-    let is_hidden = !contents.unreadable_folders.is_empty()
+    let is_partly_unreadable = !contents.unreadable_folders.is_empty()
         || contents.runs.iter().any(|stored| is_unreadable(stored.usability));
     let mut log = Expired::default();
+    // If the store has encryption keys, runs that were written without a key are left alone.
     for run in contents.signed_runs().map(|stored| &stored.run) {
         log.runs.push(run.id);
         log.pieces.extend(run.pieces.iter().map(|it| Step { piece: it.name, run: run.id }));
     }
-    (!is_needed && !is_hidden && !log.runs.is_empty()).then_some(log)
+    (!is_needed && !is_partly_unreadable && !log.runs.is_empty()).then_some(log)
 }

@@ -1,4 +1,7 @@
-//! Reports etcd's state, and notices a restore that no change log reacts to.
+//! Polls etcd to report its state, and to notice that it was restored or replaced.
+//!
+//! Its backups may then belong into another *archive*, the folder of one UID. The *change log*, which stores etcd's
+//! writes between backups, notices most restores too, but it is optional.
 
 use std::time::Duration;
 
@@ -7,7 +10,7 @@ use etcd::{ClusterId, MemberId, Window};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
-use super::reporter::Board;
+use super::reporter::Reporter;
 use crate::backup::continuity::has_lost_majority;
 use crate::change_log::{Present, members::present};
 use crate::checks::Subject;
@@ -20,39 +23,40 @@ use crate::scheduler::{Command, SharedState};
 const INTERVAL: Duration = Duration::from_secs(2);
 /// After this many reads the members are discovered again.
 const READS: u32 = 20;
-/// Between two backups after outages, so that an unstable etcd gets no more load.
+/// The least time between two backups after outages, so that an unstable etcd gets no more load.
 const BACKUP_PAUSE: Duration = Duration::from_mins(5);
 
-/// A restore can keep the cluster ID and raise the revision, but it always interrupts etcd. Without a change log,
-/// nothing else would show it, so each interruption is followed by a backup.
+/// Requests a backup after each interruption of etcd, if there is no change log. A restore can keep the cluster ID and
+/// raise the revision, so that only a backup's comparison of keys shows it. But a restore always interrupts etcd.
 struct Outages {
     term: u64,
     is_backup_due: bool,
-    ordered: Option<Instant>,
+    last_request: Option<Instant>,
 }
 
 impl Outages {
-    /// Call this when a member has answered. An election shows a restart that happened between two reads.
-    fn see(&mut self, term: u64, commands: &mpsc::Sender<Command>) {
+    /// Records that a member has answered with this Raft term, and requests the backup if one is due. A new term counts
+    /// as an interruption, because etcd may have restarted between two reads.
+    fn note_answer(&mut self, term: u64, commands: &mpsc::Sender<Command>) {
         self.is_backup_due |= self.term != term;
         self.term = term;
-        let may_order = self.ordered.is_none_or(|time| time.elapsed() > BACKUP_PAUSE);
-        if self.is_backup_due && may_order && commands.try_send(Command::BackupDue).is_ok() {
+        let may_request = self.last_request.is_none_or(|time| time.elapsed() > BACKUP_PAUSE);
+        if self.is_backup_due && may_request && commands.try_send(Command::BackupDue).is_ok() {
             self.is_backup_due = false;
-            self.ordered = Some(Instant::now());
+            self.last_request = Some(Instant::now());
         }
     }
 }
 
-/// A member that is in contact with a majority.
+/// Returns a member that is in contact with a majority. Reports etcd's state, or the failure, in the status.
 pub(super) async fn connect(
     members: &EtcdConnection,
-    board: &Board,
+    reporter: &Reporter,
 ) -> Result<ReachableMember, BackupError> {
     let connecting = async {
         let found = members.find(None, Window::default()).await?;
         let chosen = choice::choose(&found, Purpose::Regular, None)?;
-        board.update_etcd(|etcd| {
+        reporter.update_etcd(|etcd| {
             etcd.version.clone_from(&chosen.status.version);
             etcd.cluster_id = chosen.status.cluster_id.to_string();
             etcd.revision = chosen.status.revision;
@@ -62,37 +66,39 @@ pub(super) async fn connect(
         Ok::<_, BackupError>(chosen.clone())
     };
     let connected = Box::pin(connecting).await;
-    board.report(Subject::Etcd, connected.as_ref().err().cloned());
+    reporter.report(Subject::Etcd, connected.as_ref().err().cloned());
     connected
 }
 
+/// Reads etcd's cluster ID, revision and Raft index. The read is linearizable, so it fails without a quorum.
 pub(super) async fn read(member: &ReachableMember) -> Result<Present, BackupError> {
     present(&member.client).await.map_err(|error| {
         BackupError::new(error.reason(), format!("cannot read from {}: {error}", member.url))
     })
 }
 
-/// Returns etcd's cluster ID as soon as the archive must be chosen again. `last` and `term` are from the last choice.
+/// Waits until etcd has another cluster ID or has gone back, and returns its cluster ID. `last` and `term` are etcd's
+/// state when the archive was chosen.
 pub(super) async fn until_replaced(
     members: &EtcdConnection,
-    board: &Board,
+    reporter: &Reporter,
     shared: &SharedState,
     commands: mpsc::Sender<Command>,
     mut last: Present,
     term: u64,
 ) -> ClusterId {
-    // The log starts another history in the same archive by itself.
     let has_log = shared.log.writer().is_some();
-    let mut outages = Outages { term, is_backup_due: false, ordered: None };
+    let mut outages = Outages { term, is_backup_due: false, last_request: None };
     let mut voters = Vec::new();
     loop {
         sleep(INTERVAL).await;
-        let Ok(member) = connect(members, board).await else {
+        let Ok(member) = connect(members, reporter).await else {
             outages.is_backup_due = true;
             continue;
         };
         if let Some(present) = voters_of(&member).await {
-            // Only the next backup shows whether the others go on without this member.
+            // The member may have been restarted with `--force-new-cluster`. The next backup checks whether the other
+            // members go on without it.
             if has_lost_majority(&voters, &present) {
                 drop(commands.try_send(Command::BackupDue));
             }
@@ -100,22 +106,23 @@ pub(super) async fn until_replaced(
         }
         for _ in 0..READS {
             // Read before etcd's state, so that the backup is older than that state.
-            let stored = shared.status.current().recent_backup.map_or(0, |it| it.revision);
+            let backup_revision = shared.status.current().recent_backup.map_or(0, |it| it.revision);
             let Ok(present) = read(&member).await else {
                 outages.is_backup_due = true;
                 break;
             };
             let revision = present.revision.cast_signed();
             let is_behind = |earlier| present.progress().gone_back_from(earlier).is_some();
+            // If etcd is behind the last read but not behind the backup, a change log handles that within the archive.
             let has_gone_back =
-                is_behind(Progress::at(stored)) || !has_log && is_behind(last.progress());
+                is_behind(Progress::at(backup_revision)) || !has_log && is_behind(last.progress());
             if present.cluster != last.cluster || has_gone_back {
                 return ClusterId(present.cluster);
             }
             if !has_log && let Ok(status) = member.client.status().await {
-                outages.see(status.raft_term, &commands);
+                outages.note_answer(status.raft_term, &commands);
             }
-            board.update_etcd(|etcd| etcd.revision = revision);
+            reporter.update_etcd(|etcd| etcd.revision = revision);
             last = present;
             sleep(INTERVAL).await;
         }

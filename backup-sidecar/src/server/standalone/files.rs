@@ -1,4 +1,7 @@
-//! Watches the attachments, and reports values that nobody could decrypt after the loss of the control plane.
+//! Watches the *attachments*, the files from `--attach` that are stored with each backup.
+//!
+//! If etcd belongs to a Kubernetes that encrypts Secrets at rest, they can be read after a restore only with the API
+//! server's encryption configuration. So this module also checks that this file is attached, and that it fits.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -12,7 +15,7 @@ use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
 use super::options::Options;
-use super::reporter::Board;
+use super::reporter::Reporter;
 use crate::backup::EtcdBackup;
 use crate::backup::job::{BackupJob, BackupRunner};
 use crate::checks::Subject;
@@ -22,26 +25,28 @@ use crate::scheduler::{Command, SharedState};
 use crate::server::changed_files::ChangedFiles;
 
 const INTERVAL: Duration = Duration::from_secs(5);
-/// systemd kills a service 90 seconds after the stop signal, and the chart's pod has 120.
+/// The limit for a backup at shutdown. systemd kills a service 90 seconds after the stop signal, and the chart's pod
+/// has 120.
 const LAST_BACKUP_TIMEOUT: Duration = Duration::from_mins(1);
 /// Where Kubernetes keeps what it is most often told to encrypt.
 const SECRETS: &[u8] = b"/registry/secrets/";
-const SAMPLE: u16 = 64;
+const SAMPLED_SECRETS: u16 = 64;
 
 const NOT_ATTACHED: &str = "Kubernetes encrypts values in this etcd, and its encryption configuration is not attached to \
     the backups, so restored Secrets would be unreadable; attach it (in the chart: attachKeys). Or keep a copy elsewhere, \
     for k3s and RKE2 of the server token, and pass --keys-kept-elsewhere (in the chart: keysKeptElsewhere)";
 
-/// Reports files that cannot be read. After the first backup check, makes a backup due when a file has changed.
+/// Reports files that cannot be read, and requests a backup when a file has changed. Requests begin after
+/// `first_success`, the first job that has stored a backup or found etcd unchanged.
 pub(super) async fn watch(
     options: &Options,
-    board: &Board,
+    reporter: &Reporter,
     shared: &SharedState,
     first_success: &Latch,
     commands: mpsc::Sender<Command>,
 ) -> Infallible {
     let mut changes = ChangedFiles::default();
-    let mut before = None;
+    let mut before: Option<Files> = None;
     loop {
         let commands = first_success.is_done().then_some(&commands);
         let is_listed = !shared.status.current().unlisted;
@@ -50,17 +55,21 @@ pub(super) async fn watch(
             let message = format!("{problem}; backups are stored without it");
             BackupError::new("AttachmentUnreadable", message)
         });
+        // Until the store is listed, files cannot be compared with the newest backup, so the check must not pass yet.
         if is_listed || files.is_empty() || problem.is_some() {
-            board.report(Subject::Attachments, problem);
+            reporter.report(Subject::Attachments, problem);
         }
-        if before.replace(files.clone()).is_some_and(|before| before != files) {
-            check_encryption_at_rest(options, board).await;
+        let has_changed = before.is_some_and(|before| before != files);
+        before = Some(files);
+        if has_changed {
+            check_encryption_at_rest(options, reporter).await;
         }
         sleep(INTERVAL).await;
     }
 }
 
-/// Takes a last backup if a file has changed. Otherwise `latest` would have the new data with the old file.
+/// Takes a backup at shutdown if a file has changed. Otherwise a restore would combine the latest data, from the change
+/// log, with the old file.
 pub(super) async fn store_changes(backup: &EtcdBackup, cluster: ClusterId, shared: &SharedState) {
     let Some((newest, archive)) = shared.newest_good().zip(shared.archive.get()) else { return };
     let files = backup.attachments.read().await;
@@ -82,21 +91,24 @@ pub(super) async fn store_changes(backup: &EtcdBackup, cluster: ClusterId, share
     tracing::warn!("stopping although no backup has the current attachments: {why}");
 }
 
-/// While etcd does not answer, the last finding stays.
-pub(super) async fn check_encryption_at_rest(options: &Options, board: &Board) {
+/// Reports whether the attached files can decrypt a sample of Kubernetes' Secrets. While etcd does not answer, the last
+/// result stays.
+pub(super) async fn check_encryption_at_rest(options: &Options, reporter: &Reporter) {
     let Some(sample) = Box::pin(first_secrets(options)).await else { return };
     let problem = match attached_keys(&options.attachments.read().await) {
         Some(keys) => sample.iter().find_map(|secret| why_unreadable(&keys, secret)),
         None if options.are_keys_kept_elsewhere => None,
+        // Only an encrypted value has a label, its prefix `k8s:enc:…`.
         None => sample
             .iter()
             .any(|it| KeyLabel::of(&it.value).is_some())
             .then(|| NOT_ATTACHED.to_owned()),
     };
-    board.report(Subject::AtRest, problem.map(|why| BackupError::new("EncryptedAtRest", why)));
+    reporter.report(Subject::AtRest, problem.map(|why| BackupError::new("EncryptedAtRest", why)));
 }
 
-/// `None` if no file is meant to be an encryption configuration. One that is invalid adds no keys.
+/// Returns the keys in the attached encryption configurations, or `None` if no file looks like one. An invalid
+/// configuration adds no keys.
 fn attached_keys(files: &Files) -> Option<AtRest> {
     let mut keys: Option<AtRest> = None;
     for (name, content) in files.contents() {
@@ -110,6 +122,7 @@ fn attached_keys(files: &Files) -> Option<AtRest> {
     keys
 }
 
+/// Explains why `keys` cannot decrypt the Secret. `None` if they can, or if it is not encrypted.
 fn why_unreadable(keys: &AtRest, secret: &KeyValue) -> Option<String> {
     let label = KeyLabel::of(&secret.value)?;
     match keys.decrypt(&secret.key, &secret.value) {
@@ -123,11 +136,12 @@ fn why_unreadable(keys: &AtRest, secret: &KeyValue) -> Option<String> {
     }
 }
 
-/// All of them may have hundreds of megabytes.
+/// Reads only the first Secrets, because all of them may have hundreds of megabytes. `None` if etcd does not answer.
 async fn first_secrets(options: &Options) -> Option<Vec<KeyValue>> {
     let members = options.members.find(None, Window::default()).await.ok()?;
-    let member = members.iter().find(|one| !one.status.is_learner)?;
-    let mut pages = member.client.pages(SECRETS, 0).between(SECRETS, None, SAMPLE);
+    let member = members.iter().find(|member| !member.status.is_learner)?;
+    // Revision 0 is the current one, and the range has no end other than that of the prefix.
+    let mut pages = member.client.pages(SECRETS, 0).between(SECRETS, None, SAMPLED_SECRETS);
     Some(pages.next().await.ok()?.unwrap_or_default())
 }
 

@@ -18,12 +18,13 @@ use crate::server::settings::Settings;
 pub(crate) struct Options {
     /// The name of the cluster in the store.
     pub name: String,
-    /// The URL of the first store.
+    /// The URL of the store that gets the backups.
     pub store: String,
-    /// The URL of the copy.
+    /// The URL of a second store, to which they are copied.
     pub copy_to: Option<String>,
     pub policy: BackupPolicy,
     pub members: EtcdConnection,
+    /// The keys that encrypt the backups. Empty without encryption.
     pub keys: Keys,
     /// Where `keys` are from, unless that is a pipe, which cannot be read again.
     pub key_file: Option<PathBuf>,
@@ -31,25 +32,29 @@ pub(crate) struct Options {
     pub are_keys_kept_elsewhere: bool,
     /// Whether to refuse unencrypted data after an encrypted backup.
     pub guards_encryption: bool,
+    /// The files that are stored with each backup.
     pub attachments: Attachments,
-    /// The UID of an unrelated etcd that the user has accepted.
+    /// The UID of an etcd that the user accepts although it lacks the data of the earlier backups.
     pub accept_uid: Option<String>,
+    /// The rate limit for reading a snapshot from etcd.
     pub rate: Option<Rate>,
     pub health_listen: Option<SocketAddr>,
     pub health_port: u16,
 }
 
 impl Options {
+    /// Says that backups are stored under `name`, with a UID that is derived from etcd's cluster ID.
     pub(super) fn owner(&self) -> Owner {
         Owner::ByEtcd { cluster: self.name.clone() }
     }
 
-    /// Fails for settings that no session could run with.
+    /// Validates the settings at startup. The UID is not known before etcd answers, so the result has a placeholder.
     pub(super) fn check(&self) -> anyhow::Result<Settings> {
         self.settings("etcd").map(|(settings, _)| settings)
     }
 
-    /// The settings that the operator's sidecar would have for the archive with this UID.
+    /// Returns the settings that the operator's sidecar would have for this UID. [`Protection`] has those for
+    /// encryption and the second store.
     pub(super) fn settings(&self, uid: &str) -> anyhow::Result<(Settings, Protection)> {
         let config = SidecarConfig {
             cluster: ClusterIdentity {
@@ -65,9 +70,11 @@ impl Options {
             etcd_cluster_id: None,
             spec: serde_json::Value::Null,
         };
-        let settings = Settings::check(config, false).map_err(|all| Usage(all.join("\n")))?;
+        let is_read_only = false;
+        let settings =
+            Settings::check(config, is_read_only).map_err(|all| Usage(all.join("\n")))?;
         let protection =
-            Protection::new(self.keys.clone(), self.copy_to.as_ref(), false, &settings)?;
+            Protection::new(self.keys.clone(), self.copy_to.as_ref(), is_read_only, &settings)?;
         Ok((settings, protection))
     }
 }

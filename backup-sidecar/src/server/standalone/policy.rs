@@ -1,4 +1,5 @@
-//! Reads the file of `--policy`.
+//! Reads the file of `--policy`: the schedule, retention and change log of `serve --standalone`, in JSON or YAML. The
+//! fields are those of a Cluster's `spec.backup`.
 
 use std::path::Path;
 
@@ -12,14 +13,15 @@ use serde_json::Value;
 
 use crate::error::Usage;
 
-/// A control plane writes constantly, and stores charge for each piece of the log.
+/// The policy without `--policy`. The change log uploads an object per `maxLoss`, which is long here because a control
+/// plane writes constantly, and stores charge for each upload.
 const DEFAULT: &str = r#"{
     "backupIntervalInSecond": 21600,
     "retention": {"keepDaily": 14},
     "changeLog": {"maxLoss": "10s", "keep": "24h"}
 }"#;
 
-/// The same limit as in the CRD.
+/// The largest `maxLoss`, as in the CRD.
 const LONGEST_LOSS: SignedDuration = SignedDuration::from_mins(10);
 
 /// The fields of [`BackupPolicy`] that apply without the operator.
@@ -31,19 +33,19 @@ struct Policy {
     backup_interval_in_second: Option<i64>,
     max_backups: Option<i64>,
     retention: Option<Retention>,
-    change_log: Option<OfLog>,
-    copy: Option<OfCopy>,
+    change_log: Option<ChangeLogFields>,
+    copy: Option<CopyFields>,
 }
 
 /// Unlike [`ChangeLog`], it also takes the durations that the flags take, such as `7d`.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct OfLog {
+struct ChangeLogFields {
     max_loss: Option<String>,
     keep: Option<String>,
 }
 
-impl OfLog {
+impl ChangeLogFields {
     fn checked(self) -> Result<ChangeLog, String> {
         let max_loss = self.max_loss.map(|text| duration("maxLoss", &text)).transpose()?;
         if max_loss.is_some_and(|it| it.get() > LONGEST_LOSS) {
@@ -54,6 +56,7 @@ impl OfLog {
     }
 }
 
+/// Parses a duration in the CRD's syntax. One in the flags' syntax, such as `7d`, is first converted to hours.
 fn duration(field: &str, text: &str) -> Result<Duration, String> {
     let invalid = |error: &dyn std::fmt::Display| format!("changeLog.{field}: {error}");
     text.parse::<Duration>().or_else(|_| {
@@ -62,8 +65,9 @@ fn duration(field: &str, text: &str) -> Result<Duration, String> {
     })
 }
 
+/// The settings for the second store, to which backups are copied.
 #[derive(Serialize, Deserialize)]
-struct OfCopy {
+struct CopyFields {
     retention: Option<Retention>,
 }
 
@@ -76,6 +80,7 @@ pub(crate) fn read(file: Option<&Path>) -> Result<BackupPolicy, Usage> {
         .map_err(|problem| Usage(format!("--policy {}: {problem}", file.display())))
 }
 
+/// Parses JSON, or else YAML. The text is read both as plain fields and as a [`Policy`], to find unknown fields.
 fn parse(text: &str) -> Result<BackupPolicy, String> {
     let (written, policy) = match serde_json::from_str(text) {
         Ok(fields) => {
@@ -98,7 +103,7 @@ fn parse(text: &str) -> Result<BackupPolicy, String> {
         backup_interval_in_second: policy.backup_interval_in_second,
         max_backups: policy.max_backups,
         retention: policy.retention,
-        change_log: policy.change_log.map(OfLog::checked).transpose()?,
+        change_log: policy.change_log.map(ChangeLogFields::checked).transpose()?,
         copy,
         ..BackupPolicy::default()
     })
@@ -116,6 +121,7 @@ fn yaml_document<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     documents.pop().ok_or_else(|| invalid("it is empty; leave out --policy to use the default"))
 }
 
+/// Parses a YAML mapping in which every field has a value.
 fn yaml_fields(text: &str) -> Result<Value, String> {
     let fields: Value = yaml_document(text)?;
     if !fields.is_object() {

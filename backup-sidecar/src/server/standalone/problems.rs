@@ -1,4 +1,7 @@
-//! Asks the judge for the problems of an etcd without an operator.
+//! Derives the problems in the status of `serve --standalone`.
+//!
+//! [`judge`] decides whether a recovery would work now, by the same rules as for the operator's Clusters. It returns
+//! each obstacle as a [`Gap`]. This module prepares its input. The *change log* stores etcd's writes between backups.
 
 use std::time::Duration;
 
@@ -11,12 +14,12 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::change_log::LogStatus;
 
-/// An election or a slow read interrupts the change log for less than this.
+/// How long the change log may fail unreported. An election or a slow read interrupts it for less than this.
 const LOG_GRACE: Duration = Duration::from_secs(5);
 /// The time that an overdue backup gets.
 const BACKUP_GRACE: SignedDuration = SignedDuration::from_mins(2);
 
-/// Fills in `problems` and `pending`.
+/// Fills in `status.problems`, and `status.pending` for what is unconfirmed but not yet a problem.
 pub(super) fn add(
     status: &mut StandaloneStatus,
     checks: Checks,
@@ -27,16 +30,23 @@ pub(super) fn add(
     let deadline = deadline(status, policy, checks.started);
     let mut report = Report::from(status.sidecar.clone());
     report.checks = CheckResults::Known(checks);
-    // The log measures its own lag, which counts as `LogFailing` here, like its other problems.
+    // Of the log's state, pass on only a conflict between its writers. The log measures its own lag, which `failing`
+    // reports like its other problems.
     let conflict = log.and_then(|log| log.conflict.clone());
     report.log = Some(ChangeLogReport { conflict, ..ChangeLogReport::default() });
     let mut facts = Facts::default();
     facts.known.extend(log.and_then(failing));
-    let (writer, last_success) = (Writer::Standalone, report.last_success);
-    let verdict = judge(
-        Case { report: &report, policy, facts, writer, last_success, deadline, before: None },
-        now,
-    );
+    let case = Case {
+        report: &report,
+        policy,
+        facts,
+        writer: Writer::Standalone,
+        last_success: report.last_success,
+        deadline,
+        // The problem that was reported last is not tracked here.
+        before: None,
+    };
+    let verdict = judge(case, now);
     status.pending = verdict.pending.into_iter().map(|gap| gap.problem.message).collect();
     for Gap { problem, .. } in verdict.problems {
         if !status.problems.contains(&problem) {
@@ -45,26 +55,30 @@ pub(super) fn add(
     }
 }
 
+/// Returns the change log's problem once it has lasted longer than [`LOG_GRACE`].
 fn failing(log: &LogStatus) -> Option<Gap> {
     let message = format!("the change log is failing: {}", log.problem.as_ref()?);
     (log.failing_since?.elapsed() > LOG_GRACE)
         .then(|| Gap::new(Rule::Reported, "LogFailing", message))
 }
 
-/// A backup can be too slow without failing, as under a low rate limit. `began` is the start of the session.
+/// Returns when the last backup becomes too old. This catches backups that are too slow without failing, as under a low
+/// rate limit. `None` before the first success, and while backups fail, which is reported anyway.
+///
+/// `began` is when the scheduler was last started.
 fn deadline(
     status: &StandaloneStatus,
     policy: &BackupPolicy,
     began: Timestamp,
 ) -> Option<Timestamp> {
     let last = status.sidecar.last_success.filter(|_| status.sidecar.failing.is_none())?;
-    // A new session does not know of the attempts that found etcd unchanged.
+    // A new scheduler does not know of earlier attempts that found etcd unchanged. So if the backup still has etcd's
+    // revision, its age counts from `began` at the earliest.
     let both = status.etcd.as_ref().zip(status.sidecar.recent_backup.as_ref());
     let is_current = both.is_some_and(|(etcd, backup)| etcd.revision == backup.revision);
     let since = if is_current { last.max(began) } else { last };
-    schedule::internal::deadline(policy, since, SignedDuration::ZERO)?
-        .checked_add(BACKUP_GRACE)
-        .ok()
+    let schedule_delay = SignedDuration::ZERO;
+    schedule::internal::deadline(policy, since, schedule_delay)?.checked_add(BACKUP_GRACE).ok()
 }
 
 #[cfg(test)]

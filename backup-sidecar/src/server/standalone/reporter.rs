@@ -1,6 +1,11 @@
-//! What the sessions report and the health port serves.
+//! Collects the status and the metrics of `serve --standalone`, for the health port.
+//!
+//! The process runs one *session* at a time, which backs up etcd into one *archive* (the folder of one UID). Its tasks
+//! report *checks*, one for each [`Subject`]. A check is unknown after `begin`, and then either holds or is broken. The
+//! status combines the checks with the scheduler's state.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use api::condition::reason::KEY_MISSING;
 use api::proof::pause_after;
@@ -25,38 +30,51 @@ use crate::server::health::Health;
 /// The name by which `--log` filters select this module.
 const LOG_TARGET: &str = "etcd_backup_sidecar::server::standalone::board";
 
-/// Clones share their content.
+/// The handle through which tasks report, and routes read. Clones share their content.
 #[derive(Clone)]
-pub(super) struct Board(Arc<Mutex<Content>>);
+pub(super) struct Reporter(Arc<Mutex<Content>>);
 
 struct Content {
-    /// Without the fields that come from the others.
+    /// The settings, etcd's state and the readiness. [`Content::status`] adds the other fields.
     status: StandaloneStatus,
     policy: BackupPolicy,
-    /// Those that outlast a session.
+    /// The checks that outlast a session.
     checks: Checks,
     session: Option<Session>,
-    /// When a session was last repeated because of a provisional backup, and how often it was.
-    retried: Option<(Instant, u32)>,
+    retries: Option<Retries>,
     health: Health,
     problem_metric: Family<Vec<(&'static str, String)>, Gauge>,
+}
+
+/// The restarts of the session after *provisional* backups, which could not tell which etcd came before them.
+#[derive(Clone, Copy)]
+struct Retries {
+    last: Instant,
+    count: u32,
+}
+
+impl Retries {
+    /// The pause before the next retry, which grows with their count.
+    fn pause(self) -> Duration {
+        pause_after(self.count).unsigned_abs()
+    }
 }
 
 struct Session {
     uid: String,
     shared: SharedState,
-    /// Whether the archives of the name were listed, which happens after the first backup check.
+    /// Whether the other archives of the cluster's name were checked. Readiness waits for that.
     is_surveyed: bool,
 }
 
-/// Each session has metrics of its own, like a new process.
+/// Returns a new registry and the metrics in it. Each session starts with new metrics, like a new process.
 pub(super) fn new_metrics() -> (telemetry::Metrics, Metrics) {
     let mut registry = telemetry::Metrics::new(metrics::PREFIX, env!("CARGO_PKG_VERSION"));
     let metrics = Metrics::register(registry.registry());
     (registry, metrics)
 }
 
-impl Board {
+impl Reporter {
     pub(super) fn new(options: &Options) -> Self {
         let mut status = StandaloneStatus::default();
         status.name.clone_from(&options.name);
@@ -73,13 +91,14 @@ impl Board {
             policy: options.policy.clone(),
             checks,
             session: None,
-            retried: None,
+            retries: None,
             health,
             problem_metric,
         };
         Self(Arc::new(Mutex::new(content)))
     }
 
+    /// Switches to the state and the metrics of a new session, and marks the checks that it must run as unknown.
     pub(super) fn begin_session(
         &self,
         uid: &str,
@@ -97,9 +116,9 @@ impl Board {
         content.session = Some(Session { uid, shared, is_surveyed: false });
     }
 
-    /// The backups of the archive that was left must not count as protection.
+    /// Drops the session's state and metrics, because the backups in its archive must no longer count as protection.
     pub(super) fn end_session(&self) {
-        // Readiness must not depend on whether a probe came during the session.
+        // Computing the status records the readiness, which must not depend on whether a probe came during the session.
         self.status();
         let (registry, metrics) = new_metrics();
         let mut content = self.lock();
@@ -134,24 +153,24 @@ impl Board {
         change(self.lock().status.etcd.get_or_insert_default());
     }
 
-    /// Whether a session may be repeated now, which is then recorded. Each retry takes a backup.
+    /// Records a restart of the session, or returns false if it is too early. Restarts are limited because each one
+    /// takes a backup.
     pub(super) fn begin_retry(&self) -> bool {
-        let may_retry = !self.has_just_retried();
-        if may_retry {
-            let retried = &mut self.lock().retried;
-            // After a quiet time, this is another incident.
-            retried
-                .take_if(|(time, count)| time.elapsed() > 2 * pause_after(*count).unsigned_abs());
-            *retried =
-                Some((Instant::now(), retried.map_or(1, |(_, count)| count.saturating_add(1))));
+        if self.is_retry_paused() {
+            return false;
         }
-        may_retry
+        let mut content = self.lock();
+        // After twice the pause, this is another incident, and the count starts again.
+        let recent =
+            content.retries.filter(|retries| retries.last.elapsed() <= 2 * retries.pause());
+        let count = recent.map_or(1, |retries| retries.count.saturating_add(1));
+        content.retries = Some(Retries { last: Instant::now(), count });
+        true
     }
 
-    pub(super) fn has_just_retried(&self) -> bool {
-        self.lock()
-            .retried
-            .is_some_and(|(time, count)| time.elapsed() < pause_after(count).unsigned_abs())
+    /// Whether the pause after the last restart is still running.
+    pub(super) fn is_retry_paused(&self) -> bool {
+        self.lock().retries.is_some_and(|retries| retries.last.elapsed() < retries.pause())
     }
 
     pub(super) fn set_surveyed(&self) {
@@ -182,6 +201,7 @@ impl Board {
 }
 
 impl Content {
+    /// Computes the status, and that of the change log. Once the process has been ready, it stays ready.
     fn status(&mut self) -> (StandaloneStatus, Option<LogStatus>) {
         let mut status = self.status.clone();
         let mut checks = self.checks.current();
@@ -191,7 +211,7 @@ impl Content {
             return (status, None);
         };
         status.uid = Some(session.uid.clone());
-        // Before the status, so that a check that holds has its evidence there.
+        // Read the checks first. Tasks update the status before they mark a check, so the status is then no older.
         let of_session = session.shared.checks.current();
         checks.started = of_session.started;
         checks.all.extend(of_session.all);
@@ -207,7 +227,7 @@ impl Content {
     }
 }
 
-/// Whether both stores have a backup, and the keys are known to open what is stored.
+/// Whether the store and its copy, if any, have a backup, and the encryption keys are known to open what is stored.
 fn is_confirmed(status: &StandaloneStatus) -> bool {
     let protection = status.sidecar.protection.clone().unwrap_or_default();
     let is_copied = protection.copy.is_none_or(|copy| {
@@ -218,6 +238,7 @@ fn is_confirmed(status: &StandaloneStatus) -> bool {
     status.sidecar.recent_backup.is_some() && is_copied && are_keys_known && has_keys
 }
 
+/// Adds the metric `problem` to the registry, and returns what encodes the answer to `/metrics`.
 fn health(
     mut registry: telemetry::Metrics,
     metrics: Metrics,
@@ -225,6 +246,7 @@ fn health(
 ) -> Health {
     let help = "With --standalone, 1 for each problem in the status, which the label reason names";
     registry.registry().register("problem", help, problems.clone());
+    // This latch is unused, because `/readyz` goes by the status here.
     let ready = Latch::default();
     Health { ready, metrics, registry: Arc::new(registry), clock: Clock::system() }
 }

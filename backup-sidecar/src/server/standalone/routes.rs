@@ -10,21 +10,21 @@ use axum::routing::get;
 use axum::{Extension, Router};
 use serde_json::Value;
 
-use super::reporter::Board;
+use super::reporter::Reporter;
 use crate::server::listener::Peer;
 
-pub(super) fn all(board: Board) -> Router {
+pub(super) fn all(reporter: Reporter) -> Router {
     Router::new()
         .route("/healthz", get(async || "ok\n"))
         .route("/readyz", get(readyz))
         .route("/metrics", get(metrics))
         .route(STATUS_PATH, get(status))
-        .with_state(board)
+        .with_state(reporter)
 }
 
-/// Everybody may ask, so the answer has only the reason.
-async fn readyz(State(board): State<Board>) -> (StatusCode, String) {
-    let (status, _) = board.status();
+/// Answers the readiness probe. Anybody may ask, so a failure shows only the first problem's reason, not its message.
+async fn readyz(State(reporter): State<Reporter>) -> (StatusCode, String) {
+    let (status, _) = reporter.status();
     if status.ready {
         return (StatusCode::OK, "ok\n".to_owned());
     }
@@ -32,25 +32,28 @@ async fn readyz(State(board): State<Board>) -> (StatusCode, String) {
     (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n"))
 }
 
-async fn metrics(State(board): State<Board>) -> Response {
-    board.metrics()
+async fn metrics(State(reporter): State<Reporter>) -> Response {
+    reporter.metrics()
 }
 
-/// The status names buckets and the addresses of members, which the rest of the network need not learn.
-async fn status(State(board): State<Board>, Extension(Peer(peer)): Extension<Peer>) -> Response {
+/// Serves the status, but only to loopback clients, because it names buckets and the addresses of members.
+async fn status(
+    State(reporter): State<Reporter>,
+    Extension(Peer(peer)): Extension<Peer>,
+) -> Response {
     if !is_loopback(peer) {
         let refusal = "only clients on this machine get the status\n";
         return (StatusCode::FORBIDDEN, refusal).into_response();
     }
-    match json(&board) {
+    match json(&reporter) {
         Ok(text) => ([(header::CONTENT_TYPE, "application/json")], text).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
     }
 }
 
-/// The log reports more fields than the public type has.
-fn json(board: &Board) -> serde_json::Result<String> {
-    let (status, log) = board.status();
+/// Serializes the status. The change log's part is inserted as JSON, because it has more fields than the public type.
+fn json(reporter: &Reporter) -> serde_json::Result<String> {
+    let (status, log) = reporter.status();
     let mut status = serde_json::to_value(status)?;
     if let (Some(Value::Object(sidecar)), Some(log)) = (status.get_mut("sidecar"), log) {
         sidecar.insert("log".to_owned(), serde_json::to_value(log)?);
@@ -58,7 +61,7 @@ fn json(board: &Board) -> serde_json::Result<String> {
     Ok(format!("{status}\n"))
 }
 
-/// On a socket for both families, IPv4 clients have addresses such as `::ffff:127.0.0.1`.
+/// Whether the client is on this machine. On a dual-stack socket, IPv4 clients appear as `::ffff:127.0.0.1`.
 fn is_loopback(peer: SocketAddr) -> bool {
     peer.ip().to_canonical().is_loopback()
 }

@@ -1,4 +1,8 @@
 //! Takes the scheduler's backups, with the precautions that an etcd without an operator needs.
+//!
+//! Such an etcd can be restored or replaced at any time, which begins a new *history*. A runner serves one *session*:
+//! the time in which backups go into one *archive*, the folder of one UID. The *change log* stores etcd's writes
+//! between backups, and *follows* etcd once it has checked that etcd continues what is stored.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +15,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::earlier;
-use super::reporter::Board;
+use super::reporter::Reporter;
 use crate::backup::job::{BackupJob, BackupOutcome, BackupRunner, Progress};
 use crate::backup::succession::needs_review;
 use crate::backup::{EtcdBackup, Owner};
@@ -27,15 +31,17 @@ const LOG_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 pub(super) struct Runner {
     /// Writes into `archive`.
     pub(super) backup: EtcdBackup,
+    /// Says how the UIDs of this cluster's archives are derived.
     pub(super) owner: Owner,
     pub(super) archive: ArchivePath,
     /// The only etcd cluster that belongs into the archive.
     pub(super) cluster: ClusterId,
+    /// The state of the change log, if one is written.
     pub(super) log: Option<State>,
-    pub(super) board: Board,
+    pub(super) reporter: Reporter,
     /// Done once a job of this session has stored a backup, or has found etcd unchanged.
     pub(super) first_success: Latch,
-    /// Wakes the survey of the earlier histories.
+    /// Wakes the task that checks whether this etcd has the data of the earlier histories.
     pub(super) review_due: Arc<Notify>,
     pub(super) stop: CancellationToken,
 }
@@ -48,21 +54,25 @@ impl BackupRunner for Runner {
         job: BackupJob,
         progress: Arc<Progress>,
     ) -> Result<BackupOutcome, BackupError> {
+        // A backup that the log itself has requested need not wait for the log.
         if !job.is_for_log() && self.wait_for_log().await.is_none() {
             return Err(BackupError::new("Stopping", "the backup was not started"));
         }
-        // Without the marker the archive is only kept longer. The backup reports a store that fails.
+        // The marker lets archives expire after a restore, so without it they are only kept longer. If the store fails,
+        // the backup reports that.
         if let Err(error) = earlier::mark(&*store, &self.archive).await {
             tracing::info!("cannot mark the archive: {error}");
         }
         let job = BackupJob { cluster: Some(self.cluster), ..job };
         let is_first = !self.first_success.is_done();
+        // The start of the log has raised etcd's Raft index, which must not count as a change.
         let mut outcome = if is_first && self.log.as_ref().is_some_and(State::is_following) {
             self.backup.run_beside_new_log(store.clone(), job.clone(), progress.clone()).await?
         } else {
             self.backup.run(store.clone(), job.clone(), progress.clone()).await?
         };
-        // After a restore was reverted, this etcd must become the latest again.
+        // If another archive has a newer backup, as after a restore that was reverted, this etcd must become the latest
+        // again. An on-demand backup is stored even if nothing has changed.
         if outcome == BackupOutcome::Unchanged
             && Box::pin(is_superseded(Some(&self.owner), &store, &self.archive)).await?
         {
@@ -70,18 +80,20 @@ impl BackupRunner for Runner {
             outcome = self.backup.run(store.clone(), job, progress).await?;
         }
         if matches!(&outcome, BackupOutcome::Stored { manifest, .. } if needs_review(manifest)) {
-            self.board.checks().begin(Subject::Succession);
+            // The result of this check is unknown until the histories are compared.
+            self.reporter.checks().begin(Subject::Succession);
             self.review_due.notify_one();
         }
-        self.board.report(Subject::Login, None);
+        // etcd has accepted the login, so clear any refusal that ended an earlier session.
+        self.reporter.report(Subject::Login, None);
         self.first_success.mark_done();
         Ok(outcome)
     }
 }
 
 impl Runner {
-    /// Lets the change log compare its end with etcd. Before that, a backup of a restored etcd would count as a part of
-    /// the undone history. `None` after a stop signal.
+    /// Waits until the change log follows etcd, or for [`LOG_TIMEOUT`]. Before that, a backup of a restored etcd would
+    /// count as a part of the history that the restore undid. `None` after a stop signal.
     pub(super) async fn wait_for_log(&self) -> Option<()> {
         let following = async {
             while self.log.as_ref().is_some_and(|log| !log.is_following()) {

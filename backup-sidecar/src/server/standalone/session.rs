@@ -1,4 +1,8 @@
-//! Runs the scheduler, the change log and the copy of one archive.
+//! Runs one *session*: all tasks that back up etcd into one *archive*, the folder of one UID.
+//!
+//! The scheduler takes backups, and the *change log* stores etcd's writes between them. [`Protection`] checks the
+//! encryption keys, and mirrors the first store to a second one, the *copy*. The [`Survey`] maintains the other
+//! archives of the cluster's name. The remaining tasks watch for problems.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -14,9 +18,9 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use super::archive_choice::Place;
+use super::archive_choice::ChosenArchive;
 use super::options::Options;
-use super::reporter::{Board, new_metrics};
+use super::reporter::{Reporter, new_metrics};
 use super::runner::Runner;
 use super::survey::Survey;
 use super::{crash_loop, etcd_watch, files, setup};
@@ -32,47 +36,51 @@ use crate::server::settings::Settings;
 
 /// Commands that may wait for the scheduler.
 const MAX_COMMANDS: usize = 16;
-/// How long the restored etcd waits for the last undone changes to be stored.
+/// After a restore, how long the next session waits for the log to store the last writes of the old etcd.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(30);
-/// The scheduler learns of a backup from `once` only by listing the store.
+/// How often the scheduler lists the store, which is how it learns of backups that the command `once` has taken.
 const LIST_INTERVAL: Duration = Duration::from_secs(45);
 
-/// Returns after the last write to the archive.
+/// Runs until the process stops, the log fails, or the archive must be chosen again ([`Ending::Moved`]). Returns after
+/// the last write to the archive.
 pub(super) async fn run(
     options: &Options,
-    board: &Board,
-    Place { store, archive, present, term }: Place,
+    reporter: &Reporter,
+    ChosenArchive { store, archive, present, term }: ChosenArchive,
     stop: &CancellationToken,
 ) -> anyhow::Result<Ending> {
     let (settings, protection) = options.settings(archive.uid())?;
-    let backup = backup(options, &settings, &protection)?;
+    let backup = etcd_backup(options, &settings, &protection)?;
     let first = ClusterArchive::new(store, archive.clone(), &options.store, Clock::system());
     let mut shared = SharedState::new(now());
     shared.copy = protection.copy_archive();
     let mut survey = Survey {
         options,
-        board,
-        // The log starts before the scheduler, which would open the store.
+        reporter,
+        // Share the open store now. The scheduler would open it too late for the log, which starts first.
         first: shared.archive.get_or_init(|| Arc::new(first)).clone(),
         copy: shared.copy.clone(),
-        retention: [settings.retention, settings.copy_retention],
-        locks: [backup.lock, protection.copy_lock()],
+        retention: settings.retention,
+        copy_retention: settings.copy_retention,
+        lock: backup.lock,
+        copy_lock: protection.copy_lock(),
         keep_log: settings.change_log.map(|log| log.keep),
-        began: None,
+        last_write_at_start: None,
         review_due: Arc::default(),
         needs_retry: false,
     };
     let (mut registry, metrics) = new_metrics();
     let (send, commands) = mpsc::channel(MAX_COMMANDS);
-    let writing = settings.log(&backup).map(|settings| {
+    let log_writing = settings.log(&backup).map(|settings| {
         metrics.log.register(registry.registry());
         let (log, work) = ChangeLog::checked_by(metrics.log.clone(), shared.checks.clone());
         shared.log = SharedLog::new(log, settings.keep);
+        // `alone` means without an operator: the log ends by itself if etcd was restored.
         log_task::run(work.alone(options.owner()), settings, shared.clone(), send.clone())
     });
-    let mut protecting = protection.start(&shared, send.clone(), registry.registry());
-    let mut writing = Box::pin(or_never(writing)).fuse();
-    board.begin_session(archive.uid(), shared.clone(), registry, metrics.clone());
+    let mut protection_task = protection.start(&shared, send.clone(), registry.registry());
+    let mut log_writing = Box::pin(or_never(log_writing)).fuse();
+    reporter.begin_session(archive.uid(), shared.clone(), registry, metrics.clone());
 
     let first_success = Latch::default();
     let runner = Arc::new(Runner {
@@ -81,20 +89,22 @@ pub(super) async fn run(
         archive: archive.clone(),
         cluster: ClusterId(present.cluster),
         log: shared.log.writer().map(|log| log.state.clone()),
-        board: board.clone(),
+        reporter: reporter.clone(),
         first_success: first_success.clone(),
         review_due: survey.review_due.clone(),
         stop: stop.clone(),
     });
     let keys = options.keys.clone();
+    // The default `Spread` adds no delay to the schedule.
     let context = settings.into_context(keys, Spread::default(), Some(runner.clone()), metrics);
     let scheduler = Scheduler::new(context, shared.clone(), commands, stop.clone());
-    // Only a backup check shows that the settings work. A backup that the log has ordered by then replaces it.
+    // Request a backup at once, because only an attempt shows that the settings work. It is skipped if etcd is
+    // unchanged, and replaced if the log has requested a backup by then.
     drop(send.try_send(Command::BackupDue));
     let mut scheduling = JoinSet::new();
-    let delayed = runner.clone();
+    let log_waiter = runner.clone();
     scheduling.spawn(async move {
-        delayed.wait_for_log().await;
+        log_waiter.wait_for_log().await;
         scheduler.run().await;
     });
 
@@ -102,38 +112,47 @@ pub(super) async fn run(
         first_success.wait().await;
         survey.run().await;
     };
-    let watching =
-        etcd_watch::until_replaced(&options.members, board, &shared, send.clone(), present, term);
+    let watching = etcd_watch::until_replaced(
+        &options.members,
+        reporter,
+        &shared,
+        send.clone(),
+        present,
+        term,
+    );
     let ending = tokio::select! {
-        ending = &mut writing => ending,
+        ending = &mut log_writing => ending,
         cluster = Box::pin(watching) => Ending::Moved(archive, cluster),
         Some(ended) = scheduling.join_next() => {
             ended.context("the scheduler crashed")?;
             Ending::Stopped
         }
-        () = protecting.crashed() => bail!("the task for keys and the copy ended unexpectedly"),
+        () = protection_task.crashed() => bail!("the task for keys and the copy ended unexpectedly"),
         never = list_regularly(send.clone()) => match never {},
+        // The survey returns if a store was down during a backup and is back, so that the choice can be repeated.
         () = Box::pin(surveying) => Ending::Moved(archive, runner.cluster),
         never = Box::pin(crash_loop::watch(&shared, Clock::system())) => match never {},
         never = Box::pin(setup::watch(options, &shared)) => match never {},
-        never = Box::pin(files::watch(options, board, &shared, &first_success, send)) => match never {},
+        never = Box::pin(files::watch(options, reporter, &shared, &first_success, send)) => match never {},
     };
     if matches!(ending, Ending::Moved(..)) && !survey.needs_retry {
         tracing::warn!(archive = %runner.archive, "etcd was restored or replaced");
     }
     scheduling.shutdown().await;
+    // The log makes progress only while its future is polled.
     tokio::select! {
         () = end_log(&shared.log, &ending) => {}
-        _ = &mut writing => {}
+        _ = &mut log_writing => {}
     }
     if matches!(ending, Ending::Stopped) && first_success.is_done() {
         files::store_changes(&runner.backup, runner.cluster, &shared).await;
     }
-    protecting.finish().await;
+    protection_task.finish().await;
     Ok(ending)
 }
 
-fn backup(
+/// Configures the backups into this session's archive.
+fn etcd_backup(
     options: &Options,
     settings: &Settings,
     protection: &Protection,
@@ -152,6 +171,7 @@ fn backup(
     })
 }
 
+/// Makes the scheduler list the store at each [`LIST_INTERVAL`].
 async fn list_regularly(commands: mpsc::Sender<Command>) -> Infallible {
     loop {
         sleep(LIST_INTERVAL).await;

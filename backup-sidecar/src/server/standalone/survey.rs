@@ -1,4 +1,11 @@
-//! Looks after the other archives with the cluster's name: those from before a restore, and those of other clusters.
+//! Checks and maintains the other archives with the cluster's name, in repeated *rounds*.
+//!
+//! An *archive* is the folder with the backups of one UID, and a *session* writes one archive in the *first* store and
+//! in its optional *copy*. The other archives were *retired* after a restore, or belong to other clusters.
+//!
+//! A *history* is one etcd for as long as its revisions continue. An earlier history is *unsettled* while the present
+//! etcd is not known to have its data. A [`Review`] compares the two, and stores its verdict as a *marker* object. A
+//! backup is *provisional* if it could not tell which histories came before, because etcd or a store did not answer.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,10 +22,10 @@ use jiff::{SignedDuration, Timestamp};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
-use super::earlier::{Left, last_write};
+use super::earlier::{RetiredArchives, last_write};
 use super::files;
 use super::options::Options;
-use super::reporter::Board;
+use super::reporter::Reporter;
 use crate::backup::succession::Review;
 use crate::change_log::Locks;
 use crate::checks::Subject;
@@ -32,34 +39,37 @@ const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_mins(5);
 /// The longest pause while the last backup is provisional, or a store fails.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
-/// A round may copy a backup.
+/// The limit for one round, which may copy a backup.
 const TIMEOUT: Duration = Duration::from_hours(1);
 /// How long another cluster is reported after its last write.
 const SHARED_FOR: SignedDuration = SignedDuration::from_hours(25);
 
 pub(super) struct Survey<'a> {
     pub(super) options: &'a Options,
-    pub(super) board: &'a Board,
+    pub(super) reporter: &'a Reporter,
     pub(super) first: Arc<ClusterArchive>,
     pub(super) copy: Option<Arc<CopyArchive>>,
-    /// Of the first store and the copy.
-    pub(super) retention: [Policy; 2],
-    /// For how long the first store and the copy lock objects.
-    pub(super) locks: [Option<SignedDuration>; 2],
+    pub(super) retention: Policy,
+    pub(super) copy_retention: Policy,
+    /// For how long the first store locks objects.
+    pub(super) lock: Option<SignedDuration>,
+    pub(super) copy_lock: Option<SignedDuration>,
+    /// The retention of the change log, if one is written.
     pub(super) keep_log: Option<SignedDuration>,
     /// The last write under the name when it was first listed.
-    pub(super) began: Option<Timestamp>,
-    /// Notified when a backup follows a history that it has not succeeded yet.
+    pub(super) last_write_at_start: Option<Timestamp>,
+    /// Notified when a new backup has an unsettled history before it.
     pub(super) review_due: Arc<Notify>,
     /// Set once a backup of this session was provisional.
     pub(super) needs_retry: bool,
 }
 
 impl Survey<'_> {
-    /// Returns when the stores answer again after a provisional backup. The archive may have been chosen without one
-    /// of them, so a new session repeats both the choice and the backup.
+    /// Runs rounds. Returns only to ask for a new session, when the stores answer again after a provisional backup. The
+    /// archive may have been chosen without one of the stores, so both the choice and the backup must be repeated.
     pub(super) async fn run(&mut self) {
-        let (mut pause, mut has_failed) = (FIRST_PAUSE, false);
+        let mut pause = FIRST_PAUSE;
+        let mut has_failed = false;
         loop {
             let done = timeout(TIMEOUT, Box::pin(self.round())).await;
             let done = done.unwrap_or_else(|_| Err(Error::Timeout("the round".into())));
@@ -69,10 +79,10 @@ impl Survey<'_> {
                     format!("cannot check or maintain the other archives of this name: {error}");
                 BackupError::new(error.reason(), message)
             });
-            self.board.report(Subject::EarlierArchives, problem);
-            files::check_encryption_at_rest(self.options, self.board).await;
+            self.reporter.report(Subject::EarlierArchives, problem);
+            files::check_encryption_at_rest(self.options, self.reporter).await;
             if self.needs_retry {
-                if self.can_list_stores().await && self.board.begin_retry() {
+                if self.can_list_stores().await && self.reporter.begin_retry() {
                     return;
                 }
                 pause = pause.min(RETRY_PAUSE);
@@ -97,37 +107,41 @@ impl Survey<'_> {
         matches!(timeout(LONGEST_PAUSE, Box::pin(listing)).await, Ok(Ok(_)))
     }
 
-    /// Until the first retry, the store that fails is reported instead.
+    /// Sets `needs_retry` if the last backup is provisional. That becomes a problem only if a retry has just failed to
+    /// fix it. Until then the check is unknown, and other checks report the store that fails.
     fn note_provisional(&mut self, inventory: &Inventory) {
         let last = last_taken(inventory.backups_of(self.first.path()));
         let is_provisional = last.is_some_and(|backup| backup.is_provisional());
         self.needs_retry |= is_provisional;
         let message = "cannot tell whether this is the etcd of the earlier backups, because a store does not answer in \
                        time; check the connection to the stores";
-        if is_provisional && !self.board.has_just_retried() {
-            return self.board.checks().begin(Subject::Predecessor);
+        if is_provisional && !self.reporter.is_retry_paused() {
+            return self.reporter.checks().begin(Subject::Predecessor);
         }
-        self.board.report(
+        self.reporter.report(
             Subject::Predecessor,
             is_provisional.then(|| BackupError::new(NOT_RECOVERABLE, message)),
         );
     }
 
+    /// Reports the problems with other archives. Then it applies retention to the retired ones in both stores, and
+    /// copies the rest of those that were retired recently.
     async fn round(&mut self) -> Result<()> {
         let mut inventory = self.first.inventory_of_name().await?;
-        self.began = self.began.or(inventory.last_write());
-        self.board.report(Subject::SharedName, self.other_cluster(&inventory));
-        let left = Left::find(&self.first, &inventory, self.keep_log, now()).await?;
-        let recent = left.recent(now());
-        self.board.report(Subject::EarlierKey, missing_key(&inventory, &recent));
+        self.last_write_at_start = self.last_write_at_start.or(inventory.last_write());
+        self.reporter.report(Subject::SharedName, self.other_cluster(&inventory));
+        let retired = RetiredArchives::find(&self.first, &inventory, self.keep_log, now()).await?;
+        let recent = retired.recent(now());
+        self.reporter.report(Subject::EarlierKey, missing_key(&inventory, &recent));
         self.note_provisional(&inventory);
-        self.board.set_surveyed();
+        self.reporter.set_surveyed();
         Box::pin(self.review(&mut inventory)).await;
-        if left.is_empty() || self.needs_retry {
+        // After a provisional backup it is unknown which data must be kept.
+        if retired.is_empty() || self.needs_retry {
             return Ok(());
         }
-        let [retention, copy_retention] = self.retention;
-        let expired = left.expire(&self.first, &inventory, Rules::new(retention, now())).await;
+        let expired =
+            retired.expire(&self.first, &inventory, Rules::new(self.retention, now())).await;
         // The session reports a copy that cannot be opened.
         let Some(copy) = self.copy.as_ref().and_then(|copy| copy.archive.get()) else {
             return expired;
@@ -135,50 +149,55 @@ impl Survey<'_> {
         for archive in recent {
             Box::pin(self.complete_copy(copy, archive)).await?;
         }
-        let [_, lock] = self.locks;
-        let mut rules = Rules::new(copy_retention, now());
-        rules.locks = LockRule::After(lock);
-        expired.and(left.expire(copy, &copy.inventory_of_name().await?, rules).await)
+        let mut rules = Rules::new(self.copy_retention, now());
+        // The manifests in the copy name the first store's locks, so compute the copy's locks from their duration.
+        rules.locks = LockRule::After(self.copy_lock);
+        expired.and(retired.expire(copy, &copy.inventory_of_name().await?, rules).await)
     }
 
+    /// Reviews the earlier histories, and reports if one stays unsettled. The check is unknown meanwhile.
     async fn review(&self, inventory: &mut Inventory) {
-        let newcomer = last_taken(inventory.backups_of(self.first.path()));
-        if newcomer.is_some_and(|it| !inventory.unsettled(it).is_empty()) {
-            self.board.checks().begin(Subject::Succession);
+        let present = last_taken(inventory.backups_of(self.first.path()));
+        if present.is_some_and(|it| !inventory.unsettled(it).is_empty()) {
+            self.reporter.checks().begin(Subject::Succession);
         }
         let copy = self.copy.as_ref().and_then(|copy| copy.archive.get());
         let mut problem = self.review_in(&self.first, inventory, copy).await;
         let present = last_taken(inventory.backups_of(self.first.path()));
+        // The lineage, unlike `Inventory::unsettled`, also lists histories whose backups are gone from this store.
         let is_unsettled =
             present.is_some_and(|it| inventory.lineage(it).unsettled().next().is_some());
-        let is_only_in_copy =
-            present.is_some_and(|it| inventory.unsettled(it).iter().any(|it| it.is_elsewhere));
+        let is_only_in_copy = present.is_some_and(|backup| {
+            inventory.unsettled(backup).iter().any(|earlier| earlier.is_elsewhere)
+        });
         // The copy may have an earlier history that the first store has lost.
         if let Some(copy) = copy.filter(|_| is_only_in_copy || is_unsettled && problem.is_none()) {
             let Ok(mut copied) = copy.inventory_of_name().await else {
                 // A problem that only the copy has shown stays.
                 if problem.is_some() {
-                    self.board.report(Subject::Succession, problem);
+                    self.reporter.report(Subject::Succession, problem);
                 }
                 return;
             };
             let in_copy = self.review_in(copy, &mut copied, Some(&self.first)).await;
+            // The verdicts from the copy may settle the problem in the first store, so review that again with them.
             let archive = self.first.path();
             let markers = &mut inventory.archives.entry(archive.clone()).or_default().markers;
             markers.extend(copied.markers_of(archive));
             problem = in_copy.or(self.review_in(&self.first, inventory, None).await);
         }
-        self.board.report(Subject::Succession, problem);
+        self.reporter.report(Subject::Succession, problem);
     }
 
-    /// Gives `other` the new verdicts too, because the copy's next round may be an hour away.
+    /// Runs the review in the store `reviewed`, and returns the problem that remains. Also writes the new markers to
+    /// the `other` store, because the next regular copying may be an hour away.
     async fn review_in(
         &self,
-        own: &ClusterArchive,
+        reviewed: &ClusterArchive,
         inventory: &mut Inventory,
         other: Option<&Arc<ClusterArchive>>,
     ) -> Option<BackupError> {
-        let (store, archive) = (own.store(), own.path());
+        let (store, archive) = (reviewed.store(), reviewed.path());
         let before = inventory.markers_of(archive);
         let accepted = self.options.accept_uid.as_deref();
         let review = Review { store, archive, members: &self.options.members, accepted };
@@ -193,7 +212,7 @@ impl Survey<'_> {
         problem
     }
 
-    /// The copy may have been behind when the archive was left.
+    /// Copies what the copy still lacks of a retired archive. It may have been behind when the archive was retired.
     async fn complete_copy(&self, copy: &ClusterArchive, archive: &ArchivePath) -> Result<()> {
         let side = |of: &ClusterArchive, lock| Side {
             store: of.keyed().clone(),
@@ -201,13 +220,11 @@ impl Survey<'_> {
             lock,
             clock: Clock::system(),
         };
-        let [own_lock, lock] = self.locks;
-        let [_, retention] = self.retention;
         let mut copier = Copier {
-            from: side(&self.first, own_lock),
-            to: side(copy, lock),
+            from: side(&self.first, self.lock),
+            to: side(copy, self.copy_lock),
             archive: archive.clone(),
-            retention: Some(retention),
+            retention: Some(self.copy_retention),
             keep_log: None,
             locks: Locks::default(),
             attachments: CheckedAttachments::default(),
@@ -218,7 +235,8 @@ impl Survey<'_> {
     /// Reports an archive that something else has written to since this session began.
     fn other_cluster(&self, inventory: &Inventory) -> Option<BackupError> {
         let recently = inventory.last_write()?.checked_sub(SHARED_FOR).ok();
-        let since = self.began.max(recently);
+        // `None` sorts before any time, so this is the later of the known times, and an empty archive never matches.
+        let since = self.last_write_at_start.max(recently);
         let mut others = inventory.archives.keys().filter(|it| *it != self.first.path());
         let other = others.find(|archive| last_write(inventory, archive) > since)?;
         let message = format!(
@@ -231,7 +249,8 @@ impl Survey<'_> {
     }
 }
 
-/// A restore of Kubernetes also brings back the Secret with the key file, which may lack the newest key.
+/// Returns a problem if no key decrypts a backup in these archives. That can happen because a restore of Kubernetes
+/// also reverts the Secret with the key file.
 fn missing_key(inventory: &Inventory, archives: &[&ArchivePath]) -> Option<BackupError> {
     let mut backups = archives.iter().flat_map(|archive| inventory.backups_of(archive));
     let backup =
@@ -241,7 +260,8 @@ fn missing_key(inventory: &Inventory, archives: &[&ArchivePath]) -> Option<Backu
     Some(BackupError::new(KEY_MISSING, message))
 }
 
-/// Only the next round can end the problem. One with single objects may last for ever, so its pauses still grow.
+/// Returns the pause after a failed round. It is short at first and during an outage, because only the next round can
+/// clear the problem. If the stores answer, single objects may fail for ever, so the `usual` growing pause applies.
 fn pause_after_failure(usual: Duration, failed_before: bool, stores_answer: bool) -> Duration {
     match (failed_before, stores_answer) {
         (false, _) => FIRST_PAUSE,
