@@ -119,7 +119,7 @@ async fn a_restore_keeps_the_log_after_a_kept_backup_and_keeping_alone_does_not(
         back_up(&*store, 30, 9).await;
         keep::begin(&*store, &archive(), id).await.unwrap();
         if is_read {
-            catalogue::want(&*store, &archive(), id, now()).await.unwrap();
+            catalogue::pin(&*store, &archive(), id, now()).await.unwrap();
         }
         maintenance(&store, SignedDuration::ZERO).0.maintain(&mut Locks::default()).await.unwrap();
         let runs = log::list(&*store, &archive()).await.unwrap();

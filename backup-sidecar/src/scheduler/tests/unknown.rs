@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
-use api::internal::{Case, Members, Report, Verdict, Writer, judge};
+use api::internal::{Case, Members, Recoverability, Report, Writer, judge};
 use api::proof::Facts;
 use api::v1beta1::BackupPolicy;
 use tokio::time::Instant;
@@ -13,7 +13,7 @@ use super::world::{Act, World};
 use crate::checks::Subject;
 use crate::error::BackupError;
 
-fn verdict(world: &World, members: Members, before: Option<&str>) -> Verdict {
+fn verdict(world: &World, members: Members, before: Option<&str>) -> Recoverability {
     let case = Case {
         report: &Report::from(world.status()),
         policy: &BackupPolicy::default(),
