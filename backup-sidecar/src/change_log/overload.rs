@@ -10,7 +10,7 @@ const IMMEDIATE: u32 = 2;
 const FIRST_GAP: Duration = Duration::from_mins(1);
 const LONGEST_GAP: Duration = Duration::from_mins(10);
 /// After this time without a restart, the next one is the first again.
-const CALM: Duration = Duration::from_mins(20);
+const RESET_AFTER: Duration = Duration::from_mins(20);
 
 /// The recent restarts.
 #[derive(Debug, Default)]
@@ -28,7 +28,7 @@ impl Overloads {
     }
 
     pub(super) fn record(&mut self) {
-        let is_in_a_row = self.last.is_some_and(|last| last.elapsed() < CALM);
+        let is_in_a_row = self.last.is_some_and(|last| last.elapsed() < RESET_AFTER);
         self.count = if is_in_a_row { self.count.saturating_add(1) } else { 1 };
         self.last = Some(Instant::now());
     }
@@ -51,7 +51,7 @@ mod tests {
                 assert_eq!(overloads.pause(), None);
                 overloads.record();
             }
-            advance(CALM).await;
+            advance(RESET_AFTER).await;
         }
     }
 }
