@@ -1,4 +1,11 @@
-//! The backups of one cluster: listing, reading and deleting them.
+//! One cluster's archive in one store: listing, reading and deleting its backups.
+//!
+//! An *archive* is the folder with the backups and the change log of one cluster UID. A Cluster that is deleted and
+//! created again gets a new UID, so one name can have several archives. A `uid` argument selects among them, and `None`
+//! means this cluster unless a method says otherwise.
+//!
+//! A backup consists of its data and its *manifest*, a JSON description that is written last. To *pin* a backup
+//! protects it from retention while a client reads it, see [`pins`].
 
 pub(crate) mod activity;
 pub(crate) mod both;
@@ -46,26 +53,31 @@ const LIST_TIMEOUT: Duration = Duration::from_mins(2);
 /// The operator waits 90 seconds for an answer that needs an overview.
 const OVERVIEW_TIMEOUT: Duration = Duration::from_mins(1);
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
-/// S3 refuses a lock that has already ended, and tolerates a clock that is off by 15 minutes.
-const CHECK_LOCK: SignedDuration = SignedDuration::from_mins(16);
+/// How long Object Lock holds the object of [`ClusterArchive::try_write`] at most. S3 refuses a lock that has already
+/// ended, and tolerates a clock that is off by 15 minutes.
+const WRITE_CHECK_LOCK: SignedDuration = SignedDuration::from_mins(16);
 /// A manifest holds some kilobytes and the spec, which Kubernetes limits to 1.5 MB.
 const MAX_MANIFEST_SIZE: u64 = 8 << 20;
 
+/// The sidecar's handle on its cluster's archive in one store.
 #[derive(Debug)]
 pub(crate) struct ClusterArchive {
+    /// The same store as `keyed`, as a trait object.
     store: Arc<dyn Store>,
-    /// The same store.
+    /// The store together with the encryption keys of its backups, if there are any.
     keyed: Keyed,
+    /// The namespace, name and UID of this cluster.
     path: ArchivePath,
     /// The store's URL.
     url: String,
     identity: String,
-    /// Of all clusters that have had this name.
+    /// Reads the archives of all clusters that have had this name, and caches their manifests.
     reader: Reader,
     pins: Pins,
     pages: Pages,
 }
 
+/// The backups under the cluster's name.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Listing {
     /// This cluster's backups, newest first.
@@ -75,31 +87,41 @@ pub(crate) struct Listing {
 }
 
 impl Listing {
+    /// Returns this cluster's newest backup that is neither damaged nor unreadable.
     pub(crate) fn newest_good(&self) -> Option<&Arc<Backup>> {
-        self.own.iter().find(|known| known.stored.damaged.is_none())
+        self.own.iter().find(|backup| backup.stored.damaged.is_none())
     }
 
-    /// The backup that a recovery would use, or wait for.
+    /// Returns the backup that a recovery would use. If that backup is *unread* (perhaps intact, but not readable now,
+    /// as when its key is missing), the recovery waits instead of using an older backup.
     pub(crate) fn latest(&self) -> Option<&Arc<Backup>> {
-        self.own.iter().find(|known| known.is_good() || known.stored.is_unread)
+        self.own.iter().find(|backup| backup.is_good() || backup.stored.is_unread)
     }
 
     pub(crate) fn has(&self, id: BackupId) -> bool {
-        self.own.iter().any(|known| known.id == id)
+        self.own.iter().any(|backup| backup.id == id)
     }
 }
 
 impl ClusterArchive {
-    /// `url` is the URL of `store`.
+    /// Makes no request. `url` is the URL of the store `keyed`.
     pub(crate) fn new(keyed: Keyed, path: ArchivePath, url: &str, clock: Clock) -> Self {
-        let (store, identity): (Arc<dyn Store>, _) = (Arc::new(keyed.clone()), store_identity(url));
-        let name = Scope::new(Some(path.namespace()), Some(path.cluster()), None);
-        let reader = Reader::new(StoreSource::new(store.clone(), url, name));
-        let (url, pins, pages) = (url.to_owned(), Pins::new(clock), Pages::default());
-        Self { store, keyed, path, url, identity, reader, pins, pages }
+        let store: Arc<dyn Store> = Arc::new(keyed.clone());
+        let all_uids = Scope::new(Some(path.namespace()), Some(path.cluster()), None);
+        let reader = Reader::new(StoreSource::new(store.clone(), url, all_uids));
+        Self {
+            store,
+            keyed,
+            path,
+            url: url.to_owned(),
+            identity: store_identity(url),
+            reader,
+            pins: Pins::new(clock),
+            pages: Pages::default(),
+        }
     }
 
-    /// Identifies the store, see [`store_identity`].
+    /// Returns the string by which the operator tells this store from others, see [`store_identity`].
     pub(crate) fn identity(&self) -> &str {
         &self.identity
     }
@@ -120,6 +142,7 @@ impl ClusterArchive {
     pub(crate) async fn list(&self) -> Result<Listing> {
         let all = self.catalog().await?.backups.into_iter();
         let (own, earlier): (Vec<_>, _) = all.partition(|backup| backup.archive == self.path);
+        // In a versioned bucket, deleted backups may still exist behind delete markers.
         if own.is_empty()
             && let Some(hidden) = archive::hidden::hint(&*self.store, &self.path.folder()?).await
         {
@@ -132,7 +155,7 @@ impl ClusterArchive {
         Ok(Listing { own, earlier })
     }
 
-    /// The same in one list.
+    /// Lists the backups of all clusters with this name in one list, newest first.
     pub(crate) async fn catalog(&self) -> Result<Catalog> {
         with_timeout(LIST_TIMEOUT, "listing the backups", self.reader.catalog()).await
     }
@@ -143,7 +166,7 @@ impl ClusterArchive {
         with_timeout(LIST_TIMEOUT, "listing the backups", reader.catalog()).await
     }
 
-    /// Everything in this cluster's archive.
+    /// Lists everything in this cluster's archive: backups, unfinished uploads and the change log.
     pub(crate) async fn inventory(&self) -> Result<Inventory> {
         let reader = self.reader_of(self.path.uid());
         with_timeout(LIST_TIMEOUT, "listing the archive", reader.inventory()).await
@@ -154,7 +177,8 @@ impl ClusterArchive {
         with_timeout(LIST_TIMEOUT, "listing the archives", self.reader.inventory()).await
     }
 
-    /// The same with only the newest backups. A bucket that no longer exists holds nothing.
+    /// Like [`Self::inventory_of_name`], but cheaper: of most archives it includes only the newest backup. A bucket
+    /// that no longer exists counts as empty.
     pub(crate) async fn overview(&self) -> Result<Inventory> {
         let listing = Box::pin(self.reader.overview());
         match with_timeout(OVERVIEW_TIMEOUT, "listing the archives", listing).await {
@@ -163,12 +187,14 @@ impl ClusterArchive {
         }
     }
 
+    /// Returns a reader of one UID's archive, which shares the cache of manifests.
     pub(crate) fn reader_of(&self, uid: &str) -> Reader {
         let scope = Scope::new(Some(self.path.namespace()), Some(self.path.cluster()), Some(uid));
         self.reader.narrowed(StoreSource::new(self.store.clone(), &self.url, scope))
     }
 
-    /// Resolves a moment. Without a UID, all clusters that have had this name count.
+    /// Selects the backup and the logged changes that restore `target`. Without a UID, all clusters that have had this
+    /// name count. A target that cannot be restored is reported as [`Error::NotFound`].
     pub(crate) async fn plan(&self, target: Target, uid: Option<&str>) -> Result<RestorePlan> {
         let reader = uid.map_or_else(|| self.reader.clone(), |uid| self.reader_of(uid));
         let planning = async {
@@ -180,7 +206,7 @@ impl ClusterArchive {
         with_timeout(LIST_TIMEOUT, "reading the change log", Box::pin(planning)).await
     }
 
-    /// The first `limit` backups of a list.
+    /// Returns the first `limit` backups of a list, and keeps the rest for [`Self::next_page`].
     pub(crate) fn page(&self, rows: Vec<Arc<Backup>>, limit: usize) -> Page {
         self.pages.begin(rows, limit)
     }
@@ -190,16 +216,17 @@ impl ClusterArchive {
         self.pages.next(token, limit)
     }
 
-    /// Adds a backup that was just stored. `verified` is the time at which it was read back and found good.
+    /// Caches the manifest of a backup that was just stored, and returns the backup as a listing would. `digest` is the
+    /// manifest's hash, and `verified` the time at which the backup was read back and found good.
     pub(crate) fn remember(
         &self,
         manifest: &Manifest,
         digest: Digest,
         verified: Option<Timestamp>,
     ) -> Arc<Backup> {
-        let known =
+        let cached =
             self.reader.remember(&self.path, &Committed { manifest: manifest.clone(), digest });
-        let mut backup = Backup::clone(&known);
+        let mut backup = Backup::clone(&cached);
         backup.stored.verified = verified;
         Arc::new(backup)
     }
@@ -215,6 +242,7 @@ impl ClusterArchive {
         ArchivePath::new(self.path.namespace(), self.path.cluster(), uid)
     }
 
+    /// Reads a backup's manifest, parsed and with its hash.
     pub(crate) async fn committed(&self, id: BackupId, uid: Option<&str>) -> Result<Committed> {
         catalogue::read(&*self.store, &self.archive_of(uid)?, id).await
     }
@@ -224,45 +252,48 @@ impl ClusterArchive {
         &self,
         id: BackupId,
         uid: Option<&str>,
-        pins: bool,
+        should_pin: bool,
     ) -> Result<Bytes> {
         let archive = self.archive_of(uid)?;
         let key = archive.manifest(id)?;
+        // A backup that does not exist must not get a pin.
         self.store.head(&key).await?;
         // The pin comes before the read: if the backup is deleted in between, the read fails.
-        if pins {
+        if should_pin {
             self.pins.add(&*self.store, &archive, id).await;
         }
         if self.store.keys().is_empty() {
             return self.store.get(&key, Span::ALL).await?.bytes(MAX_MANIFEST_SIZE).await;
         }
+        // With encryption keys, the manifest is returned only if one of them has signed it.
         Ok(catalogue::read_with_bytes(&*self.store, &archive, id).await?.1)
     }
 
-    /// The stored bytes of a backup, compressed.
+    /// Streams the byte range `span` of a backup's data as it is stored: compressed, and perhaps encrypted.
     pub(crate) async fn data(
         &self,
         manifest: &Manifest,
         uid: Option<&str>,
         span: Span,
-        pins: bool,
+        should_pin: bool,
     ) -> Result<Reading> {
         let archive = self.archive_of(uid)?;
-        if pins {
+        if should_pin {
             self.pins.add(&*self.store, &archive, manifest.id).await;
         }
         let key = archive.object(manifest.id, &manifest.stored.object)?;
         self.store.get(&key, span).await
     }
 
-    /// Writes and deletes a small object. What a lock keeps is deleted by a later call.
+    /// Checks that the store accepts writes, by writing and deleting a small object. If Object Lock prevents the
+    /// deletion, a later call deletes the object.
     pub(crate) async fn try_write(&self, now: Timestamp) -> Result<()> {
         let folder = self.path.folder()?.join("write-checks")?;
-        // The store would not even try to write an object that exists.
+        // The name is random, because the store would not even try to write an object that exists.
         let key = folder.join(&format!("{:016x}", fastrand::u64(..)))?;
-        // Locking needs a permission of its own.
+        // If the URL asks for Object Lock, the check locks too, because that needs a separate permission.
         let lock = self.url.parse::<StoreUrl>()?.lock();
-        let lock_until = lock.and_then(|lock| now.checked_add(lock.min(CHECK_LOCK)).ok());
+        let lock_until = lock.and_then(|lock| now.checked_add(lock.min(WRITE_CHECK_LOCK)).ok());
         let writing = self.store.put_if_absent(&key, Bytes::from_static(b"{}\n"), lock_until);
         with_timeout(WRITE_TIMEOUT, "writing to the store", writing).await?;
         let deleting = self.store.list(&folder).try_for_each(|entry| async move {
@@ -310,12 +341,15 @@ impl ClusterArchive {
     }
 }
 
-/// Whether the store has the backup's manifest but does not return it, as in an archive tier. That says nothing about
-/// its bytes, whereas an unexpected key or format may mean that it was overwritten.
+/// Whether the store has the backup's manifest but refuses to return it, as in S3 Glacier or without permission.
+///
+/// A manifest that needs an unknown encryption key or has an unknown format does not count, because somebody may have
+/// overwritten it.
 pub(crate) fn is_withheld(backup: &Backup) -> bool {
     matches!(backup.usability(), Usability::Unreadable(Obstacle::Inaccessible | Obstacle::Denied))
 }
 
+/// Fails with [`Error::Timeout`] if `call` takes longer than `limit`. `what` names the call in that error.
 pub(crate) async fn with_timeout<T>(
     limit: Duration,
     what: &str,

@@ -1,6 +1,11 @@
-//! `export`: prints the manifests that rebuild a Cluster from its store.
+//! `export`: prints the Kubernetes manifests that rebuild a lost Cluster from its store.
 //!
-//! It only reads the store, downloads no database, and prints nothing until every check has passed.
+//! It chooses the data ([`choice`]), checks that the old cluster has stopped ([`silence`]), and reads the spec and the
+//! Secrets that were saved with the backup ([`saved`]). It then prints a Namespace, the Secrets, and a Cluster whose
+//! `spec.restore` names that data. *Notes* for the user go to standard error.
+//!
+//! It only reads the store, downloads no database, and prints nothing until every check has passed. With `--check` it
+//! prints only the notes. `plan.manifest` is not a Kubernetes manifest, but the description of the chosen backup.
 
 mod args;
 mod choice;
@@ -14,18 +19,19 @@ mod sink;
 mod store;
 
 use anyhow::{Context, anyhow, bail};
-use api::v1beta1::{RestorePolicy, RestoreTarget};
+use api::v1beta1::{BackupPolicy, RestorePolicy, RestoreTarget};
 use api::{objects, restored};
 use archive::layout::OUTSIDE_KUBERNETES;
 use archive_reader::{RestorePlan, printable};
+use encryption::Keys;
 use serde_json::{Value, json};
 
 use crate::flags::config;
 use crate::terminal::output;
 pub(crate) use args::ExportArgs;
-use choice::Chosen;
-use manifests::Manifests;
-use saved::Saved;
+use choice::ChosenData;
+use manifests::{CreatedBy, Manifests};
+use saved::SavedConfig;
 use silence::Silence;
 use sink::Sink;
 
@@ -36,14 +42,14 @@ pub(crate) async fn run(args: ExportArgs) -> anyhow::Result<()> {
     let sink = Sink::of(&args)?;
     let url = config::location(&args.store)?;
     let access_key = args.with_store_credentials.then(|| store::access_key(&url)).transpose()?;
-    let chosen = Box::pin(choice::choose(&args, &url)).await.map_err(for_reader)?;
+    let chosen = Box::pin(choice::choose(&args, &url)).await.map_err(reword_missing_bucket)?;
     let plan = &chosen.plan;
     let silence = Silence::of(&chosen).await?;
     if args.wants_cluster() && !args.check && !args.allow_running_source {
         silence.ensure_stopped()?;
     }
     let mut notes = vec![summary(plan, &silence)];
-    notes.extend(chosen.namesakes.notes());
+    notes.extend(chosen.same_name.notes());
     notes.extend(chosen.warnings.iter().map(|warning| format!("warning: {warning}")));
     if args.namespace == OUTSIDE_KUBERNETES {
         if !args.check {
@@ -52,25 +58,28 @@ pub(crate) async fn run(args: ExportArgs) -> anyhow::Result<()> {
                  `etcd-restore-init`, and if the key file is lost, recover it with `age -d -i ESCROW_KEY key.age`"
             );
         }
-        notes.push(passed(&chosen, &[]));
+        notes.push(check_passed_note(&chosen, &[]));
         print(&notes);
         return Ok(());
     }
-    let saved = if args.key_only { None } else { Box::pin(Saved::read(&args, &chosen)).await? };
+    let saved =
+        if args.key_only { None } else { Box::pin(SavedConfig::read(&args, &chosen)).await? };
     let manifests = build(&args, &chosen, saved.as_ref(), access_key, &mut notes)?;
     if args.check {
-        notes.push(passed(&chosen, &manifests.names()));
+        notes.push(check_passed_note(&chosen, &manifests.names()));
     } else if args.wants_cluster() {
         notes.extend(silence.caveat());
-        let lasting = saved.as_ref().and_then(Saved::lasting_restore);
-        notes.push(lasting.map_or_else(|| removal_of_restore(&args), |it| return_to(it, &args)));
+        notes.push(match saved.as_ref().and_then(SavedConfig::permanent_restore) {
+            Some(restore) => how_to_reset_restore(restore, &args),
+            None => how_to_remove_restore(&args),
+        });
         notes.push(NEXT_STEPS.to_owned());
     }
     sink.write(&manifests.to_yaml()?, || print(&notes))
 }
 
-/// The usual advice to create a missing bucket is meant for commands that write.
-fn for_reader(error: anyhow::Error) -> anyhow::Error {
+/// Replaces the usual advice to create a missing bucket, which is meant for commands that write.
+fn reword_missing_bucket(error: anyhow::Error) -> anyhow::Error {
     match error.downcast_ref() {
         Some(archive::Error::NoBucket(name)) => {
             anyhow!("{name} does not exist; check the name and the endpoint in --store")
@@ -79,15 +88,17 @@ fn for_reader(error: anyhow::Error) -> anyhow::Error {
     }
 }
 
-/// Adds to `notes` what the user must know or create.
+/// Builds the manifests, and adds to `notes` what the user must know or create. `saved` is `None` with `--key-only`, or
+/// if the backup has no spec. `access_key` is set with `--with-store-credentials`.
 fn build(
     args: &ExportArgs,
-    chosen: &Chosen,
-    saved: Option<&Saved>,
+    chosen: &ChosenData,
+    saved: Option<&SavedConfig>,
     access_key: Option<store::AccessKey>,
     notes: &mut Vec<String>,
 ) -> anyhow::Result<Manifests> {
-    let (plan, cluster) = (&chosen.plan, args.cluster.as_str());
+    let plan = &chosen.plan;
+    let cluster = args.cluster.as_str();
     let policy = saved.and_then(|saved| saved.typed.backup.as_ref());
     let mut manifests = Manifests::new(&args.namespace, cluster);
     let (mut location, caveat) = store::location(&chosen.url, cluster, policy);
@@ -96,21 +107,17 @@ fn build(
         if s3.credentials().is_none() {
             s3.credentials_secret = Some(format!("{cluster}-restore-credentials"));
         }
-        manifests.add_secret(s3.credentials().map_or("", String::as_str), &access_key, false);
+        manifests.add_secret(
+            s3.credentials().map_or("", String::as_str),
+            &access_key,
+            CreatedBy::User,
+        );
     }
     if let Some(saved) = saved {
         saved.secrets(cluster)?.into_iter().for_each(|secret| manifests.add(secret));
         notes.extend(saved.caveats(plan.archive.cluster(), plan.manifest.auth_enabled));
     }
-    let mut key_secret = None;
-    if !chosen.keys.is_empty() {
-        let generated = objects::backup_key(cluster);
-        let name = policy.and_then(|policy| restored::key_secret(cluster, policy));
-        let name = name.unwrap_or_else(|| generated.clone());
-        let data = [(objects::KEY_FILE, chosen.keys.to_key_file())];
-        manifests.add_secret(&name, &data, name == generated);
-        key_secret = Some(name);
-    }
+    let key_secret = add_key_secret(&mut manifests, &chosen.keys, cluster, policy);
     let restore = RestorePolicy {
         location: Some(location),
         target: Some(RestoreTarget { revision: Some(plan.revision.try_into()?), time: None }),
@@ -126,18 +133,21 @@ fn build(
                  operator; run this command with --secrets-only to get the Secret of the backup key, and {by_hand}"
             )
         })?;
+        // The new cluster gets the etcd version that wrote the backup, unless the backup was imported from a snapshot
+        // file.
         let version = Some(plan.manifest.source.etcd_version.as_str());
         let version = version.filter(|_| !plan.extensions.is_from_file());
         let spec = restored::spec(saved.spec.clone(), version, &restore)?;
         notes.extend(references::missing(&spec, &manifests.secret_names()));
         if args.trust_store {
-            notes.extend(for_review(&spec));
+            notes.extend(fields_to_review(&spec));
         }
         manifests.add_cluster(spec);
+        // The user has asked for the latest data, so the operator should report it if it finds a later revision.
         if args.at.is_none_or(|at| at.is_latest() && at.backup.is_none()) {
             manifests.mark_as_latest(plan.revision);
         }
-    } else if saved.and_then(Saved::lasting_restore).is_some() {
+    } else if saved.and_then(SavedConfig::permanent_restore).is_some() {
         notes.push(format!(
             "a Cluster with spec.restore.ifNoBackup restores the latest data once it has its Secrets; without that \
              field, {by_hand}"
@@ -149,12 +159,32 @@ fn build(
     Ok(manifests)
 }
 
+/// Adds the Secret with the backups' encryption keys, and returns its name. `None` for unencrypted backups.
+fn add_key_secret(
+    manifests: &mut Manifests,
+    keys: &Keys,
+    cluster: &str,
+    policy: Option<&BackupPolicy>,
+) -> Option<String> {
+    if keys.is_empty() {
+        return None;
+    }
+    let default_name = objects::backup_key(cluster);
+    let name = policy.and_then(|policy| restored::key_secret(cluster, policy));
+    let name = name.unwrap_or_else(|| default_name.clone());
+    let creator = if name == default_name { CreatedBy::Operator } else { CreatedBy::User };
+    manifests.add_secret(&name, &[(objects::KEY_FILE, keys.to_key_file())], creator);
+    Some(name)
+}
+
+/// The first note: which data is restored, and how long the old cluster has stored nothing.
 fn summary(plan: &RestorePlan, silence: &Silence) -> String {
     let (namespace, cluster) = (plan.archive.namespace(), plan.archive.cluster());
     format!("{namespace}/{cluster}: {plan}; {silence}")
 }
 
-fn passed(chosen: &Chosen, objects: &[String]) -> String {
+/// The result of `--check`. `objects` are the names of the objects that a real run would print.
+fn check_passed_note(chosen: &ChosenData, objects: &[String]) -> String {
     let key = chosen.keys.current().map(|id| format!(" with the key {id}")).unwrap_or_default();
     let objects = match objects {
         [] => String::new(),
@@ -163,7 +193,8 @@ fn passed(chosen: &Chosen, objects: &[String]) -> String {
     format!("check passed: the backups of UID {} open{key}{objects}", chosen.plan.archive.uid())
 }
 
-fn removal_of_restore(args: &ExportArgs) -> String {
+/// Tells the user to remove the printed `spec.restore`, which would otherwise name this old revision for ever.
+fn how_to_remove_restore(args: &ExportArgs) -> String {
     format!(
         "once the new cluster has its own backup, remove spec.restore: kubectl -n {} patch etcd {} --type merge -p \
          '{{\"spec\":{{\"restore\":null}}}}'",
@@ -171,8 +202,9 @@ fn removal_of_restore(args: &ExportArgs) -> String {
     )
 }
 
-/// The printed Cluster names a UID and a revision, and admission refuses those together with `ifNoBackup`.
-fn return_to(restore: &Value, args: &ExportArgs) -> String {
+/// Tells the user how to return to `restore`, the old Cluster's `spec.restore` with `ifNoBackup`. The printed Cluster
+/// cannot keep that field, because admission refuses it together with a UID and a revision.
+fn how_to_reset_restore(restore: &Value, args: &ExportArgs) -> String {
     let patch = json!([{"op": "replace", "path": "/spec/restore", "value": restore}]);
     format!(
         "once the new cluster has its own backup, set spec.restore.ifNoBackup again: kubectl -n {} patch etcd {} \
@@ -183,8 +215,9 @@ fn return_to(restore: &Value, args: &ExportArgs) -> String {
     )
 }
 
-/// What a forged spec would change first.
-fn for_review(spec: &Value) -> Vec<String> {
+/// Returns a note for each field that a forger would change: the image, the stores and the encryption. With
+/// `--trust-store`, nothing has authenticated the spec.
+fn fields_to_review(spec: &Value) -> Vec<String> {
     let paths = [
         "repository",
         "version",
@@ -203,7 +236,7 @@ fn for_review(spec: &Value) -> Vec<String> {
     shown.collect()
 }
 
-/// The notes quote the store, which may be forged.
+/// Prints each note on one line, with control characters escaped. The notes quote the store, which may be forged.
 fn print(notes: &[String]) {
     for note in notes {
         output::note(printable(note.replace('\n', " ").as_bytes()));

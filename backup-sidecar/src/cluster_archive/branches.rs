@@ -1,4 +1,9 @@
-//! Compares the clusters of one name by their ancestry, across both stores.
+//! Finds out which of the clusters that have had one name holds all the data.
+//!
+//! A [`Branch`] is the data of one cluster UID. Its backups record its *ancestry*: the clusters from which it was
+//! restored, and the data that the user has declined. A branch *supersedes* another if choosing it loses nothing that
+//! the user still wants. It *lacks* another if the records show that it does not supersede it. Backups from earlier
+//! releases have no ancestry, so they may be neither superseded nor lacking.
 
 use api::internal::provenance::Data;
 use archive::Result;
@@ -8,14 +13,18 @@ use archive_reader::{Catalog, Inventory};
 use super::both::Stores;
 
 /// Keeps a message short if a name had many clusters.
-const MOST_NAMED: usize = 5;
+const MAX_CLUSTERS_IN_MESSAGE: usize = 5;
 
-/// The branches in two stores. The copy may lag, so the first store's records count.
+/// Returns the branches in the first store and its copy. The copy may lag, so the first store's ancestry takes
+/// precedence.
 pub(crate) fn of_stores(first: &Inventory, copy: &Inventory) -> Vec<Branch> {
     Branch::all(first.catalog.backups.iter().chain(&copy.catalog.backups), &[first, copy])
 }
 
-/// The data of other clusters that this cluster's backups do not supersede. An empty answer needs both stores.
+/// Returns the UID and the last revision of each branch that this cluster lacks. Returns nothing if the stores have no
+/// branch of this cluster yet.
+///
+/// A copy that cannot be listed is an error only if nothing was found, because the copy might hold such a branch.
 pub(crate) async fn other_data(stores: Stores<'_>) -> Result<Vec<Data>> {
     let listing_copy = async {
         match stores.copy {
@@ -25,18 +34,26 @@ pub(crate) async fn other_data(stores: Stores<'_>) -> Result<Vec<Data>> {
     };
     let (first, copy) = tokio::join!(Box::pin(stores.first.overview()), Box::pin(listing_copy));
     let branches = of_stores(&first?, copy.as_ref().unwrap_or(&Inventory::default()));
-    let own = branches.iter().find(|branch| branch.uid == stores.first.path().uid());
-    let Some(mut own) = own.cloned() else { return Ok(Vec::new()) };
-    // The next backup of a cluster from an earlier release will have this record.
-    own.ancestry.get_or_insert_default();
-    let lacking = branches.into_iter().filter(|other| own.lacks(other));
-    let found: Vec<_> =
+    let this_cluster = branches.iter().find(|branch| branch.uid == stores.first.path().uid());
+    let Some(mut this_cluster) = this_cluster.cloned() else { return Ok(Vec::new()) };
+    // Without an ancestry, `lacks` is always false. The next backup of a cluster from an earlier release will record an
+    // empty ancestry, so compare as if it had.
+    this_cluster.ancestry.get_or_insert_default();
+    let lacking = branches.into_iter().filter(|other| this_cluster.lacks(other));
+    let missing: Vec<_> =
         lacking.map(|Branch { uid, revision, .. }| Data { uid, revision }).collect();
-    if found.is_empty() { copy.map(|_| found) } else { Ok(found) }
+    if missing.is_empty()
+        && let Err(error) = copy
+    {
+        return Err(error);
+    }
+    Ok(missing)
 }
 
-/// The backups among which a rebuild selects: those of the cluster that lacks nothing, and those that no record covers.
-/// The error says why the user must choose.
+/// Narrows `catalog` to the backups from which a new cluster of this name may be restored: it finds the branch that
+/// lacks nothing, and removes the branches that it supersedes. `stores` supply the change logs.
+///
+/// If every branch lacks something, the user must choose, and the error is the message that says so.
 pub(super) fn candidates(
     catalog: &Catalog,
     stores: &[&Inventory],
@@ -44,15 +61,21 @@ pub(super) fn candidates(
     let branches = Branch::all(&catalog.backups, stores);
     let mut candidates = catalog.clone();
     match Branch::choose(&branches) {
+        // The newest branch has no ancestry, so no backup can be ruled out.
         BranchChoice::Unrecorded => {}
         BranchChoice::Complete(chosen) => {
-            for other in branches.iter().filter(|it| *it != chosen && chosen.supersedes(it)) {
+            for other in
+                branches.iter().filter(|branch| *branch != chosen && chosen.supersedes(branch))
+            {
                 candidates.backups.retain(|backup| backup.archive.uid() != other.uid);
             }
         }
         BranchChoice::Conflict(all) => {
-            let named: Vec<_> =
-                all.iter().take(MOST_NAMED).map(|it| describe(it, catalog)).collect();
+            let named: Vec<_> = all
+                .iter()
+                .take(MAX_CLUSTERS_IN_MESSAGE)
+                .map(|branch| describe(branch, catalog))
+                .collect();
             return Err(format!(
                 "several clusters have written under this name, as in a rehearsed rebuild, and none has all of the \
                  data: {}",
@@ -63,6 +86,7 @@ pub(super) fn candidates(
     Ok(candidates)
 }
 
+/// Describes a branch for the user who must choose.
 fn describe(branch: &Branch, catalog: &Catalog) -> String {
     let mut facts = vec![format!("revision {}", branch.revision)];
     let newest = catalog.backups.iter().find(|backup| backup.archive.uid() == branch.uid);

@@ -20,6 +20,7 @@ const DELETE_TIMEOUT: Duration = Duration::from_mins(10);
 const BATCH: usize = 64;
 
 impl ClusterArchive {
+    /// Deletes one backup of this cluster, or with `uid`, of an earlier cluster of the same name.
     pub(crate) async fn delete(&self, id: BackupId, uid: Option<&str>) -> Result<()> {
         let archive = self.archive_of(uid)?;
         let deletion = prune::delete(&*self.store, &archive, id);
@@ -31,34 +32,41 @@ impl ClusterArchive {
         with_timeout(DELETE_TIMEOUT, "deleting the archive", async {
             let backups = catalogue::list(&*self.store, &self.path).await?;
             let mut left = backups.len();
-            for some in backups.chunks(BATCH) {
+            for batch in backups.chunks(BATCH) {
                 let pruned =
-                    prune::delete_all(&*self.store, &some.iter().collect::<Vec<_>>()).await;
+                    prune::delete_all(&*self.store, &batch.iter().collect::<Vec<_>>()).await;
                 left -= pruned.deleted.len().min(left);
                 on_progress(u64::try_from(left).unwrap_or(u64::MAX));
             }
-            // If a backup could not be deleted, this call fails with the reason.
+            // This deletes the rest, and fails with the reason if a backup could not be deleted. It bypasses the
+            // encryption layer, which hides unencrypted change logs.
             prune::delete_archive(&**self.keyed.inner(), &self.path).await
         })
         .await
     }
 
-    /// Deletes the backups that neither the policy keeps nor the change log needs. `log` is the retention of the log.
+    /// Deletes the backups that neither the policy keeps nor the change log needs as a starting point. `log_retention`
+    /// is how far back the log must reach, and `None` if the log is not enabled.
     pub(crate) async fn prune(
         &self,
         policy: &Policy,
-        log: Option<SignedDuration>,
+        log_retention: Option<SignedDuration>,
         now: Timestamp,
     ) -> Result<Pruned> {
         with_timeout(DELETE_TIMEOUT, "deleting old backups", async {
             let inventory = self.inventory().await?;
             let mut rules = Rules::new(*policy, now);
-            rules.log = log.map_or(LogRule::Stored, LogRule::StoredAnd);
+            // The changes that are still stored always keep their backup.
+            rules.log = log_retention.map_or(LogRule::Stored, LogRule::StoredAnd);
+            // Backups that clients have read recently stay, because a restore may be running.
             rules.pinned = self.pins.of(&self.path);
+            // The store dates its objects, so their ages need the store's clock.
             let rules = with_store_time(&*self.store, &inventory, rules).await?;
             let decision = inventory.decide(&rules);
             let pruned = carry_out(&*self.store, &inventory, &decision, rules.store_time).await?;
-            delete_discontinued_logs(&self.keyed, &self.path, &inventory, log.is_some(), now)
+            // A change log that was turned off, or replaced by an encrypted log, has no writer that would prune it.
+            let is_log_enabled = log_retention.is_some();
+            delete_discontinued_logs(&self.keyed, &self.path, &inventory, is_log_enabled, now)
                 .await?;
             Ok(pruned)
         })
@@ -71,8 +79,8 @@ impl ClusterArchive {
         with_timeout(DELETE_TIMEOUT, "removing abandoned uploads", async {
             let (namespace, cluster) = (self.path.namespace(), self.path.cluster());
             let folder = ArchivePath::folder_of_name(namespace, cluster)?;
-            let found = abandoned::find(&*self.store, &folder, now).await?;
-            abandoned::remove(&*self.store, &found).await
+            let uploads = abandoned::find(&*self.store, &folder, now).await?;
+            abandoned::remove(&*self.store, &uploads).await
         })
         .await
     }

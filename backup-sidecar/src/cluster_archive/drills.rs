@@ -1,4 +1,7 @@
 //! Stores the results of restore drills beside their backups.
+//!
+//! A drill restores a backup into a temporary etcd. Its result is a small object whose name has the time and the
+//! outcome, so that a listing shows it.
 
 use archive::{
     Result,
@@ -10,28 +13,32 @@ use jiff::Timestamp;
 use super::ClusterArchive;
 
 impl ClusterArchive {
-    /// Without a `problem` the backup is proven.
+    /// Stores the result of a drill of one of this cluster's backups. `problem` is `None` if the backup has passed.
     pub(crate) async fn record_drill(
         &self,
         id: BackupId,
         problem: Option<String>,
         now: Timestamp,
     ) -> Result<()> {
-        // The problem may name a key, and these objects are not encrypted.
-        let unnamed = "it failed a restore drill; see the cluster's Events";
+        let has_passed = problem.is_none();
+        // The problem may name an etcd key, and results are stored unencrypted even if the backups are encrypted.
+        let are_backups_encrypted = !self.store.keys().is_empty();
+        let redacted = "it failed a restore drill; see the cluster's Events";
         let problem =
-            problem.map(|it| if self.store.keys().is_empty() { it } else { unnamed.into() });
-        let (digest, is_proven) = (self.committed(id, None).await?.digest, problem.is_none());
+            problem.map(|text| if are_backups_encrypted { redacted.into() } else { text });
+        let this_cluster = None;
+        let manifest_digest = self.committed(id, this_cluster).await?.digest;
+        let start_and_end = [now, now];
         let record =
-            Verification::new(id, digest, Depth::Restored, [now, now], problem).to_bytes()?;
-        self.store
-            .put_if_absent(&self.path.drill(id, now, is_proven)?, record.clone(), None)
-            .await?;
-        if !is_proven {
-            // The mark that earlier releases know.
-            self.store
-                .put_if_absent(&self.path.verification(id, now, false)?, record, None)
-                .await?;
+            Verification::new(id, manifest_digest, Depth::Restored, start_and_end, problem)
+                .to_bytes()?;
+        let lock_until = None;
+        let key = self.path.drill(id, now, has_passed)?;
+        self.store.put_if_absent(&key, record.clone(), lock_until).await?;
+        if !has_passed {
+            // Earlier releases know no drills. A failed verification makes them avoid the backup too.
+            let key = self.path.verification(id, now, has_passed)?;
+            self.store.put_if_absent(&key, record, lock_until).await?;
         }
         Ok(())
     }

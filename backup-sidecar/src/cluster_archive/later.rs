@@ -1,4 +1,8 @@
-//! Compares the data that this cluster has started with to what earlier clusters of its name have left in its stores.
+//! Finds *later data*: writes that earlier clusters of this name have left in the stores, and that are newer than the
+//! data with which this cluster has started. The operator reports them, because the user may have restored too little.
+//!
+//! An *archive* is the folder with the backups and the change log of one cluster UID. The stores are the first store
+//! and its optional copy. [`Origin`] is the operator's account of where this cluster's data came from.
 
 #[cfg(test)]
 mod tests;
@@ -23,64 +27,76 @@ use super::both::Stores;
 const NEVER_WRITTEN: u64 = 1;
 
 /// What one store holds under the cluster's name.
-struct Listed<'a> {
+struct StoreOverview<'a> {
+    /// Which store this is: [`FIRST`] or [`COPY`].
     name: &'static str,
     store: &'a ClusterArchive,
     inventory: Inventory,
 }
 
 /// An archive with later data in one store.
-struct Found<'a> {
-    listed: &'a Listed<'a>,
+struct Candidate<'a> {
+    overview: &'a StoreOverview<'a>,
     archive: ArchivePath,
 }
 
-/// Finds the later data, and pins the backups from which it is restored. Fails if the first store cannot be listed.
+/// Finds the later data, and protects its backups from retention. Fails if the first store cannot be listed. If the
+/// copy cannot be listed, the answer says so.
 pub(crate) async fn compare(stores: Stores<'_>, origin: &Origin) -> Result<Comparison> {
     let listing_copy = async {
         match stores.copy {
-            Some(copy) => Listed::read(COPY, copy.open()?).await.map(Some),
+            Some(copy) => StoreOverview::read(COPY, copy.open()?).await.map(Some),
             None => Ok(None),
         }
     };
     let (first, copy) =
-        tokio::join!(Box::pin(Listed::read(FIRST, stores.first)), Box::pin(listing_copy));
+        tokio::join!(Box::pin(StoreOverview::read(FIRST, stores.first)), Box::pin(listing_copy));
     let mut comparison = Comparison::default();
-    let mut all = vec![first?];
+    let mut overviews = vec![first?];
     match copy {
-        Ok(copy) => all.extend(copy),
+        Ok(copy) => overviews.extend(copy),
         Err(error) => comparison.unlisted = Some(error.to_string()),
     }
-    let held = held(stores.first, origin, &all)?;
-    let mut found: Vec<_> = all.iter().flat_map(|listed| listed.later(&held)).collect();
+    let held = starting_data(stores.first, origin, &overviews)?;
+    let mut candidates: Vec<_> =
+        overviews.iter().flat_map(|overview| overview.later(&held)).collect();
     if let Some(chosen) = &origin.chosen {
+        // `spec.restore` names a moment, a backup or a UID, so later data is expected. Two cases still count.
         let (mut of_source, mut others): (Vec<_>, Vec<_>) =
-            found.into_iter().partition(|one| one.archive == held.archive);
-        if !Box::pin(is_repeated(&others, chosen)).await? {
+            candidates.into_iter().partition(|candidate| candidate.archive == held.archive);
+        // If an earlier cluster had the same `spec.restore`, that field is a leftover, and has undone its writes.
+        if !Box::pin(may_have_had_same_restore(&others, chosen)).await? {
             others.clear();
         }
-        // `export` reads one store, and the other may go further.
-        of_source.retain(|one| origin.wants_latest && one.revision() > held.revision);
-        found = others.into_iter().chain(of_source).collect();
+        // The command `export` names the latest revision of the one store that it reads. The other may go further.
+        of_source.retain(|candidate| origin.wants_latest && candidate.revision() > held.revision);
+        candidates = others.into_iter().chain(of_source).collect();
     }
-    for one in &found {
-        Box::pin(one.pin()).await;
+    for candidate in &candidates {
+        Box::pin(candidate.pin()).await;
     }
-    comparison.later = rows(found);
-    let backups = all.iter().flat_map(|listed| &listed.inventory.catalog.backups);
+    comparison.later = to_report(candidates);
+    let backups = overviews.iter().flat_map(|overview| &overview.inventory.catalog.backups);
     let uids: BTreeSet<_> = backups.map(|backup| backup.archive.uid().to_owned()).collect();
     comparison.backed_up = uids.into_iter().collect();
     Ok(comparison)
 }
 
-/// Data from a cluster with another name counts as an archive of this name that the stores do not have.
-fn held(own: &ClusterArchive, origin: &Origin, all: &[Listed<'_>]) -> Result<Held> {
-    let archive = own.archive_of(origin.cluster_uid.as_deref())?;
+/// Describes the data with which this cluster has started: its archive, backup, time and revision. Without a source UID
+/// in `origin`, the cluster has started empty.
+///
+/// A source with another name is treated as an archive of this name that the stores do not have.
+fn starting_data(
+    first_store: &ClusterArchive,
+    origin: &Origin,
+    overviews: &[StoreOverview<'_>],
+) -> Result<Held> {
+    let archive = first_store.archive_of(origin.cluster_uid.as_deref())?;
     let restored = origin.backup.as_deref().map(str::parse::<BackupId>).transpose()?;
     let mut held = Held::nothing(&archive);
     if origin.cluster_uid.is_some() {
-        let backups = all.iter().flat_map(|listed| listed.inventory.backups_of(&archive));
-        // Volumes are ordered among other archives like their cluster's newest backup.
+        let backups = overviews.iter().flat_map(|overview| overview.inventory.backups_of(&archive));
+        // A cluster that took over volumes has restored no backup. The source's newest backup then dates its data.
         let bases = backups.filter(|backup| restored.is_none_or(|id| id == backup.id));
         let base = bases.max_by_key(|backup| backup.id);
         held = base.map_or(held, |backup| Held::of_backup(backup));
@@ -91,15 +107,19 @@ fn held(own: &ClusterArchive, origin: &Origin, all: &[Listed<'_>]) -> Result<Hel
     Ok(held)
 }
 
-/// Whether one of these clusters had the same `spec.restore`. It may have if its manifest cannot be read, or omits the
-/// spec because the backup is encrypted.
-async fn is_repeated(found: &[Found<'_>], chosen: &RestorePolicy) -> Result<bool> {
-    for one in found {
+/// Whether the `spec.restore` of one of these clusters was `chosen`. Also true if that cannot be checked, because the
+/// backup's manifest is unreadable, or omits the spec since the backup is encrypted.
+async fn may_have_had_same_restore(
+    candidates: &[Candidate<'_>],
+    chosen: &RestorePolicy,
+) -> Result<bool> {
+    for candidate in candidates {
         let has_spec = |backup: &&Arc<Backup>| backup.is_good() && backup.encryption.is_none();
-        let Some(backup) = one.start().filter(has_spec) else { return Ok(true) };
-        let committed = one.listed.store.committed(backup.id, Some(one.archive.uid())).await?;
+        let Some(backup) = candidate.base_backup().filter(has_spec) else { return Ok(true) };
+        let committed =
+            candidate.overview.store.committed(backup.id, Some(candidate.archive.uid())).await?;
         let restore = committed.manifest.spec.and_then(|spec| spec.get("restore").cloned());
-        let restore = restore.and_then(|it| serde_json::from_value::<RestorePolicy>(it).ok());
+        let restore = restore.and_then(|json| serde_json::from_value::<RestorePolicy>(json).ok());
         if restore.as_ref() == Some(chosen) {
             return Ok(true);
         }
@@ -107,79 +127,90 @@ async fn is_repeated(found: &[Found<'_>], chosen: &RestorePolicy) -> Result<bool
     Ok(false)
 }
 
-/// Each archive once, in the store that can restore the most of it.
-fn rows(mut found: Vec<Found<'_>>) -> Vec<LaterArchive> {
+/// Reports each archive once, newest first, from the store that can restore the most of it.
+fn to_report(mut candidates: Vec<Candidate<'_>>) -> Vec<LaterArchive> {
     // Both sorts are stable, so the first store wins a tie.
-    found.sort_by_cached_key(|one| Reverse((one.start().is_some(), one.revision())));
+    candidates.sort_by_cached_key(|candidate| {
+        Reverse((candidate.base_backup().is_some(), candidate.revision()))
+    });
     let mut seen = BTreeSet::new();
-    found.retain(|one| seen.insert(one.archive.clone()));
-    found.sort_by_cached_key(|one| Reverse(one.started()));
-    found.iter().map(Found::row).collect()
+    candidates.retain(|candidate| seen.insert(candidate.archive.clone()));
+    candidates.sort_by_cached_key(|candidate| Reverse(candidate.base_backup_time()));
+    candidates.iter().map(Candidate::report).collect()
 }
 
-impl<'a> Listed<'a> {
+impl<'a> StoreOverview<'a> {
     async fn read(name: &'static str, store: &'a ClusterArchive) -> Result<Self> {
         Ok(Self { name, store, inventory: store.overview().await? })
     }
 
-    /// Leaves out this cluster, clusters that never had a key, and uploads that were not finished.
-    fn later(&'a self, held: &Held) -> Vec<Found<'a>> {
+    /// Returns the archives in this store whose data is later than `held`. Leaves out this cluster, clusters that never
+    /// had a key, unfinished uploads, and clusters that merely run at the same time under the same name.
+    fn later(&'a self, held: &Held) -> Vec<Candidate<'a>> {
         let mut later = archive_reader::later(held, slice::from_ref(&self.inventory));
-        later.retain(|it| !matches!(it.kind, LaterKind::Incomplete(_) | LaterKind::Concurrent(_)));
-        let mut archives: BTreeSet<_> = later.into_iter().map(|it| it.archive).collect();
+        later.retain(|data| {
+            !matches!(data.kind, LaterKind::Incomplete(_) | LaterKind::Concurrent(_))
+        });
+        let mut archives: BTreeSet<_> = later.into_iter().map(|data| data.archive).collect();
         archives.remove(self.store.path());
-        let found = archives.into_iter().map(|archive| Found { listed: self, archive });
-        found.filter(|one| one.revision() > NEVER_WRITTEN).collect()
+        let candidates = archives.into_iter().map(|archive| Candidate { overview: self, archive });
+        candidates.filter(|candidate| candidate.revision() > NEVER_WRITTEN).collect()
     }
 }
 
-impl Found<'_> {
-    /// The backup from which a restore starts.
-    fn start(&self) -> Option<&Arc<Backup>> {
-        let mut backups = self.listed.inventory.backups_of(&self.archive);
+impl Candidate<'_> {
+    /// Returns the backup from which a restore would start: the newest that is not known to be damaged.
+    fn base_backup(&self) -> Option<&Arc<Backup>> {
+        let mut backups = self.overview.inventory.backups_of(&self.archive);
         backups.find(|backup| !matches!(backup.state(), State::Damaged(_)))
     }
 
-    fn started(&self) -> Option<Timestamp> {
-        self.start().map(|backup| backup.id.start())
+    fn base_backup_time(&self) -> Option<Timestamp> {
+        self.base_backup().map(|backup| backup.id.start())
     }
 
     /// The last revision in a backup or in the change log.
     fn revision(&self) -> u64 {
-        let inventory = &self.listed.inventory;
+        let inventory = &self.overview.inventory;
         let backed_up = inventory.backups_of(&self.archive).map(|backup| backup.id.revision());
-        let pieces = inventory.runs_of(&self.archive).iter().flat_map(|it| &it.run.pieces);
+        let pieces = inventory.runs_of(&self.archive).iter().flat_map(|stored| &stored.run.pieces);
+        // The log is stored as objects called pieces. An empty piece has no changes.
         let logged = pieces.filter(|piece| !piece.name.is_empty()).map(|piece| piece.name.last);
         backed_up.chain(logged).max().unwrap_or_default()
     }
 
-    /// A sidecar prunes only its own archive, but the command `prune` judges all archives of a name together.
+    /// Protects the base backup from retention for a day. A sidecar prunes only its own archive, but the command
+    /// `prune` judges all archives of a name together.
     async fn pin(&self) {
-        let store = self.listed.store;
-        if let Some(backup) = self.start() {
+        let store = self.overview.store;
+        if let Some(backup) = self.base_backup() {
             store.pins.add(&*store.store, &self.archive, backup.id).await;
         }
     }
 
-    fn row(&self) -> LaterArchive {
-        let mut row = LaterArchive::default();
-        self.archive.uid().clone_into(&mut row.cluster_uid);
-        self.listed.name.clone_into(&mut row.store);
-        row.revision = self.revision();
-        row.obstacle = self.obstacle();
-        let usability = self.start().map(|start| start.usability());
-        row.needs_key = Some(usability == Some(Usability::Unreadable(Obstacle::KeyMissing)));
-        row
+    /// Describes this archive for the operator.
+    fn report(&self) -> LaterArchive {
+        let mut report = LaterArchive::default();
+        self.archive.uid().clone_into(&mut report.cluster_uid);
+        self.overview.name.clone_into(&mut report.store);
+        report.revision = self.revision();
+        report.obstacle = self.obstacle();
+        let usability = self.base_backup().map(|base| base.usability());
+        report.needs_key = Some(usability == Some(Usability::Unreadable(Obstacle::KeyMissing)));
+        report
     }
 
+    /// Says why the data cannot be restored as it is, and what the user can do. `None` if it can be restored.
     fn obstacle(&self) -> Option<String> {
-        let Some(start) = self.start() else {
+        let Some(base) = self.base_backup() else {
             return Some("it has no intact backup to start from".into());
         };
-        let how = match start.usability() {
+        let advice = match base.usability() {
+            // This cluster uses encryption, but the backup is unencrypted, so anybody could have written it.
             Usability::Unsigned => "; if you trust it, add keySecret: \"\" to the EtcdRestore",
             _ => "; if it needs another key, name that key's Secret in the EtcdRestore's keySecret",
         };
-        start.stored.damaged.as_ref().map(|why| format!("{why}{how}"))
+        // The base backup is never damaged, so this field can only say why it is unreadable.
+        base.stored.damaged.as_ref().map(|why| format!("{why}{advice}"))
     }
 }

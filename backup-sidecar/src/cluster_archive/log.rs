@@ -1,4 +1,7 @@
-//! Reads the change log of this cluster, or of an earlier one with the same name.
+//! Reads the change log of this cluster, or with a `uid`, that of an earlier cluster of the same name.
+//!
+//! The change log consists of *runs* (unbroken recordings of etcd's changes), which are stored as objects called
+//! *pieces*.
 
 use archive::{
     Result,
@@ -9,12 +12,14 @@ use archive::{
 use super::{ClusterArchive, LIST_TIMEOUT, with_timeout};
 
 impl ClusterArchive {
+    /// Lists the runs with their pieces, oldest first.
     pub(crate) async fn log(&self, uid: Option<&str>) -> Result<Vec<Run>> {
         let archive = self.archive_of(uid)?;
         with_timeout(LIST_TIMEOUT, "listing the change log", log::list(&*self.store, &archive))
             .await
     }
 
+    /// Streams one piece. It is decrypted, but still compressed.
     pub(crate) async fn log_piece(
         &self,
         run: RunId,

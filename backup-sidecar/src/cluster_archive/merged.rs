@@ -1,4 +1,11 @@
-//! Tells merged pieces of a change log from their parts.
+//! Tells the merged pieces of a change log from their parts.
+//!
+//! The change log consists of *runs* (unbroken recordings of etcd's changes), which are stored as objects called
+//! *pieces*. A piece's name has its first and last revision, and a [`Step`] names a piece together with its run. An
+//! *empty* piece has no changes, and only shows that the log was running.
+//!
+//! The sidecar merges many small pieces, the *parts*, into one piece, and deletes the parts later. Until then, a
+//! listing has both.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -12,58 +19,73 @@ use archive::{
 };
 use bytes::Bytes;
 
-/// Splits off the pieces with changes that a merged piece contains. Returns the run without them, and their names.
+/// Removes the parts from a run, judging by names alone. Returns the remaining run, and the names of the parts sorted
+/// by their first revisions. Empty pieces stay.
 pub(crate) fn without_merged(mut run: Run) -> (Run, Vec<PieceName>) {
-    // A merged piece comes before its parts.
-    run.pieces.sort_unstable_by_key(|it| (it.name.first, Reverse((it.name.last, it.name.time))));
-    let (mut merged, mut end) = (Vec::new(), 0);
+    // This order puts a merged piece before its parts. Of two pieces with the same revisions, the later stays.
+    run.pieces.sort_unstable_by_key(|piece| {
+        (piece.name.first, Reverse((piece.name.last, piece.name.time)))
+    });
+    let mut parts = Vec::new();
+    let mut covered_until = 0;
     run.pieces.retain(|Listed { name, .. }| {
-        let is_merged = name.last <= end && !name.is_empty();
-        merged.extend(is_merged.then_some(*name));
-        end = end.max(name.last);
-        !is_merged
+        let is_part = name.last <= covered_until && !name.is_empty();
+        if is_part {
+            parts.push(*name);
+        }
+        covered_until = covered_until.max(name.last);
+        !is_part
     });
     run.pieces.sort_unstable();
-    (run, merged)
+    (run, parts)
 }
 
-/// Leaves out the pieces that only claim by their names to contain others, so that a damaged or planted piece takes no
-/// good one's place. The pieces in `whole` are not read, and it gains those that were found whole.
+/// Reads each merged piece whose parts are still listed, and removes it from the run unless it is intact. Otherwise a
+/// damaged or forged piece would take the place of good parts.
+///
+/// The pieces in `verified` are not read again, and those that prove intact are added to it.
 pub(crate) async fn without_false_merges(
     store: &dyn Store,
     archive: &ArchivePath,
     mut run: Run,
-    whole: &mut BTreeSet<Step>,
+    verified: &mut BTreeSet<Step>,
 ) -> Result<Run> {
+    // Removing a piece uncovers its parts, which may be merged pieces themselves.
     loop {
-        let (outer, parts) = without_merged(run.clone());
-        let has_part = |it: &PieceName| {
-            parts
-                .get(parts.partition_point(|part| part.first < it.first))
-                .is_some_and(|part| part.first <= it.last)
-        };
-        let steps = outer.pieces.iter().map(|it| Step { piece: it.name, run: outer.id });
-        let unread: Vec<_> =
-            steps.filter(|it| has_part(&it.piece) && !whole.contains(it)).collect();
-        if unread.is_empty() {
+        let (without_parts, parts) = without_merged(run.clone());
+        let steps = without_parts
+            .pieces
+            .iter()
+            .map(|piece| Step { piece: piece.name, run: without_parts.id });
+        let unverified: Vec<_> = steps
+            .filter(|step| contains_a_part(&step.piece, &parts) && !verified.contains(step))
+            .collect();
+        if unverified.is_empty() {
             return Ok(run);
         }
-        for step in unread {
+        for step in unverified {
             let is_good = match log::read_piece(store, archive, &step).await {
                 Ok(bytes) => is_whole(step, bytes).await,
+                // The error concerns only this object, not the whole store.
                 Err(error) if Usability::of(&error).is_some() => false,
                 Err(error) => return Err(error),
             };
             if is_good {
-                whole.insert(step);
+                verified.insert(step);
             } else {
-                run.pieces.retain(|it| it.name != step.piece);
+                run.pieces.retain(|piece| piece.name != step.piece);
             }
         }
     }
 }
 
-/// Whether these bytes are that piece, undamaged.
+/// Whether one of `parts`, which are sorted by their first revisions, begins within the revisions of `piece`.
+fn contains_a_part(piece: &PieceName, parts: &[PieceName]) -> bool {
+    let next = parts.partition_point(|part| part.first < piece.first);
+    parts.get(next).is_some_and(|part| part.first <= piece.last)
+}
+
+/// Whether `bytes` decode to their end as the piece that `step` names.
 pub(crate) async fn is_whole(step: Step, bytes: Bytes) -> bool {
     let read = move || -> log::Result<()> {
         let mut piece = PieceReader::open(step.run, step.piece, &bytes[..])?;
@@ -75,5 +97,5 @@ pub(crate) async fn is_whole(step: Step, bytes: Bytes) -> bool {
 
 /// All pieces of a run.
 pub(crate) fn steps(run: &Run) -> impl Iterator<Item = Step> {
-    run.pieces.iter().map(|it| Step { piece: it.name, run: run.id })
+    run.pieces.iter().map(|piece| Step { piece: piece.name, run: run.id })
 }

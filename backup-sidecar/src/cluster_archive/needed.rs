@@ -1,4 +1,9 @@
-//! Checks that the store has the objects that a recovery needs, with their sizes.
+//! Checks that a store has the objects that a recovery needs, with the right sizes.
+//!
+//! A recovery restores the newest backup and replays the change log after it. The change log consists of *runs*
+//! (unbroken recordings of etcd's changes), which are stored as objects called *pieces*. A [`Step`] names a piece
+//! together with its run. An [`Inventory`] is the listing of one store. An *archive* is the folder with the backups and
+//! the change log of one cluster UID.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,36 +21,44 @@ use futures::future::join_all;
 
 use super::{ClusterArchive, merged::is_whole};
 
-/// How many pieces one check asks for. An idle log has few, once they are merged.
+/// How many pieces one check asks for. That covers much of an idle log, whose small pieces are merged into a few.
 const SAMPLE: usize = 32;
 
 /// Pieces of the change log, with their stored sizes.
 pub(crate) type Sizes = BTreeMap<Step, u64>;
 
+/// Returns all pieces of an archive.
 pub(crate) fn sizes(inventory: &Inventory, archive: &ArchivePath) -> Sizes {
     let runs = inventory.runs_of(archive).iter().map(|stored| &stored.run);
-    runs.flat_map(|run| run.pieces.iter().map(|it| (Step { piece: it.name, run: run.id }, it.size)))
-        .collect()
+    runs.flat_map(|run| {
+        run.pieces.iter().map(|piece| (Step { piece: piece.name, run: run.id }, piece.size))
+    })
+    .collect()
 }
 
-fn smaller(inventory: &Inventory, archive: &ArchivePath, expected: &Sizes) -> Vec<Step> {
-    let mut found = sizes(inventory, archive);
-    found.retain(|step, size| expected.get(step).is_some_and(|expected| *size < *expected));
-    found.into_keys().collect()
+fn smaller_than_expected(
+    inventory: &Inventory,
+    archive: &ArchivePath,
+    expected: &Sizes,
+) -> Vec<Step> {
+    let mut actual = sizes(inventory, archive);
+    actual.retain(|step, size| expected.get(step).is_some_and(|expected| *size < *expected));
+    actual.into_keys().collect()
 }
 
-/// Treats the pieces that are smaller than expected as damaged, unless they can be read to their end. Writes nothing.
+/// Finds truncated pieces, and marks them as damaged in `inventory`, but not in the store. A piece that is smaller than
+/// expected is read, and counts as intact if it decodes to its end.
 pub(crate) async fn note_truncated(
     store: &dyn Store,
     inventory: &mut Inventory,
     archive: &ArchivePath,
     expected: &Sizes,
 ) -> Result<()> {
-    for step in smaller(inventory, archive, expected) {
+    for step in smaller_than_expected(inventory, archive, expected) {
         let is_damaged = match read_piece(store, archive, &step).await {
             Ok(bytes) => !is_whole(step, bytes).await,
             Err(Error::Damaged { .. }) => true,
-            // A merge has just replaced it, or its size is all that can be known.
+            // Only this object is gone or unreadable, which proves no damage: a merge may just have replaced it.
             Err(error) if Usability::of(&error).is_some() => false,
             Err(error) => return Err(error),
         };
@@ -56,7 +69,8 @@ pub(crate) async fn note_truncated(
     Ok(())
 }
 
-/// The revision that a recovery from this archive reaches, and the pieces that it reads.
+/// Returns the revision that a recovery from this inventory reaches, and the pieces that it reads. `None` without a
+/// usable backup.
 pub(crate) fn latest(inventory: &Inventory) -> Option<(u64, Sizes)> {
     let backup = inventory.catalog.latest()?;
     let (revision, steps) = inventory.latest_from(backup)?;
@@ -64,30 +78,36 @@ pub(crate) fn latest(inventory: &Inventory) -> Option<(u64, Sizes)> {
     Some((revision, steps.iter().filter_map(|step| all.remove_entry(step)).collect()))
 }
 
-/// The last revision that a recovery from `copy` would read, or miss, in an object that `first` lacks. The stores may have
-/// merged their pieces differently, so only the ends of the runs are compared.
+/// Returns the highest revision of the recovery data that the store `copy` has and the store `first` lacks. That data
+/// is the copy's newest backup and the pieces after it. `None` if `first` lacks nothing.
+///
+/// The stores may have merged their pieces differently, so only the ends of the runs are compared.
 pub(crate) fn only_in(copy: &Inventory, first: &Inventory) -> Option<u64> {
     let backup = copy.catalog.latest()?;
-    // If its manifest cannot be read, any piece may follow it.
     let all_steps = || sizes(copy, &backup.archive).into_keys().collect();
+    // If the backup's manifest cannot be read, any piece may follow the backup.
     let (revision, mut steps) =
         copy.latest_from(backup).unwrap_or_else(|| (backup.id.revision(), all_steps()));
-    let mut held = Held::of_backup(backup);
-    held.revision = revision;
-    if later(&held, std::slice::from_ref(copy)).iter().any(|it| it.kind == LaterKind::Log) {
+    let mut recovered = Held::of_backup(backup);
+    recovered.revision = revision;
+    // If the log has changes that the recovery does not reach, as after a gap, those pieces count too.
+    if later(&recovered, std::slice::from_ref(copy)).iter().any(|data| data.kind == LaterKind::Log)
+    {
         steps = all_steps();
     }
     let runs = first.runs_of(&backup.archive).iter().map(|stored| &stored.run);
-    let ends: BTreeMap<_, _> = runs
-        .filter_map(|run| Some((run.id, run.pieces.iter().map(|it| it.name.last).max()?)))
+    let ends_in_first: BTreeMap<_, _> = runs
+        .filter_map(|run| Some((run.id, run.pieces.iter().map(|piece| piece.name.last).max()?)))
         .collect();
-    let beyond = steps.iter().filter(|step| Some(&step.piece.last) > ends.get(&step.run));
-    let of_backup = first.catalog.by_id(backup.id).is_err().then(|| backup.id.revision());
-    beyond.map(|step| step.piece.last).chain(of_backup).max()
+    let missing_pieces = steps
+        .iter()
+        .filter(|step| ends_in_first.get(&step.run).is_none_or(|end| step.piece.last > *end));
+    let missing_backup = first.catalog.by_id(backup.id).is_err().then(|| backup.id.revision());
+    missing_pieces.map(|step| step.piece.last).chain(missing_backup).max()
 }
 
 impl ClusterArchive {
-    /// Whether the store confirms the backup's manifest and attachments, and returns data of the right size.
+    /// Whether the store returns the backup's manifest, its attached files if it has any, and data of the right size.
     pub(crate) async fn has_objects(&self, backup: &Backup) -> bool {
         let size = async {
             self.read_first_byte(&self.path.manifest(backup.id)?).await?;
@@ -99,7 +119,8 @@ impl ClusterArchive {
         size.await.is_ok_and(|size| size == backup.stored.stored_size)
     }
 
-    /// An object of the backup that the store lists but does not return, and why.
+    /// Returns an object of the backup that the store lists but does not return, as in S3 Glacier, with the store's
+    /// error.
     pub(crate) async fn withheld(&self, backup: &Backup) -> Result<Option<(Key, Error)>> {
         for key in [self.data_key(backup)?, self.path.manifest(backup.id)?] {
             match self.read_first_byte(&key).await {
@@ -114,14 +135,16 @@ impl ClusterArchive {
         self.path.object(backup.id, if backup.encryption.is_some() { ENCRYPTED_DATA } else { DATA })
     }
 
-    /// Returns the object's size. HEAD would also succeed in an archive tier, or with a disabled KMS key.
+    /// Proves that an object is readable, and returns its whole size. HEAD would also succeed in S3 Glacier, or with a
+    /// disabled KMS key.
     async fn read_first_byte(&self, key: &Key) -> Result<u64> {
         let reading = self.store.get(key, Span::between(0, 1)).await?;
         let size = reading.size();
         reading.bytes(1).await.map(|_| size)
     }
 
-    /// Whether the store confirms a sample of these pieces, and the `run.json` of each.
+    /// Whether a random sample of these pieces exists with the right sizes, and so does the description (`run.json`) of
+    /// their runs.
     pub(crate) async fn has_pieces(&self, pieces: &Sizes) -> bool {
         let (mut runs, mut heads) = (BTreeSet::new(), Vec::new());
         for (step, size) in fastrand::choose_multiple(pieces, SAMPLE) {

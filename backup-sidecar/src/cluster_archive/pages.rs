@@ -14,17 +14,19 @@ pub(crate) type Page = (Vec<Arc<Backup>>, Option<String>);
 /// Lists that are kept; a further one replaces the oldest.
 const MAX_LISTS: usize = 8;
 
+/// The lists that clients are reading page by page.
 #[derive(Debug, Default)]
-pub(super) struct Pages(Mutex<Kept>);
+pub(super) struct Pages(Mutex<OpenLists>);
 
 #[derive(Debug, Default)]
-struct Kept {
-    number: u64,
-    rests: VecDeque<Rest>,
+struct OpenLists {
+    tokens_issued: u64,
+    remainders: VecDeque<Remainder>,
 }
 
+/// The rows that follow a page, and the token with which the client asks for them.
 #[derive(Debug)]
-struct Rest {
+struct Remainder {
     token: String,
     rows: Vec<Arc<Backup>>,
 }
@@ -42,19 +44,20 @@ impl Pages {
     pub(super) fn next(&self, token: &str, limit: usize) -> Option<Page> {
         let rows = {
             let kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-            kept.rests.iter().find(|rest| rest.token == token)?.rows.clone()
+            kept.remainders.iter().find(|rest| rest.token == token)?.rows.clone()
         };
         Some(self.begin(rows, limit))
     }
 
+    /// Keeps the rows for a later request, and returns their token.
     fn keep(&self, rows: Vec<Arc<Backup>>) -> String {
         let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        kept.number = kept.number.wrapping_add(1);
+        kept.tokens_issued = kept.tokens_issued.wrapping_add(1);
         // Random, so that a sidecar does not accept the token of another process.
-        let token = format!("{}-{:08x}", kept.number, fastrand::u32(..));
-        kept.rests.push_back(Rest { token: token.clone(), rows });
-        while kept.rests.len() > MAX_LISTS {
-            kept.rests.pop_front();
+        let token = format!("{}-{:08x}", kept.tokens_issued, fastrand::u32(..));
+        kept.remainders.push_back(Remainder { token: token.clone(), rows });
+        while kept.remainders.len() > MAX_LISTS {
+            kept.remainders.pop_front();
         }
         token
     }

@@ -17,6 +17,7 @@ use crate::clock::Clock;
 /// How often the object is written again while clients read the backup.
 const RECORD_INTERVAL: Duration = Duration::from_hours(6);
 
+/// The pins that this process has set, by archive (the folder of one cluster UID) and backup.
 #[derive(Debug)]
 pub(super) struct Pins {
     clock: Clock,
@@ -25,7 +26,8 @@ pub(super) struct Pins {
 
 #[derive(Clone, Copy, Debug)]
 struct Pin {
-    read: Instant,
+    last_read: Instant,
+    /// When this process last tried to write the pin's object.
     recorded: Instant,
 }
 
@@ -36,7 +38,8 @@ impl Pins {
 
     /// Pins the backup from now on. An error of the store is only logged.
     pub(super) async fn add(&self, store: &dyn Store, archive: &ArchivePath, id: BackupId) {
-        if !self.renew(archive, id) {
+        let needs_record = self.renew(archive, id);
+        if !needs_record {
             return;
         }
         if let Err(error) = self.record(store, archive, id).await {
@@ -48,19 +51,23 @@ impl Pins {
         }
     }
 
-    /// Renews the pin in memory. Gives whether the store needs a new object, too.
+    /// Renews the pin in memory, and forgets expired pins. Returns whether the pin's object is due to be written.
     fn renew(&self, archive: &ArchivePath, id: BackupId) -> bool {
-        let read = Instant::now();
+        let last_read = Instant::now();
         let mut pins = self.pins.lock().unwrap_or_else(PoisonError::into_inner);
         pins.retain(|_, pin| is_recent(pin));
-        let known = pins.get(&(archive.clone(), id)).map(|pin| pin.recorded);
-        let recorded = known.filter(|recorded| recorded.elapsed() < RECORD_INTERVAL);
-        pins.insert((archive.clone(), id), Pin { read, recorded: recorded.unwrap_or(read) });
+        let last_recorded = pins.get(&(archive.clone(), id)).map(|pin| pin.recorded);
+        let recorded = last_recorded.filter(|recorded| recorded.elapsed() < RECORD_INTERVAL);
+        pins.insert(
+            (archive.clone(), id),
+            Pin { last_read, recorded: recorded.unwrap_or(last_read) },
+        );
         recorded.is_none()
     }
 
+    /// Writes the pin's object into the store.
     async fn record(&self, store: &dyn Store, archive: &ArchivePath, id: BackupId) -> Result<()> {
-        catalogue::want(store, archive, id, self.clock.now()).await
+        catalogue::pin(store, archive, id, self.clock.now()).await
     }
 
     /// The pinned backups of this archive.
@@ -72,5 +79,5 @@ impl Pins {
 }
 
 fn is_recent(pin: &Pin) -> bool {
-    pin.read.elapsed() < retention::PIN.unsigned_abs()
+    pin.last_read.elapsed() < retention::PIN.unsigned_abs()
 }

@@ -1,4 +1,7 @@
-//! Reads the spec in a backup.
+//! Reads the Cluster's spec that was saved with a backup.
+//!
+//! An unencrypted backup has the spec in its *manifest*, the JSON object that describes the backup. Manifests are never
+//! encrypted, so an encrypted backup has the spec among its *attachments*, the encrypted files beside its data.
 
 use std::time::Duration;
 
@@ -19,10 +22,11 @@ use super::{ClusterArchive, both::Stores, with_timeout};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// An encrypted backup has its spec in an attachment, and any other in the manifest.
+/// Returns the backup's spec as JSON, or `None` if it has none that can be parsed.
 pub(crate) async fn read(store: &dyn Store, backup: &Manifest) -> Result<Option<Value>> {
+    // The manifest lists the names of the attachments.
     let attached = Extensions::of(backup).attachments;
-    if !attached.valid().is_some_and(|it| it.files.contains_key(SPEC)) {
+    if !attached.valid().is_some_and(|index| index.files.contains_key(SPEC)) {
         return Ok(backup.spec.clone());
     }
     let files = attachments::read(store, backup).await?.unwrap_or_default();
@@ -30,24 +34,29 @@ pub(crate) async fn read(store: &dyn Store, backup: &Manifest) -> Result<Option<
     Ok(spec.and_then(|(_, file)| serde_json::from_slice(file).ok()))
 }
 
-/// Adds how the selected data was served. That stays unknown if the spec is lost or needs another key, but a store that
-/// fails is an error.
+/// Adds to the selected backup how clients reached its cluster, such as whether they needed TLS. The operator compares
+/// that with the spec of the new cluster.
+///
+/// The settings stay unknown if the spec is [unusable](is_object_unusable). Any other failure is an error, because a retry
+/// may succeed.
 pub(crate) async fn add_client_settings(
     stores: Stores<'_>,
     selection: &mut Selection,
 ) -> Result<()> {
     let Selection::Found(selected) = selection else { return Ok(()) };
-    let (id, uid) = (selected.backup.id.parse()?, Some(selected.backup.cluster_uid.as_str()));
+    let id = selected.backup.id.parse()?;
+    let uid = Some(selected.backup.cluster_uid.as_str());
     let reading = async {
-        let first = read_from(stores.holder(id, uid).await?, id, uid).await;
-        let Some(copy) = stores.copy.filter(|_| first.is_err()) else { return first };
+        // Ask the store that supplies the backup. If that fails, try the copy, which is the optional second store.
+        let preferred = read_from(stores.holder(id, uid).await?, id, uid).await;
+        let Some(copy) = stores.copy.filter(|_| preferred.is_err()) else { return preferred };
         match read_from(copy.open()?, id, uid).await {
-            Err(error) if is_lost(&error) => first,
+            Err(error) if is_object_unusable(&error) => preferred,
             copied => copied,
         }
     };
     let spec = match with_timeout(TIMEOUT, "reading the backup's spec", Box::pin(reading)).await {
-        Err(error) if is_lost(&error) => None,
+        Err(error) if is_object_unusable(&error) => None,
         spec => spec?,
     };
     let spec = spec.and_then(|spec| serde_json::from_value(spec).ok());
@@ -55,6 +64,7 @@ pub(crate) async fn add_client_settings(
     Ok(())
 }
 
+/// Reads the manifest and then the spec of a backup from one store.
 async fn read_from(
     archive: &ClusterArchive,
     id: BackupId,
@@ -63,9 +73,10 @@ async fn read_from(
     read(&*archive.store, &archive.committed(id, uid).await?.manifest).await
 }
 
-/// Whether no change of the store's settings would make it readable.
-fn is_lost(error: &Error) -> bool {
-    Usability::of(error).is_some_and(|it| {
-        !matches!(it, Usability::Unreadable(Obstacle::Denied | Obstacle::Inaccessible))
+/// Whether the object itself is the problem: it is missing, damaged, or needs another key or release. False if the
+/// whole store fails (`Usability::of` is then `None`), or if the store's permissions or storage class block the read.
+fn is_object_unusable(error: &Error) -> bool {
+    Usability::of(error).is_some_and(|usability| {
+        !matches!(usability, Usability::Unreadable(Obstacle::Denied | Obstacle::Inaccessible))
     })
 }

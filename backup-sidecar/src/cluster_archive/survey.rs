@@ -1,12 +1,16 @@
-//! Asks each store what it holds under the cluster's name.
+//! Surveys what the first store and its copy hold under the cluster's name. From the answer, the operator decides
+//! whether a new Cluster with `spec.restore.ifNoBackup` restores, starts empty or waits.
 //!
-//! A list of backups cannot prove that a store is empty: it passes over a missing bucket, a failing copy, and data without
-//! a manifest.
+//! A list of backups cannot prove that a store is empty: it ignores a missing bucket, a failing copy, and data without
+//! a *manifest*, the description that completes a backup. So the survey lists all objects.
+//!
+//! An *archive* is the folder with the backups and the change log of one cluster UID. The change log consists of *runs*
+//! (unbroken recordings of etcd's changes), which are stored as objects called *pieces*.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use api::internal::survey::{Holding, Namesake, Survey};
+use api::internal::survey::{Holding, Survey, SurveyedCluster};
 use api::selection::{Purpose, Selection};
 use archive::{Error, Result, inventory, key::Key, layout::ArchivePath, store::Store};
 use archive_reader::{Catalog, Inventory, Target};
@@ -21,15 +25,17 @@ use crate::clock;
 const TIMEOUT: Duration = Duration::from_secs(75);
 
 /// The objects under the name in one store.
-pub(crate) struct Listed {
+pub(crate) struct StoreListing {
+    /// Whether the store has any object under the name.
     holding: Holding,
-    /// Has the archives, but no catalog.
+    /// The change logs and unfinished backups of each archive. Its list of backups is empty.
     inventory: Inventory,
-    /// By the clock of the store.
+    /// When the listing began, by the clock of the store.
     now: Timestamp,
 }
 
-impl Listed {
+impl StoreListing {
+    /// Lists the store of `archive`, without reading any object.
     pub(crate) async fn read(archive: &ClusterArchive) -> Result<Self> {
         with_timeout(TIMEOUT, "listing the store", Box::pin(Self::list(archive))).await
     }
@@ -37,10 +43,13 @@ impl Listed {
     async fn list(archive: &ClusterArchive) -> Result<Self> {
         let (store, path) = (&*archive.store, &archive.path);
         let folder = ArchivePath::folder_of_name(path.namespace(), path.cluster())?;
-        // Before the listing, so that a slow one does not count as silence.
+        // A bucket tells its time when it is asked for a missing object; otherwise the local clock is used. The time is
+        // read first, so that a slow listing does not make the change log look older.
         let now = store.now(&path.folder()?.join("clock")?).await;
         let now = now.map(|now| now.unwrap_or_else(clock::now));
-        let listing = inventory::list_names(store, &folder, &|_| true).await?;
+        let every_archive = |_: &ArchivePath| true;
+        let listing = inventory::list_names(store, &folder, &every_archive).await?;
+        // The second listing finds stray objects that belong to no archive.
         let has_objects =
             !listing.archives.is_empty() || store.list_stored(&folder).try_next().await?.is_some();
         let holding = if has_objects {
@@ -57,7 +66,8 @@ impl Listed {
     }
 }
 
-/// A store that cannot list versions, or credentials that may not, must still allow a first installation.
+/// Whether a versioned bucket has objects behind delete markers. If the store or the credentials cannot list versions,
+/// the answer is no, so that a first installation still works.
 async fn has_hidden_objects(store: &dyn Store, folder: &Key) -> Result<bool> {
     match store.hidden(folder, None).try_next().await {
         Ok(first) => Ok(first.is_some()),
@@ -66,48 +76,58 @@ async fn has_hidden_objects(store: &dyn Store, folder: &Key) -> Result<bool> {
     }
 }
 
-/// `listed` has one entry for each of the stores.
+/// Selects the data that restores `target`, and describes every cluster of the name. `listed` has one entry for each
+/// store, and `uid` is the cluster that the user has chosen, if any.
 pub(crate) async fn survey(
     stores: Stores<'_>,
-    listed: &[Listed],
+    listed: &[StoreListing],
     target: Target,
     uid: Option<&str>,
 ) -> Result<Survey> {
     if let Some(copy) = stores.copy {
-        // After a recent failure, the catalog would leave out the copy.
+        // The copy must answer now. After a recent failure, `catalog` would not ask it.
         copy.refresh(TIMEOUT).await?;
     }
     let catalog = stores.catalog().await?;
     let mut selection = Box::pin(select(stores, listed, &catalog, target, uid)).await?;
     let spec_error = stored_spec::add_client_settings(stores, &mut selection).await.err();
     let selected = match &selection {
-        Selection::Found(found) => catalog.backups.iter().find(|one| one.stored == found.backup),
+        Selection::Found(found) => {
+            catalog.backups.iter().find(|backup| backup.stored == found.backup)
+        }
         _ => None,
     };
-    let attached = selected.and_then(|one| one.attachments.as_ref());
-    let archives: BTreeSet<_> = listed.iter().flat_map(|it| it.inventory.archives.keys()).collect();
+    let attached = selected.and_then(|backup| backup.attachments.as_ref());
+    let archives: BTreeSet<_> =
+        listed.iter().flat_map(|store| store.inventory.archives.keys()).collect();
     Ok(Survey {
         stores: listed.iter().map(|store| store.holding).collect(),
-        clusters: archives.into_iter().map(|it| describe_cluster(it, listed, &catalog)).collect(),
+        clusters: archives
+            .into_iter()
+            .map(|archive| describe_cluster(archive, listed, &catalog))
+            .collect(),
         selection,
         spec_error: spec_error.map(|error| error.to_string()),
-        is_encrypted: selected.is_some_and(|one| one.encryption.is_some()),
-        attachments: attached.map(|it| it.names().map(str::to_owned).collect()).unwrap_or_default(),
+        is_encrypted: selected.is_some_and(|backup| backup.encryption.is_some()),
+        attachments: attached
+            .map(|files| files.names().map(str::to_owned).collect())
+            .unwrap_or_default(),
     })
 }
 
-/// Selects by ancestry, unless the user has chosen a cluster.
+/// Selects the backup for a new cluster. If the user has chosen neither a UID nor a moment, the clusters whose data is
+/// superseded by another cluster's are ruled out first.
 async fn select(
     stores: Stores<'_>,
-    listed: &[Listed],
+    listed: &[StoreListing],
     catalog: &Catalog,
     target: Target,
     uid: Option<&str>,
 ) -> Result<Selection> {
     let plan = |uid: String| async move { stores.plan(target, Some(&uid)).await };
-    let logs: Vec<_> = listed.iter().map(|store| &store.inventory).collect();
+    let inventories: Vec<_> = listed.iter().map(|store| &store.inventory).collect();
     let candidates = if uid.is_none() && target.is_latest() {
-        match branches::candidates(catalog, &logs) {
+        match branches::candidates(catalog, &inventories) {
             Ok(candidates) => candidates,
             Err(why) => return Ok(Selection::Ambiguous { why }),
         }
@@ -116,7 +136,7 @@ async fn select(
     };
     let mut selection = Box::pin(candidates.select(target, uid, Purpose::NewCluster, plan)).await?;
     if let Selection::Found(selected) = &mut selection {
-        // Clients may know the revisions of a superseded cluster too.
+        // The restored revision must exceed all that clients have seen, so the clusters that were ruled out count here.
         let revisions = catalog.backups.iter().map(|backup| backup.stored.revision);
         selected.highest_revision = revisions.max().unwrap_or_default();
         let uids = catalog.archives().into_iter().map(|archive| archive.uid().to_owned());
@@ -126,7 +146,11 @@ async fn select(
 }
 
 /// Tells whether one cluster of the name has stopped, and whether it has left data that cannot be restored.
-fn describe_cluster(archive: &ArchivePath, listed: &[Listed], catalog: &Catalog) -> Namesake {
+fn describe_cluster(
+    archive: &ArchivePath,
+    listed: &[StoreListing],
+    catalog: &Catalog,
+) -> SurveyedCluster {
     let stores = listed.iter().filter_map(|store| {
         Some(InStore { contents: store.inventory.archives.get(archive)?, now: store.now })
     });
@@ -136,7 +160,7 @@ fn describe_cluster(archive: &ArchivePath, listed: &[Listed], catalog: &Catalog)
     let last_backup =
         newest.map(|backup| LastBackup { reason: &backup.reason, finished: backup.finish_time });
     let activity = Activity::of(&stores, last_backup);
-    Namesake {
+    SurveyedCluster {
         uid: archive.uid().to_owned(),
         silent_seconds: activity.silence().map(|silence| silence.as_secs()),
         is_deleted: activity == Activity::Deleted,

@@ -1,4 +1,7 @@
-//! The flags of `export`.
+//! The flags of `export`, which prints the manifests that rebuild a lost Cluster from its store.
+//!
+//! The *backup key* encrypts the backups. Each backup can carry that key, encrypted for an *escrow key* that the user
+//! keeps elsewhere. A backup's *attachments* are the spec and the Secrets that were saved with it.
 
 use std::path::PathBuf;
 
@@ -86,12 +89,13 @@ pub(crate) struct ExportArgs {
 }
 
 impl ExportArgs {
+    /// Whether the output includes the Cluster, and not only Secrets.
     pub(super) fn wants_cluster(&self) -> bool {
         !self.secrets_only && !self.key_only
     }
 }
 
-/// Stored IDs have only one spelling, but people copy this one from their notes.
+/// Parses `--key-id`. Accepts upper case and surrounding spaces, because people copy the ID from their notes.
 fn key_id(text: &str) -> Result<KeyId, String> {
     text.trim().to_ascii_lowercase().parse()
 }

@@ -1,4 +1,9 @@
-//! Finds the UID, its keys and the revision, by the rules of the operator that will restore them.
+//! Chooses the data for `export`: the cluster's UID, its encryption keys, the backup and the revision. It follows the
+//! rules of the operator, which will restore that data.
+//!
+//! An *archive* is the folder with the backups and the change log of one cluster UID. A name has several archives if
+//! its Cluster was created again, as when Argo CD or Flux creates an empty Cluster after a loss. A *plan* names the
+//! backup and the logged changes that lead to a revision.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,94 +19,106 @@ use archive_reader::{ArchiveSource, Reader, RestorePlan, Scope, StoreSource, Tar
 use encryption::Keys;
 
 use super::args::ExportArgs;
-use super::key_ring::{Flags, KeyRing};
-use super::same_name::{NEVER_WRITTEN, Namesakes};
+use super::key_ring::{KeyRing, KeySource};
+use super::same_name::{NEVER_WRITTEN, SameNameClusters};
 use crate::flags::config;
 use crate::reading::moment::ChoiceArgs;
 use crate::reading::opened::with_keys;
 
 /// The data that the new cluster starts with.
-pub(super) struct Chosen {
+pub(super) struct ChosenData {
     pub url: StoreUrl,
-    /// With [`Self::keys`].
+    /// The store, which decrypts with [`Self::keys`].
     pub store: Arc<dyn Store>,
     /// Empty for unencrypted backups.
     pub keys: Keys,
-    /// Of the chosen UID.
+    /// Reads the archive of the chosen UID.
     pub reader: Reader,
-    /// Of all UIDs of the name.
+    /// The objects of all UIDs of the name.
     pub listing: Listing,
-    pub namesakes: Namesakes,
+    pub same_name: SameNameClusters,
     pub plan: RestorePlan,
     pub warnings: Vec<String>,
 }
 
 /// The store, and the name that is looked for in it.
-struct Search<'a> {
+struct NameInStore<'a> {
     args: &'a ExportArgs,
     url: &'a StoreUrl,
     store: Arc<dyn Store>,
 }
 
-pub(super) async fn choose(args: &ExportArgs, url: &StoreUrl) -> anyhow::Result<Chosen> {
-    let flags = Flags::read(args)?;
-    let choice = ChoiceArgs { backup: None, allow_inexact: args.allow_inexact };
-    let target = choice.lenient(args.at.unwrap_or_default())?;
-    let search = Search { args, url, store: url.open(config::store_timeouts()?).await? };
-    let unkeyed = search.source(search.keyed(Keys::default()), args.uid.as_deref());
+/// Opens the store, obtains the keys, selects an archive, and plans the restore of `--at` from it.
+pub(super) async fn choose(args: &ExportArgs, url: &StoreUrl) -> anyhow::Result<ChosenData> {
+    let key_source = KeySource::read(args)?;
+    let exactness = ChoiceArgs { backup: None, allow_inexact: args.allow_inexact };
+    // With `--allow-inexact`, the plan may end before the requested moment.
+    let target = exactness.lenient(args.at.unwrap_or_default())?;
+    let name = NameInStore { args, url, store: url.open(config::store_timeouts()?).await? };
+    let unkeyed = name.source(name.keyed(Keys::default()), args.uid.as_deref());
     let listing = unkeyed.names().await?.unwrap_or_default();
-    let archives = listing.backups.iter().map(|one| &one.archive);
+    let archives = listing.backups.iter().map(|backup| &backup.archive);
     let archives: BTreeSet<_> = archives.filter(|archive| unkeyed.selects(archive)).collect();
     let Some(first) = archives.first() else {
+        // The message also suggests flags that would find backups.
         let why = with_directions(unkeyed).why_empty().await;
         bail!("{why}; to see which clusters it holds, run `list` with only --store");
     };
-    let mut ring = KeyRing::new(&flags, &args.key_id, &*search.store, &listing).await?;
+    let mut ring = KeyRing::new(&key_source, &args.key_id, &*name.store, &listing).await?;
     if !target.is_latest() {
-        ring.add_removed(&flags, &args.key_id, &*search.store, &Reader::new(unkeyed)).await?;
+        // An older backup may need a key that a rotation has since removed.
+        ring.add_removed(&key_source, &args.key_id, &*name.store, &Reader::new(unkeyed)).await?;
     }
     let archive = match archives.len() {
         1 => (*first).clone(),
-        _ => Box::pin(search.among_namesakes(&ring, &listing, target)).await?,
+        _ => Box::pin(name.choose_cluster(&ring, &listing, target)).await?,
     };
     let keys = ring.of(&archive)?;
-    let store = search.keyed(keys.clone());
-    let reader = Reader::new(search.source(store.clone(), Some(archive.uid())));
+    let store = name.keyed(keys.clone());
+    let reader = Reader::new(name.source(store.clone(), Some(archive.uid())));
     let mut plan = reader.plan(target).await?;
     if keys.is_empty() && plan.extensions.is_encrypted() {
         bail!("backup {} is encrypted; pass --escrow-key or --key-file", plan.manifest.id);
     }
     if args.wants_cluster() {
-        choice.check(&plan)?;
+        // This refuses a plan that ends before the requested moment, unless that is allowed.
+        exactness.check(&plan)?;
     }
+    // If the keys had to be recovered from an older backup, `--check` fails, and a real run warns.
     let problem = ring.problem(&archive);
     if let Some(problem) = problem.as_ref().filter(|_| args.check) {
         bail!("{problem}; it opens only that of an older backup");
     }
-    let with_all_keys = search.keyed(ring.all()?);
-    let namesakes = Box::pin(Namesakes::of(&archive, &*with_all_keys, &listing)).await;
+    let with_all_keys = name.keyed(ring.all()?);
+    let same_name = Box::pin(SameNameClusters::of(&archive, &*with_all_keys, &listing)).await;
     if args.strict {
-        refuse_doubts(args, &plan, &namesakes)?;
+        enforce_strict(args, &plan, &same_name)?;
     }
     let warnings =
-        plan.coded_warnings.iter().filter_map(|warning| reworded(&plan, &namesakes, warning));
+        plan.coded_warnings.iter().filter_map(|warning| warning_text(&plan, &same_name, warning));
     let warnings = warnings.chain(plan.inexact.clone()).chain(problem).collect();
-    let is_pinned = target.backup.is_none() && matches!(target.moment, Some(Moment::Revision(_)));
-    if args.wants_cluster() && !target.is_latest() && !is_pinned {
+    // For the latest data or a bare revision, the plan already has the backup that the operator will choose.
+    let is_revision_only =
+        target.backup.is_none() && matches!(target.moment, Some(Moment::Revision(_)));
+    if args.wants_cluster() && !target.is_latest() && !is_revision_only {
         use_backup_of_revision(&reader, &mut plan).await?;
     }
-    Ok(Chosen { url: url.clone(), store, keys, reader, listing, namesakes, plan, warnings })
+    Ok(ChosenData { url: url.clone(), store, keys, reader, listing, same_name, plan, warnings })
 }
 
-/// The plan's reader always has a UID, so it cannot tell whether the user has chosen that.
-fn refuse_doubts(
+/// Implements `--strict`: fails if a warning suggests that the user may mean other data, and names the flag that
+/// confirms the choice. With `--uid`, later data of another UID is accepted.
+///
+/// The reader's own check does not fit, because this reader always has a UID, even if the user has chosen none.
+fn enforce_strict(
     args: &ExportArgs,
     plan: &RestorePlan,
-    namesakes: &Namesakes,
+    same_name: &SameNameClusters,
 ) -> anyhow::Result<()> {
-    for doubt in plan.coded_warnings.iter().filter(|warning| warning.is_doubt()) {
-        let Some(text) = reworded(plan, namesakes, doubt) else { continue };
-        let is_of_other_uid = doubt.later.as_ref().is_some_and(|it| it.archive != plan.archive);
+    for warning in plan.coded_warnings.iter().filter(|warning| warning.is_doubt()) {
+        let Some(text) = warning_text(plan, same_name, warning) else { continue };
+        let is_of_other_uid =
+            warning.later.as_ref().is_some_and(|later| later.archive != plan.archive);
         let flag = match (is_of_other_uid, &args.uid) {
             (true, Some(_)) => continue,
             (true, None) => format!("--uid {}", plan.archive.uid()),
@@ -115,13 +132,19 @@ fn refuse_doubts(
     Ok(())
 }
 
-/// Git may have created another cluster since the loss. The usual advice to add its key would be wrong, and if it never
-/// had data there is nothing to say.
-fn reworded(plan: &RestorePlan, namesakes: &Namesakes, warning: &Warning) -> Option<String> {
-    match warning.later.as_ref().filter(|it| it.archive != plan.archive) {
-        Some(other) if other.revision == NEVER_WRITTEN || namesakes.is_newer(&other.archive) => {
+/// Returns the text that `export` prints for a warning of the plan, or `None` to omit it. Only warnings about later
+/// data of another UID are changed.
+fn warning_text(
+    plan: &RestorePlan,
+    same_name: &SameNameClusters,
+    warning: &Warning,
+) -> Option<String> {
+    match warning.later.as_ref().filter(|later| later.archive != plan.archive) {
+        // That cluster never had data, or `SameNameClusters::notes` already reports it.
+        Some(other) if other.revision == NEVER_WRITTEN || same_name.is_newer(&other.archive) => {
             None
         }
+        // That cluster's backup is unusable. The usual advice to add its key would be wrong for a rebuild.
         Some(other) if other.flaw.is_some() => Some(format!(
             "another cluster of this name (UID {}, revision {}) has a backup that may be later, but is damaged or has \
              another key; its data is left out",
@@ -132,29 +155,33 @@ fn reworded(plan: &RestorePlan, namesakes: &Namesakes, warning: &Warning) -> Opt
     }
 }
 
-/// The Cluster names only a revision. If several backups lead to it, the passwords must come from the one that the
-/// operator will choose.
+/// Switches the plan to the backup that the operator will restore. The printed Cluster names only a revision, several
+/// backups may lead to it, and the exported passwords must come from the restored backup.
 async fn use_backup_of_revision(reader: &Reader, plan: &mut RestorePlan) -> anyhow::Result<()> {
-    let pinned = reader.plan(Target::new(None, Some(Moment::Revision(plan.revision)))).await?;
-    if pinned.manifest.id != plan.manifest.id {
-        *plan = pinned;
+    let by_revision = reader.plan(Target::new(None, Some(Moment::Revision(plan.revision)))).await?;
+    if by_revision.manifest.id != plan.manifest.id {
+        *plan = by_revision;
     }
     Ok(())
 }
 
-impl Search<'_> {
+impl NameInStore<'_> {
+    /// Returns the store with these encryption keys.
     fn keyed(&self, keys: Keys) -> Arc<dyn Store> {
         Arc::new(with_keys(self.store.clone(), keys))
     }
 
+    /// Selects the archive of `uid` in `store`, or with `None`, all archives of the name.
     fn source(&self, store: Arc<dyn Store>, uid: Option<&str>) -> StoreSource {
         let scope = Scope::new(Some(&self.args.namespace), Some(&self.args.cluster), uid);
         StoreSource::new(store, &self.url.to_string(), scope)
     }
 
-    /// Leaves out the clusters with other keys, such as an empty one that Git has created. One that was restored from
-    /// the others still counts, because it has their data and more.
-    async fn among_namesakes(
+    /// Chooses among several archives of the name.
+    ///
+    /// Archives that the keys do not open are left out, such as that of an empty cluster from Argo CD. The exception is
+    /// a cluster that was restored from the readable archives, because it has their data and more.
+    async fn choose_cluster(
         &self,
         ring: &KeyRing,
         listing: &Listing,
@@ -162,32 +189,40 @@ impl Search<'_> {
     ) -> anyhow::Result<ArchivePath> {
         let store = self.keyed(ring.all()?);
         let reader = Reader::new(self.source(store.clone(), None));
+        // For the latest data, the newest backup of each archive is enough.
         let mut catalog = if target.is_latest() {
             reader.overview_of(listing.clone()).await?.catalog
         } else {
             reader.catalog().await?
         };
-        let opened = catalog.backups.iter().filter(|one| one.has_manifest());
-        let opened: Vec<_> = opened.filter(|one| ring.of(&one.archive).is_ok()).cloned().collect();
-        let Some(highest) = opened.iter().map(|one| one.id.revision()).max() else {
-            // Reading it will say which key is missing.
-            let likeliest = listing.backups.iter().max_by_key(|one| one.id.revision());
+        let readable = catalog.backups.iter().filter(|backup| backup.has_manifest());
+        let readable: Vec<_> =
+            readable.filter(|backup| ring.of(&backup.archive).is_ok()).cloned().collect();
+        let Some(highest_readable) = readable.iter().map(|backup| backup.id.revision()).max()
+        else {
+            // No archive is readable. Return the likeliest, so that reading it tells the user which key is missing.
+            let likeliest = listing.backups.iter().max_by_key(|backup| backup.id.revision());
             return Ok(likeliest.context("the store has no backup")?.archive.clone());
         };
-        let archives: BTreeSet<_> = opened.iter().map(|one| &one.archive).collect();
-        catalog.backups.retain(|one| {
-            let is_restored = one.id.revision().saturating_sub(highest) > REVISION_JUMP / 2;
-            is_restored || archives.contains(&one.archive)
+        let archives: BTreeSet<_> = readable.iter().map(|backup| &backup.archive).collect();
+        catalog.backups.retain(|backup| {
+            // A restore raises the revision by `REVISION_JUMP`, far more than ordinary writes do. Half of that leaves
+            // room for a restore of an earlier revision.
+            let is_restored =
+                backup.id.revision().saturating_sub(highest_readable) > REVISION_JUMP / 2;
+            is_restored || archives.contains(&backup.archive)
         });
         let plan = |uid: String| {
             let reader = reader.narrowed(self.source(store, Some(&uid)));
-            // The selection then uses the list, and the plan for its UID reports the problem.
-            let unplanned = |error| archive::Error::NotFound(format!("a plan: {error}"));
-            async move { reader.plan(target).await.map_err(unplanned) }
+            // After `NotFound`, `select` decides from the list of backups alone. `choose` plans again and reports the
+            // error.
+            let as_not_found = |error| archive::Error::NotFound(format!("a plan: {error}"));
+            async move { reader.plan(target).await.map_err(as_not_found) }
         };
         let backup = match Box::pin(catalog.select(target, None, Purpose::NewCluster, plan)).await?
         {
             Selection::Found(selected) => selected.backup,
+            // Only the UID matters here. Planning in that archive will report the problem.
             Selection::Unusable { backup, .. } | Selection::TooEarly { oldest: backup } => *backup,
             Selection::Ambiguous { why } => bail!("{why}; choose one with --uid"),
             _ => bail!("no cluster of this name has that backup; run `list` to see what is stored"),

@@ -1,4 +1,10 @@
-//! The backup keys of each UID: from a key file, or from the store with an escrow key.
+//! Obtains the keys that decrypt the backups of each cluster UID.
+//!
+//! The user passes either the *key file* with those keys, or an *escrow key*. With escrow, each backup carries the key
+//! file, encrypted for the escrow key. Anybody who can write to the store could forge such a file, so it must contain a
+//! *noted* key: a key whose ID the user has written down earlier, and passes with `--key-id`.
+//!
+//! An *archive* is the folder with the backups and the change log of one cluster UID.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,29 +25,32 @@ use crate::flags::config;
 
 /// Far more than the largest key file.
 const MAX_SIZE: u64 = 256 << 10;
-/// The backups of one UID whose key files are tried. A wrong escrow key would fail with all of them.
+/// How many backups of one UID are tried. Without a limit, a wrong escrow key would be tried on every backup.
 const ATTEMPTS: usize = 5;
 
+/// The backup keys of each UID.
 pub(super) enum KeyRing {
-    /// The same for all UIDs. Empty for unencrypted backups.
+    /// The user's key file, which applies to all UIDs. Empty for unencrypted backups.
     Given(Keys),
-    /// The error is the sentence for the user.
+    /// For each archive, the key file that the escrow key has opened, or the message that says why there is none.
     Recovered(BTreeMap<ArchivePath, Result<Recovered, String>>),
 }
 
+/// A key file that was decrypted with the escrow key.
 pub(super) struct Recovered {
     keys: Keys,
-    /// Why the key file is not from the newest backup.
+    /// Why the newest backup's key file could not be used. `None` if this is that file.
     problem: Option<String>,
 }
 
-/// The keys that the flags name.
-pub(super) enum Flags {
+/// The keys that the user has passed.
+pub(super) enum KeySource {
     KeyFile(Keys),
     Escrow(Keys),
 }
 
-impl Flags {
+impl KeySource {
+    /// Reads the file that the flags name. Without `--trust-store`, refuses flags that could not detect a forged store.
     pub(super) fn read(args: &ExportArgs) -> anyhow::Result<Self> {
         if let Some(file) = &args.escrow_key {
             if args.key_id.is_empty() && !args.trust_store {
@@ -57,7 +66,7 @@ impl Flags {
                            --output FILE and review that file";
             return Err(Usage(problem.to_owned()).into());
         }
-        match unnoted(&keys, &args.key_id) {
+        match mismatch(&keys, &args.key_id) {
             Some(problem) => Err(anyhow!("the key file {problem}")),
             None => Ok(Self::KeyFile(keys)),
         }
@@ -65,58 +74,69 @@ impl Flags {
 }
 
 impl KeyRing {
-    /// Opens the newest key file of each UID. `noted` are the IDs of which it must have one.
+    /// With an escrow key, recovers the newest key file of each UID, and checks that it has one of the `noted` keys.
+    /// `listing` has the backups newest first.
     pub(super) async fn new(
-        flags: &Flags,
+        source: &KeySource,
         noted: &[KeyId],
         store: &dyn Store,
         listing: &Listing,
     ) -> archive::Result<Self> {
-        let escrow = match flags {
-            Flags::KeyFile(keys) => return Ok(Self::Given(keys.clone())),
-            Flags::Escrow(escrow) => escrow,
+        let escrow = match source {
+            KeySource::KeyFile(keys) => return Ok(Self::Given(keys.clone())),
+            KeySource::Escrow(escrow) => escrow,
         };
-        let mut all = BTreeMap::new();
+        let mut by_archive = BTreeMap::new();
         for archive in listing.archives.keys() {
-            let own = listing.backups.iter().filter(|one| one.archive == *archive);
-            let ids = own.filter(|one| one.is_encrypted()).map(|one| one.id).take(ATTEMPTS);
-            let recovered = newest(escrow, store, archive, ids.collect()).await?;
-            let checked = recovered.and_then(|it| match unnoted(&it.keys, noted) {
-                None => Ok(it),
+            let of_archive = listing.backups.iter().filter(|backup| backup.archive == *archive);
+            let ids = of_archive
+                .filter(|backup| backup.is_encrypted())
+                .map(|backup| backup.id)
+                .take(ATTEMPTS);
+            let recovered = recover_first(escrow, store, archive, ids.collect()).await?;
+            let checked = recovered.and_then(|file| match mismatch(&file.keys, noted) {
+                None => Ok(file),
                 Some(problem) => Err(format!(
                     "the stored key file of UID {} {problem}, so it may be forged; pass the ID that you have noted \
                      since the last key rotation, or choose another cluster of this name with --uid",
                     archive.uid()
                 )),
             });
-            all.insert(archive.clone(), checked);
+            by_archive.insert(archive.clone(), checked);
         }
-        Ok(Self::Recovered(all))
+        Ok(Self::Recovered(by_archive))
     }
 
-    /// Adds the noted keys that a rotation has removed, from the last backup that each has written. `unkeyed` reads
-    /// manifests without authenticating them, which only decides where to look.
+    /// Recovers the noted keys that a key rotation has removed from the newest key files. Each comes from the newest
+    /// backup that was encrypted with it.
+    ///
+    /// `unkeyed` lists the backups without authenticating them. That is safe, because it only decides where to look.
     pub(super) async fn add_removed(
         &mut self,
-        flags: &Flags,
+        source: &KeySource,
         noted: &[KeyId],
         store: &dyn Store,
         unkeyed: &Reader,
     ) -> anyhow::Result<()> {
-        let (Self::Recovered(all), Flags::Escrow(escrow)) = (self, flags) else { return Ok(()) };
+        let (Self::Recovered(by_archive), KeySource::Escrow(escrow)) = (self, source) else {
+            return Ok(());
+        };
         for id in noted {
-            if all.values().flatten().any(|it| it.keys.contains(*id)) {
+            if by_archive.values().flatten().any(|file| file.keys.contains(*id)) {
                 continue;
             }
             let mut backups = unkeyed.catalog().await?.backups;
-            backups.retain(|one| one.encryption.as_ref().is_some_and(|it| it.key == *id));
-            for (archive, recovered) in &mut *all {
-                let own = backups.iter().map(Arc::as_ref).filter(|one| one.archive == *archive);
-                let ids = own.map(|one| one.id).take(ATTEMPTS).collect();
-                let old = newest(escrow, store, archive, ids).await?.ok();
-                let Some(old) = old.filter(|it| it.keys.contains(*id)) else { continue };
+            backups.retain(|backup| {
+                backup.encryption.as_ref().is_some_and(|encryption| encryption.key == *id)
+            });
+            for (archive, recovered) in &mut *by_archive {
+                let of_archive =
+                    backups.iter().map(Arc::as_ref).filter(|backup| backup.archive == *archive);
+                let ids = of_archive.map(|backup| backup.id).take(ATTEMPTS).collect();
+                let old = recover_first(escrow, store, archive, ids).await?.ok();
+                let Some(old) = old.filter(|file| file.keys.contains(*id)) else { continue };
                 match recovered {
-                    Ok(new) => new.keys = joined([&old.keys, &new.keys])?,
+                    Ok(current) => current.keys = joined([&old.keys, &current.keys])?,
                     Err(_) => *recovered = Ok(old),
                 }
             }
@@ -124,10 +144,11 @@ impl KeyRing {
         Ok(())
     }
 
+    /// Returns the keys of one archive, or the reason why they could not be recovered.
     pub(super) fn of(&self, archive: &ArchivePath) -> anyhow::Result<Keys> {
         match self {
             Self::Given(keys) => Ok(keys.clone()),
-            Self::Recovered(all) => match all.get(archive) {
+            Self::Recovered(by_archive) => match by_archive.get(archive) {
                 Some(Ok(recovered)) => Ok(recovered.keys.clone()),
                 Some(Err(problem)) => Err(anyhow!("{problem}")),
                 None => Err(anyhow!("the store has no backup with the UID {}", archive.uid())),
@@ -137,21 +158,25 @@ impl KeyRing {
 
     /// Why the keys of an archive are not from its newest backup.
     pub(super) fn problem(&self, archive: &ArchivePath) -> Option<String> {
-        let Self::Recovered(all) = self else { return None };
-        all.get(archive)?.as_ref().ok()?.problem.clone()
+        let Self::Recovered(by_archive) = self else { return None };
+        by_archive.get(archive)?.as_ref().ok()?.problem.clone()
     }
 
     /// The keys of all UIDs.
     pub(super) fn all(&self) -> Result<Keys, KeyError> {
         match self {
             Self::Given(keys) => Ok(keys.clone()),
-            Self::Recovered(all) => joined(all.values().flatten().map(|it| &it.keys)),
+            Self::Recovered(by_archive) => {
+                joined(by_archive.values().flatten().map(|file| &file.keys))
+            }
         }
     }
 }
 
-/// The key file of the first of these backups that the escrow key opens.
-async fn newest(
+/// Tries the key files of `backups` in order, and returns the first that the escrow key opens.
+///
+/// The outer error means that the store fails. The inner error tells the user that no file could be opened.
+async fn recover_first(
     escrow: &Keys,
     store: &dyn Store,
     archive: &ArchivePath,
@@ -184,8 +209,8 @@ async fn newest(
     }))
 }
 
-/// Says which keys there are, unless one of them is noted or none is.
-fn unnoted(keys: &Keys, noted: &[KeyId]) -> Option<String> {
+/// Returns the end of an error message if `keys` has none of the noted keys. Without noted keys, nothing is checked.
+fn mismatch(keys: &Keys, noted: &[KeyId]) -> Option<String> {
     if noted.is_empty() || noted.iter().any(|id| keys.contains(*id)) {
         return None;
     }
@@ -194,7 +219,7 @@ fn unnoted(keys: &Keys, noted: &[KeyId]) -> Option<String> {
     Some(format!("holds the key {}, not {}", held.join(" and "), noted.join(" or ")))
 }
 
-/// The last key of the last file stays the one that writes.
+/// Concatenates key files. The order matters, because the last key of a file encrypts new backups.
 fn joined<'a>(files: impl IntoIterator<Item = &'a Keys>) -> Result<Keys, KeyError> {
     let text: String = files.into_iter().map(Keys::to_key_file).collect();
     if text.is_empty() { Ok(Keys::default()) } else { Keys::parse("the key file", text.as_bytes()) }

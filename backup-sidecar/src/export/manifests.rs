@@ -1,8 +1,19 @@
-//! The objects that are printed: a Namespace, Secrets and one Cluster. No stored manifest is passed through.
+//! Collects the objects that `export` prints: a Namespace, Secrets and one Cluster.
+//!
+//! Each object is built anew instead of being copied from the store, so a forged backup cannot add other kinds of
+//! objects.
 
 use api::{annotations, saved};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Map, Value, json};
+
+/// Who has created the original of a Secret.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum CreatedBy {
+    /// The Secret gets the labels by which the new cluster takes it over.
+    Operator,
+    User,
+}
 
 pub(super) struct Manifests {
     namespace: String,
@@ -12,18 +23,20 @@ pub(super) struct Manifests {
 }
 
 impl Manifests {
+    /// Starts with the Namespace.
     pub(super) fn new(namespace: &str, cluster: &str) -> Self {
         let object =
             json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}});
         Self { namespace: namespace.to_owned(), cluster: cluster.to_owned(), objects: vec![object] }
     }
 
-    /// `is_generated` marks it as one that the operator creates.
-    pub(super) fn add_secret(&mut self, name: &str, data: &[(&str, String)], is_generated: bool) {
-        let data =
-            data.iter().map(|(key, it)| ((*key).to_owned(), BASE64_STANDARD.encode(it).into()));
+    /// Adds an opaque Secret. `data` has the name and the plain value of each entry.
+    pub(super) fn add_secret(&mut self, name: &str, data: &[(&str, String)], creator: CreatedBy) {
+        let data = data
+            .iter()
+            .map(|(key, value)| ((*key).to_owned(), BASE64_STANDARD.encode(value).into()));
         let data: Map<String, Value> = data.collect();
-        let metadata = if is_generated {
+        let metadata = if creator == CreatedBy::Operator {
             json!({"name": name, "labels": saved::labels_of(&self.cluster)})
         } else {
             json!({"name": name})
@@ -43,46 +56,58 @@ impl Manifests {
         self.add(fields.into_iter().collect());
     }
 
-    /// Tells the operator that the Cluster's target is not the user's choice, so that it reports later data.
+    /// Annotates the Cluster to say that `revision` in its `spec.restore` stands for "the latest data", and is not the
+    /// user's choice. The operator then reports any later data that it finds.
     pub(super) fn mark_as_latest(&mut self, revision: u64) {
-        let cluster =
-            self.objects.iter_mut().find(|it| it.get("kind").is_some_and(|kind| kind == "Cluster"));
-        if let Some(Value::Object(metadata)) = cluster.and_then(|it| it.get_mut("metadata")) {
+        let cluster = self
+            .objects
+            .iter_mut()
+            .find(|object| object.get("kind").is_some_and(|kind| kind == "Cluster"));
+        if let Some(Value::Object(metadata)) = cluster.and_then(|object| object.get_mut("metadata"))
+        {
             let latest = json!({annotations::LATEST_REVISION: revision.to_string()});
             metadata.insert("annotations".to_owned(), latest);
         }
     }
 
-    /// A spec may name one Secret for several purposes. It then gets the entries of all.
+    /// Adds an object to the namespace. A spec may name one Secret for several purposes, so a second Secret of the same
+    /// name is merged into the first.
     pub(super) fn add(&mut self, mut object: Value) {
         if let Some(Value::Object(metadata)) = object.get_mut("metadata") {
             metadata.insert("namespace".to_owned(), self.namespace.as_str().into());
         }
-        let Some(same) = self.objects.iter_mut().find(|it| name(it) == name(&object)) else {
+        let Some(existing) = self.objects.iter_mut().find(|other| name(other) == name(&object))
+        else {
             return self.objects.push(object);
         };
         if let (Some(Value::Object(data)), Some(Value::Object(more))) =
-            (same.get_mut("data"), object.get_mut("data"))
+            (existing.get_mut("data"), object.get_mut("data"))
         {
             data.append(more);
         }
-        // The other types ask for certain entries, and the operator may ask for such a type.
-        if let (Some(own), Some(other)) = (same.get_mut("type"), object.get("type"))
-            && *own == "Opaque"
+        // A specific type, such as `kubernetes.io/tls`, wins over `Opaque`, because the operator may require it.
+        if let (Some(existing_type), Some(new_type)) =
+            (existing.get_mut("type"), object.get("type"))
+            && *existing_type == "Opaque"
         {
-            own.clone_from(other);
+            existing_type.clone_from(new_type);
         }
     }
 
-    /// As kubectl prints them, such as `secret/kv-root`.
+    /// Returns the [`name`] of each object.
     pub(super) fn names(&self) -> Vec<String> {
         self.objects.iter().map(name).collect()
     }
 
     pub(super) fn secret_names(&self) -> Vec<String> {
-        self.names().iter().filter_map(|it| it.strip_prefix("secret/")).map(str::to_owned).collect()
+        self.names()
+            .iter()
+            .filter_map(|name| name.strip_prefix("secret/"))
+            .map(str::to_owned)
+            .collect()
     }
 
+    /// Returns all objects as one YAML stream. `kube_objects` only serves to convert JSON to YAML.
     pub(super) fn to_yaml(&self) -> anyhow::Result<String> {
         let mut documents = Vec::new();
         for object in &self.objects {
@@ -92,6 +117,7 @@ impl Manifests {
     }
 }
 
+/// Names an object as kubectl does, such as `secret/kv-root`.
 fn name(object: &Value) -> String {
     let text = |path| object.pointer(path).and_then(Value::as_str).unwrap_or_default();
     format!("{}/{}", text("/kind").to_lowercase(), text("/metadata/name"))

@@ -4,22 +4,27 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-/// Users choose the keys of these maps, so they name no object.
+/// Users choose the keys of these maps, so a key such as `topSecret` is no reference.
 const FREE_FORM: [&str; 4] = ["labels", "annotations", "nodeSelector", "matchLabels"];
 
-/// A note that lists what must exist besides the exported `secrets`.
+/// Returns a note that lists the objects that a Cluster's spec refers to, except the exported `secrets`. `None` if
+/// there are none.
 pub(super) fn missing(spec: &Value, secrets: &[String]) -> Option<String> {
     let mut found = BTreeSet::new();
     collect("", spec, &mut found);
-    found.retain(|(kind, name)| *kind != "Secret" || !secrets.iter().any(|it| it == name));
+    found.retain(|(kind, name)| {
+        *kind != "Secret" || !secrets.iter().any(|exported| exported == name)
+    });
     let all: Vec<_> = found.iter().map(|(kind, name)| format!("{kind} {name}")).collect();
     (!all.is_empty()).then(|| {
         format!("the spec also needs these, which the backup does not have: {}", all.join(", "))
     })
 }
 
-/// Goes by the names of the fields, so that it also covers those of later releases.
+/// Adds the kind and the name of each object that `value`, the content of `field`, refers to at any depth. References
+/// are recognized by their field names, which also covers the fields of later releases.
 fn collect<'a>(field: &str, value: &'a Value, found: &mut BTreeSet<(&'static str, &'a str)>) {
+    // A reference is either a string or an object with a `name`.
     let name = value.as_str().or_else(|| value.get("name")?.as_str());
     found.extend(kind(field).zip(name.filter(|name| !name.is_empty())));
     match value {
@@ -37,6 +42,7 @@ fn collect<'a>(field: &str, value: &'a Value, found: &mut BTreeSet<(&'static str
     }
 }
 
+/// Returns the kind of object that a field of this name refers to, if any.
 fn kind(field: &str) -> Option<&'static str> {
     match field {
         "storageClassName" => Some("StorageClass"),

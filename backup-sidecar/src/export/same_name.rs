@@ -1,55 +1,72 @@
-//! The other clusters of the name: those that share the keys, and newer ones that do not.
+//! Sorts the clusters that have had the name into those that share the encryption keys of the cluster that `export` has
+//! chosen, and newer clusters that do not. A newer cluster is typically an empty one that Argo CD or Flux has created
+//! after the loss.
+//!
+//! An *archive* is the folder with the backups and the change log of one cluster UID.
 
 use archive::{catalogue, inventory::Listing, layout::ArchivePath, store::Store};
 
 /// The revision of an etcd that has no keys yet.
 pub(super) const NEVER_WRITTEN: u64 = 1;
 
-pub(super) struct Namesakes {
+pub(super) struct SameNameClusters {
     /// The chosen cluster and all that the keys may open, such as one that was rebuilt from it.
     pub related: Vec<ArchivePath>,
-    /// Those with another key that took a backup after all related ones, oldest first, with their last revisions.
-    newer: Vec<(ArchivePath, u64)>,
+    /// The clusters with another key that took a backup after all related clusters, oldest first.
+    newer: Vec<NewerCluster>,
 }
 
-impl Namesakes {
-    /// `store` has the keys of all UIDs.
+struct NewerCluster {
+    archive: ArchivePath,
+    revision: u64,
+}
+
+impl SameNameClusters {
+    /// Sorts the archives in `listing`. `store` must have every key that the user has supplied or recovered.
     pub(super) async fn of(chosen: &ArchivePath, store: &dyn Store, listing: &Listing) -> Self {
-        let (mut related, mut foreign) = (Vec::new(), Vec::new());
+        let mut related = Vec::new();
+        let mut with_other_key = Vec::new();
         for archive in listing.archives.keys() {
             if archive != chosen && has_another_key(archive, store, listing).await {
-                foreign.push(archive);
+                with_other_key.push(archive);
             } else {
                 related.push(archive.clone());
             }
         }
-        let last_start = |archive: &ArchivePath| {
-            let own = listing.backups.iter().filter(|one| one.archive == *archive);
-            own.map(|one| one.id.start()).max()
+        let last_backup_time = |archive: &ArchivePath| {
+            let backups = listing.backups.iter().filter(|backup| backup.archive == *archive);
+            backups.map(|backup| backup.id.start()).max()
         };
-        let end = related.iter().filter_map(last_start).max();
-        foreign.retain(|archive| last_start(archive) > end);
-        foreign.sort_by_key(|archive| last_start(archive));
-        let newer = foreign.into_iter().map(|it| (it.clone(), last_revision(it, listing)));
+        let last_related_backup = related.iter().filter_map(last_backup_time).max();
+        // `None`, for no backup, is less than any time.
+        with_other_key.retain(|archive| last_backup_time(archive) > last_related_backup);
+        with_other_key.sort_by_key(|archive| last_backup_time(archive));
+        let newer = with_other_key.into_iter().map(|archive| NewerCluster {
+            archive: archive.clone(),
+            revision: last_revision(archive, listing),
+        });
         Self { related, newer: newer.collect() }
     }
 
-    /// Whether [`Self::notes`] covers this cluster.
+    /// Whether this is one of the newer clusters, which [`Self::notes`] reports.
     pub(super) fn is_newer(&self, archive: &ArchivePath) -> bool {
-        self.newer.iter().any(|(it, _)| it == archive)
+        self.newer.iter().any(|newer| newer.archive == *archive)
     }
 
-    /// Beside a running namesake, kubectl applies only a part of the manifests, and advises a flag that destroys its keys.
+    /// Tells the user to delete the newest cluster first, and warns of each newer cluster that has data.
+    ///
+    /// While such a Cluster exists, kubectl applies only a part of the exported manifests. It then advises
+    /// `--force-conflicts`, which would overwrite that cluster's backup key.
     pub(super) fn notes(&self) -> Vec<String> {
-        let note = self.newer.last().map(|(archive, _)| {
+        let note = self.newer.last().map(|NewerCluster { archive, .. }| {
             format!(
                 "a newer cluster of this name exists (UID {}, with another key); if it still runs, delete it first \
                  (docs/runbook.md#if-git-has-created-an-empty-cluster), and do not pass --force-conflicts to kubectl",
                 archive.uid()
             )
         });
-        let written = self.newer.iter().filter(|(_, revision)| *revision > NEVER_WRITTEN);
-        let warnings = written.map(|(archive, revision)| {
+        let written = self.newer.iter().filter(|newer| newer.revision > NEVER_WRITTEN);
+        let warnings = written.map(|NewerCluster { archive, revision }| {
             format!(
                 "warning: the newer cluster with UID {} is not empty (revision {revision}), and its data is left out; \
                  if you need that data, save its backup key before you delete it",
@@ -60,22 +77,25 @@ impl Namesakes {
     }
 }
 
-/// Any other failure leaves open whose cluster it is.
+/// Whether the archive's newest backup needs a key that `store` lacks. After any other failure the answer is no,
+/// because the cluster may still be related.
 async fn has_another_key(archive: &ArchivePath, store: &dyn Store, listing: &Listing) -> bool {
-    let Some(newest) = listing.backups.iter().find(|one| one.archive == *archive) else {
+    let Some(newest) = listing.backups.iter().find(|backup| backup.archive == *archive) else {
         return false;
     };
     let read = catalogue::read(store, archive, newest.id).await;
     read.is_err_and(|error| error.reason() == "KeyMissing")
 }
 
-/// Clients may have written since the last backup, so the change log counts too.
+/// Returns the highest revision in the archive's backups and change log.
 fn last_revision(archive: &ArchivePath, listing: &Listing) -> u64 {
+    // The log is stored as runs of objects called pieces, whose names have their revisions. An empty piece has no
+    // changes.
     let runs = listing.archives.get(archive).into_iter().flat_map(|contents| &contents.runs);
     let names = runs.flat_map(|stored| &stored.run.pieces).map(|piece| piece.name);
     let logged = names.filter(|name| !name.is_empty()).map(|name| name.last);
-    let backups = listing.backups.iter().filter(|one| one.archive == *archive);
-    backups.map(|one| one.id.revision()).chain(logged).max().unwrap_or_default()
+    let backups = listing.backups.iter().filter(|backup| backup.archive == *archive);
+    backups.map(|backup| backup.id.revision()).chain(logged).max().unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -85,8 +105,11 @@ mod tests {
     #[test]
     fn a_newer_cluster_gets_a_warning_only_if_it_has_data() {
         let notes = |revision| {
-            let newer = vec![(ArchivePath::new("shop", "kv", "u-2").unwrap(), revision)];
-            Namesakes { related: Vec::new(), newer }.notes().join("\n")
+            let newer = vec![NewerCluster {
+                archive: ArchivePath::new("shop", "kv", "u-2").unwrap(),
+                revision,
+            }];
+            SameNameClusters { related: Vec::new(), newer }.notes().join("\n")
         };
         assert!(notes(1).contains("UID u-2") && !notes(1).contains("warning"), "{}", notes(1));
         assert!(notes(2).starts_with(&notes(1)) && notes(2).contains("\nwarning: "));

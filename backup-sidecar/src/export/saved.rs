@@ -1,4 +1,11 @@
-//! The spec and the Secrets that backups carry.
+//! Reads the Cluster's spec and Secrets that were saved with its backups, for `export`.
+//!
+//! A backup's *manifest* is the JSON object that describes it. An encrypted backup also has *attachments*: files with
+//! the spec and with each entry of the saved Secrets, such as `secrets/root/password`.
+//!
+//! If the user restores an earlier moment, two backups matter. The passwords must match the users in the *restored*
+//! backup. The certificates, stores and volumes must be those that were last in use, so they come from the *newest*
+//! backup.
 
 use std::collections::BTreeMap;
 
@@ -15,59 +22,69 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::args::ExportArgs;
-use super::choice::Chosen;
+use super::choice::ChosenData;
 
+/// The attachments of one backup, by name.
 type Files = BTreeMap<String, Bytes>;
 
 /// The settings of the restored backup, with the backup policy, TLS and volumes of the newest one.
-pub(super) struct Saved {
-    /// With the fields of later releases.
+pub(super) struct SavedConfig {
+    /// The spec as JSON, which also keeps the fields that only later releases know.
     pub spec: Value,
+    /// The same spec, parsed.
     pub typed: ClusterSpec,
-    /// Its passwords match the restored users.
+    /// The attachments of the restored backup.
     restored: Files,
-    /// Its certificates are the ones that clients have.
+    /// The attachments of the newest backup. Empty if the latest data is restored, or with `--files-from`.
     newest: Files,
-    /// The backup that stands in for both.
-    substitute: Option<BackupId>,
+    /// The backup that `--files-from` names. It takes the place of both the restored and the newest backup.
+    files_from: Option<BackupId>,
 }
 
-impl Saved {
-    /// `None` if the restored backup has no spec.
-    pub(super) async fn read(args: &ExportArgs, chosen: &Chosen) -> anyhow::Result<Option<Self>> {
-        let own = match args.files_from {
-            Some(id) => manifest(chosen, id).await?,
+impl SavedConfig {
+    /// Reads the spec and the attachments. Returns `None` if the restored backup has no spec.
+    pub(super) async fn read(
+        args: &ExportArgs,
+        chosen: &ChosenData,
+    ) -> anyhow::Result<Option<Self>> {
+        let restored_manifest = match args.files_from {
+            Some(id) => read_manifest(chosen, id).await?,
             None => chosen.plan.manifest.clone(),
         };
-        let restored = files(chosen, &own).await?;
-        let Some(mut spec) = spec_of(&own, &restored)? else { return Ok(None) };
+        let restored = read_attachments(chosen, &restored_manifest).await?;
+        let Some(mut spec) = spec_of(&restored_manifest, &restored)? else { return Ok(None) };
         let mut newest = Files::new();
         if args.files_from.is_none() && !chosen.plan.target.is_latest() {
-            let last = newest_authentic(chosen).await?;
-            newest = files(chosen, &last).await?;
-            let latest = spec_of(&last, &newest)?.unwrap_or_default();
+            let newest_manifest = newest_authentic(chosen).await?;
+            newest = read_attachments(chosen, &newest_manifest).await?;
+            let newest_spec = spec_of(&newest_manifest, &newest)?.unwrap_or_default();
             for field in ["backup", "TLS", "storage"] {
-                if let (Some(fields), Some(value)) = (spec.as_object_mut(), latest.get(field)) {
+                if let (Some(fields), Some(value)) = (spec.as_object_mut(), newest_spec.get(field))
+                {
                     fields.insert(field.to_owned(), value.clone());
                 }
             }
         }
-        let typed = ClusterSpec::deserialize(&spec).with_context(|| unreadable(own.id))?;
-        Ok(Some(Self { spec, typed, restored, newest, substitute: args.files_from }))
+        let typed = ClusterSpec::deserialize(&spec)
+            .with_context(|| unreadable_spec(restored_manifest.id))?;
+        Ok(Some(Self { spec, typed, restored, newest, files_from: args.files_from }))
     }
 
-    /// The saved `spec.restore`, if it is meant to stay in the manifest.
-    pub(super) fn lasting_restore(&self) -> Option<&Value> {
+    /// Returns the saved `spec.restore` if it has `ifNoBackup`. Unlike a one-time restore, that setting is meant to
+    /// stay in the Cluster.
+    pub(super) fn permanent_restore(&self) -> Option<&Value> {
         self.spec.get("restore").filter(|restore| restore.get("ifNoBackup").is_some())
     }
 
+    /// Rebuilds each saved Secret as a Kubernetes object.
     pub(super) fn secrets(&self, cluster: &str) -> serde_json::Result<Vec<Value>> {
         let rebuild = |secret: SavedSecret| {
             // The entries of a CA belong together, so they all come from one backup.
-            let has_it = secret.attachments().iter().any(|name| self.newest.contains_key(name));
+            let is_in_newest =
+                secret.attachments().iter().any(|name| self.newest.contains_key(name));
             let read = |name: &str| {
                 let is_login = name.ends_with("/username") || name.ends_with("/password");
-                let files = if has_it && !is_login { &self.newest } else { &self.restored };
+                let files = if is_in_newest && !is_login { &self.newest } else { &self.restored };
                 files.get(name).map(|content| content.to_vec())
             };
             secret.rebuild(cluster, &self.typed, read)
@@ -75,15 +92,19 @@ impl Saved {
         SavedSecret::ALL.into_iter().filter_map(rebuild).map(serde_json::to_value).collect()
     }
 
-    /// What the backups lack, and what that means for clients.
+    /// Returns a warning for each credential that the backups lack. `is_auth_enabled` says whether etcd required
+    /// authentication when the backup was taken.
     pub(super) fn caveats(&self, cluster: &str, is_auth_enabled: bool) -> Vec<String> {
-        let has = |files: &Files, secret: SavedSecret, entry: &str| {
-            secret.attachments().iter().any(|it| it.ends_with(entry) && files.contains_key(it))
+        let has_entry = |files: &Files, secret: SavedSecret, entry: &str| {
+            secret
+                .attachments()
+                .iter()
+                .any(|name| name.ends_with(entry) && files.contains_key(name))
         };
         let mut caveats = Vec::new();
-        let has_ca = |files| has(files, SavedSecret::ClientCa, "/tls.key");
-        let is_auto = self.typed.tls.as_ref().is_some_and(|tls| tls.auto.is_some());
-        if is_auto && !has_ca(&self.restored) && !has_ca(&self.newest) {
+        let has_ca = |files| has_entry(files, SavedSecret::ClientCa, "/tls.key");
+        let has_auto_tls = self.typed.tls.as_ref().is_some_and(|tls| tls.auto.is_some());
+        if has_auto_tls && !has_ca(&self.restored) && !has_ca(&self.newest) {
             caveats.push(
                 "the backup has no client CA, so clients will need new certificates; \
                  spec.backup.encryption.includeSecrets saves it"
@@ -91,36 +112,44 @@ impl Saved {
             );
         }
         let has_auth = self.typed.auth.is_some() && is_auth_enabled;
-        if has_auth && !is_auto && !has(&self.restored, SavedSecret::Root, "/password") {
+        // With automatic TLS, the operator logs in with a certificate and needs no password.
+        if has_auth && !has_auto_tls && !has_entry(&self.restored, SavedSecret::Root, "/password") {
             let name = SavedSecret::Root.name(cluster, &self.typed).unwrap_or_default();
             caveats.push(format!(
                 "the backup has no password of root, which the operator needs; create the Secret {name} with the old one"
             ));
         }
-        // Otherwise the operator has created no user for clients. They have their own, as after a migration.
+        // Only with `auth.enabled` does the operator create a user for clients. Otherwise they bring their users, as
+        // after a migration.
         let has_client_user =
             self.typed.auth.as_ref().is_some_and(|auth| auth.enabled == Some(true));
-        if has_auth && has_client_user && !has(&self.restored, SavedSecret::Connection, "/password")
+        if has_auth
+            && has_client_user
+            && !has_entry(&self.restored, SavedSecret::Connection, "/password")
         {
             caveats
                 .push("the backup has no password for clients, so they may need a new one".into());
         }
-        caveats.extend(self.substitute.map(|id| {
+        caveats.extend(self.files_from.map(|id| {
             format!("the spec and the Secrets are from backup {id}, so its passwords may not match the restored users")
         }));
         caveats.into_iter().map(|caveat| format!("warning: {caveat}")).collect()
     }
 }
 
-async fn manifest(chosen: &Chosen, id: BackupId) -> archive::Result<Manifest> {
+async fn read_manifest(chosen: &ChosenData, id: BackupId) -> archive::Result<Manifest> {
     Ok(chosen.reader.source().manifest(&chosen.plan.archive, id).await?.manifest)
 }
 
-/// Passes over the backups whose manifests are damaged or that none of the keys has signed.
-async fn newest_authentic(chosen: &Chosen) -> archive::Result<Manifest> {
-    for one in chosen.listing.backups.iter().filter(|one| one.archive == chosen.plan.archive) {
-        match manifest(chosen, one.id).await {
+/// Returns the newest manifest of the chosen cluster that can be read and authenticated, or else that of the restored
+/// backup.
+async fn newest_authentic(chosen: &ChosenData) -> archive::Result<Manifest> {
+    for backup in
+        chosen.listing.backups.iter().filter(|backup| backup.archive == chosen.plan.archive)
+    {
+        match read_manifest(chosen, backup.id).await {
             Err(Error::NotFound(_)) => {}
+            // The error concerns only this manifest, not the whole store.
             Err(error) if Usability::of(&error).is_some() => {}
             read => return read,
         }
@@ -128,21 +157,23 @@ async fn newest_authentic(chosen: &Chosen) -> archive::Result<Manifest> {
     Ok(chosen.plan.manifest.clone())
 }
 
-/// An unencrypted backup has its spec in the manifest.
+/// Returns a backup's spec: from its attachments, or for an unencrypted backup, from its manifest.
 fn spec_of(manifest: &Manifest, files: &Files) -> anyhow::Result<Option<Value>> {
     let Some(file) = files.get(SPEC) else {
         return Ok(manifest.spec.clone().filter(Value::is_object));
     };
-    serde_json::from_slice(file).with_context(|| unreadable(manifest.id))
+    serde_json::from_slice(file).with_context(|| unreadable_spec(manifest.id))
 }
 
-fn unreadable(id: BackupId) -> String {
+fn unreadable_spec(id: BackupId) -> String {
     format!(
         "cannot read the spec in backup {id}; use the release that wrote it, or pass --key-only"
     )
 }
 
-async fn files(chosen: &Chosen, manifest: &Manifest) -> anyhow::Result<Files> {
+/// Reads a backup's attachments, if it was stored with any. If they are incomplete, missing or damaged, the error
+/// suggests another backup that has all of them.
+async fn read_attachments(chosen: &ChosenData, manifest: &Manifest) -> anyhow::Result<Files> {
     let problem = match attachments::read(&*chosen.store, manifest).await {
         Ok(None) => return Ok(Files::new()),
         Ok(Some(files)) => match files.problem() {
@@ -150,7 +181,7 @@ async fn files(chosen: &Chosen, manifest: &Manifest) -> anyhow::Result<Files> {
             None => {
                 return Ok(files
                     .contents()
-                    .map(|(name, it)| (name.to_string(), it.clone()))
+                    .map(|(name, content)| (name.to_string(), content.clone()))
                     .collect());
             }
         },
@@ -159,14 +190,15 @@ async fn files(chosen: &Chosen, manifest: &Manifest) -> anyhow::Result<Files> {
         Err(error) => return Err(error.into()),
     };
     let id = manifest.id;
-    let is_complete = |one: &Backup| {
-        one.id != id
-            && one.attachments.as_ref().is_some_and(|attached| attached.missing.is_empty())
-            && one.listed.as_ref().is_some_and(Listed::has_attachments)
+    let is_alternative = |backup: &Backup| {
+        backup.id != id
+            && backup.attachments.as_ref().is_some_and(|attached| attached.missing.is_empty())
+            && backup.listed.as_ref().is_some_and(Listed::has_attachments)
     };
     let catalog = chosen.reader.catalog().await.unwrap_or_default();
-    let other = catalog.backups.iter().find(|one| is_complete(one));
-    let other = other.map(|one| format!("--files-from {} to use another backup's, or ", one.id));
+    let other = catalog.backups.iter().find(|backup| is_alternative(backup));
+    let other =
+        other.map(|backup| format!("--files-from {} to use another backup's, or ", backup.id));
     Err(anyhow!(
         "the attached files of backup {id} {problem}; pass {}--key-only to get only the backup key",
         other.unwrap_or_default()
@@ -185,7 +217,8 @@ mod tests {
             let spec = json!({"size": 3, "auth": {"rootSecret": "old", "enabled": enabled}});
             let typed = ClusterSpec::deserialize(&spec).unwrap();
             let restored = Files::from([("secrets/root/password".to_owned(), Bytes::new())]);
-            let saved = Saved { spec, typed, restored, newest: Files::new(), substitute: None };
+            let saved =
+                SavedConfig { spec, typed, restored, newest: Files::new(), files_from: None };
             assert_eq!(saved.caveats("kv", true).len(), warnings, "{enabled:?}");
         }
     }

@@ -13,7 +13,7 @@ use archive::{catalogue, layout::ArchivePath};
 use archive_reader::reason_name;
 use jiff::{SignedDuration, Timestamp};
 
-use super::choice::Chosen;
+use super::choice::ChosenData;
 use crate::clock;
 use crate::cluster_archive::activity::{Activity, InStore, LastBackup};
 
@@ -30,12 +30,12 @@ pub(super) struct Silence {
 impl Silence {
     /// Returns how long the related clusters have stored nothing. The result names a cluster that may be running, or
     /// else the cluster that has written last.
-    pub(super) async fn of(chosen: &Chosen) -> anyhow::Result<Self> {
+    pub(super) async fn of(chosen: &ChosenData) -> anyhow::Result<Self> {
         // A bucket tells its time when it is asked for a missing object. For a folder, the local clock is used.
         let missing_object = chosen.plan.archive.folder()?.join("clock")?;
         let now = chosen.store.now(&missing_object).await?.unwrap_or_else(clock::now);
         let mut clusters = Vec::new();
-        for archive in &chosen.namesakes.related {
+        for archive in &chosen.same_name.related {
             clusters.extend(Box::pin(Self::of_archive(chosen, archive, now)).await);
         }
         clusters.sort_by_key(|cluster| cluster.since_last_write);
@@ -50,8 +50,12 @@ impl Silence {
     }
 
     /// Returns the silence of one cluster, or `None` if it has neither a backup nor a piece.
-    async fn of_archive(chosen: &Chosen, archive: &ArchivePath, now: Timestamp) -> Option<Self> {
-        let Chosen { store, listing, plan, .. } = chosen;
+    async fn of_archive(
+        chosen: &ChosenData,
+        archive: &ArchivePath,
+        now: Timestamp,
+    ) -> Option<Self> {
+        let ChosenData { store, listing, plan, .. } = chosen;
         let contents = listing.archives.get(archive)?;
         let pieces = contents.runs.iter().flat_map(|stored| &stored.run.pieces);
         let backups: Vec<_> =

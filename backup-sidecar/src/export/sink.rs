@@ -1,4 +1,5 @@
-//! Where the manifests go. They hold Secrets, so never to a terminal or a temporary file.
+//! Where `export` writes its Kubernetes manifests. They hold Secrets, so they never go to a terminal or a temporary
+//! file.
 
 use std::fs::{self, File};
 use std::io::{self, IsTerminal, Write};
@@ -11,12 +12,14 @@ use super::args::ExportArgs;
 use crate::error::Usage;
 
 pub(super) enum Sink {
+    /// `--check` prints no manifests.
     Nowhere,
     StandardOutput,
     File(PathBuf),
 }
 
 impl Sink {
+    /// Chooses the destination from the flags, and refuses an unsafe one. `--output -` means standard output.
     pub(super) fn of(args: &ExportArgs) -> Result<Self, Usage> {
         let file = args.output.as_ref().filter(|path| *path != Path::new("-"));
         let problem = match file {
@@ -35,14 +38,15 @@ impl Sink {
         Err(Usage(problem.to_owned()))
     }
 
-    /// Calls `announce` once the file is written, but before the reader of a pipe gets anything.
-    pub(super) fn write(&self, text: &str, announce: impl FnOnce()) -> anyhow::Result<()> {
+    /// Writes `text`, and calls `print_notes` to show the notes for the user. They come after a file is written, so
+    /// that a failure prints none, and before a pipe is written, so that they precede kubectl's output.
+    pub(super) fn write(&self, text: &str, print_notes: impl FnOnce()) -> anyhow::Result<()> {
         if let Self::File(path) = self {
             write_new(path, text).with_context(|| {
                 format!("cannot create {}; --output needs the name of a new file", path.display())
             })?;
         }
-        announce();
+        print_notes();
         if let Self::StandardOutput = self {
             let mut out = io::stdout().lock();
             out.write_all(text.as_bytes())?;
@@ -52,7 +56,7 @@ impl Sink {
     }
 }
 
-/// Refuses whatever exists, so the file cannot be a pipe or have another mode.
+/// Creates a file that only its owner can read. Refuses an existing path, which could be a pipe or have another mode.
 fn write_new(path: &Path, text: &str) -> io::Result<()> {
     let mut file = File::options().write(true).create_new(true).mode(0o600).open(path)?;
     let written = file.write_all(text.as_bytes()).and_then(|()| file.sync_all());

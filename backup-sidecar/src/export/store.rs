@@ -1,4 +1,7 @@
-//! How the new cluster reaches the store that was read.
+//! Turns the `--store` URL of `export` into the `spec.restore.location` from which the new cluster restores.
+//!
+//! The saved backup policy names up to two stores: the *first store*, to which the sidecar writes, and its *copy*. The
+//! URL may be either of them, or neither.
 
 use api::restored;
 use api::v1beta1::{AzureSource, BackupPolicy, ClaimSource, GcsSource, RestoreLocation, S3Source};
@@ -12,6 +15,7 @@ const ACCESS_KEY: [&str; 2] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
 /// The entries of a Secret with the credentials of an S3 store.
 pub(super) type AccessKey = [(&'static str, String); 2];
 
+/// Reads the S3 access key from the environment, for `--with-store-credentials`.
 pub(super) fn access_key(url: &StoreUrl) -> Result<AccessKey, Usage> {
     let [id, secret] = ACCESS_KEY;
     let is_s3 = matches!(url.location(), Location::S3 { .. });
@@ -20,7 +24,9 @@ pub(super) fn access_key(url: &StoreUrl) -> Result<AccessKey, Usage> {
         _ if variable(url, "AWS_SESSION_TOKEN").is_some() => {
             "cannot store temporary credentials, which expire".to_owned()
         }
-        (Some(one), Some(other)) => return Ok([(id, one), (secret, other)]),
+        (Some(id_value), Some(secret_value)) => {
+            return Ok([(id, id_value), (secret, secret_value)]);
+        }
         _ => format!("needs {} and {}", url.variable(id), url.variable(secret)),
     };
     Err(Usage(format!(
@@ -28,34 +34,37 @@ pub(super) fn access_key(url: &StoreUrl) -> Result<AccessKey, Usage> {
     )))
 }
 
-fn variable(url: &StoreUrl, usual: &str) -> Option<String> {
-    let name = url.variable(usual);
+/// Reads an environment variable of the store. The URL may give the variable another name than the standard one. `None`
+/// if it is unset, empty, or not a valid single line.
+fn variable(url: &StoreUrl, standard_name: &str) -> Option<String> {
+    let name = url.variable(standard_name);
     let value = credentials::line(&name, &std::env::var(&name).ok()?).ok()?;
     Some(value).filter(|value| !value.is_empty())
 }
 
-/// The store for `spec.restore`, and what the user must know about it. If the spec has this store, its settings are
-/// used, because they name the Secrets, and the endpoint that works inside Kubernetes.
+/// Returns the store for `spec.restore`, and a note if the user must do or check something. If the policy has this
+/// store, its settings are used, because they name the Secrets, and the endpoint that works inside Kubernetes.
 pub(super) fn location(
     url: &StoreUrl,
     cluster: &str,
     policy: Option<&BackupPolicy>,
 ) -> (RestoreLocation, Option<String>) {
-    let read = from_url(url, cluster);
-    if let Some(claim) = &read.pv {
+    let from_flag = from_url(url, cluster);
+    if let Some(claim) = &from_flag.pv {
         let caveat = format!(
             "the restore reads the PersistentVolumeClaim {}; create it with the content of this folder",
             claim.claim_name
         );
-        return (read, Some(caveat));
+        return (from_flag, Some(caveat));
     }
     let first = policy.map(|policy| restored::first_store(cluster, policy));
     let copy = policy.and_then(|policy| restored::second_store(cluster, policy));
-    let [of_first, of_copy] =
-        [&first, &copy].map(|it| it.as_ref().and_then(|it| likeness(it, &read)));
+    let first_similarity = first.as_ref().and_then(|first| similarity(first, &from_flag));
+    let copy_similarity = copy.as_ref().and_then(|copy| similarity(copy, &from_flag));
+    // The more similar store wins, and `None` is less than any similarity. After a tie, neither store's settings are used.
     match (first, copy) {
-        (Some(first), _) if of_first > of_copy => (first, None),
-        (Some(first), Some(copy)) if of_copy > of_first => {
+        (Some(first), _) if first_similarity > copy_similarity => (first, None),
+        (Some(first), Some(copy)) if copy_similarity > first_similarity => {
             let caveat = match &first.pv {
                 Some(claim) => format!(
                     "this store is the copy; the operator recreates the first store, the volume {}, if it is lost",
@@ -71,22 +80,31 @@ pub(super) fn location(
         _ => {
             let caveat = "spec.restore.location is made from --store; check that its endpoint and credentials work \
                           inside Kubernetes, and that the stores in spec.backup exist";
-            (read, Some(caveat.to_owned()))
+            (from_flag, Some(caveat.to_owned()))
         }
     }
 }
 
-/// `None` for another bucket or prefix. Both stores may have the same ones, and then the endpoint and the region decide.
-fn likeness(own: &RestoreLocation, read: &RestoreLocation) -> Option<(bool, bool)> {
-    let endpoint = |it: &RestoreLocation| {
-        Some(it.s3.as_ref()?.endpoint.as_ref()?.trim_end_matches('/').to_owned())
-    };
-    let region = |it: &RestoreLocation| it.s3.as_ref()?.region.clone();
-    (address(own) == address(read))
-        .then(|| (endpoint(own) == endpoint(read), region(own) == region(read)))
+/// What two stores with the same bucket and prefix also share. In comparisons, the endpoint outranks the region.
+#[derive(PartialEq, PartialOrd)]
+struct Similarity {
+    has_same_endpoint: bool,
+    has_same_region: bool,
 }
 
-/// The URL without options.
+/// Compares a store of the spec with that of `--store`. `None` if the bucket or the prefix differs.
+fn similarity(in_spec: &RestoreLocation, from_flag: &RestoreLocation) -> Option<Similarity> {
+    let endpoint = |store: &RestoreLocation| {
+        Some(store.s3.as_ref()?.endpoint.as_ref()?.trim_end_matches('/').to_owned())
+    };
+    let region = |store: &RestoreLocation| store.s3.as_ref()?.region.clone();
+    (address(in_spec) == address(from_flag)).then(|| Similarity {
+        has_same_endpoint: endpoint(in_spec) == endpoint(from_flag),
+        has_same_region: region(in_spec) == region(from_flag),
+    })
+}
+
+/// Returns the store's URL without options, or a description if it has no URL.
 fn address(location: &RestoreLocation) -> String {
     let (root, prefix) = match (&location.s3, &location.gcs, &location.azure) {
         (Some(s3), ..) => match s3.bucket() {
@@ -97,10 +115,13 @@ fn address(location: &RestoreLocation) -> String {
         (.., Some(azure)) => (format!("az://{}/{}", azure.account, azure.container), &azure.prefix),
         _ => return "a volume".to_owned(),
     };
-    let folders = prefix.iter().flat_map(|it| it.split('/')).filter(|it| !it.is_empty());
+    let folders =
+        prefix.iter().flat_map(|prefix| prefix.split('/')).filter(|name| !name.is_empty());
     folders.fold(root, |url, folder| format!("{url}/{folder}"))
 }
 
+/// Builds a location from the URL and the environment alone, without credentials. A local folder becomes the cluster's
+/// backup volume.
 fn from_url(url: &StoreUrl, cluster: &str) -> RestoreLocation {
     let mut location =
         RestoreLocation { cluster_name: cluster.to_owned(), ..RestoreLocation::default() };

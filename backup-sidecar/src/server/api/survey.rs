@@ -7,7 +7,7 @@ use axum::response::Response;
 
 use super::{answers::json, failure::Failure, parameters::Parameters, state::Api};
 use crate::cluster_archive::ClusterArchive;
-use crate::cluster_archive::survey::{Listed, survey};
+use crate::cluster_archive::survey::{StoreListing, survey};
 
 pub(super) async fn get(
     State(api): State<Api>,
@@ -25,7 +25,7 @@ pub(super) async fn get(
     json(StatusCode::OK, &found)
 }
 
-async fn list(which: &str, archive: &ClusterArchive) -> Result<Listed, Failure> {
-    let listed = Listed::read(archive).await;
+async fn list(which: &str, archive: &ClusterArchive) -> Result<StoreListing, Failure> {
+    let listed = StoreListing::read(archive).await;
     listed.map_err(|why| Failure::later(why.reason(), format!("{which} cannot be listed: {why}")))
 }
