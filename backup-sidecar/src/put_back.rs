@@ -36,13 +36,13 @@ mod left_out;
 mod live;
 mod objects;
 mod past;
+mod prerequisites;
 mod preview;
 mod report;
 mod review;
 mod sending;
 mod services;
 mod settle;
-mod prerequisites;
 mod terminating;
 mod trail;
 mod unlistable;
@@ -117,9 +117,9 @@ pub(crate) async fn run(mut args: PutBackArgs) -> anyhow::Result<()> {
 /// Prints what speaks against the changes. Fails if `--yes` or `--strict` cannot accept it.
 fn raise_objections(args: &PutBackArgs, past: &Past, changes: &Changes) -> anyhow::Result<()> {
     if args.yes {
-        consent::check_flags(args, &past.plan, changes.doubt.as_deref())?;
+        consent::check_flags(args, &past.plan, changes.cluster_mismatch.as_deref())?;
     } else {
-        changes.doubt.iter().for_each(output::warn);
+        changes.cluster_mismatch.iter().for_each(output::warn);
     }
     consent::warn_or_refuse(&changes.warnings, args.strict)?;
     if let Some(name) = past.dying.as_ref().filter(|_| args.yes) {
@@ -143,12 +143,14 @@ async fn write_or_offer(
     let token = changes.token;
     let has_work = changes.reviewed.differences.count() > 0;
     let may_offer = has_work && !args.store.json && dying.is_none();
-    let may_ask = may_offer && consent::check_flags(args, plan, changes.doubt.as_deref()).is_ok();
+    let may_ask =
+        may_offer && consent::check_flags(args, plan, changes.cluster_mismatch.as_deref()).is_ok();
     let has_agreed = args.yes || may_ask && consent::confirm(&destination.member.url).await?;
     if !has_agreed {
         changes.remembered.write(token);
         if may_offer {
-            let flags = consent::more_flags(args, opened, plan, changes.doubt.is_some()).await;
+            let flags =
+                consent::more_flags(args, opened, plan, changes.cluster_mismatch.is_some()).await;
             output::line(format!(
                 "to make exactly these changes, run it again with {flags}--yes --preview {token}"
             ))?;

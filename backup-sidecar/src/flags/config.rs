@@ -31,7 +31,7 @@ impl TryFrom<EtcdArgs> for EtcdConnection {
         };
         let own = Self::of_sidecar(&config, args.user.clone().try_into()?);
         let tls = own.tls.map(|tls| TlsFiles {
-            authorities: args.cacert.unwrap_or(tls.authorities),
+            ca_file: args.cacert.unwrap_or(tls.ca_file),
             own: args.cert.zip(args.key).or(tls.own),
         });
         Ok(Self { tls, announcement: Some(AnnouncementFile::of_pod()), ..own })
@@ -104,10 +104,10 @@ fn certificates(args: &EtcdArgs, kubeadm: &Path) -> Option<TlsFiles> {
     let wants_tls = args.endpoints.is_empty()
         || args.endpoints.iter().any(|url| url.trim().starts_with("https:"));
     let is_kubeadm = wants_tls && [&ca, &chain, &key].iter().all(|file| file.exists());
-    let authorities = args.cacert.clone().or_else(|| is_kubeadm.then(|| ca.clone()))?;
+    let ca_file = args.cacert.clone().or_else(|| is_kubeadm.then(|| ca.clone()))?;
     let own = args.cert.clone().zip(args.key.clone());
-    let kubeadms = is_kubeadm && authorities == ca;
-    Some(TlsFiles { own: own.or_else(|| kubeadms.then_some((chain, key))), authorities })
+    let kubeadms = is_kubeadm && ca_file == ca;
+    Some(TlsFiles { own: own.or_else(|| kubeadms.then_some((chain, key))), ca_file })
 }
 
 /// Checks the client URL of a member. As with etcdctl, `HOST:PORT` is enough.
@@ -207,7 +207,7 @@ mod tests {
             [(&[][..], None), (&["https://10.0.0.1:2379"], None), (&[], Some(ca.to_str().unwrap()))]
         {
             let tls = members_on(kubeadm, endpoints, cacert).unwrap().tls.unwrap();
-            assert_eq!((tls.authorities, tls.own), (ca.clone(), Some(own.clone().into())));
+            assert_eq!((tls.ca_file, tls.own), (ca.clone(), Some(own.clone().into())));
         }
         assert_eq!(members_on(kubeadm, &[], None).unwrap().endpoints, LOCAL_TLS);
         // Another etcd, without TLS or with an authority of its own.

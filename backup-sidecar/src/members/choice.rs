@@ -68,7 +68,8 @@ fn choose_by_status(
     all: &[&MemberStatus],
     purpose: Purpose,
 ) -> Option<usize> {
-    let fit = || candidates.iter().enumerate().filter(|(_, one)| flaw(one, all, purpose).is_none());
+    let fit =
+        || candidates.iter().enumerate().filter(|(_, one)| why_unfit(one, all, purpose).is_none());
     let is_leader = |one: &MemberStatus| one.leader == Some(one.member_id);
     let most = |members: &mut dyn Iterator<Item = (usize, &&MemberStatus)>| {
         members.max_by_key(|(_, one)| one.raft_applied_index).map(|(index, _)| index)
@@ -83,7 +84,7 @@ fn choose_by_status(
 }
 
 /// Why no backup may be taken from this member.
-fn flaw(one: &MemberStatus, all: &[&MemberStatus], purpose: Purpose) -> Option<&'static str> {
+fn why_unfit(one: &MemberStatus, all: &[&MemberStatus], purpose: Purpose) -> Option<&'static str> {
     let is_alone = one.leader.is_none();
     // A learner does not know how far it lags behind.
     if one.is_learner && purpose != Purpose::LastCopy {
@@ -134,7 +135,7 @@ fn refusal(
     purpose: Purpose,
 ) -> SourceError {
     let said = |one: &&ReachableMember| {
-        Some(format!("{} {}", one.name(), flaw(&one.status, all, purpose)?))
+        Some(format!("{} {}", one.name(), why_unfit(&one.status, all, purpose)?))
     };
     let has_no_leader = all.iter().all(|one| one.leader.is_none());
     let advice = match purpose {

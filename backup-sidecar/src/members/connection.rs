@@ -37,12 +37,12 @@ pub(crate) struct EtcdConnection {
 impl EtcdConnection {
     /// The members of a sidecar's cluster. The operator mounts certificates if its clients need them.
     pub fn of_sidecar(config: &SidecarConfig, user: Option<User>) -> Self {
-        let [authorities, chain, key] =
+        let [ca_file, chain, key] =
             ["ca.crt", "tls.crt", "tls.key"].map(|name| Path::new(paths::ETCD_TLS).join(name));
         let own = chain.exists().then_some((chain, key));
         Self {
             endpoints: config.endpoints.clone(),
-            tls: authorities.exists().then_some(TlsFiles { authorities, own }),
+            tls: ca_file.exists().then_some(TlsFiles { ca_file, own }),
             user,
             user_folder: Some(PathBuf::from(paths::ETCD_USER)),
             server_name: config.etcd_server_name.clone(),
@@ -162,7 +162,7 @@ impl EtcdConnection {
 
 #[derive(Clone, Debug)]
 pub(crate) struct TlsFiles {
-    pub authorities: PathBuf,
+    pub ca_file: PathBuf,
     /// The client certificate and its key.
     pub own: Option<(PathBuf, PathBuf)>,
 }
@@ -170,6 +170,6 @@ pub(crate) struct TlsFiles {
 impl TlsFiles {
     pub fn read(&self) -> Result<Tls, TlsError> {
         let own = self.own.as_ref().map(|(chain, key)| (chain.as_path(), key.as_path()));
-        Tls::from_files(&self.authorities, own)
+        Tls::from_files(&self.ca_file, own)
     }
 }

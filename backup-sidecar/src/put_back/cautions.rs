@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use super::kubernetes::{CLAIMS, VOLUMES, text};
 use super::objects::Object;
+use super::prerequisites::Prerequisites;
 use super::services;
-use super::prerequisites::Surroundings;
 use crate::terminal::output::{self, counted};
 
 /// Warnings about each type. A deleted namespace can have thousands of objects.
@@ -25,9 +25,13 @@ pub(super) struct Cautions {
 }
 
 impl Cautions {
-    pub async fn see(&mut self, object: &Object, around: &Surroundings<'_>) -> anyhow::Result<()> {
+    pub async fn see(
+        &mut self,
+        object: &Object,
+        prerequisites: &Prerequisites<'_>,
+    ) -> anyhow::Result<()> {
         let (key, value) = (object.key(), &object.edit.value);
-        let kubernetes = around.kubernetes;
+        let kubernetes = prerequisites.kubernetes;
         let resource = kubernetes.resource(key);
         if self.misplaced.is_none() && !kubernetes.prefixes().iter().any(|it| key.starts_with(it)) {
             self.misplaced = Some(show_key(key).into_owned());
@@ -40,7 +44,7 @@ impl Cautions {
         }
         let json = || kubernetes.json(key, value);
         let caution = match &*resource {
-            CLAIMS => of_claim(&json(), around).await?,
+            CLAIMS => of_claim(&json(), prerequisites).await?,
             "jobs" => of_job(&json()),
             "services" if object.edit.difference.present == 0 => of_service(&json()),
             _ => None,
@@ -72,15 +76,18 @@ impl Cautions {
     }
 }
 
-async fn of_claim(claim: &Value, around: &Surroundings<'_>) -> anyhow::Result<Option<String>> {
+async fn of_claim(
+    claim: &Value,
+    prerequisites: &Prerequisites<'_>,
+) -> anyhow::Result<Option<String>> {
     let name = text(claim, "/spec/volumeName");
-    let keys = around.kubernetes.keys(VOLUMES, None, name);
-    if name.is_empty() || keys.iter().any(|key| around.is_planned(key)) {
+    let keys = prerequisites.kubernetes.keys(VOLUMES, None, name);
+    if name.is_empty() || keys.iter().any(|key| prerequisites.is_planned(key)) {
         return Ok(None);
     }
     for key in keys {
-        let Some(found) = around.get(&key).await? else { continue };
-        let volume = around.kubernetes.json(&key, &found.value);
+        let Some(found) = prerequisites.get(&key).await? else { continue };
+        let volume = prerequisites.kubernetes.json(&key, &found.value);
         let bound_to = text(&volume, "/spec/claimRef/uid");
         let problem = if !bound_to.is_empty() && bound_to != text(claim, "/metadata/uid") {
             Some("is now bound to another claim")

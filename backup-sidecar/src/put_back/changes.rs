@@ -30,7 +30,7 @@ pub(super) struct Changes {
     /// Where the token is kept for the next run.
     pub remembered: Remembered,
     /// Why the running etcd may be a different cluster, judging by IDs and by its data.
-    pub doubt: Option<String>,
+    pub cluster_mismatch: Option<String>,
     /// Includes [`Past::warnings`]. They are not printed yet.
     pub warnings: Vec<Warning>,
 }
@@ -88,9 +88,12 @@ impl Changes {
             earlier_token.is_none_or(|earlier| earlier == token),
             "the changes are no longer those of the preview; run it without --yes to see them"
         );
-        let mut doubt = past.doubt.clone();
-        if doubt.is_none() && found.has_other_history && has_same_id(plan, &destination.member) {
-            doubt = Some(format!(
+        let mut cluster_mismatch = past.cluster_mismatch.clone();
+        if cluster_mismatch.is_none()
+            && found.has_other_history
+            && has_same_id(plan, &destination.member)
+        {
+            cluster_mismatch = Some(format!(
                 "{} has the backup's cluster ID but different data at the same revisions: it has been restored, or is \
                  a different cluster",
                 destination.member.url
@@ -105,7 +108,7 @@ impl Changes {
             token,
             was_previewed: earlier_token.is_some(),
             remembered,
-            doubt,
+            cluster_mismatch,
             warnings,
         })
     }

@@ -12,7 +12,7 @@ pub(super) struct Deleted {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Doubt {
+pub(super) enum Risk {
     /// The object does not exist yet at the moment.
     CreatedLater,
     /// It returns without its last change.
@@ -30,27 +30,27 @@ pub(super) fn before_all(deleted: &[Deleted]) -> u64 {
 }
 
 impl Deleted {
-    pub fn doubts_at(&self, moment: u64) -> Vec<Doubt> {
+    pub fn risks_at(&self, moment: u64) -> Vec<Risk> {
         let last = self.beginning.before;
         if last.created > moment {
-            return vec![Doubt::CreatedLater];
+            return vec![Risk::CreatedLater];
         }
-        let mut doubts = Vec::new();
+        let mut risks = Vec::new();
         let is_changed_later = last.modified > moment;
         if is_changed_later {
-            doubts.push(Doubt::ChangedLater);
+            risks.push(Risk::ChangedLater);
         }
         if last.state == State::Unreadable {
             let returns_marked = self.lacks_mark && !is_changed_later;
-            doubts.push(if returns_marked { Doubt::Dying } else { Doubt::Unreadable });
+            risks.push(if returns_marked { Risk::Dying } else { Risk::Unreadable });
         }
-        doubts
+        risks
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Doubt::*, *};
+    use super::{Risk::*, *};
     use crate::put_back::trail::Version;
 
     #[test]
@@ -76,7 +76,7 @@ mod tests {
                 lacks_mark,
             };
             let moment = before_all(&[at(70), at(50)]);
-            assert_eq!((moment, at(70).doubts_at(moment)), (49, expected), "{situation}");
+            assert_eq!((moment, at(70).risks_at(moment)), (49, expected), "{situation}");
         }
     }
 }

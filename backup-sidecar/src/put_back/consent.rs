@@ -15,10 +15,12 @@ use crate::terminal::output;
 pub(super) fn check_flags(
     args: &PutBackArgs,
     plan: &RestorePlan,
-    doubt: Option<&str>,
+    cluster_mismatch: Option<&str>,
 ) -> anyhow::Result<()> {
-    if let Some(doubt) = doubt.filter(|_| !args.allow_other_cluster) {
-        bail!("{doubt}. Check the endpoints; to write to it anyway, pass --allow-other-cluster");
+    if let Some(cluster_mismatch) = cluster_mismatch.filter(|_| !args.allow_other_cluster) {
+        bail!(
+            "{cluster_mismatch}. Check the endpoints; to write to it anyway, pass --allow-other-cluster"
+        );
     }
     args.choice.check(plan)
 }
@@ -28,7 +30,7 @@ pub(super) async fn more_flags(
     args: &PutBackArgs,
     opened: &Opened,
     plan: &RestorePlan,
-    has_doubt: bool,
+    has_cluster_mismatch: bool,
 ) -> String {
     let moves = !matches!(args.at.and_then(|at| at.moment), None | Some(Moment::Revision(_)));
     let by_revision = Target::new(plan.target.backup, Some(Moment::Revision(plan.revision)));
@@ -39,7 +41,8 @@ pub(super) async fn more_flags(
         is_ambiguous.then(|| format!("--backup {} ", plan.manifest.id)),
         (plan.inexact.is_some() && !moves && !args.choice.allow_inexact)
             .then(|| "--allow-inexact ".to_owned()),
-        (has_doubt && !args.allow_other_cluster).then(|| "--allow-other-cluster ".to_owned()),
+        (has_cluster_mismatch && !args.allow_other_cluster)
+            .then(|| "--allow-other-cluster ".to_owned()),
     ];
     flags.into_iter().flatten().collect()
 }

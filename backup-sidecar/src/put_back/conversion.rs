@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::kubernetes::{DEFINITIONS, list, text};
 use super::live::unreadable;
 use super::objects::Object;
-use super::prerequisites::Surroundings;
+use super::prerequisites::Prerequisites;
 use super::unlistable::Suspects;
 
 const CONVERT: &str = "Use `get --for-apply`, and convert the manifest to a current version";
@@ -51,13 +51,13 @@ impl Definition {
 }
 
 impl Conversion {
-    pub fn see(&mut self, object: &Object, around: &Surroundings<'_>) {
+    pub fn see(&mut self, object: &Object, prerequisites: &Prerequisites<'_>) {
         let Some(metadata) = &object.metadata else { return };
-        let resource = around.kubernetes.resource(object.key()).into_owned();
+        let resource = prerequisites.kubernetes.resource(object.key()).into_owned();
         self.objects.entry((resource, version(metadata))).or_default().add(object);
         if metadata.is_definition() {
             let definition =
-                Definition::new(&around.kubernetes.json(object.key(), &object.edit.value));
+                Definition::new(&prerequisites.kubernetes.json(object.key(), &object.edit.value));
             let mut suspects = Suspects::default();
             suspects.add(object);
             self.definitions.insert(metadata.identity.name.clone(), (definition, suspects));
@@ -67,22 +67,22 @@ impl Conversion {
     /// `reset` has the keys whose present values do not stay.
     pub async fn finish(
         self,
-        around: &Surroundings<'_>,
+        prerequisites: &Prerequisites<'_>,
         reset: &Selection,
     ) -> anyhow::Result<Vec<Warning>> {
         let mut warnings = Vec::new();
         for ((resource, version), suspects) in &self.objects {
-            if let Some((problem, remedy)) = self.problem(around, resource, version).await? {
+            if let Some((problem, remedy)) = self.problem(prerequisites, resource, version).await? {
                 warnings.push(suspects.warning(
                     &problem,
                     &[resource.as_str()].into(),
                     remedy,
-                    around.revision,
+                    prerequisites.revision,
                 ));
             }
         }
         for (resource, (definition, suspects)) in &self.definitions {
-            let staying = present_versions(around, resource, reset).await?;
+            let staying = present_versions(prerequisites, resource, reset).await?;
             if let Some(version) = staying.iter().find(|it| definition.lacks(it)) {
                 let problem = format!(
                     "the earlier CRD lacks the version {version}, in which present objects are stored"
@@ -92,7 +92,7 @@ impl Conversion {
                     &problem,
                     &[resource.as_str()].into(),
                     remedy,
-                    around.revision,
+                    prerequisites.revision,
                 ));
             }
         }
@@ -102,16 +102,16 @@ impl Conversion {
     /// Why objects of this type and version probably cannot be converted, and the remedy.
     async fn problem(
         &self,
-        around: &Surroundings<'_>,
+        prerequisites: &Prerequisites<'_>,
         resource: &str,
         version: &str,
     ) -> anyhow::Result<Option<(String, &'static str)>> {
-        let Some(definition) = self.definition(around, resource).await? else {
+        let Some(definition) = self.definition(prerequisites, resource).await? else {
             // Kubernetes goes on decoding beta versions that it no longer serves, but promises nothing for alpha.
             if !version.contains("alpha") {
                 return Ok(None);
             }
-            let present = present_versions(around, resource, &Selection::default()).await?;
+            let present = present_versions(prerequisites, resource, &Selection::default()).await?;
             let is_replaced = !present.is_empty() && !present.contains(version);
             return Ok(is_replaced.then(|| {
                 (format!("the API server no longer stores the alpha version {version}"), CONVERT)
@@ -127,8 +127,8 @@ impl Conversion {
         else {
             return Ok(None);
         };
-        for key in around.kubernetes.keys("services", Some(&namespace), &name) {
-            if around.is_planned(&key) || around.get(&key).await?.is_some() {
+        for key in prerequisites.kubernetes.keys("services", Some(&namespace), &name) {
+            if prerequisites.is_planned(&key) || prerequisites.get(&key).await?.is_some() {
                 return Ok(None);
             }
         }
@@ -141,15 +141,17 @@ impl Conversion {
     /// The CRD as it will be after the write.
     async fn definition(
         &self,
-        around: &Surroundings<'_>,
+        prerequisites: &Prerequisites<'_>,
         resource: &str,
     ) -> anyhow::Result<Option<Definition>> {
         if let Some((written, _)) = self.definitions.get(resource) {
             return Ok(Some(written.clone()));
         }
-        for key in around.kubernetes.keys(DEFINITIONS, None, resource) {
-            if let Some(found) = around.get(&key).await? {
-                return Ok(Some(Definition::new(&around.kubernetes.json(&key, &found.value))));
+        for key in prerequisites.kubernetes.keys(DEFINITIONS, None, resource) {
+            if let Some(found) = prerequisites.get(&key).await? {
+                return Ok(Some(Definition::new(
+                    &prerequisites.kubernetes.json(&key, &found.value),
+                )));
             }
         }
         Ok(None)
@@ -161,20 +163,28 @@ fn version(object: &Metadata) -> String {
 }
 
 async fn present_versions(
-    around: &Surroundings<'_>,
+    prerequisites: &Prerequisites<'_>,
     resource: &str,
     except: &Selection,
 ) -> anyhow::Result<BTreeSet<String>> {
     let mut versions = BTreeSet::new();
-    for prefix in around.kubernetes.starts(resource) {
+    for prefix in prerequisites.kubernetes.starts(resource) {
         let visit = |found: etcd::KeyValue| {
             if !except.contains(&found.key) {
                 versions.extend(
-                    around.kubernetes.metadata(&found.key, &found.value).as_ref().map(version),
+                    prerequisites
+                        .kubernetes
+                        .metadata(&found.key, &found.value)
+                        .as_ref()
+                        .map(version),
                 );
             }
         };
-        around.client.visit_prefix_at(&prefix, around.revision, visit).await.map_err(unreadable)?;
+        prerequisites
+            .client
+            .visit_prefix_at(&prefix, prerequisites.revision, visit)
+            .await
+            .map_err(unreadable)?;
     }
     Ok(versions)
 }

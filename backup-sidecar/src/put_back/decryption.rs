@@ -7,7 +7,7 @@ use encryption::{DecryptError, KeyLabel};
 
 use super::live::unreadable;
 use super::objects::Object;
-use super::prerequisites::Surroundings;
+use super::prerequisites::Prerequisites;
 use super::unlistable::Suspects;
 use crate::terminal::output;
 
@@ -53,33 +53,33 @@ enum Present {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum Verdict {
+enum Readability {
     Readable,
     Unproven,
     Unreadable,
 }
 
 /// `is_used_elsewhere` says whether present objects of another type have the key.
-fn judge(configured: Configured, present: Present, is_used_elsewhere: bool) -> Verdict {
+fn judge(configured: Configured, present: Present, is_used_elsewhere: bool) -> Readability {
     use Configured::{Kms, Listed, Missing, Plain};
     use Present::{InUse, MovedToKms, Nothing, Rotated};
     match (configured, present) {
         (_, InUse) | (Listed, Rotated) | (Plain | Kms, Nothing) | (Plain, MovedToKms) => {
-            Verdict::Readable
+            Readability::Readable
         }
-        (_, Nothing) if is_used_elsewhere => Verdict::Readable,
-        _ if is_used_elsewhere || configured == Kms => Verdict::Unproven,
-        (_, Nothing) if configured != Missing => Verdict::Unproven,
-        _ => Verdict::Unreadable,
+        (_, Nothing) if is_used_elsewhere => Readability::Readable,
+        _ if is_used_elsewhere || configured == Kms => Readability::Unproven,
+        (_, Nothing) if configured != Missing => Readability::Unproven,
+        _ => Readability::Unreadable,
     }
 }
 
 impl Decryption {
-    pub fn see(&mut self, object: &Object, around: &Surroundings<'_>) {
+    pub fn see(&mut self, object: &Object, prerequisites: &Prerequisites<'_>) {
         let (key, value) = (object.key(), &object.edit.value);
-        let resource = around.kubernetes.resource(key).into_owned();
+        let resource = prerequisites.kubernetes.resource(key).into_owned();
         let label = KeyLabel::of(value);
-        let configured = match around.kubernetes.at_rest.decrypt(key, value) {
+        let configured = match prerequisites.kubernetes.at_rest.decrypt(key, value) {
             _ if label.is_none() => Configured::Plain,
             Ok(_) => Configured::Listed,
             Err(DecryptError::UnknownKey(_)) => Configured::Missing,
@@ -100,7 +100,7 @@ impl Decryption {
     /// Returns one warning for each key that is probably gone, and prints one for each key without evidence.
     pub async fn finish(
         self,
-        around: &Surroundings<'_>,
+        prerequisites: &Prerequisites<'_>,
         has_one_config: bool,
     ) -> anyhow::Result<Vec<Warning>> {
         let mut warnings = Vec::new();
@@ -111,27 +111,27 @@ impl Decryption {
             };
             let mut found = Vec::new();
             for (resource, last) in types {
-                let starts = around.kubernetes.starts(resource);
+                let starts = prerequisites.kubernetes.starts(resource);
                 if !starts.is_empty() {
                     found.push((
                         resource.as_str(),
-                        present(around, &starts, label, *last, has_one_config).await?,
+                        present(prerequisites, &starts, label, *last, has_one_config).await?,
                     ));
                 }
             }
             let is_used = found.iter().any(|(_, present)| *present == Present::InUse);
-            let types_with = |verdict: Verdict| -> BTreeSet<&str> {
+            let types_with = |verdict: Readability| -> BTreeSet<&str> {
                 let matching = found
                     .iter()
                     .filter(|(_, present)| judge(*configured, *present, is_used) == verdict);
                 matching.map(|(resource, _)| *resource).collect()
             };
             let (mut failing, unproven) =
-                (types_with(Verdict::Unreadable), types_with(Verdict::Unproven));
+                (types_with(Readability::Unreadable), types_with(Readability::Unproven));
             if !failing.is_empty() {
                 failing.extend(unproven);
                 let (problem, remedy) = explain(label);
-                warnings.push(suspects.warning(&problem, &failing, remedy, around.revision));
+                warnings.push(suspects.warning(&problem, &failing, remedy, prerequisites.revision));
             } else if let Some(label) = label.filter(|_| !unproven.is_empty()) {
                 output::warn(format!(
                     "none of the present {} is encrypted with the {label}; check that the API server still has that \
@@ -163,22 +163,22 @@ fn explain(label: Option<&KeyLabel>) -> (String, &'static str) {
 
 /// Reads the objects with these prefixes until one has the key. `last` is the revision of its last known use.
 async fn present(
-    around: &Surroundings<'_>,
+    prerequisites: &Prerequisites<'_>,
     starts: &[Vec<u8>],
     label: Option<&KeyLabel>,
     last: u64,
     has_one_config: bool,
 ) -> anyhow::Result<Present> {
-    let is_other_history = around.revision.cast_unsigned() < last;
+    let is_other_history = prerequisites.revision.cast_unsigned() < last;
     let mut greatest = Present::Nothing;
     for prefix in starts {
-        let mut pages = around.client.pages(prefix, around.revision);
+        let mut pages = prerequisites.client.pages(prefix, prerequisites.revision);
         while let Some(page) = pages.next().await.map_err(unreadable)? {
             for found in page {
                 let own_label = KeyLabel::of(&found.value);
                 let is_older = found.mod_revision.cast_unsigned() < last && !is_other_history;
                 greatest = greatest.max(
-                    match around.kubernetes.at_rest.decrypt(&found.key, &found.value) {
+                    match prerequisites.kubernetes.at_rest.decrypt(&found.key, &found.value) {
                         // A new key may have the name of the old one.
                         Err(DecryptError::WrongKey(_)) => Present::Replaced,
                         _ if own_label.as_ref() == label => return Ok(Present::InUse),
@@ -198,7 +198,7 @@ async fn present(
 mod tests {
     use super::Configured::*;
     use super::Present::*;
-    use super::Verdict::*;
+    use super::Readability::*;
     use super::judge;
 
     #[test]

@@ -12,7 +12,7 @@ use archive_reader::{Code, Keyspace, RestorePlan, Selection, Target, Warning};
 use etcd::MemberClient;
 
 use super::beginning::{Beginning, Step, Stored, Walk};
-use super::common_moment::{Deleted, Doubt, before_all};
+use super::common_moment::{Deleted, Risk, before_all};
 use super::kubernetes::{DEFINITIONS, Kubernetes, NAMESPACES};
 use super::live::unreadable;
 use super::terminating;
@@ -47,7 +47,7 @@ fn is_object_name(text: &str) -> bool {
 }
 
 /// The result of a search.
-pub(super) struct Found {
+pub(super) struct BeforeDeletion {
     /// The moment before the earliest of the deletions.
     pub target: Target,
     pub named: Vec<Named>,
@@ -82,7 +82,7 @@ impl<'a> Search<'a> {
         Ok(Self { opened, choice, kubernetes, latest: (plan, keyspace), named })
     }
 
-    pub async fn finish(self, client: &MemberClient) -> anyhow::Result<Found> {
+    pub async fn finish(self, client: &MemberClient) -> anyhow::Result<BeforeDeletion> {
         // All reads of the running etcd come before the downloads, during which the login can expire.
         let mut present = Vec::new();
         for named in &self.named {
@@ -112,26 +112,26 @@ impl<'a> Search<'a> {
         output::note(format!("the deletion of {name} began {when} revision {began}{time}"));
     }
 
-    /// Words the doubts about the common moment.
-    fn conclude(self, deleted: &[Deleted]) -> anyhow::Result<Found> {
+    /// Words the risks of the common moment.
+    fn conclude(self, deleted: &[Deleted]) -> anyhow::Result<BeforeDeletion> {
         let moment = before_all(deleted);
         let mut warnings = Vec::new();
         let mut dying = None;
         for (named, object) in self.named.iter().zip(deleted) {
             let name = &named.text;
-            for doubt in object.doubts_at(moment) {
-                match doubt {
-                    Doubt::CreatedLater => {
+            for risk in object.risks_at(moment) {
+                match risk {
+                    Risk::CreatedLater => {
                         bail!("{name} was created after the first of these deletions; {SEPARATELY}")
                     }
-                    Doubt::ChangedLater => output::warn(format!(
+                    Risk::ChangedLater => output::warn(format!(
                         "{name} was changed after the first of these deletions; to keep that change, {SEPARATELY}"
                     )),
-                    Doubt::Unreadable => {
+                    Risk::Unreadable => {
                         let hint = format!("If it had no finalizers, that is --at {moment}");
                         warnings.push(unknown_beginning(name, &hint));
                     }
-                    Doubt::Dying => {
+                    Risk::Dying => {
                         let created = object.beginning.before.created;
                         let hint = format!(
                             "It was created at revision {created}, and its last changes are steps of the deletion"
@@ -142,7 +142,7 @@ impl<'a> Search<'a> {
                 }
             }
         }
-        Ok(Found { target: self.at(moment), named: self.named, warnings, dying })
+        Ok(BeforeDeletion { target: self.at(moment), named: self.named, warnings, dying })
     }
 
     /// Whether the last version of such an object always has a `deletionTimestamp`.
@@ -186,7 +186,7 @@ impl<'a> Search<'a> {
             let known_from = match walk.step(stored) {
                 Step::ReadBefore(revision) => revision,
                 Step::Found(beginning) => {
-                    self.warn_of_doubts(name, &plan, walk.gap);
+                    self.warn_of_risks(name, &plan, walk.gap);
                     if let Some(earlier) = beginning.earlier {
                         output::note(format!(
                             "{name} had been deleted before; to undo that deletion instead, add --at {}",
@@ -241,7 +241,7 @@ impl<'a> Search<'a> {
     }
 
     /// Says why a deletion that was found in `plan` may not be the one that the user means.
-    fn warn_of_doubts(&self, name: &str, plan: &RestorePlan, gap: Option<(u64, u64)>) {
+    fn warn_of_risks(&self, name: &str, plan: &RestorePlan, gap: Option<(u64, u64)>) {
         let history =
             |plan: &RestorePlan| (plan.archive.clone(), plan.manifest.cluster.etcd_cluster_id);
         if history(plan) != history(&self.latest.0) {

@@ -20,7 +20,7 @@ pub(super) fn has_same_id(plan: &RestorePlan, member: &ReachableMember) -> bool 
 
 /// Why the etcd may have nothing to do with the backup. A restored cluster has another ID, but its backups are stored
 /// under the same name.
-pub(super) async fn stranger(
+pub(super) async fn why_other_cluster(
     opened: &Opened,
     plan: &RestorePlan,
     member: &ReachableMember,

@@ -7,9 +7,9 @@ use archive_reader::{Keyspace, RestorePlan, Warning};
 
 use super::args::PutBackArgs;
 use super::consent;
-use super::deletion::{Found, Search};
+use super::deletion::{BeforeDeletion, Search};
 use super::destination::Destination;
-use super::identity::{prefer_own_history, stranger};
+use super::identity::{prefer_own_history, why_other_cluster};
 use super::kubernetes::Kubernetes;
 use crate::reading::moment::announce;
 use crate::reading::opened::Opened;
@@ -23,7 +23,7 @@ pub(super) struct Past {
     /// All keys at the revision of `plan`.
     pub keyspace: Arc<Keyspace>,
     /// Why the running etcd may be a different cluster, judging by IDs alone.
-    pub doubt: Option<String>,
+    pub cluster_mismatch: Option<String>,
     /// Why the moment that `--deleted` has found may be too late. They are not printed yet.
     pub warnings: Vec<Warning>,
     /// A named object whose deletion had begun by the moment. If there is one, nothing is written.
@@ -50,26 +50,27 @@ impl Past {
         let (mut warnings, mut dying) = (Vec::new(), None);
         if args.deleted && args.at.is_none() {
             if args.strict {
-                opened.refuse_doubts(&opened.plan(args.choice.lenient(target)?).await?)?;
+                opened.enforce_strict(&opened.plan(args.choice.lenient(target)?).await?)?;
             }
             let search = Box::pin(Search::new(&opened, args.choice, naming, kubernetes)).await?;
             let client = destination.reconnect().await?;
-            Found { target, named: selected.named, warnings, dying } =
+            BeforeDeletion { target, named: selected.named, warnings, dying } =
                 Box::pin(search.finish(&client)).await?;
         }
         let mut plan = opened.plan(args.choice.lenient(target)?).await?;
         if args.strict {
-            opened.refuse_doubts(&plan)?;
+            opened.enforce_strict(&plan)?;
         }
         let is_own = own.is_some_and(|own| {
             (&*own.namespace, &*own.name) == (plan.archive.namespace(), plan.archive.cluster())
         });
-        let doubt = if is_own { None } else { stranger(&opened, &plan, member).await? };
+        let cluster_mismatch =
+            if is_own { None } else { why_other_cluster(&opened, &plan, member).await? };
         if args.yes {
-            consent::check_flags(args, &plan, doubt.as_deref())?;
+            consent::check_flags(args, &plan, cluster_mismatch.as_deref())?;
         }
         let keyspace = Arc::new(opened.keyspace(&mut plan).await?);
         announce("using", &plan);
-        Ok(Self { opened, plan, keyspace, doubt, warnings, dying })
+        Ok(Self { opened, plan, keyspace, cluster_mismatch, warnings, dying })
     }
 }

@@ -38,7 +38,7 @@ impl State {
     }
 }
 
-pub(super) struct Surroundings<'a> {
+pub(super) struct Prerequisites<'a> {
     pub client: &'a MemberClient,
     /// The revision of the running etcd; 0 for the current one.
     pub revision: i64,
@@ -49,7 +49,7 @@ pub(super) struct Surroundings<'a> {
     pub unreadable_owners: HashMap<Id, String>,
 }
 
-impl<'a> Surroundings<'a> {
+impl<'a> Prerequisites<'a> {
     pub fn new(client: &'a MemberClient, revision: i64, kubernetes: &'a Kubernetes) -> Self {
         Self {
             client,

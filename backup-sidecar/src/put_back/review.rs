@@ -16,8 +16,8 @@ use super::difference::Difference;
 use super::findings::{Collector, Findings};
 use super::kubernetes::{CLAIMS, DEFINITIONS, Id, Kubernetes, NAMESPACES, VOLUMES};
 use super::objects::{Object, Objects};
+use super::prerequisites::Prerequisites;
 use super::services::Addresses;
-use super::prerequisites::Surroundings;
 use super::terminating;
 use crate::reading::moment::blocking;
 use crate::terminal::output::{self, counted};
@@ -93,12 +93,13 @@ pub(super) async fn review(
     })
     .await?;
     let kubernetes = objects.kubernetes.clone();
-    let around = Surroundings::new(client, rules.live.cast_signed(), &kubernetes);
-    let mut judge = Judge { rules, around, named: HashSet::new(), found: Collector::default() };
+    let prerequisites = Prerequisites::new(client, rules.live.cast_signed(), &kubernetes);
+    let mut judge =
+        Judge { rules, prerequisites, named: HashSet::new(), found: Collector::default() };
     judge.each_alone(&mut objects).await?;
     while judge.each_in_place(&mut objects).await? {}
 
-    let Judge { rules, around, named, found } = judge;
+    let Judge { rules, prerequisites, named, found } = judge;
     let mut found = found.finish()?;
     let skipped = if rules.settles {
         Some(found)
@@ -110,8 +111,8 @@ pub(super) async fn review(
     let left_out = if rules.settles { named } else { HashSet::new() };
     let is_made = move |it: &Difference| !it.is_kept && !left_out.contains(&Id::of(&it.key));
     let Survey { order, kinds, access, may_be_collected, warnings } =
-        Box::pin(survey(&mut objects, &is_made, &around, &rules)).await?;
-    drop(around);
+        Box::pin(survey(&mut objects, &is_made, &prerequisites, &rules)).await?;
+    drop(prerequisites);
     if may_be_collected && !rules.settles {
         output::warn(
             "Kubernetes can delete objects that have owners again; pass --settle to check that they stay",
@@ -142,7 +143,7 @@ pub(super) async fn review(
 
 struct Judge<'a> {
     rules: Rules,
-    around: Surroundings<'a>,
+    prerequisites: Prerequisites<'a>,
     /// The keys in `found`.
     named: HashSet<Id>,
     found: Collector,
@@ -158,18 +159,18 @@ impl Judge<'_> {
             if object.edit.difference.is_kept || is_contested && self.rules.settles {
                 continue;
             }
-            self.around.plan(&object);
+            self.prerequisites.plan(&object);
             if is_contested {
                 continue;
             }
             if object.is(|it| it.is_terminating) {
                 let reason = "it has a deletionTimestamp at that moment, so Kubernetes will delete it again; pick an \
                               earlier moment, or use `get --for-apply`";
-                self.around.cancel(&object);
+                self.prerequisites.cancel(&object);
                 self.name(&object, reason, object.is(Metadata::is_replaceable))?;
-            } else if let Some(reason) = addresses.conflict(&object, &self.around).await? {
+            } else if let Some(reason) = addresses.conflict(&object, &self.prerequisites).await? {
                 if self.rules.settles {
-                    self.around.cancel(&object);
+                    self.prerequisites.cancel(&object);
                 }
                 self.name(&object, &reason, false)?;
             }
@@ -182,8 +183,8 @@ impl Judge<'_> {
         if !object.edit.difference.is_contested {
             return Ok(false);
         }
-        let Surroundings { client, kubernetes, .. } = self.around;
-        let Some(found) = self.around.get(object.key()).await? else { return Ok(false) };
+        let Prerequisites { client, kubernetes, .. } = self.prerequisites;
+        let Some(found) = self.prerequisites.get(object.key()).await? else { return Ok(false) };
         let [revision, _] = object.edit.difference.row;
         let is_old_key = found.create_revision.cast_unsigned() <= revision;
         let live = kubernetes.metadata(&found.key, &found.value);
@@ -211,7 +212,7 @@ impl Judge<'_> {
     }
 
     fn how_to_replace(&self, object: &Object) -> String {
-        match &*self.around.kubernetes.resource(object.key()) {
+        match &*self.prerequisites.kubernetes.resource(object.key()) {
             NAMESPACES | DEFINITIONS => "keep the new one, because its objects would be deleted with it. `get --for-apply` prints the old one".to_owned(),
             CLAIMS | VOLUMES => "keep the new one, because its files may be erased with it. `get --for-apply` prints the old one".to_owned(),
             _ => format!(
@@ -227,11 +228,11 @@ impl Judge<'_> {
         let before = self.named.len();
         let mut pass = objects.pass()?;
         while let Some(object) = pass.next().await? {
-            if self.around.is_planned(object.key())
+            if self.prerequisites.is_planned(object.key())
                 && !self.named.contains(&object.id())
-                && let Some(reason) = self.around.obstacle(&object).await?
+                && let Some(reason) = self.prerequisites.obstacle(&object).await?
             {
-                self.around.cancel(&object);
+                self.prerequisites.cancel(&object);
                 self.name(&object, &reason, false)?;
             }
         }
@@ -304,7 +305,7 @@ struct Survey {
 async fn survey(
     objects: &mut Objects,
     is_made: &impl Fn(&Difference) -> bool,
-    around: &Surroundings<'_>,
+    prerequisites: &Prerequisites<'_>,
     rules: &Rules,
 ) -> anyhow::Result<Survey> {
     let mut survey = Survey::default();
@@ -316,12 +317,12 @@ async fn survey(
         if !is_made(&object.edit.difference) {
             continue;
         }
-        cautions.see(&object, around).await?;
-        decryption.see(&object, around);
-        conversion.see(&object, around);
-        add_to_order(&mut survey.order, &object, around);
+        cautions.see(&object, prerequisites).await?;
+        decryption.see(&object, prerequisites);
+        conversion.see(&object, prerequisites);
+        add_to_order(&mut survey.order, &object, prerequisites);
         survey.may_be_collected |= !object.is(|it| it.owners.is_empty());
-        let resource = around.kubernetes.resource(object.key());
+        let resource = prerequisites.kubernetes.resource(object.key());
         if GRANT_ACCESS.contains(&&*resource) {
             survey.access.push(object.key(), &[])?;
         }
@@ -329,17 +330,17 @@ async fn survey(
         *survey.kinds.entry(archive_reader::show_key(kind.as_bytes()).into()).or_default() += 1;
     }
     cautions.finish();
-    survey.warnings = decryption.finish(around, rules.has_one_config).await?;
-    survey.warnings.extend(conversion.finish(around, &rules.reset()).await?);
+    survey.warnings = decryption.finish(prerequisites, rules.has_one_config).await?;
+    survey.warnings.extend(conversion.finish(prerequisites, &rules.reset()).await?);
     Ok(survey)
 }
 
-fn add_to_order(order: &mut Order, object: &Object, around: &Surroundings<'_>) {
+fn add_to_order(order: &mut Order, object: &Object, prerequisites: &Prerequisites<'_>) {
     if let Some(metadata) = &object.metadata {
         order.add(Some(metadata));
-    } else if let Some(metadata) = around.kubernetes.metadata_by_key(object.key()) {
+    } else if let Some(metadata) = prerequisites.kubernetes.metadata_by_key(object.key()) {
         order.add(Some(&metadata));
-    } else if let Some(uid) = around.unreadable_owners.get(&object.id()) {
+    } else if let Some(uid) = prerequisites.unreadable_owners.get(&object.id()) {
         order.add_unreadable_owner(uid);
     } else {
         order.add(None);

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::kubernetes::list;
 use super::live::unreadable;
 use super::objects::Object;
-use super::prerequisites::Surroundings;
+use super::prerequisites::Prerequisites;
 
 pub(super) struct Addresses {
     /// The keys that this command resets or deletes, so that they give up their addresses.
@@ -25,31 +25,35 @@ impl Addresses {
     pub async fn conflict(
         &mut self,
         object: &Object,
-        around: &Surroundings<'_>,
+        prerequisites: &Prerequisites<'_>,
     ) -> anyhow::Result<Option<String>> {
         if !object.is(|it| it.identity.is("", "Service")) {
             return Ok(None);
         }
         if self.taken.is_none() {
-            self.taken = Some(self.read(around).await?);
+            self.taken = Some(self.read(prerequisites).await?);
         }
-        let wanted = addresses(&around.kubernetes.json(object.key(), &object.edit.value));
+        let wanted = addresses(&prerequisites.kubernetes.json(object.key(), &object.edit.value));
         Ok(wanted.into_iter().find_map(|address| {
             let other = self.taken.as_ref()?.get(&address).filter(|key| *key != object.key())?;
             Some(format!("its {address} now belongs to {}; use `get --for-apply`", show_key(other)))
         }))
     }
 
-    async fn read(&self, around: &Surroundings<'_>) -> anyhow::Result<HashMap<String, Vec<u8>>> {
+    async fn read(
+        &self,
+        prerequisites: &Prerequisites<'_>,
+    ) -> anyhow::Result<HashMap<String, Vec<u8>>> {
         let mut taken = HashMap::new();
-        for prefix in around.kubernetes.starts("services") {
+        for prefix in prerequisites.kubernetes.starts("services") {
             let visit = |found: etcd::KeyValue| {
                 if !self.reset.contains(&found.key) {
-                    let own = addresses(&around.kubernetes.json(&found.key, &found.value));
+                    let own = addresses(&prerequisites.kubernetes.json(&found.key, &found.value));
                     taken.extend(own.into_iter().map(|address| (address, found.key.clone())));
                 }
             };
-            let reading = around.client.visit_prefix_at(&prefix, around.revision, visit);
+            let reading =
+                prerequisites.client.visit_prefix_at(&prefix, prerequisites.revision, visit);
             reading.await.map_err(unreadable)?;
         }
         Ok(taken)

@@ -15,7 +15,7 @@ use super::findings::{Collector, Findings};
 use super::kubernetes::{Id, Kubernetes};
 use super::live::READ_TIMEOUT;
 use super::objects::{Object, Objects};
-use super::prerequisites::Surroundings;
+use super::prerequisites::Prerequisites;
 use super::writing::Writer;
 use crate::terminal::output;
 use crate::terminal::progress::Bar;
@@ -97,7 +97,8 @@ impl Check<'_> {
         revision: u64,
         may_write: bool,
     ) -> anyhow::Result<(Findings, u64)> {
-        let mut around = Surroundings::new(self.client, revision.cast_signed(), self.kubernetes);
+        let mut prerequisites =
+            Prerequisites::new(self.client, revision.cast_signed(), self.kubernetes);
         let mut writer = Writer::new(self.client, self.kubernetes);
         let mut lost = Collector::default();
         let mut pass = objects.pass()?.then(survivors.pass()?);
@@ -111,14 +112,14 @@ impl Check<'_> {
             if some.is_empty() {
                 break;
             }
-            let found = try_join_all(some.iter().map(|it| around.get(it.key()))).await?;
+            let found = try_join_all(some.iter().map(|it| prerequisites.get(it.key()))).await?;
             for (mut object, found) in some.into_iter().zip(found) {
                 let Some(reason) = self.loss(&object, found.as_ref()) else { continue };
                 lost.add(object.key(), reason, object.is(Metadata::is_replaceable))?;
                 if may_write
                     && found.is_none()
                     && !object.is(|it| it.owners.is_empty())
-                    && around.obstacle(&object).await?.is_none()
+                    && prerequisites.obstacle(&object).await?.is_none()
                     && self.retried.insert(object.id())
                 {
                     object.edit.difference.present = 0;

@@ -88,7 +88,7 @@ impl Opened {
     }
 
     /// For `--strict`.
-    pub(crate) fn refuse_doubts(&self, plan: &RestorePlan) -> anyhow::Result<()> {
+    pub(crate) fn enforce_strict(&self, plan: &RestorePlan) -> anyhow::Result<()> {
         self.reader.objection(plan).map_or(Ok(()), |objection| Err(anyhow::anyhow!(objection)))
     }
 

@@ -117,7 +117,7 @@ async fn a_full_store_is_pruned_and_its_pins_hold() {
     let read = story.back_up().await;
     let kept = story.back_up().await;
     story.back_up().await;
-    catalogue::want(&*story.store, &story.archive, read, story.now).await.unwrap();
+    catalogue::pin(&*story.store, &story.archive, read, story.now).await.unwrap();
     keep::begin(&*story.store, &story.archive, kept).await.unwrap();
     story.faults.is_full.store(true, Ordering::SeqCst);
     let keyed = Keyed::new(story.store.clone(), encryption::Keys::default());

@@ -89,10 +89,10 @@ async fn read(folder: &Path) -> anyhow::Result<[Vec<u8>; 3]> {
 }
 
 fn config(folder: &Path, files: &[Vec<u8>; 3]) -> anyhow::Result<Arc<ServerConfig>> {
-    let [chain, key, authorities] = files;
+    let [chain, key, ca_bundle] = files;
     let path = |name: &str| folder.join(name).display().to_string();
     let mut roots = RootCertStore::empty();
-    for certificate in certificates(&path("ca.crt"), authorities)? {
+    for certificate in certificates(&path("ca.crt"), ca_bundle)? {
         let add = roots.add(certificate);
         add.with_context(|| format!("{} is not a CA certificate", path("ca.crt")))?;
     }

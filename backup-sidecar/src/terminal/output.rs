@@ -15,7 +15,7 @@ pub(crate) fn line(text: impl AsRef<str>) -> anyhow::Result<()> {
 
 /// Prints a line on standard error if that is a terminal. Elsewhere standard error is for errors only, since cron
 /// sends a mail for each line.
-pub(crate) fn remark(text: impl AsRef<str>) {
+pub(crate) fn hint(text: impl AsRef<str>) {
     if is_terminal() {
         eprintln!("{}", text.as_ref());
     }

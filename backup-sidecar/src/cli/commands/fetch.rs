@@ -299,7 +299,7 @@ async fn database(
 
 fn check(args: &FetchArgs, opened: &Opened, plan: &RestorePlan) -> anyhow::Result<()> {
     if args.strict {
-        opened.refuse_doubts(plan)?;
+        opened.enforce_strict(plan)?;
     } else if args.at_or_last_backup.is_some() && plan.lacks_only_log {
         // Scripts that were written for release eb27553c rely on `--time` without a change log.
         return Ok(());

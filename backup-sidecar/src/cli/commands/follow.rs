@@ -110,7 +110,7 @@ pub(crate) async fn run(args: FollowArgs) -> anyhow::Result<()> {
     let flags = BackupFlags { rate: Rate::from_megabytes(args.rate), attachments, accepted };
     loop {
         let archive = &settings.archive;
-        output::remark(format!(
+        output::hint(format!(
             "writing the changes of {archive} to {}; press Ctrl-C to stop",
             store.name()
         ));

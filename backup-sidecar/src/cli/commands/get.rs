@@ -145,7 +145,7 @@ async fn by_key(args: &GetArgs, printer: Printer) -> anyhow::Result<()> {
     }
     if io::stdout().is_terminal() {
         if kube_objects::decode(&row.value).is_ok() {
-            output::remark("this is a Kubernetes object; pass -o yaml to decode it");
+            output::hint("this is a Kubernetes object; pass -o yaml to decode it");
         }
         return output::line(printable(row.value.strip_suffix(b"\n").unwrap_or(&row.value)));
     }

@@ -37,10 +37,10 @@ pub(super) async fn run(args: ListArgs) -> anyhow::Result<()> {
     let ranges = inventory.restorable();
     drop(bar);
     if catalog.backups.is_empty() {
-        // Scripts do not get the remark, so they need not wait for the search.
+        // Scripts do not get the hint, so they need not wait for the search.
         let advice = if output::is_terminal() { directions(&opened.source).await } else { None };
         let advice = advice.map(|it| format!("; {it}"));
-        output::remark(format!(
+        output::hint(format!(
             "no backups in {}{}",
             opened.store.name(),
             advice.unwrap_or_default()
@@ -74,7 +74,7 @@ fn row(backup: &Backup) -> [String; 9] {
     let known = |text: &str| if backup.has_manifest() { text } else { "?" }.to_owned();
     let state = match (&stored.damaged, stored.verified) {
         (Some(error), _) if !backup.has_manifest() => format!("unreadable: {error}"),
-        (Some(flaw), _) => format!("damaged: {flaw}"),
+        (Some(damage), _) => format!("damaged: {damage}"),
         (_, Some(time)) => format!("verified {}", output::time(time)),
         _ => "stored".to_owned(),
     };

@@ -242,7 +242,7 @@ pub(super) fn print_result(
     }
     let data = manifest.archive()?.object(manifest.id, &manifest.stored.object)?;
     let key = extensions.encryption.valid().map(|it| format!(", encrypted with key {}", it.key));
-    output::remark(format!(
+    output::hint(format!(
         "stored revision {} of {}: {} as {} at {}{}",
         manifest.revision,
         extensions

@@ -47,7 +47,7 @@ pub(super) async fn run(args: PruneArgs) -> anyhow::Result<()> {
         let none = opened.reader.source().why_empty().await;
         ensure!(args.keep_ids.is_empty() && args.unkeep_ids.is_empty(), none);
         bar.clear();
-        output::remark(none);
+        output::hint(none);
         return Ok(());
     };
     let store = &*opened.store;
@@ -63,7 +63,7 @@ pub(super) async fn run(args: PruneArgs) -> anyhow::Result<()> {
     drop(bar);
     decision.warnings.iter().chain(&inventory.damage(|_| true)).for_each(output::warn);
     if !decision.concurrent.is_empty() {
-        output::remark(
+        output::hint(
             "several running clusters share this name, so the rules apply to each separately",
         );
     }
@@ -148,7 +148,7 @@ fn print_verdicts(
 
 fn print_summary(pruned: &Pruned, removed: usize) -> anyhow::Result<()> {
     let Pruned { deleted, later, failed } = pruned;
-    output::remark(format!(
+    output::hint(format!(
         "deleted {} and {}; the store still locks {}",
         output::counted(deleted.len(), "backup"),
         output::counted(removed, "leftover"),

@@ -88,7 +88,7 @@ pub(super) async fn run(args: ShowArgs) -> anyhow::Result<()> {
         }));
     }
     let found = match (&backup.stored.damaged, backup.stored.verified) {
-        (Some(flaw), _) => format!("DAMAGED: {flaw}"),
+        (Some(damage), _) => format!("DAMAGED: {damage}"),
         (_, Some(time)) => format!("found good {}", output::time(time)),
         _ => "not yet".to_owned(),
     };

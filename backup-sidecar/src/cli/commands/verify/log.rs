@@ -52,9 +52,9 @@ impl From<anyhow::Error> for LogResult {
 /// The start of the newest good backup of this backup's name, if another UID has taken it.
 pub(super) fn replaced_at(backup: &Backup, newest_first: &[Arc<Backup>]) -> Option<Timestamp> {
     let own = &backup.archive;
-    let is_namesake =
+    let has_same_name =
         |it: &ArchivePath| it.namespace() == own.namespace() && it.cluster() == own.cluster();
-    let newest = newest_first.iter().find(|it| it.is_good() && is_namesake(&it.archive))?;
+    let newest = newest_first.iter().find(|it| it.is_good() && has_same_name(&it.archive))?;
     (newest.archive != *own).then_some(newest.id.start())
 }
 
