@@ -5,7 +5,7 @@ use api::condition::{AVAILABLE, REBUILDABLE, status};
 use api::current::ClusterStatus;
 use api::internal::rebuild::{
     BackupFacts, Finding, SecretSource, Site, compare, is_copied, lost_with_kubernetes, needs_copy,
-    rebuild_doubt, restore_doubt,
+    why_rebuild_is_unproven, why_restore_is_unproven,
 };
 use api::v1beta1::{BackupPolicy, QuorumLossPolicy};
 use jiff::Timestamp;
@@ -31,7 +31,7 @@ impl Backups<'_> {
     pub fn without_members(&self, placement: &Placement) -> Forecast {
         let spec = &self.cluster.spec;
         let Some(policy) = &spec.backup else { return no_backups() };
-        if let Some(why) = self.outdated().or_else(|| restore_doubt(self.status)) {
+        if let Some(why) = self.outdated().or_else(|| why_restore_is_unproven(self.status)) {
             return Forecast::new(Outcome::Unproven, why);
         }
         let reads_nodes = self.status.records().reads_nodes;
@@ -91,7 +91,7 @@ impl Backups<'_> {
     /// At least one bucket is outside this Kubernetes.
     fn rebuild(&self, policy: &BackupPolicy, placement: &Placement) -> Forecast {
         let sites = [placement.first_bucket, placement.copy];
-        if let Some(why) = self.outdated().or_else(|| rebuild_doubt(self.status, sites)) {
+        if let Some(why) = self.outdated().or_else(|| why_rebuild_is_unproven(self.status, sites)) {
             return Forecast::new(Outcome::Unproven, why);
         }
         let is_from_manifest = if_no_backup(&self.cluster.spec).is_some();
