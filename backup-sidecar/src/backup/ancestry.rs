@@ -51,11 +51,14 @@ struct EarlierRecords {
 
 impl EarlierRecords {
     /// Returns the record of the new backup: the previous record with the user's new choices.
+    /// Without a previous record, `writer.record` begins with what the cluster's start implies. `writer.stored` sums up
+    /// each UID's data in both stores, and is empty if they were not read.
     fn next(self, writer: AncestryWriter<'_>) -> Ancestry {
         let previous = self.complete.or_else(|| complete_record(writer.stored, writer.uid));
         let had_complete_record = match &writer.provenance.first_backup {
             // Assume that the cluster's first backup had one, unless that backup is known to be provisional.
             Some(first_backup) => !self.provisional.contains(first_backup),
+            // The operator reports no first backup, but an unreadable manifest may hold a complete record.
             None => self.has_unreadable,
         };
         let is_record_lost = previous.is_none() && had_complete_record;
@@ -103,6 +106,7 @@ impl NewBackup<'_> {
         before: Option<&Listing>,
     ) -> Result<Ancestry> {
         let provenance = writer.provenance;
+        // Covers all archives of the cluster's name in the first store. `names` lists them without reading any object.
         let reader = earlier::reader(self.store, self.archive);
         let listing = match before {
             Some(before) => before.clone(),
@@ -124,6 +128,7 @@ impl NewBackup<'_> {
             Err(error) if previous.is_none() && !has_other_archive(&first_store, writer.uid) => {
                 return Err(error);
             }
+            // The first store has a record or other archives, so go on without the copy.
             Err(_) => Inventory::default(),
         };
         let stored = branches::of_stores(&first_store, &copy);

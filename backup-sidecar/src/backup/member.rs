@@ -31,6 +31,7 @@ pub(super) async fn choose(
     let mut members = cluster_info.with_announced_endpoints(members);
     if let Some(url) = &job.member {
         members.endpoints = vec![url.clone()];
+        // Check the member's certificate against the host in its URL.
         members.server_name = None;
     }
     let is_chosen_by_operator =
@@ -45,6 +46,7 @@ pub(super) async fn choose(
         BackupError { is_final, ..problem }
     })?;
     all.retain(|member| !failed.contains(&member.status.member_id));
+    // The purpose decides which members are suitable, for example whether one without a leader will do.
     let handling = Handling::of(job.reason);
     let purpose = if job.member.is_some() { handling.named_member } else { handling.any_member };
     let chosen = choice::choose(&all, purpose, job.member.as_deref()).map_err(|error| {
@@ -61,7 +63,7 @@ pub(super) async fn choose(
 }
 
 /// The ID of the etcd cluster that the snapshot must be from, if it is known. The ID in the job comes first.
-/// The one in the configuration file may be outdated: a recovery gives the cluster another ID. So it is ignored
+/// The one in `cluster_info` may be outdated: a recovery gives the cluster another ID. So that ID is ignored
 /// before a recovery.
 async fn expected_cluster(cluster_info: &ClusterInfoSource, job: &BackupJob) -> Option<ClusterId> {
     if job.cluster.is_some() || job.reason == Reason::BeforeRecovery {
@@ -77,7 +79,7 @@ async fn up_to_date<'a>(
     fallbacks: &'a [ReachableMember],
     purpose: Purpose,
 ) -> Result<&'a ReachableMember, SourceError> {
-    // Without a leader no member can confirm that. Only a regular backup insists on it.
+    // Without a leader no member can confirm that it has all writes. Only a regular backup fails for that.
     if purpose != Purpose::Regular && chosen.status.leader.is_none() {
         return Ok(chosen);
     }
@@ -90,7 +92,7 @@ async fn up_to_date<'a>(
     };
     match choice::first(&choice::by_preference(chosen, fallbacks), is_up_to_date).await {
         Some(member) => Ok(member),
-        // After the loss of the quorum this is the best copy that is left.
+        // Both purposes rescue data when the quorum may be lost, so unconfirmed data is better than none.
         None if matches!(purpose, Purpose::QuorumLost | Purpose::LastCopy) => Ok(chosen),
         None => Err(source::why_unconfirmed(chosen).await),
     }

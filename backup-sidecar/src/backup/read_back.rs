@@ -32,7 +32,7 @@ pub(super) async fn run(
         );
         BackupError::new("NotFound", sentence)
     };
-    let on_progress = |bytes, _| {
+    let on_progress = |bytes, _total_bytes| {
         progress.set_read_back(bytes);
         // Show the scheduler that the backup is not stuck.
         progress.next_stage();
@@ -46,6 +46,7 @@ pub(super) async fn run(
             "Damaged",
             format!("the backup was stored, but was damaged when it was read back: {problem}"),
         )),
+        // The check could not be completed, or its result could not be stored.
         Finding::Unknown(error) => Err(error.into()),
         // The backup was deleted before or during the check.
         _ => Err(gone()),

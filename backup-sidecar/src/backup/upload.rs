@@ -11,6 +11,7 @@ use super::pipeline::{self, Rate, StreamError, Streamed};
 
 /// Streams `snapshot` into the folder that `attempt` has reserved. On success the data object is complete, and the
 /// store locks it until `lock_until`. After an error the caller must give up the attempt.
+/// `rate` limits the bytes per second.
 pub(super) async fn run(
     attempt: &Attempt,
     snapshot: impl Stream<Item = Result<Bytes, StreamError>>,
@@ -22,6 +23,7 @@ pub(super) async fn run(
     let encryptor = attempt.encryptor()?;
     let mut upload = attempt.upload(lock_until).await?;
     if let Some(bytes) = progress.remaining() {
+        // Knowing how much etcd will send, the upload may use smaller parts and less memory.
         upload.expect_bytes(bytes);
     }
     // Count the bytes that the upload sends as progress.
@@ -36,8 +38,10 @@ pub(super) async fn run(
             fault::point("before-data");
             // Another writer may have reserved or removed the folder meanwhile.
             if !attempt.is_ours().await? {
-                return Err(attempt.taken().into());
+                let folder_is_taken = attempt.taken();
+                return Err(folder_is_taken.into());
             }
+            // Show the scheduler that the backup is not stuck.
             progress.next_stage();
             upload.finish().await?;
             Ok(streamed)

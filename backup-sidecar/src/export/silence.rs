@@ -62,6 +62,7 @@ impl Silence {
             listing.backups.iter().filter(|backup| backup.archive == *archive).collect();
         let backup_times = backups.iter().map(|backup| backup.committed);
         let last_write = backup_times.chain(pieces.map(|piece| piece.modified)).max()?;
+        // The listing is newest first. The newest manifest shows whether the cluster was deleted or hibernated.
         let manifest = match backups.first() {
             None => None,
             // The plan has already read this manifest.
@@ -78,6 +79,7 @@ impl Silence {
             finished: manifest.finished,
         });
         Some(Self {
+            // A write that is dated after `now` counts as just made.
             since_last_write: now.duration_since(last_write).max(SignedDuration::ZERO),
             uid: archive.uid().to_owned(),
             activity: Activity::of(&[InStore { contents, now }], last_backup),
@@ -85,6 +87,7 @@ impl Silence {
     }
 
     /// Returns the age of the last piece, if it is so recent that the cluster may still be running.
+    /// `None` also if there is no change log, or if the last backup shows that the cluster has stopped.
     fn log_age_if_running(&self) -> Option<SignedDuration> {
         self.activity.silence().filter(|age| *age < STOPPED_AFTER)
     }

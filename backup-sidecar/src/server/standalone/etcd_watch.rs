@@ -54,14 +54,17 @@ pub(super) async fn connect(
     reporter: &Reporter,
 ) -> Result<ReachableMember, BackupError> {
     let connecting = async {
-        let found = members.find(None, Window::default()).await?;
-        let chosen = choice::choose(&found, Purpose::Regular, None)?;
+        let expected_cluster = None;
+        let found = members.find(expected_cluster, Window::default()).await?;
+        let required_url = None;
+        let chosen = choice::choose(&found, Purpose::Regular, required_url)?;
         reporter.update_etcd(|etcd| {
             etcd.version.clone_from(&chosen.status.version);
             etcd.cluster_id = chosen.status.cluster_id.to_string();
             etcd.revision = chosen.status.revision;
             etcd.members = u32::try_from(found.len()).unwrap_or(u32::MAX);
         });
+        // Only a member that reaches a majority can answer this read.
         read(chosen).await?;
         Ok::<_, BackupError>(chosen.clone())
     };
@@ -99,6 +102,7 @@ pub(super) async fn until_replaced(
         if let Some(present) = voters_of(&member).await {
             // The member may have been restarted with `--force-new-cluster`. The next backup checks whether the other
             // members go on without it.
+            // The sign of such a restart is that most of the earlier voters are no longer listed.
             if has_lost_majority(&voters, &present) {
                 drop(commands.try_send(Command::BackupDue));
             }
@@ -106,6 +110,7 @@ pub(super) async fn until_replaced(
         }
         for _ in 0..READS {
             // Read before etcd's state, so that the backup is older than that state.
+            // Without a backup the revision is 0, which etcd cannot be behind.
             let backup_revision = shared.status.current().recent_backup.map_or(0, |it| it.revision);
             let Ok(present) = read(&member).await else {
                 outages.is_backup_due = true;

@@ -58,8 +58,8 @@ impl BackupRunner for Runner {
         if !job.is_for_log() && self.wait_for_log().await.is_none() {
             return Err(BackupError::new("Stopping", "the backup was not started"));
         }
-        // The marker lets archives expire after a restore, so without it they are only kept longer. If the store fails,
-        // the backup reports that.
+        // Store a marker object that says since when this archive is in use. The marker lets the earlier archives
+        // expire, so without it they are only kept longer. If the store fails, the backup reports that.
         if let Err(error) = earlier::mark(&*store, &self.archive).await {
             tracing::info!("cannot mark the archive: {error}");
         }
@@ -79,13 +79,15 @@ impl BackupRunner for Runner {
             let job = BackupJob { reason: Reason::OnDemand, ..job };
             outcome = self.backup.run(store.clone(), job, progress).await?;
         }
+        // A review is needed unless the manifest shows that no earlier history's data was left behind.
         if matches!(&outcome, BackupOutcome::Stored { manifest, .. } if needs_review(manifest)) {
             // The result of this check is unknown until the histories are compared.
             self.reporter.checks().begin(Subject::Succession);
             self.review_due.notify_one();
         }
         // etcd has accepted the login, so clear any refusal that ended an earlier session.
-        self.reporter.report(Subject::Login, None);
+        let problem = None;
+        self.reporter.report(Subject::Login, problem);
         self.first_success.mark_done();
         Ok(outcome)
     }

@@ -17,7 +17,7 @@ use super::succession::Likeness;
 /// Returns the verdict on the earlier history at `index`. It is that of the pairwise comparison, except that `Restored`
 /// becomes `Unrelated` where it would hide a loss of data.
 ///
-/// All indexes refer to `lineage.earlier`, which is newest first, and must already have the verdicts before `index`.
+/// All indexes refer to `lineage.earlier`, which is newest first. Its entries before `index` must have their verdicts.
 /// `comparisons` has the pairwise results. `lacking_data` has the histories that, like B, have left an earlier one
 /// unsettled.
 pub fn verdict_by_origin(
@@ -36,7 +36,7 @@ pub fn verdict_by_origin(
         return Verdict::Restored;
     }
     // A similar beginning proves nothing now. This history must be the origin itself, or the new etcd must have had at
-    // least half of its last values.
+    // least half of this history's last values (`has_values`).
     let has_its_data = origin == Some(index) || comparison.has_values;
     // `Restored` also settles the newer histories, and the real data may have been restored into one of them.
     let mut newer = lineage.earlier.iter().take(index).enumerate();

@@ -39,7 +39,7 @@ pub(super) struct Candidates {
 pub(super) enum Start {
     /// The one that the target names, even if it is known to be damaged.
     Named(StartingBackup),
-    /// For `latest`: the newest that is not known to be damaged; if all are damaged, the newest.
+    /// For `latest` without a named backup: the newest not known to be damaged; if all are damaged, the newest.
     Newest(StartingBackup),
     /// For a revision or a time: it is chosen once the change logs have been read.
     ByMoment,
@@ -68,7 +68,9 @@ impl Reader {
     ) -> Result<Candidates> {
         if let Some(id) = target.backup {
             let mut named = self.named_candidate(archive, id).await?;
+            // With a named backup, `latest` means that backup plus the change log to its end.
             // A named backup can be restored without permission to list, so errors only leave the overview out.
+            // `names` lists the objects of all UIDs of the cluster's name, or returns `None` if the source cannot.
             if target.is_latest()
                 && let Ok(Some(listing)) = self.source.names().await
             {

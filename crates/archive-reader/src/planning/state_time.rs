@@ -26,7 +26,9 @@ impl Reader {
     ) -> Option<String> {
         match moment {
             Moment::Latest => {
-                let time = inexact::end_time(choice, &timeline.since(choice.snapshot));
+                let pieces_since_backup = timeline.since(choice.snapshot);
+                // The end of the last piece at the chosen revision, or the backup's start if that is later.
+                let time = inexact::end_time(choice, &pieces_since_backup);
                 plan.time = Some(time);
                 // Looks for stored changes that the choice lacks. `follows` is what was stored before the backup.
                 inexact::latest(timeline, choice, time, plan.extensions.follows.valid())
@@ -65,6 +67,7 @@ impl Reader {
         // A choice that takes the revision from a later backup has no pieces, so search the log for that revision.
         let step = choice.pieces.last().copied().or_else(|| {
             let runs = timeline.runs(choice.snapshot);
+            // `path` returns the pieces that lead from one revision to another.
             log::path(&runs, revision.saturating_sub(1), revision).ok()?.pop()
         })?;
         timeline::time_of(&*self.source.log(archive), step, revision).await.ok()

@@ -46,10 +46,11 @@ pub(crate) fn wait_if_restored_member_refuses(
 ///
 /// The usual advice is to declare the member lost. But a member with authentication can never report its revision
 /// without a quorum, since both a login and `auth disable` need one. Its data may be the newest, so the user must copy
-/// it.
+/// that data. A running member gets a similar warning, because a restarted etcd also needs a quorum to report.
 pub(crate) fn advice(desired: &Desired, observed: &Observed, unreachable: &[u32]) -> String {
     let mut refusing = unreachable.iter().copied().filter(|number| is_required(observed, *number));
     let Some(number) = refusing.next() else {
+        // No member refuses the operator, so give the usual advice.
         let on_volumes = unreachable.iter().any(|number| observed.volumes.contains_key(number));
         let and_its_pvc = if on_volumes { " and its PersistentVolumeClaim" } else { "" };
         let how_to_declare_lost = format!(

@@ -23,7 +23,9 @@ pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let volume = view.observed.volumes.get(&number)?;
     let mut initial = view.numbers();
     initial.insert(number);
+    // `None` if the volume is being deleted, or the old pod may still run.
     let next_step = return_step(view.observed, number, view.now)?;
+    // A member that has ever started has written data, even if its volume does not record that yet.
     let marked = member.started || volume.holds.is_some();
     Some(build_step(view.desired, view.observed, next_step, number, initial, marked))
 }
@@ -43,6 +45,7 @@ pub(crate) fn without_quorum(inputs: Inputs<'_>, first_restored: u32) -> Option<
     let mut initial: BTreeSet<u32> = record.members.keys().copied().collect();
     initial.insert(number);
     let is_voter = record.members.get(&number).is_some_and(|recorded| recorded.voter);
+    // A voter has had data, even if its volume does not record that yet.
     let marked = is_voter || volume.holds.is_some();
     let (step, why) = build_step(desired, observed, next_step, number, initial, marked);
     let phase = if record.restore.is_some() { Phase::Recovering } else { Phase::NoQuorum };
@@ -59,7 +62,7 @@ fn belongs_to_cluster(observed: &Observed, number: u32, volume: &MemberVolume) -
 }
 
 /// Builds the step and its message. A new pod gets the member numbers `initial` as its `--initial-cluster`.
-/// `RecreatePod` only deletes the pod, and keeps the volume.
+/// `RecreatePod` only deletes the pod, and keeps the volume. With `image: None`, the member keeps its image.
 fn build_step(
     desired: &Desired,
     observed: &Observed,

@@ -60,6 +60,7 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     if view.desired.adopts == Some(OldMembers::Stay) {
         return Err(advice_while_old_members_stay(view, &old));
     }
+    // The leader is never removed, so an old leader hands over first.
     if let Some(old_leader) = old.iter().find(|member| member.id == leader) {
         let Some((next, number)) = view.next_leader(old_leader) else { return Ok(None) };
         let why =
@@ -115,7 +116,7 @@ fn advice_while_old_members_stay(view: &ClusterView<'_>, old: &[&Member]) -> Str
     }
 }
 
-/// Whether the migration has reached the step at which the user stops the old members.
+/// Whether the adoption has reached the step at which the user stops the old members.
 pub(crate) fn old_members_may_stop(view: &ClusterView<'_>) -> bool {
     let old: Vec<&Member> = view.all().filter(|member| view.is_old(member)).collect();
     view.desired.adopts == Some(OldMembers::Stay)

@@ -12,7 +12,7 @@ pub struct Preflight {
     /// Why Kubernetes refuses the next member's pod or PVC, even allowing for the quota that the present members will
     /// free.
     pub refusal: Option<String>,
-    /// Why the dry run of that pod or PVC fails. That may pass by itself, as when a webhook is down.
+    /// Why the dry run of that pod or PVC fails without a refusal. This may be temporary, as when a webhook is down.
     pub failure: Option<String>,
     /// The backup sidecar reports a failure, and has stored no backup since.
     pub backups_fail: bool,

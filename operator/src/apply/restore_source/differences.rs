@@ -23,8 +23,8 @@ pub(super) enum Intent {
 }
 
 /// Returns all findings for the backup that a rebuild would restore, or none if no backup is selected. The survey is
-/// the sidecar's report on the stores. It also says whether that backup is encrypted, and which Secrets are saved in
-/// it as attached files.
+/// the sidecar's report on the stores. It also says whether that backup is encrypted, and which Secrets are saved with
+/// the backup. A saved Secret is stored as files, its *attachments*.
 pub(super) fn findings_for_survey(cluster: &Cluster, survey: &Survey) -> Vec<Finding> {
     let Selection::Found(selected) = &survey.selection else { return Vec::new() };
     let is_saved = |secret: &SavedSecret| {
@@ -47,6 +47,7 @@ pub(super) fn warnings(cluster: &Cluster, selected: &Selected, intent: Intent) -
         | Finding::OtherVersion { .. }
         | Finding::NoUsers
         | Finding::NoClientPassword => intent == Intent::Rebuild,
+        // The rest are not warnings here. They include missing keys and Secrets, and a version that cannot be used.
         _ => false,
     };
     let findings = compare(&cluster.name_any(), &cluster.spec, &backup_facts(selected));

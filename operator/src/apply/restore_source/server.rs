@@ -27,15 +27,18 @@ pub async fn apply(current: &ClusterState, ctx: &BackupContext<'_>) -> Result<()
     } else if is_named_in_spec(current, kind) {
         // The selection of the backup meets the same error, and reports it in the status.
         let Ok(query) = query(current, ctx) else { return Ok(()) };
+        // With `ifNoBackup`, this drops a missing key Secret from the query, and replaces a missing backup volume by
+        // the second store, so that the server's pod can start.
         Box::pin(without_missing_parts(query, current, ctx)).await?
     } else {
         // The user may have removed `spec.restore` or the `EtcdRestore` in the middle of a restore. The running
-        // server can still finish that restore.
+        // server can still finish that restore. `Server::Sidecar` means that the cluster's own sidecar serves it.
         let is_in_use =
             kind.server() != Server::Sidecar && current.observed.record.restore.is_some();
         return if is_in_use { Ok(()) } else { server.remove().await };
     };
-    // The server's pod could not start without the volume that holds the backups.
+    // The server's pod could not start without the volume that holds the backups. The selection of the backup
+    // reports that problem.
     if missing_volume_problem(&query, ctx).await.is_some() {
         return Ok(());
     }

@@ -30,11 +30,12 @@ pub(super) fn is_irrelevant(compared: &ComparedArchive<'_>) -> bool {
 }
 
 /// The branches of the held data and of the compared archive. `None` if both are of the same archive, if the held
-/// backup records no ancestry, or if the archive has no backup that [`Branch::all`] trusts.
+/// backup records no ancestry, or if the archive has no trusted backup. A backup is not trusted if it is
+/// unencrypted although keys are in use.
 fn held_and_other(compared: &ComparedArchive<'_>) -> Option<(Branch, Branch)> {
     let ComparedArchive { held, inventory, archive } = *compared;
     let ancestry = held.ancestry.clone().filter(|_| !compared.is_held_archive())?;
-    // The backups of one archive make at most one branch.
+    // The backups of one archive make at most one branch. The second argument supplies the change log.
     let other = Branch::all(inventory.backups_of(archive), &[inventory]).pop()?;
     Some((Branch::new(held.archive.uid(), held.revision, Some(ancestry)), other))
 }

@@ -29,8 +29,8 @@ use crate::planning::warning::Code;
 /// How long before the wanted time a mark's read may have begun (`asked`). A running log has a mark at least once a
 /// minute, so an older one spans a pause of the log or a jump of its clock.
 const MAX_MARK_AGE: SignedDuration = SignedDuration::from_mins(2);
-/// Times that are out of order by less than this are not blamed on a clock, because a writer whose ID is taken moves it
-/// a second ahead each time.
+/// Times that are out of order by less than this are not blamed on a clock, because a writer whose ID is in use moves
+/// that ID a second ahead each time.
 const ID_TOLERANCE: SignedDuration = SignedDuration::from_mins(1);
 
 /// Makes a plan for a time inexact if the stored dates contradict each other. If the plan is already inexact, adds a
@@ -49,6 +49,7 @@ fn contradiction(catalog: &Catalog, timeline: &Timeline, plan: &RestorePlan) -> 
     let is_before = |backup: &Arc<Backup>| backup.is_good() && backup.id.start() <= wanted;
     let newest_before = catalog.backups.iter().position(is_before);
     let (newer, rest) = catalog.backups.split_at(newest_before.unwrap_or(catalog.backups.len()));
+    // Drop the fraction, because IDs have whole seconds.
     let wanted = seconds(wanted);
     if let Some(why) = backdated(rest, wanted) {
         return Some(why);
@@ -97,7 +98,10 @@ fn backdated(newest_first: &[Arc<Backup>], wanted: Timestamp) -> Option<String> 
     let older = older.iter().find(|backup| backup.is_good() && seconds(backup.taken_by()) > wanted);
     // The catalog sorts backups of one revision by time, so for those only the manifest's record shows which came
     // first.
+    // `last_started` is the backup with the latest date among those that the record names.
     let recorded = chosen.follows.as_ref().and_then(Follows::last_started);
+    // That backup's date matters only if it is after `wanted`, and shows a wrong clock only if it is also after the end
+    // of `chosen`. Up to `CLOCK_TOLERANCE`, two seconds, no clock counts as wrong.
     let bound = wanted.max(chosen.stored.finish_time);
     let recorded = recorded.filter(|id| id.start().duration_since(bound) > CLOCK_TOLERANCE);
     let older = older.map(|backup| backup.id).or(recorded)?;
@@ -123,9 +127,10 @@ fn is_other_etcd(later: &Backup, earlier: &Manifest) -> bool {
 }
 
 /// Whether the log was running at the wanted time, and shows the plan's revision for it.
+/// The mark must have been answered at most `CLOCK_TOLERANCE` before that time.
 fn is_logged(timeline: &Timeline, plan: &RestorePlan, wanted: Timestamp) -> bool {
     let log = timeline.logs.iter().find(|log| log.uid == plan.archive.uid());
-    log.and_then(|log| log.mark).is_some_and(|(_, mark)| {
+    log.and_then(|log| log.mark).is_some_and(|(_etcd_cluster, mark)| {
         mark.revision == plan.revision
             && wanted.duration_since(mark.answered) <= CLOCK_TOLERANCE
             && wanted.duration_since(mark.asked) <= MAX_MARK_AGE

@@ -82,6 +82,7 @@ impl<'a> Sample<'a> {
     pub(super) async fn add_if_readable(&mut self, run: RunId, listed: &Listed) -> Result<()> {
         match self.add(run, listed).await {
             Err(Error::NotFound(_) | Error::Damaged { .. }) => Ok(()),
+            // The piece may be intact but cannot be used, for example because its key is missing.
             Err(error) if error.is_unread() => Ok(()),
             added => added.map(drop),
         }

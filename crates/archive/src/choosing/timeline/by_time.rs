@@ -12,6 +12,7 @@ use super::values::{Choice, Snapshot, Timeline, steps};
 use crate::choosing::refusal::Refusal;
 use crate::formats::log::Run;
 
+/// A log whose last mark is this old has stopped.
 /// An active log gets a mark at least once a minute, even while no client writes to etcd.
 pub(crate) const LONGEST_PAUSE: SignedDuration = SignedDuration::from_mins(2);
 /// Marks are normally half a second apart. If the last mark is this old, the log may have stopped, and a backup may
@@ -22,6 +23,7 @@ const START_PRECISION: SignedDuration = SignedDuration::from_secs(1);
 
 impl Timeline {
     /// Chooses the data for `time`. The newest sound backup that started by then decides which archive is used.
+    /// `sound_backups` is newest first, and `alone` chooses a backup without any of the change log.
     pub(super) fn at_time(&self, time: Timestamp) -> Result<Choice<'_>, Refusal> {
         let oldest =
             self.sound_backups().min_by_key(|backup| backup.id.start()).ok_or(Refusal::Nothing)?;
@@ -38,8 +40,8 @@ impl Timeline {
     }
 
     /// Chooses the revision of the mark for `time` in the archive of `snapshot`. Returns `None` if there is no mark, or
-    /// if the mark is stale and no newer than `snapshot`. Otherwise refuses if the log had stopped long before `time`, or if
-    /// the mark's revision cannot be restored.
+    /// if the mark is stale and no newer than `snapshot`. Otherwise refuses if the log had stopped long before `time`, or
+    /// if the mark's revision cannot be restored.
     fn by_mark(&self, snapshot: &Snapshot, time: Timestamp) -> Result<Option<Choice<'_>>, Refusal> {
         let Some(log) = self.logs.iter().find(|log| log.uid == snapshot.uid) else {
             return Ok(None);
@@ -59,6 +61,7 @@ impl Timeline {
                 .choose(mark.revision)
                 .map(Some)
                 .ok_or_else(|| missing_revision([&history], mark.revision)),
+            // The log had stopped, or the mark's history is not among those that can be restored.
             _ => Err(Refusal::NoMark { wanted: time, last: mark.answered }),
         }
     }

@@ -50,7 +50,8 @@ pub(crate) fn plan(restoring: RestoreContext<'_>, number: u32, why: &str) -> Pla
 fn all_refused(restoring: RestoreContext<'_>, refused: BTreeSet<String>, message: &str) -> Plan {
     let RestoreContext { inputs, restore, backup, saved, .. } = restoring;
     let plan = unrecoverable(restoring, message);
-    let newest = inputs.observed.archive.newest(&BTreeSet::new());
+    let excluded_ids = BTreeSet::new();
+    let newest = inputs.observed.archive.newest(&excluded_ids);
     let Some(newest) = newest.filter(|newest| saved.is_none() && newest.id != backup.id) else {
         return plan;
     };
@@ -70,6 +71,7 @@ fn next_backup<'a>(
     let RestoreContext { inputs, saved, .. } = restoring;
     let archive = &inputs.observed.archive;
     if let Some(saved) = saved {
+        // Chooses among `saved` and the backups of the same etcd cluster that hold at least as much.
         return Ok(archive.with_most_data(saved, inputs.observed.record.cluster_id, refused));
     }
     match archive {
@@ -96,6 +98,7 @@ fn ask_for_another_backup(restoring: RestoreContext<'_>, message: &str) -> Plan 
     Plan::wait(Phase::Failed, Requeue::Later, message)
 }
 
+/// Returns the plan that reports the cluster as unrecoverable. Adds to `message` why no other backup is tried.
 fn unrecoverable(restoring: RestoreContext<'_>, message: &str) -> Plan {
     let why = match restoring.saved {
         Some(saved) => format!(

@@ -12,6 +12,12 @@
 //!
 //! A member's *revision* is its image and its pod template. In the recorded rollout, `again` has the members that get a
 //! second attempt, `replaced` those that failed it, and `stopped` the reason why the rollout has failed.
+//! `rolling` means that the preparation is over and members are being changed, and `recreating` is the member that gets
+//! a new pod.
+//!
+//! A [`ChangedMember`] has a new image that has yet to prove that it works. Its `change.failure` is a failure that was
+//! observed, while its method `failure` also counts a timeout or a wrong version. A failure has `ended` set if etcd
+//! started and then exited. `again` on a change or a step marks the second attempt.
 
 use jiff::Timestamp;
 
@@ -73,6 +79,7 @@ pub(crate) fn roll_back_without_quorum(inputs: Inputs<'_>, loss: &QuorumLoss) ->
     } else {
         let name = desired.cluster.member(restarting_member(observed, modes)?);
         let recreating = || format!("recreating the pod of {name} from the new template");
+        // If the rollout is blocked, `problem` says why.
         problem(desired, observed, now).unwrap_or_else(recreating)
     };
     (loss.voters <= 2).then(|| Plan::wait(Phase::Upgrading, Requeue::Soon, message))
@@ -157,6 +164,7 @@ pub(crate) fn fail_template(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let is_missing = |number: u32| match view.managed().find(|member| member.number == Some(number))
     {
         Some(member) => !view.is_healthy(member),
+        // The pod has no member in etcd.
         None => !has_full_size || has_ended(number),
     };
     let needs_pod = |member: &Member| {
@@ -193,14 +201,15 @@ fn record_failed_template(
     is_missing: impl Fn(u32) -> bool,
 ) -> Option<PlannedStep> {
     let last_good = observed.record.last_good_template.as_ref()?;
+    // New pods already get the last good template if the failure was recorded before.
     if *last_good == desired.template || template_for_new_pods(desired, observed) == last_good {
         return None;
     }
     let refusal = observed.pod_refusal.as_ref().filter(|_| needs_pods);
     let refusal = refusal.map(|why| format!("Kubernetes refuses a pod with this template: {why}"));
     let failure = || {
-        let mut new = with_desired_template(desired, observed);
-        new.find_map(|(number, revision)| {
+        let mut with_new_template = with_desired_template(desired, observed);
+        with_new_template.find_map(|(number, revision)| {
             let why = failure::template_failure(desired, observed, number, revision, now)
                 .filter(|_| is_missing(number))?;
             let name = desired.cluster.member(number);

@@ -15,6 +15,9 @@ use crate::values::record::{Hibernation, Restore, RestoreCause, RestoreStage};
 
 /// Takes the next step to bring the cluster back. `view` is `None` if no quorum answers.
 ///
+/// `purpose` says why the members were stopped. Its `record` plans to write the given progress into the status, or to
+/// clear the progress with `None`.
+///
 /// Returns `None` to leave the step to the ordinary rules, which restart members on their volumes.
 pub(super) fn wake(
     inputs: Inputs<'_>,
@@ -24,16 +27,18 @@ pub(super) fn wake(
 ) -> Option<Plan> {
     let observed = inputs.observed;
     if hibernation.backup.is_some() && view.is_some_and(has_staying_quorum) {
-        // Enough members still run. Drop the backup from the record before the freeze ends, so that it is never
-        // restored over newer writes.
+        // A quorum is healthy and not shutting down. Drop the backup from the record before the freeze ends, so that
+        // the backup is never restored over newer writes.
+        // `ending: false` withdraws the permission to stop the members.
         let staying = Hibernation { ending: false, backup: None, ..hibernation.clone() };
         let why = format!("{}: the members keep running", purpose.returning());
         return Some(purpose.record(Some(staying), &why));
     }
     if let Some(view) = view.filter(|_| hibernation.backup.is_none()) {
-        if !observed.space.frozen.is_empty() {
+        let is_any_member_frozen = !observed.space.frozen.is_empty();
+        if is_any_member_frozen {
             // Stay frozen if the quorum depends on members that are shutting down without volumes: new writes would be
-            // lost with them.
+            // lost with them. `is_on_volumes` is `Ok(true)` only if every voter has a volume.
             if !has_staying_quorum(view) && is_on_volumes(view) != Ok(true) {
                 return None;
             }
