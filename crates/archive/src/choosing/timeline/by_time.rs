@@ -40,8 +40,8 @@ impl Timeline {
     }
 
     /// Chooses the revision of the mark for `time` in the archive of `snapshot`. Returns `None` if there is no mark, or
-    /// if the mark is stale and no newer than `snapshot`. Otherwise refuses if the log had stopped long before `time`, or
-    /// if the mark's revision cannot be restored.
+    /// if the mark is stale and no newer than `snapshot`. Otherwise refuses if the log had stopped long before `time`,
+    /// or if the mark's revision cannot be restored.
     fn by_mark(&self, snapshot: &Snapshot, time: Timestamp) -> Result<Option<Choice<'_>>, Refusal> {
         let Some(log) = self.logs.iter().find(|log| log.uid == snapshot.uid) else {
             return Ok(None);
@@ -61,7 +61,7 @@ impl Timeline {
                 .choose(mark.revision)
                 .map(Some)
                 .ok_or_else(|| missing_revision([&history], mark.revision)),
-            // The log had stopped, or the mark's history is not among those that can be restored.
+            // The log had stopped, or the mark's history has no sound backup.
             _ => Err(Refusal::NoMark { wanted: time, last: mark.answered }),
         }
     }
