@@ -162,6 +162,7 @@ pub(super) async fn are_stored(
     if files.names().next().is_none() && !needs_spec {
         return true;
     }
+    // `missing` lists the files that could not be attached.
     let has_spec = |it: &Attached| it.files.contains_key(SPEC) || it.missing.contains_key(SPEC);
     let lacks_spec = needs_spec && !attached.is_some_and(has_spec);
     if lacks_spec || files.differ_from(attached, &store.keys()) {
@@ -175,7 +176,7 @@ pub(super) async fn are_stored(
 pub(crate) struct Renewal {
     /// When a backup was last due.
     last: Option<Instant>,
-    /// What was logged last.
+    /// Which files could not be attached at the last call, and why.
     problem: Option<String>,
 }
 
@@ -189,6 +190,7 @@ impl Renewal {
         }
         self.problem = problem;
         let is_early = self.last.is_some_and(|last| last.elapsed() < SHORTEST_INTERVAL);
+        // The manifest lists each file with a fingerprint that depends on `keys`, so a new key counts as a change.
         if is_early || !files.differ_from(newest, keys) {
             return false;
         }

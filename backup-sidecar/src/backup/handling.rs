@@ -7,15 +7,17 @@ use crate::members::choice::Purpose;
 /// All that depends on the reason of a backup while it is taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Handling {
-    /// Whether etcd is read slowly, to spare its clients. That does not help clients who wait for the backup to end, or
-    /// whose etcd is about to stop.
+    /// Whether etcd is read slowly, to spare its clients. It is read at full speed if they wait for the backup to end,
+    /// or if etcd is about to stop.
     pub is_rate_limited: bool,
     /// Whether the backup counts only after it was read back. An upgrade puts the data at risk, and members that
     /// stop or are deleted may leave no other copy.
     pub is_read_back: bool,
     /// How a member is chosen if the request names none.
+    /// `QuorumLost` takes the member with the most data, and `Regular` expects a working cluster.
     pub any_member: Purpose,
     /// What is required of a member that the request names.
+    /// `NamedMember` refuses one that has no leader while others have one. `LastCopy` accepts even a learner.
     pub named_member: Purpose,
 }
 

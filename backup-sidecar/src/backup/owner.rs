@@ -72,6 +72,7 @@ impl Owner {
             return Ok(None);
         }
         let first = self.archive(id)?;
+        // An archive with an unrelated UID counts as the first generation.
         let next = generation(&first, current).unwrap_or(1).saturating_add(1);
         let uid = format!("{}-{next}", first.uid());
         ArchivePath::new(first.namespace(), first.cluster(), &uid).map(Some)

@@ -14,7 +14,7 @@ use archive_reader::{Finding, OnProgress, Reader};
 
 use crate::clock::now;
 
-/// Like [`check`], for callers that rely on the stored result: without it, a good backup counts as
+/// Like [`check`], for callers that rely on the stored result. If the result cannot be stored, a good backup counts as
 /// [`Finding::Unknown`].
 pub(crate) async fn run(
     store: &Arc<dyn Store>,
@@ -37,7 +37,8 @@ pub(crate) async fn run(
     }
 }
 
-/// Warns if the files attached to a backup cannot be read. The backup stays good, because its data can be restored.
+/// Warns if a backup's *attachments*, the small files such as Secrets that are stored beside it, cannot be read. The
+/// backup stays good, because its data can be restored.
 async fn warn_of_attachments(store: &dyn Store, archive: &ArchivePath, id: BackupId) {
     // Attachments are encrypted, so they cannot be checked without a key.
     if store.keys().is_empty() {
@@ -77,11 +78,13 @@ pub(crate) async fn check(
     let finished = now();
     let is_good = problem.is_none();
     let record = async {
+        // `Structure` says that the snapshot was decompressed and checked, but no etcd was started on it.
         let found = Verification::new(id, digest, Depth::Structure, [started, finished], problem);
         let found = Verification { hash, ..found };
         let key = archive.verification(id, finished, is_good)?;
+        let lock_until = None;
         // Another process may have verified the backup in the same second.
-        store.put_if_absent(&key, found.to_bytes()?, None).await
+        store.put_if_absent(&key, found.to_bytes()?, lock_until).await
     };
     (finding, record.await.err())
 }

@@ -21,7 +21,8 @@ use futures::future::join_all;
 
 use super::{ClusterArchive, merged::is_whole};
 
-/// How many pieces one check asks for. That covers much of an idle log, whose small pieces are merged into a few.
+/// How many pieces [`ClusterArchive::has_pieces`] checks. That covers much of an idle log, whose small pieces are
+/// merged into a few.
 const SAMPLE: usize = 32;
 
 /// Pieces of the change log, with their stored sizes.
@@ -88,6 +89,7 @@ pub(crate) fn only_in(copy: &Inventory, first: &Inventory) -> Option<u64> {
     // If the backup's manifest cannot be read, any piece may follow the backup.
     let (revision, mut steps) =
         copy.latest_from(backup).unwrap_or_else(|| (backup.id.revision(), all_steps()));
+    // `Held` describes the data that a recovery would have, and `later` finds stored data beyond it.
     let mut recovered = Held::of_backup(backup);
     recovered.revision = revision;
     // If the log has changes that the recovery does not reach, as after a gap, those pieces count too.
@@ -107,7 +109,8 @@ pub(crate) fn only_in(copy: &Inventory, first: &Inventory) -> Option<u64> {
 }
 
 impl ClusterArchive {
-    /// Whether the store returns the backup's manifest, its attached files if it has any, and data of the right size.
+    /// Whether the store returns the backup's manifest, data of the right size, and any attachments (small files, such
+    /// as Secrets, that are stored beside the backup).
     pub(crate) async fn has_objects(&self, backup: &Backup) -> bool {
         let size = async {
             self.read_first_byte(&self.path.manifest(backup.id)?).await?;

@@ -36,6 +36,7 @@ pub(super) struct ChosenData {
     pub reader: Reader,
     /// The objects of all UIDs of the name.
     pub listing: Listing,
+    /// The other clusters of this name in the store.
     pub same_name: SameNameClusters,
     pub plan: RestorePlan,
     pub warnings: Vec<String>,
@@ -52,7 +53,8 @@ struct NameInStore<'a> {
 pub(super) async fn choose(args: &ExportArgs, url: &StoreUrl) -> anyhow::Result<ChosenData> {
     let key_source = KeySource::read(args)?;
     let exactness = ChoiceArgs { backup: None, allow_inexact: args.allow_inexact };
-    // With `--allow-inexact`, the plan may end before the requested moment.
+    // The default is the latest data. For that, or with `--allow-inexact`, the plan may end before the requested
+    // moment. `exactness.check` decides below whether such a plan is accepted.
     let target = exactness.lenient(args.at.unwrap_or_default())?;
     let name = NameInStore { args, url, store: url.open(config::store_timeouts()?).await? };
     let unkeyed = name.source(name.keyed(Keys::default()), args.uid.as_deref());
@@ -64,6 +66,7 @@ pub(super) async fn choose(args: &ExportArgs, url: &StoreUrl) -> anyhow::Result<
         let why = with_directions(unkeyed).why_empty().await;
         bail!("{why}; to see which clusters it holds, run `list` with only --store");
     };
+    // The ring has the keys that the user has passed, or those that were recovered from each archive.
     let mut ring = KeyRing::new(&key_source, &args.key_id, &*name.store, &listing).await?;
     if !target.is_latest() {
         // An older backup may need a key that a rotation has since removed.
@@ -80,6 +83,7 @@ pub(super) async fn choose(args: &ExportArgs, url: &StoreUrl) -> anyhow::Result<
     if keys.is_empty() && plan.extensions.is_encrypted() {
         bail!("backup {} is encrypted; pass --escrow-key or --key-file", plan.manifest.id);
     }
+    // The output includes a Cluster unless the user has asked only for Secrets or the key.
     if args.wants_cluster() {
         // This refuses a plan that ends before the requested moment, unless that is allowed.
         exactness.check(&plan)?;
@@ -106,8 +110,8 @@ pub(super) async fn choose(args: &ExportArgs, url: &StoreUrl) -> anyhow::Result<
     Ok(ChosenData { url: url.clone(), store, keys, reader, listing, same_name, plan, warnings })
 }
 
-/// Implements `--strict`: fails if a warning suggests that the user may mean other data, and names the flag that
-/// confirms the choice. With `--uid`, later data of another UID is accepted.
+/// Implements `--strict`: fails if a warning suggests that the user may mean other data (`is_doubt`), and names the
+/// flag that confirms the choice. With `--uid`, later data of another UID is accepted.
 ///
 /// The reader's own check does not fit, because this reader always has a UID, even if the user has chosen none.
 fn enforce_strict(
@@ -219,7 +223,9 @@ impl NameInStore<'_> {
             let as_not_found = |error| archive::Error::NotFound(format!("a plan: {error}"));
             async move { reader.plan(target).await.map_err(as_not_found) }
         };
-        let backup = match Box::pin(catalog.select(target, None, Purpose::NewCluster, plan)).await?
+        let any_uid = None;
+        let backup = match Box::pin(catalog.select(target, any_uid, Purpose::NewCluster, plan))
+            .await?
         {
             Selection::Found(selected) => selected.backup,
             // Only the UID matters here. Planning in that archive will report the problem.

@@ -25,6 +25,7 @@ impl Sink {
         let problem = match file {
             Some(path) => return Ok(Self::File(path.clone())),
             None if args.check => return Ok(Self::Nowhere),
+            // This flag accepts backups that anybody with write access to the store could have forged.
             None if args.trust_store => {
                 "with --trust-store the manifests may be forged; pass --output FILE, and review that file before you \
                  apply it"

@@ -45,6 +45,7 @@ impl Substitutes {
             tokio::try_join!(Box::pin(list(first, scope)), Box::pin(list(copy, scope)))?;
         let mut substitutes = Self::default();
         substitutes.add_backups(&in_first, &in_copy)?;
+        // A piece that is smaller than in the copy may be truncated. If so, mark it as damaged in `in_first`.
         for archive in in_copy.archives.keys() {
             let expected_sizes = needed::sizes(&in_copy, archive);
             needed::note_truncated(first, &mut in_first, archive, &expected_sizes).await?;
@@ -69,6 +70,8 @@ impl Substitutes {
         self.damage_records.contains(key)
     }
 
+    /// Adds the backups whose version in the copy [`is_better`]: it is in a better state, or both are good but their
+    /// manifests differ. A manifest never changes, so the first store then counts as overwritten.
     fn add_backups(&mut self, in_first: &Inventory, in_copy: &Inventory) -> Result<()> {
         let copies = in_copy.catalog.backups.iter();
         let copies: BTreeMap<_, _> = copies.map(|copy| ((&copy.archive, copy.id), copy)).collect();
@@ -86,6 +89,7 @@ impl Substitutes {
         Ok(())
     }
 
+    /// Adds the pieces that are damaged in the first store, and that the copy has without known damage.
     fn add_pieces(
         &mut self,
         in_first: &Inventory,

@@ -1,7 +1,7 @@
 //! Watches the *attachments*, the files from `--attach` that are stored with each backup.
 //!
 //! If etcd belongs to a Kubernetes that encrypts Secrets at rest, they can be read after a restore only with the API
-//! server's encryption configuration. So this module also checks that this file is attached, and that it fits.
+//! server's encryption configuration. So this module also checks that this file is attached, and decrypts them.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -50,6 +50,7 @@ pub(super) async fn watch(
     loop {
         let commands = first_success.is_done().then_some(&commands);
         let is_listed = !shared.status.current().unlisted;
+        // Reads the files. With `commands`, it also requests a backup if the newest one lacks their content.
         let files = changes.check(&options.attachments, shared, commands).await;
         let problem = files.problem().map(|problem| {
             let message = format!("{problem}; backups are stored without it");
@@ -76,13 +77,15 @@ pub(super) async fn store_changes(backup: &EtcdBackup, cluster: ClusterId, share
     if !files.differ_from(newest.attachments.as_ref(), &archive.store().keys()) {
         return;
     }
+    // Nobody has ordered this backup, so it has no request ID, and `run` chooses the member.
     let job = BackupJob {
         reason: Reason::Scheduled,
         request: None,
         member: None,
         cluster: Some(cluster),
     };
-    let running = backup.run(archive.store().clone(), job, Arc::default());
+    let unwatched_progress = Arc::default();
+    let running = backup.run(archive.store().clone(), job, unwatched_progress);
     let why = match timeout(LAST_BACKUP_TIMEOUT, running).await {
         Ok(Ok(_)) => return,
         Ok(Err(problem)) => problem.message,
@@ -127,7 +130,7 @@ fn why_unreadable(keys: &AtRest, secret: &KeyValue) -> Option<String> {
     let label = KeyLabel::of(&secret.value)?;
     match keys.decrypt(&secret.key, &secret.value) {
         Ok(_) => None,
-        // Only the KMS could tell more than that the configuration is valid.
+        // The key is in an external key management service (KMS), so a valid configuration is all that can be checked.
         Err(DecryptError::Kms(_)) if !keys.is_empty() => None,
         Err(_) => Some(format!(
             "the attached encryption configuration does not decrypt the Secrets with the {label}, so they would be \
@@ -138,7 +141,9 @@ fn why_unreadable(keys: &AtRest, secret: &KeyValue) -> Option<String> {
 
 /// Reads only the first Secrets, because all of them may have hundreds of megabytes. `None` if etcd does not answer.
 async fn first_secrets(options: &Options) -> Option<Vec<KeyValue>> {
-    let members = options.members.find(None, Window::default()).await.ok()?;
+    let any_cluster_id = None;
+    // `Window` is the HTTP/2 flow-control window of the connections.
+    let members = options.members.find(any_cluster_id, Window::default()).await.ok()?;
     let member = members.iter().find(|member| !member.status.is_learner)?;
     // Revision 0 is the current one, and the range has no end other than that of the prefix.
     let mut pages = member.client.pages(SECRETS, 0).between(SECRETS, None, SAMPLED_SECRETS);

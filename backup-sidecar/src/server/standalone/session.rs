@@ -43,6 +43,11 @@ const LIST_INTERVAL: Duration = Duration::from_secs(45);
 
 /// Runs until the process stops, the log fails, or the archive must be chosen again ([`Ending::Moved`]). Returns after
 /// the last write to the archive.
+///
+/// `present` and `term` are etcd's state and Raft term when the archive was chosen. `first_success` is done once a job
+/// has stored a backup or found etcd unchanged. The survey sets `needs_retry` if a backup could not be related to the
+/// earlier ones, because etcd or a store did not answer. `review_due` wakes the survey after a backup of an etcd that
+/// may lack the data of an earlier one.
 pub(super) async fn run(
     options: &Options,
     reporter: &Reporter,
@@ -104,6 +109,7 @@ pub(super) async fn run(
     let mut scheduling = JoinSet::new();
     let log_waiter = runner.clone();
     scheduling.spawn(async move {
+        // Until the log follows etcd, a backup of a restored etcd would count as data from before the restore.
         log_waiter.wait_for_log().await;
         scheduler.run().await;
     });
@@ -145,6 +151,7 @@ pub(super) async fn run(
         _ = &mut log_writing => {}
     }
     if matches!(ending, Ending::Stopped) && first_success.is_done() {
+        // Takes a last backup if a file from `--attach` has changed.
         files::store_changes(&runner.backup, runner.cluster, &shared).await;
     }
     protection_task.finish().await;
@@ -162,8 +169,10 @@ fn etcd_backup(
         owner: Owner::Known(settings.archive.clone()),
         cluster_info: ClusterInfoSource::None,
         copy: protection.copy_archive(),
+        // For how long the store protects new objects from deletion.
         lock: options.store.parse::<StoreUrl>()?.lock(),
         rate: options.rate,
+        // Whether to refuse an unencrypted backup after an encrypted one.
         guards_encryption: options.guards_encryption,
         attachments: options.attachments.clone(),
         // Never cancelled: the scheduler drops the future of a backup that it aborts.
@@ -194,5 +203,6 @@ async fn end_log(log: &SharedLog, ending: &Ending) {
         }
         writer.stop().await;
     }
+    // Ends the log for good, and waits for its last write.
     log.end().await;
 }

@@ -46,6 +46,7 @@ impl Inventory {
         let stretches =
             histories.flat_map(|history| log::holes(&history.runs, &history.bases).stretches);
         let mut ranges: Vec<_> = stretches
+            // `first` and `last` are revisions, `from` and `to` their times, and `begins` has the bases.
             .map(|stretch| Range {
                 archive: archive.clone(),
                 first: stretch.first,
@@ -68,6 +69,7 @@ impl Inventory {
     /// [`Reach::since`] is the start of the range that reaches the end of the newest usable run. It is `None` if no
     /// backup leads there, so the log then needs a new backup.
     pub fn reach(&self, archive: &ArchivePath) -> Reach {
+        // A pin only keeps retention from deleting a backup, which does not matter here.
         let bases: Vec<_> =
             self.backups_of(archive).map(|backup| backup.base_ignoring_pins()).collect();
         let whole_archive = log::holes(&self.log_of(archive, Pieces::Usable), &bases);
@@ -104,6 +106,7 @@ impl History {
             .map(|stretch| (stretch.first, stretch.from))
             .min()
             .or(at_or_after_end.map(|base| (base.revision, base.start)).max());
+        // `first` is the revision at `since`, so the 0 only fills the field when `since` is `None`.
         let first = start.map_or(0, |(revision, _)| revision);
         Reach { since: start.map(|(_, time)| time), first, ..reach }
     }

@@ -20,6 +20,8 @@ impl Reader {
             plan.coded_warnings.iter().filter(|warning| warning.is_doubt()).filter(is_in_scope);
         let reasons: Vec<_> = reasons.map(|warning| warning.text.as_str()).collect();
         // `--backup` without `--at` would leave out the change log that this plan applies.
+        // No backup is named here, so `is_latest` means that `--at` is absent or `latest`. Any other `--at` is already
+        // in the user's command.
         let needs_log = plan.target.is_latest() && plan.revision > plan.manifest.revision;
         let at_flag = if needs_log { " together with --at latest" } else { "" };
         (!reasons.is_empty()).then(|| {

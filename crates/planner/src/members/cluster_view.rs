@@ -92,7 +92,7 @@ impl<'a> ClusterView<'a> {
         self.observed.pods.get(&member.number?)
     }
 
-    /// Whether the member answers and its pod is not terminating.
+    /// Whether the member answers and its pod, if it has one, is not terminating.
     pub(crate) fn is_healthy(&self, member: &Member) -> bool {
         let stays = self.pod(member).is_none_or(|pod| !pod.terminating);
         member.healthy && stays
@@ -128,7 +128,7 @@ impl<'a> ClusterView<'a> {
     }
 
     /// Whether etcd would start in this pod. A joining member starts only if its `--initial-cluster` is the current
-    /// membership. A first member joins nobody.
+    /// membership. A first member, empty (`Seed`) or restored, joins nobody.
     pub(crate) fn matches_membership(&self, pod: &MemberPod) -> bool {
         match &pod.role {
             PodRole::Seed | PodRole::Restored(_) => true,
@@ -178,6 +178,7 @@ fn needs_new_template(view: &ClusterView<'_>, number: u32) -> bool {
 }
 
 fn has_other_template(view: &ClusterView<'_>, number: u32) -> bool {
+    // A member's `revision` is its pod's image and template, not etcd's counter. An unknown template is up to date.
     let revision = view.observed.revisions.get(&number);
     let template = revision.and_then(|revision| revision.template.as_ref());
     template.is_some_and(|template| template != template_for_new_pods(view.desired, view.observed))

@@ -26,6 +26,7 @@ pub(crate) fn plan(inputs: Inputs<'_>, why: &str) -> Plan {
     if let Some(plan) = rollout::fail_template_without_quorum(inputs, Phase::NoQuorum) {
         return plan;
     }
+    // Give a member a new pod on its volume. `NO_RESTORE` says that no member belongs to a restore under way.
     if let Some(plan) = return_on_volume::without_quorum(inputs, NO_RESTORE) {
         return plan;
     }
@@ -65,12 +66,15 @@ fn damaged_data_advice(inputs: Inputs<'_>, loss: &QuorumLoss) -> Option<String> 
     if loss.voters != 1 {
         return None;
     }
+    // `left` has the voters that may still have their data.
     let [number] = loss.left.as_slice() else { return None };
     let PodState::CrashLooping(since) = observed.pods.get(number)?.state else { return None };
+    // Somebody may follow the advice at once, so give it only after the crashes have lasted.
     if now.duration_since(since) < UNUSUAL_WAIT {
         return None;
     }
-    let backup = observed.archive.newest(&BTreeSet::new())?;
+    let no_refused_backups = BTreeSet::new();
+    let backup = observed.archive.newest(&no_refused_backups)?;
     let name = desired.cluster.member(*number);
     let claim =
         if observed.volumes.contains_key(number) { &format!(" pvc/data-{name}") } else { "" };

@@ -14,6 +14,11 @@
 //! The *record* is kept in the Cluster's status. A member's *revision* is its image and its pod template. A rollout
 //! whose images `from` and `to` are equal changes only the pods. A rule's [`Decision`] is a step with its message,
 //! `Ok(None)` if there is nothing to do, or `Err` with what it waits for.
+//!
+//! A revision's `change` is set from the change of the member's image until the member has caught up with the leader.
+//! [`Target::to`] is the image that the members should run. It is `None` if no image is to change, as when etcd cannot
+//! go to the spec's version. A rollout notes the members that were rolled back and are tried `again`, those that are
+//! `replaced` because the new image does not start on their data, and the one whose pod it is `recreating`.
 
 mod failure;
 mod next;
@@ -48,6 +53,7 @@ pub use crate::running::rollout::target::{image_for_new_pods, version_refusal};
 /// Without a step, the message names a problem if there is one, or else the member that is being changed, or else what
 /// is awaited.
 pub(crate) fn next(view: &ClusterView<'_>, is_healthy: bool) -> Decision {
+    // First complete a member's change: clear its `change`, or remove it from etcd in favor of its successor.
     let step = next::confirm_image(view).or_else(|| next::remove_replaced(view));
     if step.is_some() {
         return Ok(step);
@@ -93,7 +99,13 @@ fn is_being_changed(view: &ClusterView<'_>, member: &Member, rollout: &Rollout) 
         |revision: &MemberRevision| revision.change.is_some() && revision.image == rollout.to;
     revision.is_some_and(has_new_image)
         || rollout.is_recreating(member.number)
-            && (revision.is_none() || needs_change(view, member, None))
+            && (revision.is_none() || has_outdated_pod(view, member))
+}
+
+/// Whether the member needs a new pod for another reason than its image.
+fn has_outdated_pod(view: &ClusterView<'_>, member: &Member) -> bool {
+    let any_image = None;
+    needs_change(view, member, any_image)
 }
 
 /// Corrects `phase` to `Upgrading` from the moment at which the spec asks for another revision, unless the rollout has
@@ -114,6 +126,7 @@ pub(crate) fn phase(view: &ClusterView<'_>, phase: Phase) -> Phase {
         rollout.is_recreating(member.number)
             || revision(view, member).is_some_and(|revision| revision.change.is_some())
     };
+    // `health` judges the member's data, volume, node and pod. `is_healthy` requires that its etcd answers.
     let is_healthy =
         |member: &Member| view.health(member) == MemberHealth::Healthy && view.is_healthy(member);
     let is_replaced = being_replaced(view).is_some();
@@ -128,6 +141,7 @@ pub(crate) fn phase(view: &ClusterView<'_>, phase: Phase) -> Phase {
     }
 }
 
+/// Whether a member has an outdated pod, or another image than the target's, if that names one.
 fn is_needed(view: &ClusterView<'_>, target: &Target) -> bool {
     view.managed().any(|member| needs_change(view, member, target.to.as_ref()))
 }
@@ -150,6 +164,7 @@ fn begin(view: &ClusterView<'_>, is_healthy: bool) -> Decision {
         from,
         template: Some(view.desired.template.clone()),
         began: view.now,
+        // Counts the failed requests for the backup.
         attempt: 0,
         backup: None,
         rolling: false,
@@ -180,6 +195,7 @@ pub(crate) fn change_target(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let to = target(view.desired, view.observed).to.unwrap_or_else(|| rollout.to.clone());
     let template = &view.desired.template;
     let is_same_image = rollout.to == to;
+    // The record of an earlier release has no template.
     let is_same =
         is_same_image && rollout.template.as_ref().is_none_or(|recorded| recorded == template);
     if is_same || is_changing(view) && !is_same_image {
@@ -188,6 +204,7 @@ pub(crate) fn change_target(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let mut changed = Rollout {
         to,
         template: Some(template.clone()),
+        // With another image, or after a failure, the rollout goes back to preparing.
         rolling: rollout.rolling && is_same_image && rollout.stopped.is_none(),
         again: BTreeSet::new(),
         replaced: BTreeSet::new(),
@@ -210,7 +227,7 @@ fn finish(view: &ClusterView<'_>, rollout: &Rollout) -> Option<PlannedStep> {
     let is_done = |member: &Member| {
         revision(view, member)
             .is_some_and(|revision| revision.image == rollout.to && revision.change.is_none())
-            && !needs_change(view, member, None)
+            && !has_outdated_pod(view, member)
     };
     let version = rollout.to.version.clone();
     let why = format!("all members run {version} in pods with the right template");

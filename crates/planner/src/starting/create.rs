@@ -106,6 +106,7 @@ pub(crate) fn finish(desired: &Desired, observed: &Observed, members: &Members) 
 }
 
 /// Returns why this first member will never start, or `None` if it still may.
+/// `desired.replace_after` is how long any member may be down before it is replaced.
 pub(crate) fn why_cannot_start(
     desired: &Desired,
     pod: &MemberPod,

@@ -92,6 +92,7 @@ fn obstacle(inputs: Inputs<'_>) -> Option<String> {
     if desired.hibernated || record.hibernation.is_some() {
         return Some("the cluster hibernates".into());
     }
+    // The member list, if a quorum of this cluster has confirmed it.
     let members = observed.trusted_membership().ok();
     let Some(members) = members.filter(|_| record.served && record.restore.is_none()) else {
         return Some("the present data can only be stored while there is a quorum".into());
@@ -106,6 +107,7 @@ fn obstacle(inputs: Inputs<'_>) -> Option<String> {
         Archive::NoPolicy => Some("set spec.backup, so that the present data can be stored".into()),
         Archive::Unknown(why) => Some(format!("the backup sidecar does not answer: {why}")),
         Archive::Known { .. } => {
+            // An adoption, a member that was added by hand or an unfinished rollout prevents stopping all members.
             hibernation::obstacle(&ClusterView::new(desired, observed, members, now))
                 .or_else(|| unstoppable_member(inputs))
         }
@@ -141,6 +143,7 @@ pub(crate) fn plan(
     if !is_given_up && let Some(why) = why_give_up(inputs, recorded, stage) {
         return give_up(recorded, why);
     }
+    // `go_back` takes one step back to the old volumes. It has none once that is done, or if too few are left.
     if is_given_up && let Some(plan) = kept_volumes::go_back(desired, observed) {
         return plan;
     }
@@ -160,12 +163,15 @@ pub(crate) fn plan(
                 "all members are stopped: restoring the requested data from backup {}",
                 target.id
             );
+            // The restore cannot be recorded if the member numbers are used up.
             hibernation::record_restore(observed, target, saved, why).unwrap_or(stopping)
         }
+        // If `saved` is the target, the restore under way already brings back the previous data.
         Stage::RestoringTarget { restore, saved } if is_given_up && saved != target => {
             restore_previous_data(restore, saved)
         }
         Stage::RestoringTarget { restore, saved } | Stage::RestoringOther { restore, saved } => {
+            // Continue the recorded restore. The old volumes stay, unless a quota needs the room.
             kept_volumes::restore_beside(inputs, restore, saved)
         }
         Stage::Recovering { restore } => restore::plan(inputs, restore),
@@ -195,6 +201,7 @@ fn why_give_up(inputs: Inputs<'_>, recorded: &InPlaceRestore, stage: Stage<'_>) 
         // All pods are going away. Giving up would not help, because going back needs new pods too.
         Stage::Stopping { .. } => None,
         Stage::RestoringTarget { restore, .. } => {
+            // `failing` says why the first member has failed several times to restore its data.
             let why = in_place.failing.clone().or_else(|| why_no_first_member(observed, preflight));
             why.or_else(|| why_target_failed(inputs, restore, recorded))
         }
@@ -211,6 +218,7 @@ fn why_no_first_member(observed: &Observed, preflight: &Preflight) -> Option<Str
     if !kept_volumes::are_quorum(observed) {
         return None;
     }
+    // `unbound` says why the new PVC was not bound in time.
     preflight.why_no_new_member().or_else(|| preflight.unbound.clone())
 }
 
@@ -265,6 +273,7 @@ fn restore_previous_data(restore: &Restore, saved: &BackupRef) -> Plan {
     Plan::act(Phase::Recovering, step, why)
 }
 
+/// Writes the restore in place to the status, or removes it with `None`.
 fn save_record(recorded: Option<InPlaceRestore>, why: &str) -> Plan {
     Plan::act(Phase::Recovering, Step::SaveRecord(RecordChange::InPlace(recorded)), why)
 }

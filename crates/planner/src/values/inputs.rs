@@ -37,6 +37,7 @@ impl<'a> Inputs<'a> {
             desired,
             observed,
             in_place: &circumstances.in_place,
+            // `way` is the public name of the same value.
             preflight: &circumstances.way,
             modes: &circumstances.modes,
             certificates: circumstances.certificates.as_ref(),

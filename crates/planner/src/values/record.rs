@@ -23,7 +23,7 @@ pub struct Record {
     pub cluster_id: Option<u64>,
     /// The last size at which all members were healthy; 0 before the first time.
     pub reached_size: usize,
-    /// The members of the last confirmed membership.
+    /// The members of the last confirmed membership, by their number.
     pub members: BTreeMap<u32, RecordedMember>,
     /// The etcd member IDs of unmanaged members, and whether they vote.
     pub unmanaged: BTreeMap<u64, bool>,
@@ -82,7 +82,7 @@ impl InPlaceRestore {
     }
 }
 
-/// A running etcd cluster.
+/// A running etcd cluster that the Cluster adopts (`spec.adopt`).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct RunningCluster {
     /// The etcd cluster ID.
@@ -146,10 +146,10 @@ pub enum RestoreStage {
     Saving {
         /// The survivor's number.
         survivor: u32,
-        /// How many orders of the backup have failed.
+        /// How often the backup was ordered again. It makes each order's ID unique.
         order: u32,
     },
-    /// The backup of the first member is recorded.
+    /// The backup from which the new first member gets its data is chosen.
     Restoring {
         /// That backup.
         backup: BackupRef,

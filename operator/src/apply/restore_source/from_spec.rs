@@ -84,9 +84,11 @@ async fn select_and_pin(
     };
     let backup = reference(&selected.backup);
     pins::pin(&server, &backup).await.map_err(NoData::Waiting)?;
-    history.pinned_backup.pinned(&backup.id, selected.previous, clock::now());
+    // The ID of the last usable backup before the selected one. It is only remembered, not pinned.
+    let older_backup_id = selected.previous;
+    history.pinned_backup.pinned(&backup.id, older_backup_id, clock::now());
     let details = SelectedBackup {
-        // For the copy of a running etcd, the message names that etcd instead of the backup.
+        // If the backup was taken of a running etcd for `spec.adopt`, the message names that etcd instead.
         message: copy::message(current, &backup).unwrap_or(message),
         // The restored cluster continues above this revision, so that clients never see one twice.
         highest: selected.highest_revision,
@@ -117,6 +119,7 @@ async fn select_first_data(
         message = selection::message(query, &selected);
         warnings = differences::warnings(cluster, &selected, Intent::Restore);
     }
+    // The revision at which the restore stops. With `None` it applies the whole change log.
     let last_revision = selection::last_revision(query, &selected);
     // Later writes on the old cluster's volumes matter only if the user wants the latest data.
     let wants_latest = last_revision.is_none();

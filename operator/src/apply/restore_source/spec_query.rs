@@ -18,6 +18,7 @@ pub(super) fn query(
     current: &ClusterState,
     ctx: &BackupContext<'_>,
 ) -> Result<BackupQuery, String> {
+    // `copied` and the module `copy` refer to that mode of adoption, not to the second store.
     if current.cluster.spec.copied().is_some() {
         return copy::query(current);
     }
@@ -27,6 +28,7 @@ pub(super) fn query(
     // `restore::read` looks up only the `Backup` object that the spec names.
     let find_backup = |_name: &str| backup_object.as_ref();
     let query = restore::read(&current.cluster, &ctx.memory.defaults, find_backup)?;
+    // A target time in the future is usually a local time that was written as UTC.
     restore::refuse_future(&current.cluster, query.target, clock::now())?;
     // With `ifNoBackup`, the annotation `restore-from` may narrow the query to one cluster or backup.
     Ok(start::with_user_choice(query, &current.cluster))
@@ -45,6 +47,7 @@ pub(super) async fn without_missing_parts(
     if if_no_backup::policy(&current.cluster).is_none() {
         return Ok(query);
     }
+    // `copy_alone` returns a place whose only store is the copy.
     if lacks_volume(&query, ctx).await?
         && let Some(copy) = query.place.copy_alone()
     {

@@ -45,6 +45,7 @@ impl ComparedArchive<'_> {
     /// How far this archive went when the held backup began. `None` if that is unknown, so that the caller must compare
     /// clocks and revisions.
     pub(super) fn seen_by_held(&self) -> Option<Seen> {
+        // `follows` is the manifest's record of what its writer has seen.
         let recorded = self.held.follows.as_ref()?.seen(self.archive.uid());
         // An archive that the record omits was still empty, which `Seen::default` stands for. The exception is another
         // cluster's archive with a backup: it may come from an earlier store, which the writer has never listed.
@@ -52,7 +53,8 @@ impl ComparedArchive<'_> {
         recorded.or(was_empty_if_omitted.then(Seen::default))
     }
 
-    /// Reports later data in this archive, up to `revision`.
+    /// Describes later data in this archive, up to `revision`. It leaves `flaw`, the reason why a backup is unusable,
+    /// unset.
     pub(super) fn finding(&self, kind: LaterKind, revision: u64) -> Later {
         Later {
             store: self.inventory.store.clone(),

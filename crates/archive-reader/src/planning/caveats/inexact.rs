@@ -22,11 +22,13 @@ use crate::planning::restore_plan::missing_after;
 
 /// Marks are half a second apart. A mark that is older than this at the wanted time means that the log had a gap.
 const MAX_MARK_AGE: SignedDuration = SignedDuration::from_secs(2);
-/// A running log stores its marks at least once a minute.
+/// A log that has stored nothing for this long counts as stopped. A running one stores its marks at least once a
+/// minute.
 pub(crate) const LONGEST_PAUSE: SignedDuration = SignedDuration::from_mins(2);
 
 /// Returns when the choice for `latest` was last seen to be etcd's state: the end of the last piece at its revision, or
 /// the start of the backup if that is later.
+/// `since_backup` has the pieces of the backup's history that were written since the backup began.
 pub(crate) fn end_time(choice: &Choice<'_>, since_backup: &[Step]) -> Timestamp {
     let at_end = since_backup.iter().filter(|step| step.piece.last == choice.revision);
     at_end.map(|step| step.piece.time).fold(choice.snapshot.id.start(), Timestamp::max)
@@ -66,6 +68,8 @@ fn later_unusable_run(
         let is_same_archive = log.uid == chosen.uid;
         // What was already stored when the backup began is earlier, even if a wrong clock has dated it later.
         let end_at_backup = follows.and_then(|follows| follows.seen(&log.uid)).unwrap_or_default();
+        // `end_at_backup` has the highest `revision` and the `last` date that were stored. Its default is an empty
+        // archive.
         let is_stored_since_backup = |name: PieceName| {
             // In the same archive, another etcd may have continued with lower revisions, so dates count too.
             let is_dated_later =
@@ -91,6 +95,7 @@ fn later_unusable_run(
 /// are lower.
 pub(crate) fn later_history_warning(timeline: &Timeline, chosen: &Snapshot) -> Option<String> {
     let log = timeline.logs.iter().find(|log| log.uid == chosen.uid)?;
+    // A run without `info` (its `run.json`) names no etcd, so its history is unknown.
     let last = log.runs.iter().filter(|run| run.info.is_some()).map(|run| run.id).max()?;
     // Run IDs sort in the order in which the runs began. Only a backup that names no run is compared by time.
     let is_later =
@@ -131,6 +136,7 @@ pub(crate) fn last_seen(timeline: &Timeline, choice: &Choice<'_>, wanted: Timest
     let seen = starts.map(|start| start.min(wanted)).chain(marked).max();
     let seen = seen.unwrap_or(chosen.id.start());
     let is_fresh = marked.is_some_and(|answered| wanted.duration_since(answered) <= MAX_MARK_AGE);
+    // A backup between the mark and `wanted` may show changes that a stopped log has missed.
     let is_outdated = timeline.snapshots.iter().any(|backup| {
         backup.uid == chosen.uid
             && backup.id.revision() > choice.revision

@@ -118,6 +118,7 @@ impl<'a> History<'a> {
         let path = |runs: &[Run]| log::path(runs, snapshot.id.revision(), revision).ok();
         // `joint` makes the restore compare the log's running hash with the hash in the backup's manifest. Each origin
         // starts a new hash, so runs of another origin cannot be compared.
+        // The fallback, `continuing_runs`, omits only runs that ended before the backup's origin began.
         let (pieces, joint) = match path(&same_origin.cloned().collect::<Vec<_>>()) {
             Some(pieces) => (pieces, snapshot.position),
             None => (path(&snapshot.continuing_runs(&self.runs))?, None),
@@ -171,6 +172,7 @@ impl<'a> History<'a> {
         let before = self.newest_backup_until(wanted)?;
         let last = before.id.revision();
         match log::path(&before.continuing_runs(&self.runs), last, wanted) {
+            // `first` is the first revision that the log lacks.
             Err(log::Error::Gap { first, .. }) => Some(first.saturating_sub(1)),
             _ => Some(last),
         }
@@ -185,6 +187,7 @@ pub(super) fn missing_revision<'a>(
     let (mut before, mut after) = (None, None);
     for history in histories {
         before = before.max(history.last_revision_before(wanted));
+        // `first_revision` is the lowest revision that a backup can restore, because etcd had not compacted it.
         let oldest = history.snapshots.iter().map(|backup| backup.first_revision());
         let oldest = oldest.filter(|&oldest| oldest > wanted).min();
         after = after.into_iter().chain(oldest).min();

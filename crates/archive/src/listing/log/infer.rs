@@ -48,6 +48,7 @@ async fn infer_info(
     // Readers compare only the etcd cluster ID, so the namespace and the name are placeholders.
     let archive = ArchivePath::new(OUTSIDE_KUBERNETES, "unknown", uid)?;
     let mut info = RunInfo::new(run.id, &archive, cluster);
+    // `after` is etcd's revision before the run's first change.
     info.after = Some(start.revision);
     // A run that continues no other starts its hash from its own ID. With any other hash, assume that it continues the
     // last earlier run of this etcd that was at the same revision. A piece starts out at revision `first - 1`.

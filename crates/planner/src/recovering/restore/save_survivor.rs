@@ -30,6 +30,7 @@ pub(crate) struct SurvivorOrder {
 /// starts over.
 pub(crate) fn plan(inputs: Inputs<'_>, restore: &Restore, saving: SurvivorOrder) -> Plan {
     let Inputs { desired, observed, now, .. } = inputs;
+    // Members numbered below `restore.first` are those from before this recovery.
     let loss = QuorumLoss::of(desired, observed, restore.first);
     if !loss.is_lost() {
         return wait_for_quorum(
@@ -49,6 +50,7 @@ pub(crate) fn plan(inputs: Inputs<'_>, restore: &Restore, saving: SurvivorOrder)
             format!("recovering: {why}; no member is deleted until {member} is backed up");
         Plan::wait(Phase::Recovering, Requeue::Later, message)
     };
+    // There is no deadline (`until`), so `GiveUp` does not occur.
     let retry = OrderRetry { after: Some(ORDER_AGAIN_AFTER), until: None };
     match &observed.archive {
         Archive::NoPolicy => wait("the backup policy was removed: set spec.backup again"),
@@ -77,6 +79,7 @@ fn wait_for_upload(observed: &Observed, member: &str) -> Option<Plan> {
     Some(Plan::wait(Phase::Recovering, Requeue::Later, message))
 }
 
+/// Orders the survivor's backup. `None` if the status records no recovery from which to derive the order's ID.
 fn order_snapshot(observed: &Observed, saving: SurvivorOrder, member: &str) -> Option<Plan> {
     let id = observed.record.order_id()?;
     let step = Step::OrderBackup { id, member: Some(saving.survivor) };
@@ -98,6 +101,7 @@ fn choose_backup(
     saving: SurvivorOrder,
     saved: &BackupRef,
 ) -> Plan {
+    // `leaderless` says how far the data goes of each member that answers without a leader.
     if observed.leaderless.get(&saving.survivor).is_some_and(|held| !saved.contains(*held)) {
         return order_again(
             restore,
@@ -106,6 +110,8 @@ fn choose_backup(
         );
     }
     let cluster_id = observed.record.cluster_id;
+    // `refused` has the backups that have failed to restore. `None` means that `saved` is among them, and that no other
+    // backup holds as much.
     let Some(backup) = observed.archive.with_most_data(saved, cluster_id, &restore.refused) else {
         return order_again(
             restore,

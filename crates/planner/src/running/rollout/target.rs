@@ -5,7 +5,8 @@
 //! only when all voters run the new one.
 //!
 //! A *rollout* changes the members from the image `from` to the image `to`. It is `rolling` once members are being
-//! changed, and `stopped` if the new image has failed.
+//! changed, and `stopped` if the new image has failed. A member's *revision* has the `image` of its pod and the version
+//! that its etcd `reports`. A cluster has *served* once it may hold data.
 
 use crate::values::desired::Desired;
 use crate::values::observed::{Membership, Observed};
@@ -30,7 +31,8 @@ const UPGRADE_SOURCES: [UpgradeSource; 2] = [
 /// The image that the members should run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Target {
-    /// The image; none to change no image.
+    /// `None` leaves all images as they are: the wanted or the running version is unknown, or the change is refused
+    /// while no rollout is under way.
     pub(super) to: Option<Image>,
     /// Why it is not the spec's image.
     pub(super) message: Option<String>,
@@ -70,7 +72,7 @@ pub(super) fn target(desired: &Desired, observed: &Observed) -> Target {
     }
 }
 
-/// Why the members do not get the spec's version, or not yet.
+/// Why the members do not get the spec's version, or not yet. Always `None` before the cluster has served.
 pub fn version_refusal(desired: &Desired, observed: &Observed) -> Option<String> {
     target(desired, observed).message.filter(|_| observed.has_served())
 }
@@ -108,7 +110,8 @@ fn image_of_others(desired: &Desired, observed: &Observed) -> Option<Image> {
     images.find(|image| is_other && image.version == *running).cloned()
 }
 
-/// The lowest image of a later minor version that a member runs.
+/// The lowest image of a later minor version than `version` that a member runs. An image counts only once the member's
+/// etcd reports its version.
 fn lowest_above(observed: &Observed, version: &Version) -> Option<Image> {
     let above = observed.revisions.values().filter(|revision| {
         let image = &revision.image;
@@ -119,8 +122,8 @@ fn lowest_above(observed: &Observed, version: &Version) -> Option<Image> {
     above.map(|revision| &revision.image).min_by_key(|image| &image.version).cloned()
 }
 
-/// The image of a cluster without a quorum whose rollout has failed: the old one. Restored data can also run with a third
-/// version that the user has written since.
+/// The image of a cluster without a quorum whose rollout has failed: the old one. During a restore it is the spec's
+/// image instead, if that is not the failed one and etcd can go there from the old one.
 fn recovery_image<'a>(
     desired: &'a Desired,
     observed: &Observed,
@@ -134,8 +137,8 @@ fn recovery_image<'a>(
     wanted.filter(is_third).unwrap_or(&rollout.from)
 }
 
-/// Whether no healthy voter reports a minor version as low as this one, so that etcd may have raised the cluster version
-/// beyond it.
+/// Whether no healthy voter reports a minor version as low as that of `beyond`, so that etcd may have raised the
+/// cluster version above it. Without a quorum that cannot be ruled out, so the answer is `true`.
 fn has_left_minor(observed: &Observed, beyond: &Version) -> bool {
     let Membership::Known(members) = &observed.membership else { return true };
     let mut voters = members.members.iter().filter(|member| member.healthy && !member.learner);
