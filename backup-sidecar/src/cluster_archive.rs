@@ -89,6 +89,7 @@ pub(crate) struct Listing {
 impl Listing {
     /// Returns this cluster's newest backup that is neither damaged nor unreadable.
     pub(crate) fn newest_good(&self) -> Option<&Arc<Backup>> {
+        // `damaged` also holds the reason why a backup is unreadable.
         self.own.iter().find(|backup| backup.stored.damaged.is_none())
     }
 
@@ -247,7 +248,7 @@ impl ClusterArchive {
         catalogue::read(&*self.store, &self.archive_of(uid)?, id).await
     }
 
-    /// The bytes of a backup's manifest as they were written.
+    /// The bytes of a backup's manifest as they were written. `should_pin` also pins the backup.
     pub(crate) async fn manifest(
         &self,
         id: BackupId,
@@ -266,7 +267,8 @@ impl ClusterArchive {
             return self.store.get(&key, Span::ALL).await?.bytes(MAX_MANIFEST_SIZE).await;
         }
         // With encryption keys, the manifest is returned only if one of them has signed it.
-        Ok(catalogue::read_with_bytes(&*self.store, &archive, id).await?.1)
+        let (_parsed, bytes) = catalogue::read_with_bytes(&*self.store, &archive, id).await?;
+        Ok(bytes)
     }
 
     /// Streams the byte range `span` of a backup's data as it is stored: compressed, and perhaps encrypted.
@@ -329,7 +331,7 @@ impl ClusterArchive {
         Ok(self.store.head(&key).await?.modified)
     }
 
-    /// The database of a backup, decompressed and checked while it is read.
+    /// Pins a backup, and returns its database, which is decompressed and checked while it is read.
     pub(crate) async fn database(
         &self,
         manifest: &Manifest,

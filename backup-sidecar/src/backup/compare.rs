@@ -6,7 +6,8 @@
 //!
 //! An *archive* is the folder with the backups of one UID, and a cluster's name can have several. The *change log*
 //! stores etcd's writes between backups, in uninterrupted *runs* that consist of *pieces*. A store's `keys()` are its
-//! encryption keys.
+//! encryption keys. [`Progress`] is how far an etcd has come: a revision and a raft index, or with `Progress::at` a
+//! revision alone.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -34,6 +35,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// Turns an error that a retry would not fix, such as a damaged object or a missing key, into `Ok(None)`.
 pub(super) fn readable<T>(read: archive::Result<T>) -> archive::Result<Option<T>> {
     match read {
+        // `Usability::of` classifies only such errors, and returns `None` for all others.
         Err(error) if Usability::of(&error).is_some() => Ok(None),
         read => read.map(Some),
     }
@@ -68,7 +70,8 @@ pub(super) async fn newest_in(
     Ok(newest.map(|newest| newest.committed.manifest))
 }
 
-/// The newest backup of all clusters with this archive's name, whether or not it can be used.
+/// The newest backup of all clusters with this archive's name, whether or not it can be used. The result is its entry
+/// in the store's listing.
 pub(crate) async fn newest_of_name(
     store: &Arc<dyn Store>,
     archive: &ArchivePath,
@@ -136,8 +139,8 @@ async fn warn_of_other_keys(store: &dyn Store, newest: &catalogue::Listed) {
     }
 }
 
-/// Whether the newest backup has everything that the members have applied, by revision and raft index. Two clusters may
-/// agree in both, see [`has_same_keys`].
+/// Whether the backup is from these members' cluster, lists each of them, and has exactly the revision and raft index
+/// of the most advanced one. Two clusters may agree in all of that, see [`has_same_keys`].
 pub(super) fn is_unchanged(newest: &Manifest, members: &[ReachableMember]) -> bool {
     let position = |member: &ReachableMember| (member.status.raft_applied_index, revision(member));
     let backed_up = (newest.raft_applied_index, newest.revision);
@@ -149,8 +152,8 @@ pub(super) fn is_unchanged(newest: &Manifest, members: &[ReachableMember]) -> bo
         && members.iter().map(position).max() == Some(backed_up)
 }
 
-/// Whether the member still has the revision and the version of the backup. Its Raft index may have grown, as it does
-/// with each login and each question about the users.
+/// Whether the backup lists this member of its cluster, and the member still has the backup's revision and etcd
+/// version. Its Raft index may have grown, as it does with each login and each question about the users.
 pub(crate) fn has_stayed_at(newest: &Manifest, member: &ReachableMember) -> bool {
     let status = &member.status;
     status.cluster_id.0 == newest.cluster.etcd_cluster_id.0
@@ -191,7 +194,7 @@ pub(super) async fn hash(source: &ReachableMember, revision: u64) -> Option<u32>
     hash.ok().map(|keys| keys.hash)
 }
 
-/// Whether the keys have the same hash as in the newest backup. False if one of the hashes is missing.
+/// Whether the most advanced member's keys have the same hash as in the newest backup. False if a hash is missing.
 pub(crate) async fn has_same_keys(newest: &Manifest, members: &[ReachableMember]) -> bool {
     let Some(member) = members.iter().max_by_key(|member| member.status.raft_applied_index) else {
         return false;

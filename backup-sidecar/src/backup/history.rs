@@ -61,7 +61,8 @@ impl Comparison<'_> {
     /// Compares etcd with the newest backup and with the end of the change log.
     pub(super) async fn history(&self) -> Result<History, BackupError> {
         let Self { store, archive, job, members, is_etcd_identified, has_derived_uid } = *self;
-        // Only scheduled backups are skipped, and none is refused if both etcd and its UID are certain.
+        // The caller uses the result to skip or to refuse the backup. It skips only scheduled ones, and refuses none if
+        // both etcd and its UID are certain.
         if job.reason != Reason::Scheduled && is_etcd_identified && !has_derived_uid {
             return Ok(History::Unknown);
         }
@@ -74,7 +75,7 @@ impl Comparison<'_> {
         {
             return Ok(History::LowerRevision(why));
         }
-        // This also compares the Raft index.
+        // Unlike `why_lower_revision`, this also finds a lower Raft index.
         if let Some(why) = compare::why_other_cluster(&newest, members) {
             return Ok(self.behind(why));
         }
@@ -110,7 +111,8 @@ impl Comparison<'_> {
             && compare::can_compare_users(newest, first).await
     }
 
-    /// Whether a new backup, with these files and the Cluster's spec, would add nothing to the `newest` one.
+    /// Whether a new backup would add nothing to the `newest` one. `files` are its *attachments*: small files, such as
+    /// Secrets, that are stored beside the snapshot. `spec` is the Cluster's spec, if there is one.
     /// The checks that need no request come first.
     pub(super) async fn is_unchanged(
         &self,
@@ -121,19 +123,25 @@ impl Comparison<'_> {
     ) -> bool {
         let Self { store, archive, job, members, is_etcd_identified, has_derived_uid } = *self;
         let Extensions { attachments: attached, encryption, lineage, .. } = Extensions::of(newest);
+        // `valid()` returns a field of the manifest only if it is present and well-formed.
         let has_current_encryption = Encryption::is_current(encryption.valid(), &store.keys());
-        // The newest backup could not tell which etcd came before it, and only a new backup completes that record.
+        // The *lineage* records which etcd came before this one. It is provisional if the newest backup could not tell,
+        // and only a new backup completes it.
         let is_provisional = lineage.valid().is_some_and(|lineage| lineage.is_provisional);
+        // `compare::is_unchanged` also requires the same Raft index, which `has_same_data` does not.
         let is_same = compare::is_unchanged(newest, members)
             || matches!(changes, Changes::OfData) && Box::pin(self.has_same_data(newest)).await;
         if !has_current_encryption || is_provisional || !is_same {
             return false;
         }
+        // An encrypted backup has the spec as an attachment, because its manifest omits the spec.
         let needs_spec = spec.is_some() && attachments::include_spec(store);
         let attached = attached.valid();
         if !Box::pin(attachments::are_stored(store, newest, attached, files, needs_spec)).await {
             return false;
         }
+        // Of the spec, only the TLS and volume settings are compared. A failed read of the stored spec counts as a
+        // change.
         if let Some(settings) = spec.map(MemberSettings::of)
             && Box::pin(settings.differ_from(store, newest)).await.unwrap_or(true)
         {

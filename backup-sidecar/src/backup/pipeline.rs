@@ -80,7 +80,8 @@ impl StreamError {
     }
 }
 
-/// Streams the whole snapshot into the upload. The caller finishes or aborts the upload.
+/// Streams the whole snapshot into the upload, and returns what the check has found. The caller finishes or aborts the
+/// upload. `rate` limits the reading from etcd, and `None` means no limit.
 pub(crate) async fn stream(
     snapshot: impl Stream<Item = Result<Bytes, StreamError>>,
     encryptor: Option<Encryptor>,
@@ -88,11 +89,13 @@ pub(crate) async fn stream(
     progress: &Progress,
     rate: Option<Rate>,
 ) -> Result<Streamed, StreamError> {
+    // `check` sends bytes to the checking thread, and `checking` is that thread's join handle.
     let (check, checking) = Check::start();
     let (chunks, waiting) = mpsc::channel(CHUNKS_WAITING);
-    let (waiting, encrypting) = encrypt::stage(encryptor, waiting);
+    // Without an encryptor, the chunks pass unchanged.
+    let (to_upload, encrypting) = encrypt::stage(encryptor, waiting);
     let feeding = feed(snapshot, check.clone(), chunks, progress, RateLimiter::new(rate));
-    let storing = store(waiting, check, upload, progress);
+    let storing = store(to_upload, check, upload, progress);
     let done = tokio::try_join!(feeding, storing, async { encrypting.await.map_err(Stop::from) });
     // The check ends because its channel is closed by now. If the other stages stopped because the check had ended, its
     // error is the cause.
@@ -141,6 +144,7 @@ async fn feed(
         let length = bytes.len();
         progress.add_received(u64::try_from(length).unwrap_or(u64::MAX));
         while !bytes.is_empty() {
+            // `fill` takes from the front of `bytes`, and returns a block once one is full.
             if let Some(block) = blocks.fill(&mut bytes, encoding.block_size()) {
                 process_block(block).await?;
             }

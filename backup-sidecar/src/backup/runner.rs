@@ -59,7 +59,7 @@ pub(crate) struct EtcdBackup {
     pub rate: Option<Rate>,
     /// Whether to refuse an unencrypted backup after an encrypted one.
     pub guards_encryption: bool,
-    /// The files that each backup gets.
+    /// The small files, such as Secrets, that are stored beside each snapshot.
     pub attachments: Attachments,
     /// Aborts a running upload and removes what was stored of it.
     pub stop: CancellationToken,
@@ -108,7 +108,9 @@ impl EtcdBackup {
         changes: Changes,
     ) -> Result<BackupOutcome, BackupError> {
         let (all, mut chosen) = self.choose_member(&job, &[]).await?;
-        let archive = self.owner.current_archive(&*store, chosen.status.cluster_id, None).await?;
+        let archive_in_use = None;
+        let archive =
+            self.owner.current_archive(&*store, chosen.status.cluster_id, archive_in_use).await?;
         if self.guards_encryption {
             compare::refuse_unencrypted(&store, &archive).await?;
         }
@@ -118,6 +120,7 @@ impl EtcdBackup {
             archive: &archive,
             job: &job,
             members: &all,
+            // A job may name the one member that the snapshot must come from.
             is_etcd_identified: self.has_operator() || job.member.is_some(),
             has_derived_uid: matches!(self.owner, Owner::ByEtcd { .. }),
         };
@@ -153,8 +156,11 @@ impl EtcdBackup {
         };
         if is_unchanged {
             if !self.has_operator() {
+                // Warn if a restore of `latest` may not select what the user expects, given what is stored under the
+                // cluster's name.
                 let before = BackgroundListing::start(&store, &archive).finish().await;
-                earlier::warn(&store, &archive, before, None).await;
+                let new_backup = None;
+                earlier::warn(&store, &archive, before, new_backup).await;
             }
             return Ok(BackupOutcome::Unchanged);
         }
@@ -181,10 +187,12 @@ impl EtcdBackup {
             chosen = other;
         };
         if !self.has_operator() {
+            // The same warnings as for an unchanged etcd, and one if the local clock differs from the store's.
             earlier::warn(&store, &archive, before, Some(&manifest)).await;
         }
-        // Without an operator these reasons come from the command `once`. It deletes no member afterwards, and its
-        // credentials need not allow reading.
+        // A backup that may become the only copy of the data is *read back*: downloaded and checked. But without an
+        // operator, `BeforeRecovery` and `Final` come from the command `once`, which deletes no member afterwards, and
+        // whose credentials need not allow reading.
         let skips_read_back =
             !self.has_operator() && matches!(job.reason, Reason::BeforeRecovery | Reason::Final);
         let verified = if Handling::of(job.reason).is_read_back && !skips_read_back {
@@ -203,7 +211,7 @@ impl EtcdBackup {
         if Handling::of(job.reason).is_rate_limited { self.rate } else { None }
     }
 
-    /// Returns all members that answer, and the member to take the snapshot from.
+    /// Returns all members that answer, and the member to take the snapshot from, which is not one of `failed`.
     async fn choose_member(
         &self,
         job: &BackupJob,
@@ -214,7 +222,7 @@ impl EtcdBackup {
         member::choose(&self.members, &self.cluster_info, job, window, failed).await
     }
 
-    /// Stores a snapshot of `source` with the attached `files`. The manifest comes last, and makes the backup visible.
+    /// Stores a snapshot of `source` and `files` beside it. The manifest comes last, and makes the backup visible.
     async fn write(
         &self,
         store: Arc<dyn Store>,
@@ -225,6 +233,7 @@ impl EtcdBackup {
         progress: &Progress,
     ) -> Result<Written, StreamError> {
         let mut listing = BackgroundListing::start(&store, archive);
+        // The attempt is the new backup's reserved folder, through which its objects are written.
         let attempt = folder::reserve(&store, archive, &mut listing).await?;
         fault::point("after-attempt");
         let lock_until = self.lock.and_then(|lock| attempt.start().checked_add(lock).ok());
@@ -232,11 +241,13 @@ impl EtcdBackup {
         let streamed = match uploading.await {
             Ok(streamed) => streamed,
             Err(error) => {
+                // Remove what was stored, unless the store's error shows that it may be another writer's.
                 attempt.give_up(error.store_error()).await;
                 return Err(error);
             }
         };
         fault::point("after-data");
+        // Report progress although no more bytes flow, so that the backup does not look stuck.
         progress.next_stage();
         let keys_hash =
             Box::pin(self.keys_hash(&*store, job, source, streamed.checked.contents.revision))
@@ -253,6 +264,7 @@ impl EtcdBackup {
             keys_hash,
             spec: self.cluster_info.read().await.spec,
         });
+        // The position ties the backup to the change log that continues it.
         let (log_position, before) =
             tokio::join!(manifest::log_position(&*store, archive, &manifest), listing.finish());
         manifest.log = log_position;
@@ -266,13 +278,17 @@ impl EtcdBackup {
             copy: self.copy.as_deref(),
             has_operator: self.has_operator(),
         };
+        // The records relate this backup to those stored before. They tell readers which etcd and which Clusters came
+        // earlier, and order the backups of different UIDs without clocks.
         let records = Box::pin(new.records(before.as_ref(), &self.cluster_info)).await;
         records.add_to(&mut manifest);
         let spec = self.cluster_info.read().await.spec;
+        // An encrypted backup has the spec as one of its files, because its manifest omits the spec.
         let attached_spec = spec.filter(|_| attachments::include_spec(&*store));
         let files = attachments::with_spec(files, attached_spec.as_ref());
         attempt.attach(&mut manifest, &files).await?;
-        // Sealing adds what an encrypted backup needs.
+        // With encryption, this stores the key file for any escrow keys, and turns the manifest into that of an
+        // encrypted backup.
         attempt.seal(&mut manifest).await?;
         // A hold is a marker that keeps the retention of earlier releases from deleting the backup that the log starts
         // from. Write it before the manifest, so that they never list the backup without it.

@@ -18,6 +18,7 @@ const MAX_CLUSTERS_IN_MESSAGE: usize = 5;
 /// Returns the branches in the first store and its copy. The copy may lag, so the first store's ancestry takes
 /// precedence.
 pub(crate) fn of_stores(first: &Inventory, copy: &Inventory) -> Vec<Branch> {
+    // The backups determine the branches, and the two inventories supply their change logs.
     Branch::all(first.catalog.backups.iter().chain(&copy.catalog.backups), &[first, copy])
 }
 
@@ -91,7 +92,7 @@ fn describe(branch: &Branch, catalog: &Catalog) -> String {
     let mut facts = vec![format!("revision {}", branch.revision)];
     let newest = catalog.backups.iter().find(|backup| backup.archive.uid() == branch.uid);
     facts.extend(newest.map(|backup| format!("last backup at {}", backup.id.start())));
-    // Each restore raises the revision, so the last ancestor has the highest one.
+    // Each restore raises the revision, so the direct parent is the ancestor with the highest one.
     let ancestors = branch.ancestry.iter().flat_map(|ancestry| ancestry.ancestors.entries());
     let parent = ancestors.max_by_key(|(_, revision)| *revision);
     facts.extend(parent.map(|(uid, revision)| format!("began from revision {revision} of {uid}")));

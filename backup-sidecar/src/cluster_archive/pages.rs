@@ -11,7 +11,8 @@ use archive_reader::Backup;
 /// A page of a list, and the token of the next page if there is one.
 pub(crate) type Page = (Vec<Arc<Backup>>, Option<String>);
 
-/// Lists that are kept; a further one replaces the oldest.
+/// How many remainders are kept, of all lists together. Each page except a list's last adds one, and the oldest is
+/// dropped.
 const MAX_LISTS: usize = 8;
 
 /// The lists that clients are reading page by page.

@@ -60,6 +60,7 @@ impl KeySource {
             }
             return Ok(Self::Escrow(Keys::read(file).map_err(|error| Usage(error.to_string()))?));
         }
+        // Reads `--key-file`, and is empty without it. `&[]` adds no escrow recipients, which only new backups need.
         let keys = config::keys(&args.key, &[])?;
         if keys.is_empty() && !args.trust_store {
             let problem = "pass --escrow-key and --key-id, or --key-file; for unencrypted backups, pass --trust-store \
@@ -137,6 +138,7 @@ impl KeyRing {
                 let Some(old) = old.filter(|file| file.keys.contains(*id)) else { continue };
                 match recovered {
                     Ok(current) => current.keys = joined([&old.keys, &current.keys])?,
+                    // No newer key file of this archive was accepted, so the old one is used alone.
                     Err(_) => *recovered = Ok(old),
                 }
             }
@@ -190,6 +192,7 @@ async fn recover_first(
             Ok(Ok(keys)) => return Ok(Ok(Recovered { keys, problem })),
             Ok(Err(error)) => error.to_string(),
             Err(Error::NotFound(_)) => "it is not in the store, as without escrow".to_owned(),
+            // The store withholds only this object, as in cold storage.
             Err(error) if error.is_inaccessible() => error.to_string(),
             Err(error @ Error::Damaged { .. }) => error.to_string(),
             Err(error) => return Err(error),

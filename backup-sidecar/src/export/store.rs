@@ -50,6 +50,7 @@ pub(super) fn location(
     policy: Option<&BackupPolicy>,
 ) -> (RestoreLocation, Option<String>) {
     let from_flag = from_url(url, cluster);
+    // `pv` is set if the URL names a local folder.
     if let Some(claim) = &from_flag.pv {
         let caveat = format!(
             "the restore reads the PersistentVolumeClaim {}; create it with the content of this folder",

@@ -38,6 +38,7 @@ pub(crate) struct Options {
     pub accept_uid: Option<String>,
     /// The rate limit for reading a snapshot from etcd.
     pub rate: Option<Rate>,
+    /// The address for health checks, metrics and the status. `None` means `health_port` on all addresses.
     pub health_listen: Option<SocketAddr>,
     pub health_port: u16,
 }
@@ -50,7 +51,8 @@ impl Options {
 
     /// Validates the settings at startup. The UID is not known before etcd answers, so the result has a placeholder.
     pub(super) fn check(&self) -> anyhow::Result<Settings> {
-        self.settings("etcd").map(|(settings, _)| settings)
+        let placeholder_uid = "etcd";
+        self.settings(placeholder_uid).map(|(settings, _)| settings)
     }
 
     /// Returns the settings that the operator's sidecar would have for this UID. [`Protection`] has those for
@@ -65,6 +67,7 @@ impl Options {
             policy: self.policy.clone(),
             store: self.store.clone(),
             endpoints: self.members.endpoints.clone(),
+            // The remaining fields come from an operator, and there is none.
             etcd_server_name: None,
             client_name: None,
             etcd_cluster_id: None,

@@ -45,6 +45,7 @@ pub(super) async fn watch(options: &Options, shared: &SharedState) -> Infallible
             sleep(if has_v2_keys.is_some() { INTERVAL } else { RETRY }).await;
         }
     };
+    // Neither loop ends. `.0` only gives the expression the return type.
     tokio::join!(copy_and_v2, key_file::watch(options.key_file.as_deref(), &options.keys, shared)).0
 }
 
@@ -54,8 +55,15 @@ async fn has_v2_keys(options: &Options) -> Option<bool> {
         return Some(answer);
     }
     let mut discovered = options.members.clone();
-    discovered.endpoints =
-        discovered.find(None, Window::default()).await.ok()?.into_iter().map(|it| it.url).collect();
+    let any_cluster_id = None;
+    // `find` returns the members that answer. `Window` is the HTTP/2 window of the connections to them.
+    discovered.endpoints = discovered
+        .find(any_cluster_id, Window::default())
+        .await
+        .ok()?
+        .into_iter()
+        .map(|it| it.url)
+        .collect();
     discovered.has_v2_keys().await
 }
 
@@ -81,6 +89,7 @@ async fn resolved(store: &str) -> Option<Url> {
     // With the option `env`, a store has its own environment variables, which may name another endpoint. Its location
     // is then known only if the URL has the endpoint.
     let has_own_variables = url.query_pairs().any(|(name, _)| name == "env");
+    // `store_identity` drops every other option, so a remaining query is the endpoint.
     Url::parse(&store_identity(store)).ok().filter(|it| !has_own_variables || it.query().is_some())
 }
 

@@ -101,7 +101,8 @@ pub struct Decision {
 }
 
 impl Decision {
-    /// The backups to delete.
+    /// The backups to delete, each as its objects in the store's listing. A backup that was not listed in a store is
+    /// left out.
     pub fn unwanted(&self) -> Vec<&Listed> {
         let unwanted = self.verdicts.iter().filter(|(_, verdict)| verdict.fate == Fate::Delete);
         unwanted.filter_map(|(backup, _)| backup.listed.as_ref()).collect()
@@ -125,6 +126,8 @@ impl Inventory {
         let mut backup_warning = newest.map(|backup| unread_backup_warning(backup));
         let mut log_warning = None;
         for archive in self.catalog.archives() {
+            // Why the change log needs a backup: it is replayed from that backup (`Start`), or may be, which an
+            // unreadable manifest (`UnreadBackup`) or an unreadable part of the log (`UnreadRun`) leaves open.
             let needs = self.log_needs(&archive, rules.log, rules.store_time);
             // Unencrypted backups that encrypted ones have replaced.
             let superseded = self.superseded(&archive);
@@ -134,6 +137,7 @@ impl Inventory {
             let mut unreadable = self.unreadable_folders_of(&archive).iter();
             let has_unreadable_log_folder = unreadable.any(|folder| is_of_log(folder, &archive));
             let usable = self.backups_of(&archive).filter(|backup| backup.is_good());
+            // IDs sort by revision first.
             let newest_usable = usable.map(|backup| backup.id).max();
             for (backup, verdict) in
                 verdicts.iter_mut().filter(|(backup, _)| backup.archive == archive)
@@ -183,6 +187,7 @@ impl Inventory {
             let group = groups.entry(separate.get(&backup.archive)).or_default();
             group.push((&backup.archive, rules.candidate(backup)));
         }
+        // This only affects the wording: the newest backup of any other archive is called "the newest of its UID".
         let newest_archive = backups.first().map(|backup| &backup.archive);
         let judged = groups.into_values().flat_map(|group| {
             retention::judge_in_order(&group, newest_archive, &rules.policy, &pinned, rules.now)
@@ -219,8 +224,8 @@ impl Inventory {
     }
 }
 
-/// A suffix for the verdict's reasons that says how the backup is pinned in the store, if it is. The policy's last
-/// reason has the same words for all pins, and they stay unchanged because scripts may match them.
+/// A suffix for the verdict's reasons that says how the backup is pinned in the store, if it is. The policy ends those
+/// reasons with the same words for every kind of pin. Scripts may match these words, so the kind is only appended.
 fn kind_of_pin(backup: &Backup, store_time: Timestamp) -> &'static str {
     match &backup.listed {
         Some(listed) if listed.is_kept => " (marked to keep)",
@@ -239,6 +244,7 @@ fn keep(verdict: &mut Verdict, why: &str) {
 }
 
 fn unread_backup_warning(backup: &Backup) -> String {
+    // `damaged` also holds the reason why a backup is unreadable.
     let why = backup.stored.damaged.as_deref().unwrap_or_default();
     format!("some backups are kept because they cannot be read, such as {}: {why}", backup.id)
 }

@@ -37,7 +37,8 @@ impl Catalog {
         };
         let resolve = |uid| async move { resolved_point(plan(uid).await, purpose) };
         let selection = self.selector().select(wanted, uid, purpose, resolve).await?;
-        // `plan` reads the store again, and may choose a backup that is newer than this catalog.
+        // `None` means that the planned backup is not in this catalog: `plan` reads the store again, and may choose a
+        // newer one.
         selection.ok_or_else(|| Error::Unavailable("the selected backup is not listed yet".into()))
     }
 
@@ -71,6 +72,7 @@ fn resolved_point(planned: Result<RestorePlan>, purpose: Purpose) -> Result<Opti
     let is_not_in_log = match &planned {
         // `is_marked` is false if the log has recorded no revision up to that time.
         Ok(plan) => matches!(plan.target.moment, Some(Moment::Time(_))) && !plan.is_marked,
+        // Planning reports a moment that cannot be restored as `NotFound`.
         Err(error) => matches!(error, Error::NotFound(_)),
     };
     if is_not_in_log && purpose.accepts_inexact() {

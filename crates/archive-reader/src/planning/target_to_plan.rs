@@ -42,6 +42,7 @@ impl Reader {
     ) -> Result<RestorePlan> {
         let candidates = self.candidates(archive, target).await?;
         let mut plan = match (&candidates.start, target.moment) {
+            // A backup without a moment means that backup alone, without the change log.
             (Start::Named(StartingBackup { backup, committed }), None) => {
                 RestorePlan::alone(target, backup.archive.clone(), committed.clone())
             }
@@ -49,6 +50,7 @@ impl Reader {
                 self.plan_with_log(target, moment.unwrap_or(Moment::Latest), &candidates).await?
             }
         };
+        // This applies only if the data comes from a snapshot file, whose real age is unknown.
         snapshot_file::note(&mut plan, &*self.source);
         // Boxing keeps this function's future small.
         Box::pin(self.warn_if_unrelated_to_earlier_etcd(&mut plan)).await;
@@ -58,6 +60,7 @@ impl Reader {
             self.note_later_data(&mut plan, overview, &candidates.catalog);
             Box::pin(self.note_later_data_of_other_uids(&mut plan)).await;
         }
+        // Users see the other UIDs of this cluster name, so that they notice a wrong choice.
         plan.namesakes = candidates.newest_of_other_uids(&plan.archive);
         Ok(plan)
     }
@@ -75,11 +78,14 @@ impl Reader {
             match self.timeline(&candidates.catalog, &candidates.archives, moment).await {
                 Err(error @ archive::Error::Damaged { .. }) if moment == Moment::Latest => {
                     log_damage = Some(format!("the change log cannot be read: {error}"));
-                    self.timeline(&candidates.catalog, &BTreeSet::new(), moment).await?
+                    let no_logs = BTreeSet::new();
+                    self.timeline(&candidates.catalog, &no_logs, moment).await?
                 }
                 timeline => timeline?,
             };
         if let Moment::Time(time) = moment {
+            // A log's *mark* is the last revision that it recorded by that time. A later backup that had finished by
+            // then can make the mark outdated.
             drop_outdated_marks(&mut timeline, &candidates.catalog, time);
         }
         let StartingBackup { backup, committed } = match &candidates.start {
@@ -102,12 +108,16 @@ impl Reader {
             reach(&from_start, target, moment).map_err(|refusal| self.refusal_error(&refusal))?;
         let mut plan = RestorePlan::alone(target, backup.archive.clone(), committed);
         plan.revision = choice.revision;
+        // The joint is a revision and a hash by which the restore checks that the pieces continue this backup.
         plan.joint = choice.joint;
         plan.pieces.clone_from(&choice.pieces);
         if matches!(reached, Moment::Time(_)) {
+            // The check below takes a later backup of the same revision as proof that nothing changed in between. That
+            // does not hold for the backups of an etcd that has replaced this one.
             drop_backups_of_replacement(&mut timeline, &candidates.catalog, &backup, plan.revision);
         }
-        let inexact = self.set_time_and_check(&mut plan, &timeline, &choice, reached).await;
+        let why_inexact = self.set_time_and_check(&mut plan, &timeline, &choice, reached).await;
+        // These pieces may show that authentication was enabled after the backup.
         plan.with_users = pieces_with_auth_state(&timeline, &choice, reached);
         let log = timeline.logs.iter().find(|log| log.uid == backup.archive.uid());
         // A log has a mark if it recorded etcd's revision at or before the requested time.
@@ -115,17 +125,21 @@ impl Reader {
         // Whether the plan misses a past time only because the archive has no change log. A time in the future does not
         // count: `reached` is then `Latest`.
         plan.lacks_only_log = matches!(reached, Moment::Time(_))
-            && inexact.is_some()
+            && why_inexact.is_some()
             && log.is_some_and(|log| log.runs.is_empty());
         plan.inexact = match (fit, log_damage) {
             (Fit::Fallback { why }, _) => Some(why),
             (Fit::AsRequested, Some(damage)) => Some(missing_after(plan.revision, &damage)),
-            (Fit::AsRequested, None) => inexact,
+            (Fit::AsRequested, None) => why_inexact,
         };
+        // A run is what the log's writer stored after one start. Folders that could not be listed may hide data.
         let runs = log.map_or(&[][..], |log| &log.runs);
         unreadable_folders::note(&mut plan, reached, runs, &self.source.skipped_folders());
+        // This includes a named backup with the moment `latest`. The other branch is for a revision or a time whose
+        // backup the user did not choose.
         if target.is_latest() {
             skipped_backups::note_damaged(&mut plan, &candidates.catalog, &backup);
+            // There is a warning if the log shows that etcd was restored or replaced after the backup.
             let replaced = inexact::later_history_warning(&timeline, choice.snapshot);
             if let Some(text) = replaced.filter(|_| plan.inexact.is_none()) {
                 plan.warn(Code::LaterData, text);

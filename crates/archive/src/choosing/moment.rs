@@ -17,7 +17,7 @@ pub enum Moment {
     Revision(u64),
     /// The data as it was at this time.
     Time(Timestamp),
-    /// The end of the newest sound backup and of the change log that follows it.
+    /// The end of the newest undamaged backup and of the change log that follows it.
     Latest,
 }
 

@@ -67,6 +67,7 @@ fn wait_reason(observed: &Observed, number: u32) -> WaitReason<'_> {
             "pending: its pod was created from an earlier spec",
             "pending: their pods were created from an earlier spec",
         ),
+        // The guard, an init container, still holds etcd back.
         (_, PodState::Gated) => WaitReason::Text("starting", "starting"),
         (_, PodState::CrashLooping(_)) => {
             WaitReason::Text("crash-looping; see its log", "crash-looping; see their logs")
@@ -121,7 +122,7 @@ fn without_pod(observed: &Observed, number: u32) -> WaitReason<'static> {
 }
 
 impl WaitReason<'_> {
-    /// Puts the state into words, in the singular or the plural as `names` requires.
+    /// Puts the reason into words, in the singular or the plural as `names` requires.
     fn words(self, names: &[String]) -> String {
         let claims: Vec<String> = names.iter().map(|name| format!("data-{name}")).collect();
         let claims = list(&claims);

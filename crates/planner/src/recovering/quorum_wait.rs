@@ -1,7 +1,7 @@
 //! Writes the status message while no quorum answers, but enough voters may still return.
 //!
-//! In a [`QuorumLoss`], `left` and `gone` are the numbers of the voters that may still have their data and of those
-//! that do not. `unmanaged` members were not added by the operator.
+//! In a [`QuorumLoss`], `left` and `gone` list, by member number, the voters that may still have their data and
+//! those that do not. `voters` is a count. `unmanaged` members were not added by the operator.
 
 use crate::members::authentication;
 use crate::members::descriptions::describe_members;
@@ -36,6 +36,7 @@ pub(crate) fn wait_for_quorum(
         loss.voters,
         describe_awaited_voters(desired, observed, loss)
     );
+    // `old_members` are those that an existing etcd had when the operator adopted it, until they are removed.
     if !observed.record.old_members.is_empty() {
         let names = observed.record.old_members.values().cloned().collect::<Vec<_>>().join(", ");
         message = format!(
@@ -43,6 +44,8 @@ pub(crate) fn wait_for_quorum(
              this Cluster and follow docs/runbook.md#the-old-members-were-deleted"
         );
     } else if let Some(advice) = loss.unmanaged.advice(desired, &loss.gone) {
+        // The advice suggests an annotation that declares the unmanaged members lost. That annotation also names the
+        // `gone` voters, so that it approves the recovery too.
         message = format!("{message}; {advice}");
     }
     // A voter without a pod or a volume counts as gone once its node sends a heartbeat and its process has ended.

@@ -14,6 +14,7 @@ pub(crate) fn newer_unusable<'a>(
 ) -> impl Iterator<Item = &'a UnusableBackup> {
     let unusable = match archive {
         Archive::Known { unusable, .. } => unusable.as_slice(),
+        // Backups are not configured, or the sidecar that lists them does not answer.
         Archive::NoPolicy | Archive::Unknown(_) => &[],
     };
     let is_newer = move |backup: &&UnusableBackup| {

@@ -34,6 +34,8 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     let candidates = candidates(view);
     // If the quorum needs the first candidate, another one may go.
     let mut removable = candidates.iter().filter(|member| view.keeps_quorum_without(member));
+    // `remove` only plans a step, which for a leader is to hand over leadership. It returns `None` if that is
+    // impossible, or for a voter while the leader is unknown.
     match (removable.find_map(|member| view.remove(member, &why)), candidates.first()) {
         (None, Some(member)) => Err(format!(
             "{} will be removed to reach {} members as soon as the others have a healthy quorum",
@@ -44,8 +46,8 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     }
 }
 
-/// The members that may be removed, in the order of [`RemovalRank`]. Within a rank, outdated pods go first, and then
-/// the newest member.
+/// The members that may be removed, in the order of [`RemovalRank`]. Within a rank, members that a rollout would
+/// give a new pod anyway go first, and then the newest member.
 fn candidates<'a>(view: &ClusterView<'a>) -> Vec<&'a Member> {
     if !is_too_many(view) {
         return Vec::new();
@@ -66,6 +68,8 @@ pub(crate) fn is_too_many(view: &ClusterView<'_>) -> bool {
 
 /// Ranks a member for removal. `None` for a healthy leader, since a follower can always go instead.
 fn rank(view: &ClusterView<'_>, member: &Member) -> Option<RemovalRank> {
+    // `is_healthy` says that the member answers now, and that its pod is not terminating. `health` says whether it must
+    // be replaced: now (`Replace`), or at a deadline (`ReplaceAt`).
     let is_healthy = view.is_healthy(member);
     match view.health(member) {
         MemberHealth::Replace(_) if !is_healthy => Some(RemovalRank::DownForGood),

@@ -8,6 +8,7 @@
 //! `stop_members` deletes the pods, and `wake` brings the cluster back.
 //!
 //! A restore in place stops the members in the same way, but with a freeze and a backup even if they have volumes.
+//! [`Purpose`] says which of the two is planned.
 
 mod freeze;
 mod purpose;
@@ -36,12 +37,14 @@ pub(crate) fn plan(
     purpose: Purpose,
     keep_running: impl FnOnce() -> Plan,
 ) -> Plan {
+    // `preflight` has the known obstacles to bringing the cluster back, such as a pod that Kubernetes would refuse.
     let Inputs { desired, observed, preflight, now, .. } = inputs;
     let members = observed.trusted_membership().ok();
     let view = members.map(|members| ClusterView::new(desired, observed, members, now));
     // `view` exists only with a quorum. `Ok(None)` leaves the cluster to the ordinary plan, and `Err` says why the
     // hibernation cannot begin.
     let planned = match (&observed.record.hibernation, &view) {
+        // `served` means that the status records that the cluster has started, and so may hold data.
         (None, Some(view)) if desired.hibernated && observed.record.served => {
             begin(view, purpose, preflight).map(Some)
         }
@@ -57,10 +60,12 @@ pub(crate) fn plan(
             Ok(Some(stop_members(inputs, hibernation, purpose, view.as_ref())))
         }
         (Some(hibernation), Some(view)) => Ok(Some(save(view, hibernation, purpose, preflight))),
+        // Unlike `record.served`, `has_served` also counts other signs of data, such as backups.
         (None, _) if desired.hibernated && !observed.has_served() => {
             Err("a new cluster must start once before it can hibernate".to_owned())
         }
-        // Either no hibernation is wanted, or there is no quorum and the members must first return or be recovered.
+        // No hibernation is wanted, or the status does not record `served` yet, or there is no quorum and the members
+        // must first return or be recovered.
         (Some(_), None) | (None, _) => Ok(None),
     };
     let is_saving =
@@ -92,6 +97,7 @@ fn report_as_waking(desired: &Desired, observed: &Observed, purpose: Purpose, pl
     if !is_returning || plan.phase != Phase::NoQuorum {
         return plan;
     }
+    // `returning` is the phrase with which messages say that the cluster is coming back.
     let message = format!("{}: {}", purpose.returning(), plan.message);
     Plan { phase: purpose.phase(), message, ..plan }
 }

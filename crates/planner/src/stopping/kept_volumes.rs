@@ -4,7 +4,8 @@
 //! a restore that is given up returns to them. One is deleted earlier only to make room in a quota.
 //!
 //! A restore in place stops all members, and restores earlier data into a new member. Members numbered from
-//! `restore.first` on were created by the restore.
+//! `restore.first` on were created by the restore. The stop is recorded as a [`Hibernation`], whose `backup` holds the
+//! data from before the restore. `record.members` are still the old members.
 
 use jiff::SignedDuration;
 
@@ -36,6 +37,7 @@ pub(crate) fn restore_beside(inputs: Inputs<'_>, restore: &Restore, saved: &Back
     without_old_volumes.volumes.retain(|number, _| *number >= restore.first);
     let plan = restore::plan(Inputs { observed: &without_old_volumes, ..inputs }, restore);
     let creates = plan.step.as_ref().is_some_and(Step::creates_member);
+    // `no_room_since` is set while the quota has no room for the new PVC. The time restarts whenever a PVC is gone.
     let Some(since) = preflight.no_room_since.filter(|_| creates) else { return plan };
     // The quota's count is current if the restore has created and deleted nothing yet, or if it has had time to catch
     // up.
@@ -63,6 +65,7 @@ fn make_room(
     if !is_quota_current || observed.volumes.values().any(|volume| volume.terminating) {
         return Some(wait("waiting until the quota has room for a new volume"));
     }
+    // The backup will stand in for the volume, so the sidecar must list it.
     if !observed.archive.holds(saved) {
         return Some(wait(&format!(
             "no volume is deleted until backup {id} is listed in the store"

@@ -48,6 +48,7 @@ impl Modes {
     /// Whether the member must be replaced to get the wanted mode. A restart changes neither its volume nor the scheme
     /// of its peer URL.
     pub(crate) fn needs_new_member(&self, number: u32) -> bool {
+        // `after_restart` is the TLS mode that a restart alone would give the member.
         let tls = self.members.get(&number).zip(self.wanted_tls);
         self.has_other_storage(number)
             || tls.is_some_and(|(mode, wanted)| mode.tls.after_restart(wanted) != wanted)

@@ -148,9 +148,9 @@ pub struct Rollout {
     pub to: Image,
     /// The hash of the new template. None in records of earlier releases.
     pub template: Option<String>,
-    /// When the rollout began. It is part of the ids of its backups.
+    /// When the rollout began. It is part of the IDs under which its backup is requested.
     pub began: Timestamp,
-    /// How many orders of the backup have failed.
+    /// How many requests for the backup before the upgrade have failed. Each retry thus gets a new request ID.
     pub attempt: u32,
     /// The ID of the backup that was taken before the first member changed.
     pub backup: Option<String>,
@@ -187,12 +187,14 @@ impl Rollout {
         }
     }
 
-    /// Whether this member gets a new pod now.
+    /// Whether the member with this number gets a new pod now. False for `None`, a member that the operator did not
+    /// add.
     pub(crate) fn is_recreating(&self, member: Option<u32>) -> bool {
         self.recreating.is_some() && self.recreating == member
     }
 
-    /// Whether a backup must be stored first. A change of the repository or the template needs none.
+    /// Whether a backup must still be stored before the first member is changed. Only a change of etcd's version needs
+    /// one.
     pub(crate) fn wants_backup(&self) -> bool {
         self.from.version != self.to.version && self.backup.is_none() && !self.rolling
     }
@@ -201,7 +203,7 @@ impl Rollout {
     /// `cluster_id` is etcd's.
     pub(crate) fn order_id(&self, cluster_id: u64) -> Option<String> {
         let began = self.began.as_second();
-        let order = self.attempt;
-        self.wants_backup().then(|| format!("upgrade-{cluster_id:x}-{began}-{order}"))
+        let attempt = self.attempt;
+        self.wants_backup().then(|| format!("upgrade-{cluster_id:x}-{began}-{attempt}"))
     }
 }

@@ -46,6 +46,8 @@ pub(super) fn query_for_restore_server(
 ) -> Option<BackupQuery> {
     let cluster = &current.cluster;
     let request = current.restore_request.as_deref()?;
+    // `row` is the request's entry in `status.inPlaceRestores`. `kind` describes the cluster's present restore, or the
+    // one that it would begin now. `ForRequest` means that this restore reads the data that the request names.
     let is_needed = match in_place::row(cluster, request) {
         // The restore is not in the status yet. An accepted, unfinished request needs the server for its check.
         None => is_open(request, cluster),
@@ -64,8 +66,9 @@ pub(super) fn recorded_selection(recorded: &InPlaceRestoreStatus) -> SelectedBac
     let data = &recorded.selected;
     SelectedBackup {
         message: data.message.clone(),
+        // The highest revision of all backups under the source's cluster name.
         highest: data.highest_revision,
-        // This hash detects changes of `spec.restore`, which a restore in place does not use.
+        // `asked` is a hash that detects changes of `spec.restore`. A restore in place does not use that field.
         asked: None,
         revision: Some(data.revision),
     }

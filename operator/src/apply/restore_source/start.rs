@@ -90,8 +90,10 @@ pub(super) async fn select(
     // The record in the status remembers whether an earlier cluster of this name was seen writing to the store.
     let old_record = if_no_backup::record(cluster);
     let mut record = decision::track_running_source(old_record.clone(), survey, clock::now());
+    // What a restore of the selected backup needs or changes, such as a Secret or another etcd version.
     let findings = differences::findings_for_survey(cluster, survey);
     let missing_secrets = missing_secrets(&findings, query, ctx).await?;
+    // The pods and volumes that an earlier Cluster of this name has left in Kubernetes.
     let left_behind = EarlierCluster::find(ctx.caches, cluster).map(|earlier| LeftBehind {
         names: earlier.names(),
         // `home` is set if the volumes come from another namespace, which their members' peer URLs still name.
@@ -126,6 +128,7 @@ pub(super) async fn select(
             Err(NoData::Waiting(why))
         }
         StartDecision::AwaitStore(why) => Err(NoData::Waiting(why)),
+        // The earlier cluster may still run. It counts as stopped if it stores nothing for the time `left`.
         StartDecision::AwaitSilence { left, why } => {
             check.due_in = Some(left);
             Err(NoData::Waiting(why))
@@ -138,6 +141,7 @@ pub(super) async fn select(
             Err(NoData::Waiting("recording that the cluster starts empty".into()))
         }
     };
+    // `None` leaves the record in the status as it is.
     check.record = (record != old_record).then_some(record);
     selected
 }

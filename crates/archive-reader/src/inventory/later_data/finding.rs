@@ -41,9 +41,11 @@ pub enum LaterKind {
     Log,
     /// Changes in a log whose archive has no backup.
     LogWithoutBackup,
-    /// Data of another etcd, in an archive that already had higher revisions. The backup is the one that started last.
+    /// Data of another etcd, in an archive that already had higher revisions. The backup to restore it from is the one
+    /// that started last, or `None` if none is known.
     LowerRevisions(Option<BackupId>),
-    /// Changes in an unencrypted log while keys are in use, and the archive's newest unencrypted backup.
+    /// Changes in an unencrypted log while encryption keys are in use. The backup to restore them from is the archive's
+    /// newest unencrypted one, if it has one.
     UnsignedLog(Option<BackupId>),
     /// The data of a backup that has no manifest, with its start.
     Incomplete(Timestamp),

@@ -3,6 +3,8 @@
 //! A plan is *inexact* if it may not restore exactly what was requested, and then needs the user's consent. An
 //! *archive* holds the backups and the change log of one cluster UID. [`Held`] describes the planned data for the
 //! comparison. [`LaterKind::Concurrent`] is data of another cluster that ran under the same name at the same time.
+//!
+//! A target for `latest` may also name a backup. It then means that backup and all logged changes that follow it.
 
 use std::sync::Arc;
 
@@ -24,6 +26,7 @@ impl Reader {
         overview: &Inventory,
         already_reported: &Catalog,
     ) {
+        // `unmentioned` returns what is later than the plan, except the backups in its last argument.
         for later in self.unmentioned(&Held::of_plan(plan), overview, already_reported) {
             // A user who names a backup has already chosen between concurrent clusters.
             let names_backup = plan.target.backup.is_some();
@@ -31,7 +34,8 @@ impl Reader {
                 let why = missing_after(plan.revision, &later.to_string());
                 plan.inexact.get_or_insert(why);
             } else if !(names_backup && matches!(later.kind, LaterKind::Concurrent(_))) {
-                plan.extend([later.into()]);
+                let warning: Warning = later.into();
+                plan.extend([warning]);
             }
         }
     }
@@ -39,11 +43,13 @@ impl Reader {
     /// Warns of later backups that other UIDs have stored under the same cluster name, if the source is a sidecar. For
     /// a store, `namesakes` returns nothing, because [`Self::note_later_data`] sees them in the listing.
     ///
-    /// Does nothing if the target names a backup. The operator does that, and reports later data in the status itself.
+    /// Does nothing if the target names a backup, as the operator's targets do. The operator reports later data in the
+    /// status itself.
     pub(crate) async fn note_later_data_of_other_uids(&self, plan: &mut RestorePlan) {
         if plan.target.backup.is_some() {
             return;
         }
+        // The namesakes are the backups of those other UIDs.
         let backups = match self.source.namesakes().await {
             Ok(backups) => backups,
             Err(error) => return plan.warn(Code::Unchecked, not_searched(&error)),

@@ -61,7 +61,8 @@ pub struct Log {
 
 impl Log {
     /// Returns how far the writer's clock went back, if that makes the time of [`Self::mark`] uncertain. [`Self::read`]
-    /// reports such a jump by dating `asked` that much after `answered`.
+    /// reports such a jump by dating `asked` that much after `answered`. `None` without a mark, or for a jump within
+    /// the tolerance.
     pub fn clock_error(&self) -> Option<SignedDuration> {
         let (_, mark) = self.mark?;
         Some(mark.asked.duration_since(mark.answered)).filter(|jump| *jump > log::CLOCK_TOLERANCE)

@@ -1,4 +1,4 @@
-//! Lists the runs and pieces of a change log. It lists nothing below `snapshots/`.
+//! Lists the runs and pieces of a change log. It does not list the backups, which are below `snapshots/`.
 //!
 //! The change log consists of *runs*, one for each start of a writer, and a run consists of stored objects called
 //! *pieces*. Below the log's folder, a run has the keys `<run ID>/<piece name>`, and `<run ID>/run.json` ([`INFO`]),
@@ -54,8 +54,8 @@ pub async fn now(store: &dyn Store, archive: &ArchivePath, local: Timestamp) -> 
     clock::now(store, &folder(archive)?, local).await
 }
 
-/// Builds a run from its pieces and its `run.json`. If only that object is missing or unreadable, the run has no
-/// `info`, so that one bad object does not hide the whole log.
+/// Builds a run from its pieces and its `run.json`. If only that object is missing, damaged, of an unknown format or
+/// withheld, the run has no `info`, so that one bad object does not hide the whole log.
 async fn read_run(
     store: &dyn Store,
     archive: &ArchivePath,
@@ -66,6 +66,7 @@ async fn read_run(
     let info = match RunInfo::read(store, archive, id).await {
         Ok(info) => Some(info),
         Err(Error::NotFound(_) | Error::Damaged { .. } | Error::UnknownFormat { .. }) => None,
+        // The store withholds only this object, as in cold storage.
         Err(error) if error.is_inaccessible() => None,
         Err(error) => return Err(error),
     };

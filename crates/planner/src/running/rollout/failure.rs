@@ -16,7 +16,8 @@
 //!
 //! A member's *revision* is its image and its pod template. Its `change` describes a change of the image that is not
 //! confirmed yet: `from` is the image before, `started` says that the container has restarted since, and `back` that
-//! the change is a rollback.
+//! the change is a rollback. A failure has `ended` if etcd started and then exited. A pod *is interrupted* if it is
+//! being deleted or its node is not ready.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -82,6 +83,7 @@ impl<'a> ChangedMember<'a> {
             PodState::Running { since, .. } => change.since.max(since),
             _ => change.since,
         };
+        // The version that the member's etcd reports. `is_of` says whether a version fits an image's tag.
         let reports = revision.reports.as_ref();
         // An answer with the old version may come from the container before.
         let is_other = |version: &&Version| {
@@ -96,6 +98,8 @@ impl<'a> ChangedMember<'a> {
             since,
             answers: reports.is_some_and(|version| version.is_of(&revision.image.version)),
             other_version: reports.filter(is_other),
+            // Either the spec has moved on from the rollout's new image, `to`, or the member has another image than
+            // that.
             is_unwanted: target::spec_wants_other_image(desired, rollout)
                 || revision.image != rollout.to,
         })
@@ -123,7 +127,8 @@ fn is_invalid_downgrade(change: &ImageChange, revision: &MemberRevision) -> bool
     has_ended && change.from.version.minor > revision.image.version.minor
 }
 
-/// Why the template of this member's pod has failed.
+/// Why the template of this member's pod has failed. `None` if nothing has failed yet, or if the cause may lie
+/// elsewhere.
 pub(super) fn template_failure(
     desired: &Desired,
     observed: &Observed,
@@ -150,8 +155,9 @@ pub(super) fn template_failure(
     (failure.ended || is_over(failure.since, NOT_CREATED_AFTER)).then(|| failure.why.clone())
 }
 
-/// Whether a failure may be due to a new image, and so says nothing about the template. That lasts until the container
-/// has restarted after a rollback.
+/// Whether a failure may be due to a new image, and so says nothing about the template. The image stays suspect until
+/// the container has restarted after a rollback. It is not suspect if the pod is unschedulable or has failed as a
+/// whole.
 fn may_be_image_failure(revision: &MemberRevision, pod: &MemberPod) -> bool {
     let has_run = revision.unschedulable.is_none() && !matches!(pod.state, PodState::Failed(_));
     let change = revision.change.as_ref().filter(|change| has_run && change.from != revision.image);
@@ -177,12 +183,15 @@ pub(super) fn blocked_by(
     now: Timestamp,
 ) -> Option<(u32, String)> {
     let rollout = observed.record.rollout.as_ref();
+    // A pod can hold up only a rollout that is past its preparation (`rolling`), and that no failed image has
+    // `stopped`. `recreating` is the number of the member whose turn it is to get a new pod.
     let recreating =
         rollout.filter(|rollout| rollout.rolling && rollout.stopped.is_none())?.recreating?;
     if template_for_new_pods(desired, observed) != desired.template {
         return None;
     }
     if let Some(why) = &observed.pod_refusal {
+        // The refusal's text tells whether it is about the pod or its PVC.
         let object = Refused::of(why).object();
         return Some((recreating, format!("Kubernetes refuses {object}: {why}")));
     }
@@ -202,6 +211,7 @@ pub(super) fn blocked_by(
 
 /// Whether the pod has been unschedulable for long enough to report it.
 fn is_late(unschedulable: &Unschedulable, now: Timestamp) -> bool {
+    // `kept_apart_from` counts the nodes that only anti-affinity rules out.
     let is_kept_apart = unschedulable.kept_apart_from > 0;
     let limit = if is_kept_apart { ANTI_AFFINITY_AFTER } else { UNSCHEDULABLE_AFTER };
     now.duration_since(unschedulable.since) >= limit
