@@ -44,6 +44,7 @@ pub(super) struct NewBackup<'a> {
     pub(super) source: &'a ReachableMember,
     /// The keys that were picked from the snapshot for its fingerprints.
     pub(super) sampled_keys: &'a SampledKeys,
+    /// Looks keys up in the database of an earlier backup.
     pub(super) lookup: &'a DatabaseLookup<'a>,
     /// The second store, to which backups are copied.
     pub(super) copy: Option<&'a CopyArchive>,
@@ -96,6 +97,8 @@ impl NewBackup<'_> {
         }
         // Another process may have taken `previous` after this snapshot, so ask etcd for its present state.
         let client = &self.source.client;
+        // `moment` is a linearizable read of the revision. If etcd refuses either call, the snapshot's revision
+        // decides.
         let moment = unless_refused(client.moment(READ_TIMEOUT).await)?;
         let status = unless_refused(client.status().await)?;
         let now =
@@ -111,7 +114,8 @@ impl NewBackup<'_> {
         extensions: &Extensions,
         stored: &Inventory,
     ) -> Result<bool> {
-        // The last run that was listed when `previous` was taken, or else the run that has its revision.
+        // The last run that was listed when `previous` was taken (`follows` records that listing), or else the run that
+        // has the revision of `previous`. Without either, the start times decide.
         let seen = extensions.follows.valid().and_then(|it| it.seen(self.archive.uid())?.log);
         let last_known_run =
             seen.map(|end| end.run).or(previous.log.as_ref().map(|place| place.run));
@@ -123,7 +127,7 @@ impl NewBackup<'_> {
             if is_before_previous {
                 continue;
             }
-            // No restore uses a run that cannot be read.
+            // `readable` gives `None` for a lasting error, such as damage or a missing key. No restore uses such a run.
             let info = readable(RunInfo::read(&**self.store, self.archive, run).await)?;
             if info.as_ref().is_some_and(RunInfo::is_other_history) {
                 return Ok(true);
@@ -206,8 +210,10 @@ async fn sample(
     revision: u64,
     key: Option<KeyId>,
 ) -> Result<Option<Digest>> {
+    // To etcd, revision 0 would mean the current one.
     let pages = member.client.pages(b"", revision.max(1).try_into()?);
-    let first = pages.between(b"", None, SAMPLED_KEYS).next().await;
+    let (from_first_key, no_end) = (b"", None);
+    let first = pages.between(from_first_key, no_end, SAMPLED_KEYS).next().await;
     let Some(first) = unless_refused(first)? else { return Ok(None) };
     let fingerprints = first.into_iter().flatten().map(Fingerprint::from);
     let bytes: Vec<u8> = fingerprints.flat_map(|it| [it.key, it.hash]).flatten().collect();

@@ -29,6 +29,7 @@ pub(crate) async fn run(
     progress: &Progress,
 ) -> anyhow::Result<Manifest> {
     let database = file.database().await?.map_err(StreamError::from);
+    // The listing shows what is stored under the cluster's name, so that the new folder sorts after recent backups.
     let mut listing = BackgroundListing::start(store, archive);
     let attempt = folder::reserve(store, archive, &mut listing).await?;
     let mut manifest = file.manifest_in(archive, attempt.start());
@@ -41,6 +42,7 @@ pub(crate) async fn run(
     match Box::pin(uploading).await {
         Ok(streamed) => streamed.record(&mut manifest),
         Err(error) => {
+            // Removes the partial upload, unless the error shows that the folder may be another writer's.
             attempt.give_up(error.store_error()).await;
             match error {
                 // The file passed the same check when it was opened.
@@ -57,10 +59,12 @@ pub(crate) async fn run(
         let follows = Field::Valid(Follows::of(before));
         Extensions { follows, ..Extensions::default() }.add_to(&mut manifest);
     }
+    // The start of the reserved folder may be ahead of this clock.
     manifest.finished = now().max(manifest.started);
     // Sealing adds what an encrypted backup needs. The commit writes the manifest, which makes the backup visible.
     attempt.seal(&mut manifest).await?;
     attempt.commit(&manifest).await?;
+    // Logs warnings from comparing the new backup with that listing, such as a wrong clock.
     earlier::warn(store, archive, before, Some(&manifest)).await;
     read_back::run(store, archive, manifest.id, progress).await?;
     Ok(manifest)

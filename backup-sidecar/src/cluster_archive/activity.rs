@@ -2,7 +2,8 @@
 //! two clusters with the same data and credentials would split their clients.
 //!
 //! The stores are the only evidence. A running change log stores an object, called a piece, at least every minute, even
-//! if etcd is idle. A cluster that is deleted or hibernated takes a last backup that names this reason.
+//! if etcd is idle. A cluster that is deleted or hibernated takes a last backup, whose reason is `Final` or
+//! `BeforeHibernation`.
 
 use api::internal::survey::SHUTDOWN;
 use archive::{inventory::Contents, manifest::Reason};
@@ -46,7 +47,8 @@ impl Activity {
         for store in stores {
             for piece in store.contents.runs.iter().flat_map(|stored| &stored.run.pieces) {
                 ages.push(store.now.duration_since(piece.modified).max(SignedDuration::ZERO));
-                // Both times are from the sidecar's clock. The log goes on briefly while the members shut down.
+                // The log goes on for up to `SHUTDOWN` while the members stop, so only a later piece shows that the
+                // cluster ran on. The time in the piece's name and `finished` are both from the sidecar's clock.
                 has_outlived_backup |= last_backup.is_some_and(|backup| {
                     piece.name.time.duration_since(backup.finished) > SHUTDOWN
                 });

@@ -56,13 +56,15 @@ impl ClusterArchive {
         with_timeout(DELETE_TIMEOUT, "deleting old backups", async {
             let inventory = self.inventory().await?;
             let mut rules = Rules::new(*policy, now);
-            // The changes that are still stored always keep their backup.
+            // Both rules keep the backups from which the stored changes are replayed. `StoredAnd` also keeps those that
+            // the log needs to reach back for `log_retention`.
             rules.log = log_retention.map_or(LogRule::Stored, LogRule::StoredAnd);
             // Backups that clients have read recently stay, because a restore may be running.
             rules.pinned = self.pins.of(&self.path);
             // The store dates its objects, so their ages need the store's clock.
             let rules = with_store_time(&*self.store, &inventory, rules).await?;
             let decision = inventory.decide(&rules);
+            // Deletes the unwanted backups, and writes the marker objects that later prunes depend on.
             let pruned = carry_out(&*self.store, &inventory, &decision, rules.store_time).await?;
             // A change log that was turned off, or replaced by an encrypted log, has no writer that would prune it.
             let is_log_enabled = log_retention.is_some();

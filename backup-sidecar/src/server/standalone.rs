@@ -79,7 +79,8 @@ async fn protect(
         in_use = Some(match ending {
             Ending::Stopped => return Ok(()),
             Ending::Crashed => bail!("the change log ended unexpectedly"),
-            Ending::Moved(next, _) => next,
+            // etcd was restored, and belongs in another archive now.
+            Ending::Moved(next_archive, _cluster_id) => next_archive,
             Ending::Failed(problem) => {
                 reporter.report(Subject::Login, Some(problem));
                 stop.run_until_cancelled(sleep(LOGIN_PAUSE)).await;

@@ -80,8 +80,12 @@ impl Survey<'_> {
                 BackupError::new(error.reason(), message)
             });
             self.reporter.report(Subject::EarlierArchives, problem);
+            // Unrelated to the archives: can the key files that are stored with each backup decrypt the Kubernetes
+            // Secrets in etcd?
             files::check_encryption_at_rest(self.options, self.reporter).await;
             if self.needs_retry {
+                // `begin_retry` records the new session, or returns false if the last retry is too recent. Retries are
+                // limited because each takes a backup.
                 if self.can_list_stores().await && self.reporter.begin_retry() {
                     return;
                 }
@@ -115,6 +119,7 @@ impl Survey<'_> {
         self.needs_retry |= is_provisional;
         let message = "cannot tell whether this is the etcd of the earlier backups, because a store does not answer in \
                        time; check the connection to the stores";
+        // Retries are paused for a while after each one. `begin` sets a check's result to unknown.
         if is_provisional && !self.reporter.is_retry_paused() {
             return self.reporter.checks().begin(Subject::Predecessor);
         }
@@ -125,7 +130,7 @@ impl Survey<'_> {
     }
 
     /// Reports the problems with other archives. Then it applies retention to the retired ones in both stores, and
-    /// copies the rest of those that were retired recently.
+    /// completes the copy of the `recent` ones: those retired so recently that nothing of them has expired.
     async fn round(&mut self) -> Result<()> {
         let mut inventory = self.first.inventory_of_name().await?;
         self.last_write_at_start = self.last_write_at_start.or(inventory.last_write());
@@ -134,6 +139,7 @@ impl Survey<'_> {
         let recent = retired.recent(now());
         self.reporter.report(Subject::EarlierKey, missing_key(&inventory, &recent));
         self.note_provisional(&inventory);
+        // The service's readiness waits for the checks above.
         self.reporter.set_surveyed();
         Box::pin(self.review(&mut inventory)).await;
         // After a provisional backup it is unknown which data must be kept.
@@ -173,7 +179,7 @@ impl Survey<'_> {
         // The copy may have an earlier history that the first store has lost.
         if let Some(copy) = copy.filter(|_| is_only_in_copy || is_unsettled && problem.is_none()) {
             let Ok(mut copied) = copy.inventory_of_name().await else {
-                // A problem that only the copy has shown stays.
+                // Do not report success: that would clear a problem that only the copy can show.
                 if problem.is_some() {
                     self.reporter.report(Subject::Succession, problem);
                 }
@@ -184,7 +190,8 @@ impl Survey<'_> {
             let archive = self.first.path();
             let markers = &mut inventory.archives.entry(archive.clone()).or_default().markers;
             markers.extend(copied.markers_of(archive));
-            problem = in_copy.or(self.review_in(&self.first, inventory, None).await);
+            let no_other_store = None;
+            problem = in_copy.or(self.review_in(&self.first, inventory, no_other_store).await);
         }
         self.reporter.report(Subject::Succession, problem);
     }
@@ -199,6 +206,7 @@ impl Survey<'_> {
     ) -> Option<BackupError> {
         let (store, archive) = (reviewed.store(), reviewed.path());
         let before = inventory.markers_of(archive);
+        // The UID of an etcd that the user accepts although it lacks the earlier data.
         let accepted = self.options.accept_uid.as_deref();
         let review = Review { store, archive, members: &self.options.members, accepted };
         let problem = Box::pin(review.run(inventory)).await;
@@ -225,14 +233,17 @@ impl Survey<'_> {
             to: side(copy, self.copy_lock),
             archive: archive.clone(),
             retention: Some(self.copy_retention),
+            // This copier deletes nothing of the change log.
             keep_log: None,
+            // These two remember what the copier has already checked, and start empty.
             locks: Locks::default(),
             attachments: CheckedAttachments::default(),
         };
         Box::pin(copier.round(&mut Summary::default())).await
     }
 
-    /// Reports an archive that something else has written to since this session began.
+    /// Returns a problem if another archive was written since this session began, and within [`SHARED_FOR`] of the last
+    /// write under the name.
     fn other_cluster(&self, inventory: &Inventory) -> Option<BackupError> {
         let recently = inventory.last_write()?.checked_sub(SHARED_FOR).ok();
         // `None` sorts before any time, so this is the later of the known times, and an empty archive never matches.

@@ -65,12 +65,14 @@ impl Inventory {
         if runs.is_empty() {
             return Vec::new();
         }
+        // A `snapshot` describes a backup to the timeline. A backup whose manifest cannot be read has none.
         let snapshots = self.backups_of(archive).filter_map(|backup| backup.snapshot()).collect();
         // A `mark` only serves to find the revision at a given time.
         let logs = vec![Log { uid: archive.uid().to_owned(), runs, mark: None }];
         let history = |timeline: Timeline| {
             let ids: BTreeSet<_> = timeline.snapshots.iter().map(|snapshot| snapshot.id).collect();
             let backups = self.backups_of(archive).filter(|backup| ids.contains(&backup.id));
+            // Pins only protect a backup from deletion, and do not change what can be restored.
             let bases = backups.map(|backup| backup.base_ignoring_pins()).collect();
             History { runs: timeline.logs.into_iter().flat_map(|log| log.runs).collect(), bases }
         };

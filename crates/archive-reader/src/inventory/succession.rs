@@ -33,7 +33,7 @@ impl Default for Thresholds {
     }
 }
 
-/// Hashes of the oldest changes and keys of one database. The caller sets the counts and `was_restored`.
+/// Hashes of the oldest changes and keys of one database. The caller sets `keys`, `leased_keys` and `was_restored`.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Sample {
@@ -161,7 +161,7 @@ impl Sample {
 pub struct Likeness {
     /// The verdict if there were no other histories.
     pub verdict: Verdict,
-    /// Whether it has had at least half of that history's last values.
+    /// Whether the new etcd has, or once had, at least half of that history's last values.
     pub has_values: bool,
     /// The number of revisions at which both made the same change.
     pub(super) shared_revisions: usize,

@@ -2,7 +2,7 @@
 //!
 //! Users and passwords are only in backups, so a backup from before authentication was enabled restores unprotected
 //! data. The change log records whether it is enabled, which lets a restore notice that. A *piece* is a stored object
-//! of the log, and a [`Step`] names one.
+//! of the log, and a [`Step`] names one. A [`Choice`] is the backup (`snapshot`) and the pieces that a restore uses.
 
 use archive::log::Step;
 use archive::timeline::{Choice, Moment, Timeline};
@@ -14,9 +14,9 @@ const LOCKOUT_NOTICED_WITHIN: SignedDuration = SignedDuration::from_secs(2);
 /// Returns the pieces whose record of authentication may apply to `choice`. For `latest`, those are all pieces since
 /// the chosen backup. Otherwise they are the pieces that end at the chosen revision.
 ///
-/// The writer notices authentication only after it was enabled. It then requests a backup, which plans prefer. If the
-/// writer is locked out, there is no such backup, and its last pieces are the only record. So if the chosen backup is
-/// the newest, all pieces up to shortly after the choice's last piece count too.
+/// The log's writer notices authentication only after it was enabled, and then requests a backup, which restores
+/// prefer. If the writer is locked out, there is no such backup, and its last pieces are the only record. So if the
+/// chosen backup is the newest, all pieces up to shortly after the choice's last piece count too.
 pub(super) fn pieces_with_auth_state(
     timeline: &Timeline,
     choice: &Choice<'_>,

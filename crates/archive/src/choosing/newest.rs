@@ -35,6 +35,7 @@ pub async fn newest_whole(store: &dyn Store, backups: &[Listed]) -> Result<Optio
     while let Some(listed) = newest_of(remaining.iter().copied()) {
         remaining.retain(|other| *other != listed);
         let damage = match catalogue::read(store, &listed.archive, listed.id).await {
+            // `flaw` describes missing data, data of another size than the manifest says, or a failed check.
             Ok(committed) => match listed.flaw(Some(committed.manifest.stored.size)) {
                 None => {
                     let listed = listed.clone();

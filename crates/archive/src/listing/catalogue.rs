@@ -31,7 +31,7 @@ use crate::{
 
 /// Manifests that are read concurrently.
 const CONCURRENT_READS: usize = 32;
-/// The content of `wanted-<UTC>.json`: only the name matters.
+/// The content of a pin, the object `wanted-<UTC>.json`. Only its name matters.
 pub(crate) const WANTED: &[u8] = b"{}\n";
 /// A manifest has a few kilobytes plus the spec, which Kubernetes limits to 1.5 MB.
 const MAX_MANIFEST_SIZE: u64 = 8 << 20;
@@ -47,9 +47,10 @@ pub struct Listed {
     pub committed: Timestamp,
     /// The size of the data. Absent if there is no data.
     pub stored_size: Option<u64>,
-    /// When a verification last found it good.
+    /// When a verification or a restore drill last found the backup good.
     pub verified: Option<Timestamp>,
-    /// When the last verification found the backup damaged. `None` if it found no damage.
+    /// When the backup last failed a verification or a restore drill. `None` if it never did, or a later success has
+    /// cleared the failure.
     pub damaged: Option<Timestamp>,
     /// When a client last began to read it, for instance to restore it, by the clock of the store.
     pub wanted: Option<Timestamp>,
@@ -75,7 +76,8 @@ impl Listed {
         self.archive.object(self.id, ENCRYPTED_DATA).is_ok_and(|key| self.others.contains(&key))
     }
 
-    /// Whether its folder has the object with attachments.
+    /// Whether its folder has the object with attachments: small files stored with an encrypted backup, such as the
+    /// keys of a control plane.
     pub fn has_attachments(&self) -> bool {
         self.archive.object(self.id, ATTACHMENTS).is_ok_and(|key| self.others.contains(&key))
     }
@@ -140,6 +142,7 @@ pub async fn list_of_name(
 
 /// The backups of all clusters in the store, newest first.
 pub async fn list_of_all(store: &dyn Store) -> Result<Vec<Listed>> {
+    // The layout's version is the top folder of all archives.
     list_below(store, &VERSION.parse()?).await
 }
 
@@ -344,7 +347,8 @@ pub async fn pin(
     now: Timestamp,
 ) -> Result<()> {
     let key = archive.wanted(id, now)?;
-    store.put_if_absent(&key, Bytes::from_static(WANTED), None).await.map(drop)
+    let lock_until = None;
+    store.put_if_absent(&key, Bytes::from_static(WANTED), lock_until).await.map(drop)
 }
 
 /// Reads many manifests, up to 32 concurrently, in the order of `backups`. Gives [`Error::NotFound`] for a backup

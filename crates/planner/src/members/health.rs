@@ -62,6 +62,7 @@ impl ClusterView<'_> {
             return MemberHealth::Replace(CORRUPT.into());
         }
         let Some(pod) = self.pod(member) else { return self.health_without_pod(member, number) };
+        // The pod is shutting down, but its preStop hook keeps etcd answering until the operator releases it.
         if is_leaving(self, member) {
             return MemberHealth::Waiting(shutdown_message(self, member));
         }
@@ -71,6 +72,7 @@ impl ClusterView<'_> {
         if let Some(health) = self.health_by_node(&pod.node, "its node") {
             return health;
         }
+        // A joining etcd starts only if its pod's `--initial-cluster` is the present membership.
         if !member.started && !self.matches_membership(pod) {
             return MemberHealth::Replace("its pod was created for a different membership".into());
         }
@@ -80,6 +82,7 @@ impl ClusterView<'_> {
     /// Whether the pod has a new image with which the container has not started yet. The pod's state then still
     /// describes the old image.
     fn image_is_changing(&self, member: &Member) -> bool {
+        // These revisions describe each member's image and pod template. They are not etcd's revisions.
         let revision = member.number.and_then(|number| self.observed.revisions.get(&number));
         revision.and_then(|revision| revision.change.as_ref()).is_some_and(|change| !change.started)
     }
@@ -87,18 +90,22 @@ impl ClusterView<'_> {
     /// Whether a rollout is restarting this member on its volume with the spec's pod template. If it then crashes,
     /// replacing it would not help, because a new member would get the same template.
     fn is_recreated(&self, member: &Member) -> bool {
+        // Once the spec's template is recorded as failed, new pods get the last good one instead.
         let uses_spec_template =
             template_for_new_pods(self.desired, self.observed) == self.desired.template;
         let rollout = self.observed.record.rollout.as_ref();
+        // `rolling`: the preparation is over, and members are being changed. `stopped`: why the new image has failed.
         let is_active =
             |rollout: &&Rollout| rollout.rolling && rollout.stopped.is_none() && uses_spec_template;
         let rollout = rollout.filter(is_active);
         let number = member.number.filter(|number| self.observed.volumes.contains_key(number));
+        // A change of the storage or of the peer URL needs a new member, even if this one has a volume.
         let stays = number.is_some_and(|number| !self.modes.needs_new_member(number));
         stays && rollout.is_some_and(|rollout| rollout.is_recreating(member.number))
     }
 
-    /// Judges a member with a volume whose pod has ended or cannot reach the volume. `None` in all other cases.
+    /// Judges a member that has a volume and does not answer, if its pod has ended, has lost its node or cannot reach
+    /// the volume. `None` in all other cases.
     fn health_on_volume(
         &self,
         member: &Member,
@@ -180,12 +187,15 @@ impl ClusterView<'_> {
                 self.replace_after_timeout(*since, "it is crash-looping".into())
             }
             PodState::Pending(why) => MemberHealth::Waiting(format!("its pod is pending: {why}")),
+            // `Outdated`: etcd does not run, and the pod has an old template. `started`: the member's etcd has run
+            // before.
             PodState::Outdated if !member.started => {
                 MemberHealth::Replace("its pod was created from an earlier spec".into())
             }
             PodState::Outdated => MemberHealth::Waiting(
                 "its pod is pending and was created from an earlier spec".into(),
             ),
+            // An init container still holds etcd back.
             PodState::Gated => MemberHealth::Waiting("its pod is starting".into()),
             PodState::AuthRequired { .. } => MemberHealth::Waiting(AUTH_REQUIRED.into()),
             PodState::Unlabelled => MemberHealth::Waiting(UNLABELLED.into()),
@@ -238,6 +248,7 @@ pub(crate) fn return_step(observed: &Observed, number: u32, now: Timestamp) -> O
     observed.volumes.get(&number).filter(|volume| !volume.terminating)?;
     let Some(pod) = observed.pods.get(&number) else {
         let last_node = observed.record.members.get(&number).map(|recorded| &recorded.node);
+        // `still_running` has the members that answer at their last address, as after a forced deletion of the pod.
         let may_run = matches!(last_node, Some(NodeState::Away(_)))
             || observed.still_running.contains(&number);
         return (!may_run).then_some(ReturnStep::CreatePod);

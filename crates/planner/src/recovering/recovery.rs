@@ -6,6 +6,10 @@
 //!
 //! A *survivor* is a member that may still hold data, and its `position` is its revision, if it answers. An *unmanaged*
 //! member was not added by the operator, and may hold data until the user declares it lost.
+//!
+//! `observed.archive` has the cluster's own backups, and `observed.source` is the result of looking for the backup that
+//! it began with. The functions of `unusable_backups` look at the unusable backups that are newer than a chosen one,
+//! or with `None` at all of them.
 
 use std::collections::BTreeSet;
 
@@ -105,7 +109,8 @@ pub(crate) fn describe_awaited_members(
 fn is_terminating_normally(observed: &Observed, number: u32, now: Timestamp) -> bool {
     let pod = observed.pods.get(&number);
     let is_deleted = pod.is_none_or(|pod| pod.terminating);
-    // A volume that stays holds the data until a person deletes it.
+    // A volume that stays holds the data until a person deletes it. A member that is `still_running` answers although
+    // its pod is gone.
     let is_held = has_volume(observed, number) || observed.still_running.contains(&number);
     let is_late = observed.node_of(number).is_some_and(|node| node.is_long_away(now));
     is_deleted && !is_held && !is_late
@@ -124,6 +129,7 @@ fn first_stage(
             desired.cluster.member(survivor.number),
             survivor.position.unwrap_or_default().revision
         );
+        // `order` counts how often this backup was requested again.
         return Some((RestoreStage::Saving { survivor: survivor.number, order: 0 }, how));
     }
     let (backup, which) = match observed.archive.newest(&refused_ids(observed)) {
@@ -140,6 +146,7 @@ fn first_stage(
         backup.finished,
         unusable_backups::skipped_message(&observed.archive, Some(backup))
     );
+    // `saved` would be the backup of a survivor's data.
     Some((RestoreStage::Restoring { backup: backup.clone(), saved: None }, how))
 }
 
@@ -204,19 +211,21 @@ fn record_recovery(observed: &Observed, stage: RestoreStage) -> Option<(Step, u3
     Some((Step::SaveRecord(RecordChange::Restore(Restore { cause, first, stage, refused })), first))
 }
 
-/// The IDs of the backups that the recorded recovery could not restore.
+/// The IDs of the backups that the recorded recovery could not restore, or has skipped as unusable.
 fn refused_ids(observed: &Observed) -> BTreeSet<String> {
     observed.record.restore.as_ref().map(|restore| restore.refused.clone()).unwrap_or_default()
 }
 
 /// Whether the quorum is lost, and a person has yet to approve the recovery.
 pub fn recovery_needs_approval(desired: &Desired, observed: &Observed) -> bool {
+    // With `NO_RESTORE` all members count, not only those from before a restore.
     let loss = QuorumLoss::of(desired, observed, NO_RESTORE);
     loss.is_lost() && approval_request(desired, &loss).is_some()
 }
 
 /// Asks the user to approve the recovery. `None` if it is approved, or needs no approval.
 fn approval_request(desired: &Desired, loss: &QuorumLoss) -> Option<String> {
+    // The annotation must name exactly the lost managed voters. Names are never reused, so it approves no later loss.
     let wanted = loss.approval_value(desired);
     if Approval::of(desired).managed.is_some_and(|approved| approved == wanted) {
         return None;

@@ -8,7 +8,8 @@
 //!
 //! A member does not answer while it is defragmented. So only one member is defragmented at a time, and only while all
 //! others are healthy, no member joins and no image is changed. The leader hands over leadership and comes last.
-//! Nothing is recorded: after a restart the operator decides from the sizes of the databases.
+//! Nothing is recorded: after a restart the operator decides from the sizes of the databases. `observed.space` has
+//! those sizes, the alarms, and the running or failed *task*, which is a compaction or a defragmentation.
 //!
 //! A rule's [`Decision`] is a step with its message, `Ok(None)` if there is nothing to do, or `Err` with what it waits
 //! for.
@@ -40,7 +41,7 @@ pub(crate) fn clear_old_alarm(view: &ClusterView<'_>) -> Option<PlannedStep> {
         alarm.member != 0 && view.all().all(|member| member.id != alarm.member)
     };
     // A freeze is the alarm by which the operator makes etcd refuse writes. On etcd 3.5, clearing NOSPACE would
-    // silently end it, so that has to wait.
+    // silently end the freeze, so NOSPACE stays until the freeze is over.
     let is_frozen = !view.observed.space.frozen.is_empty();
     let mut old = view.observed.space.alarms.iter().filter(is_of_removed_member);
     let alarm = *old.find(|alarm| !is_frozen || alarm.kind != AlarmKind::NoSpace)?;
@@ -68,6 +69,7 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     if !may_be_defragmented(view) {
         return Ok(None);
     }
+    // `data_loss_bug` is `Some` if the member's etcd version can lose data when it is defragmented.
     let is_due = |number, database: &Database| {
         is_fragmented(database, view.now) && data_loss_bug(view, number).is_none()
     };
@@ -97,16 +99,17 @@ fn unsafe_version_warning(view: &ClusterView<'_>) -> Option<String> {
     let (&number, database) = databases.find(|(number, database)| {
         is_fragmented(database, view.now) && data_loss_bug(view, **number).is_some()
     })?;
-    let (version, fix) = data_loss_bug(view, number)?;
+    let (version, fixed_version) = data_loss_bug(view, number)?;
     Some(format!(
         "{} % of the database of {} is free, but it is not defragmented, because etcd {version} can lose data when it \
-         is defragmented; upgrade to {fix} or later (spec.version)",
+         is defragmented; upgrade to {fixed_version} or later (spec.version)",
         free_percent(database),
         view.desired.cluster.member(number)
     ))
 }
 
-/// Corrects `Healing` to `Running` if the only member that does not answer is being defragmented.
+/// Corrects `Healing` (a member is down or being replaced) to `Running` if the cluster has exactly the desired number
+/// of voters, no learner, and each member is either healthy or being defragmented. Otherwise returns `phase` unchanged.
 pub(crate) fn phase(view: &ClusterView<'_>, phase: Phase) -> Phase {
     let has_full_size =
         view.voters().count() == view.desired.size && view.learners().next().is_none();
@@ -115,7 +118,8 @@ pub(crate) fn phase(view: &ClusterView<'_>, phase: Phase) -> Phase {
     if phase == Phase::Healing && has_full_size && is_expected { Phase::Running } else { phase }
 }
 
-/// Whether the member does not answer because it is defragmented, and for no other reason.
+/// Whether the member is being defragmented, and its health is `Waiting`: it has a problem, such as not answering, but
+/// none for which it would be replaced or get a new pod.
 pub(crate) fn is_defragmenting(view: &ClusterView<'_>, member: &Member) -> bool {
     let is_defragmented =
         member.number.is_some_and(|number| view.observed.space.is_defragmenting(number));
@@ -168,8 +172,9 @@ fn is_healthy(view: &ClusterView<'_>, member: &Member) -> bool {
     view.health(member) == MemberHealth::Healthy && view.is_healthy(member)
 }
 
-/// Whether the member is at most [`MAX_LAG`] Raft entries behind the leader.
+/// Whether the member is known to be at most [`MAX_LAG`] Raft entries behind the leader.
 fn has_caught_up(view: &ClusterView<'_>, member: &Member) -> bool {
+    // `revisions` has each member's image, pod template and lag. These are not etcd's revisions.
     let revision = member.number.and_then(|number| view.observed.revisions.get(&number));
     revision.and_then(|revision| revision.lag).is_some_and(|lag| lag <= MAX_LAG)
 }

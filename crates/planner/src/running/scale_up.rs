@@ -6,6 +6,9 @@
 //! A waiting pod is `Gated`: an init container holds etcd back until its member is added. Its `initial` membership,
 //! etcd's `--initial-cluster`, is fixed when it is created. A pod is *marked* once its member has held data. A rule's
 //! [`Decision`] is a step with its message, `Ok(None)` if there is nothing to do, or `Err` with what it waits for.
+//!
+//! [`wanted_members`] is the spec's size, plus one while a member waits for the *successor* that takes its place. Only
+//! members that the operator has added have a `number`. A member has `started` once its etcd has run.
 
 use std::collections::BTreeSet;
 
@@ -84,7 +87,7 @@ fn may_grow(view: &ClusterView<'_>) -> bool {
 /// Adds the first waiting pod as a learner, if the pod and etcd are ready for that.
 fn add_learner(view: &ClusterView<'_>, waiting: &BTreeSet<u32>) -> Option<PlannedStep> {
     let learners = view.learners().count();
-    // A member reads the membership when it starts, so that must not change before.
+    // A new member reads the membership when its etcd starts, so no other member may be added until then.
     if learners >= view.members.learner_limit || view.all().any(|member| !member.started) {
         return None;
     }
@@ -102,6 +105,7 @@ fn add_learner(view: &ClusterView<'_>, waiting: &BTreeSet<u32>) -> Option<Planne
 /// want every voter connected.)
 fn etcd_accepts_learner(view: &ClusterView<'_>) -> bool {
     let voters = view.voters().count();
+    // A single voter is exempt, or the cluster could never grow.
     voters == 1 || view.healthy_voters() >= quorum(voters + 1)
 }
 
@@ -120,6 +124,7 @@ fn create_pod(view: &ClusterView<'_>, waiting: BTreeSet<u32>) -> Option<PlannedS
     let mut initial = view.numbers();
     initial.extend(waiting);
     initial.insert(number);
+    // Only a pod beyond the spec's size is a successor. The others fill gaps.
     let is_one_more = initial.len() > view.desired.size;
     let replaced = waits_for_successor(view).filter(|_| is_one_more);
     let instead_of = replaced.and_then(|member| member.number);

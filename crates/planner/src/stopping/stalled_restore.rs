@@ -24,7 +24,9 @@ pub(crate) fn why_give_up(inputs: Inputs<'_>, recorded: &InPlaceRestore) -> Opti
     if recorded.failure.is_some() || observed.record.restore.is_some() {
         return None;
     }
+    // There is no trusted membership unless a quorum of this cluster answers.
     let members = observed.trusted_membership().ok()?;
+    // The members are stopped by a hibernation, so that record has the last backup.
     let saved =
         observed.record.hibernation.as_ref().and_then(|hibernation| hibernation.backup.as_ref());
     // Once too many members are stopping, giving up gains nothing: going back needs the certificates and the sidecar
@@ -32,6 +34,7 @@ pub(crate) fn why_give_up(inputs: Inputs<'_>, recorded: &InPlaceRestore) -> Opti
     if saved.is_some() && !has_staying_quorum(&ClusterView::new(desired, observed, members, now)) {
         return None;
     }
+    // `certificates` is set only if some cannot be used. No timeout runs before the last backup is stored.
     match certificates {
         Some(unusable) => Some(format!("a certificate cannot be used: {}", unusable.message())),
         None => overdue(observed, saved?, recorded, now),

@@ -13,7 +13,7 @@
 //! ```
 //!
 //! The planner then *records* the backup in `status.restore`, and later reconciles keep to that backup. It is
-//! *pinned* meanwhile, which keeps retention from deleting it.
+//! *pinned* meanwhile, which keeps retention from deleting it. The result of `renew_pin` tells the planner to keep it.
 
 pub mod check;
 mod copy;
@@ -74,7 +74,8 @@ pub async fn find(
             in_place::repeat(current, restore)
         }
         // A recorded repeat keeps its backup. A cancelled restore in place (`GivenUp`), a return from hibernation
-        // (`Waking`) and a recovery from a lost quorum use one of the cluster's own backups.
+        // (`Waking`) and a recovery from a lost quorum use one of the cluster's own backups. The planner only needs a
+        // message for the case that all of them are excluded, because they have changes that a restore in place undid.
         RestoreKind::Repeat(Origin::InPlace(_))
         | RestoreKind::GivenUp(_)
         | RestoreKind::Waking
@@ -89,7 +90,8 @@ async fn for_new_cluster(
     history: &mut History,
 ) -> (RestoreSource, Option<SelectedBackup>) {
     // The recorded backup can be replaced only until clients reach the cluster. An etcd that still has to be frozen
-    // (made to refuse writes) may have changed since it was copied.
+    // (made to refuse writes) may have changed since it was copied. A copy is lost when the restore server's pod,
+    // which alone holds it, is replaced.
     let must_select_again = !current.observed.has_served()
         && (spec_asks_for_other_data(&current.cluster, &ctx.memory.defaults)
             || copy::freeze_change(current) == Some(FreezeChange::Freeze)
@@ -103,8 +105,10 @@ async fn for_new_cluster(
     }
     let spec = &current.cluster.spec;
     let names_data = spec.restore.is_some() || spec.copied().is_some();
+    // `starts_empty`: the status records that `ifNoBackup` has decided on an empty start for this spec.
     if !names_data || if_no_backup::starts_empty(&current.cluster) {
         return (RestoreSource::None, None);
     }
-    from_spec(current, None, ctx, history).await
+    let repeated_restore = None;
+    from_spec(current, repeated_restore, ctx, history).await
 }

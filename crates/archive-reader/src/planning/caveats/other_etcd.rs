@@ -55,7 +55,8 @@ impl Reader {
             inventory.lineage(later).earlier.iter().rfind(may_be_planned_etcd)?.verdict
         };
         let last_verdict = inventory.catalog.backups.iter().find_map(|later| verdict_of(later));
-        // `Accepted` means that the user has accepted the new etcd without the earlier data.
+        // `Concurrent`: the planned etcd was still running beside the new one. `Accepted`: the user has accepted the
+        // new etcd without the earlier data.
         if matches!(
             last_verdict,
             Some(Verdict::Unrelated | Verdict::Concurrent | Verdict::Accepted)
@@ -107,8 +108,8 @@ impl Reader {
 /// Warns if earlier etcds remain unsettled according to the stored verdicts, and names the flags that select the
 /// oldest.
 fn warn_of_unsettled(plan: &mut RestorePlan, inventory: &Inventory) {
-    // Use the newest backup of the planned etcd. Its manifest repeats the verdicts, whose own objects a copy of the
-    // store may lack.
+    // Use the newest backup of the planned etcd (`backups_of` lists newest first). Its manifest repeats the verdicts,
+    // whose own objects a copy of the store may lack.
     let began = plan.extensions.lineage.valid().map(|lineage| lineage.began);
     let archive = plan.archive.clone();
     let mut backups = inventory.backups_of(&archive);
@@ -136,8 +137,9 @@ pub(crate) fn warn_of_concurrent_etcds(plan: &mut RestorePlan, timeline: &Timeli
     let backed_up = plan.manifest.finished;
     let was_running = |log: &&Log| {
         // `mark.answered` is when that log last heard from its etcd, up to the requested time. A mere predecessor of
-        // the planned etcd had stopped before the planned backup finished.
-        log.mark.is_some_and(|(_, mark)| {
+        // the planned etcd had stopped before the planned backup finished. A log that has been silent for
+        // `LONGEST_PAUSE` counts as stopped.
+        log.mark.is_some_and(|(_cluster_id, mark)| {
             mark.answered > backed_up && wanted.duration_since(mark.answered) < LONGEST_PAUSE
         })
     };

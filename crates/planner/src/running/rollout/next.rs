@@ -14,6 +14,10 @@
 //! A member's *revision* is its image and its pod template. A *successor* is the new member that takes an old one's
 //! place. A rule's [`Decision`] is a step with its message, `Ok(None)` if there is nothing to do, or `Err` with what it
 //! waits for.
+//!
+//! A [`Rollout`] leads `from` one image `to` another, or to the same if only the pods change. It is `rolling` once its
+//! preparation is over, and `stopped` once the new image has failed. `recreating` is the member whose turn it is to get
+//! a new pod or a successor. *Managed* members are those that the operator has added, and only they have a `number`.
 
 use jiff::SignedDuration;
 
@@ -49,10 +53,12 @@ pub(super) fn next(view: &ClusterView<'_>, rollout: &Rollout) -> Decision {
     {
         return Err(why);
     }
+    // Do nothing without a leader, or while a member's change of image is still unconfirmed.
     let Some(leader) = view.members.leader.filter(|_| !is_changing(view)) else { return Ok(None) };
     // A new pod that does not start must not keep other members from a new image.
     let is_blocked = blocked_by(view.desired, view.observed, view.now).is_some();
     let is_recreated = |member: &Member| !is_blocked && needs_new_pod(view, member);
+    // `runs_its_image`: the member's etcd reports the version of the image that its pod has now.
     let is_pending = |member: &&Member| {
         (is_recreated(member) || has_other_image(view, member, &rollout.to))
             && runs_its_image(view, member)
@@ -144,11 +150,13 @@ fn recreate(view: &ClusterView<'_>, member: &Member, rollout: &Rollout) -> Optio
 pub(crate) fn being_replaced<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
     let rollout = view.observed.record.rollout.as_ref();
     let rollout = rollout.filter(|rollout| rollout.rolling && rollout.stopped.is_none())?;
+    // No successor is wanted while the API server refuses new pods.
     let number = rollout.recreating.filter(|_| view.observed.pod_refusal.is_none())?;
     // A missing member is replaced first.
     let has_full_size = view.voters().count() >= view.desired.size;
     let old = view.managed().find(|member| member.number == Some(number) && !member.learner)?;
-    // A member that restarts on its volume returns before its successor joins.
+    // A member that restarts on its volume returns before its successor joins. With more members than the size, the
+    // successor has joined already.
     let is_restarting = has_volume(view.observed, number) && !view.is_healthy(old);
     let has_to_wait = !has_full_size || is_restarting && view.count() <= view.desired.size;
     (!has_to_wait && needs_successor(view, number) && is_outdated(view, number)).then_some(old)
@@ -157,12 +165,13 @@ pub(crate) fn being_replaced<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
 /// Removes the old member when the new one has taken its place.
 ///
 /// With `antiAffinity` the only free node may be the old member's own. Then the old member leaves first, if the others
-/// hold a quorum. A member with a volume never does, because its successor may get none.
+/// hold a quorum. A member with a volume never does, because its successor may get no volume.
 pub(super) fn remove_replaced(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let old = being_replaced(view)?;
     let is_ready = |member: &Member| has_caught_up(view, member) && !member.learner;
     let mut others = view.all().filter(|member| member.id != old.id);
     let voters = view.voters().count();
+    // Three is the smallest number of voters that has a quorum without one of them.
     let may_leave_first = voters >= 3 && !has_volume(view.observed, old.number?);
     let why = if voters > view.desired.size {
         "a new member has taken its place"
@@ -183,6 +192,7 @@ fn needs_node_of_member(view: &ClusterView<'_>, voters: usize) -> bool {
         let is_late =
             |pending: &Unschedulable| view.now.duration_since(pending.since) >= UNSCHEDULABLE_AFTER;
         let unschedulable = revision.unschedulable.as_ref();
+        // `kept_apart_from` counts the nodes that would take the pod if no other member ran there.
         unschedulable.is_some_and(|pending| pending.kept_apart_from >= voters && is_late(pending))
     })
 }
@@ -192,6 +202,7 @@ pub(super) fn progress(view: &ClusterView<'_>, member: &Member, rollout: &Rollou
     let all = view.desired.size;
     let others = view.managed().filter(|other| other.id != member.id);
     let pending = others.filter(|other| needs_change(view, other, Some(&rollout.to))).count();
+    // The member's position in the rollout. A cluster with extra members could otherwise show 0.
     let count = format!("({} of {all})", all.saturating_sub(pending).max(1));
     let name = view.name(member);
     let revision = revision(view, member);

@@ -88,7 +88,7 @@ pub(super) enum StartDecision<'a> {
 ///
 /// `first_listed` is the time of the first survey that showed recent writes. A source that writes more than
 /// [`TERMINATION_GRACE`] after that becomes the `running_source`. Later silence does not clear that field, because
-/// the source may only be cut off from the store. Only the final backup of its deletion does.
+/// the source may only be cut off from the store. Only the final backup of the source's deletion clears it.
 pub(super) fn track_running_source(
     mut record: StartRecord,
     survey: &Survey,
@@ -166,7 +166,7 @@ impl<'a> StartFacts<'a> {
         blocked.into_iter().chain(temporary).next().unwrap_or(StartDecision::Restore(selected))
     }
 
-    /// Starts empty for the reason `why`, unless this Cluster has already served clients or begun a restore.
+    /// Starts empty for the reason `why`. Blocks instead if this Cluster has already served clients or begun a restore.
     fn start_empty(&self, why: &str) -> StartDecision<'a> {
         let status = self.cluster.status.as_ref();
         if status.is_some_and(|status| status.served || status.restore.is_some()) {
@@ -207,7 +207,7 @@ impl<'a> StartFacts<'a> {
                 self.annotate_command(TAKE_OVER, uid)
             ));
         }
-        // A choice also overrides the other objections to a backup, so the user must see those before choosing.
+        // A choice also silences `later_data_problem`, so the user must see that problem before choosing.
         parts.push(match self.selected() {
             Ok(Selected { backup, .. }) => self.later_data_problem(backup).unwrap_or_else(|| {
                 format!(
