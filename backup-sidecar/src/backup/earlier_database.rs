@@ -68,7 +68,8 @@ impl<'a> DatabaseLookup<'a> {
         keys: Vec<LiveKey>,
     ) -> Result<bool> {
         let reader = Reader::of_archive(store.clone(), &backup.archive);
-        let mut plan = Box::pin(reader.plan(Target::new(Some(backup.id), None))).await?;
+        let backup_without_log = Target::new(Some(backup.id), None);
+        let mut plan = Box::pin(reader.plan(backup_without_log)).await?;
         let folder = ScratchFolder::in_tmpdir()
             .context("cannot create a temporary folder; set TMPDIR to a writable folder")?;
         // Show the scheduler that the backup is not stuck.
@@ -98,6 +99,7 @@ impl<'a> DatabaseLookup<'a> {
 /// Whether `live` can be a later state of the key that was `stored` in a backup at `revision`: it has the same create
 /// revision, and is either unchanged or was modified after the backup.
 fn can_follow(live: &LiveKey, stored: &Record, revision: u64) -> bool {
+    // `live.value` is the hash of the value, or `None` if the value was too large to read.
     let is_equal = live.mod_revision == stored.mod_revision
         && live.value.is_none_or(|value| value == Digest::of(&stored.value));
     live.create_revision == stored.create_revision && (is_equal || live.mod_revision > revision)

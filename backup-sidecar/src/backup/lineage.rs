@@ -31,6 +31,7 @@ impl NewBackup<'_> {
     /// `before` lists what was stored under the cluster's name. If it is `None`, the store is listed again.
     pub(super) async fn lineage(&self, before: Option<&Listing>) -> Lineage {
         let limit = if self.may_lack_quorum() { TIMEOUT_WITHOUT_QUORUM } else { TIMEOUT };
+        // The default: a history that begins with this backup, and has none before it.
         let mut lineage = Lineage::first(self.manifest.id);
         let searching = async {
             let mut search = Box::pin(self.search(before, &mut lineage));
@@ -42,9 +43,11 @@ impl NewBackup<'_> {
         };
         let (live_keys, searched) = tokio::join!(self.live_keys(), searching);
         let searched = searched.context("timed out reading the earlier backups").flatten();
-        // The sample is a hash of etcd's first keys, by which the next backup recognizes this etcd. It counts as failed
-        // if either read of keys has failed.
+        // Two reads of etcd's keys let the next backup recognize this etcd: `live_keys`, for the manifest's hashes of
+        // single keys, and `sample`, one hash of the first keys. If either fails, the record is provisional. `Ok(None)`
+        // is no failure: keys are not compared for this backup, or etcd refuses the read.
         let sample = live_keys.and(self.sample().await);
+        // `began` is the first backup of the history.
         let repeats_complete_record = !lineage.is_provisional && lineage.began != self.manifest.id;
         if sample.is_err() && repeats_complete_record {
             // The record becomes provisional, so the next backup will append the last complete record to it. Start
@@ -124,6 +127,7 @@ impl NewBackup<'_> {
     async fn find(&self, stored: &Inventory) -> Result<Lineage> {
         let reader = earlier::reader(self.store, self.archive);
         let last_here = last_taken(stored.backups_of(self.archive));
+        // The catalog is newest first. "Here" is this backup's archive, and "elsewhere" is that of another UID.
         let latest = stored.catalog.backups.iter().find(|backup| backup.has_manifest());
         let latest_elsewhere = latest.filter(|latest| latest.archive != *self.archive);
         // The same etcd may go on under a new UID. But a change log under the old UID may have writes that this etcd

@@ -79,6 +79,7 @@ impl Review<'_> {
             failure.unwrap_or_default(),
             self.archive.cluster(),
             oldest.flags(),
+            // With `is_elsewhere`, `oldest` says that its backups are in the copy, the optional second store.
             if oldest.is_elsewhere { "that store".to_owned() } else { self.store.name() },
         );
         Some(BackupError::new(UNRELATED_ETCD, message))
@@ -110,6 +111,7 @@ impl Review<'_> {
             if inventory.unsettled(newcomer).is_empty() {
                 break;
             }
+            // `last_of` finds the last stored backup of the earlier history.
             let verdict = match inventory.last_of(newcomer, &earlier.uid, earlier.backup) {
                 _ if is_accepted => Ok(Verdict::Accepted),
                 Some(_) if earlier.verdict.is_none() => {
@@ -126,6 +128,7 @@ impl Review<'_> {
         outcome
     }
 
+    /// Writes a verdict to the store, and adds it to `inventory`.
     async fn record(&self, inventory: &mut Inventory, marker: Marker) -> archive::Result<()> {
         marker.write(&**self.store, self.archive).await?;
         tracing::info!(verdict = ?marker.verdict, "compared this etcd with an earlier one");

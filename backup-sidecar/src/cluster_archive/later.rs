@@ -68,7 +68,8 @@ pub(crate) async fn compare(stores: Stores<'_>, origin: &Origin) -> Result<Compa
         if !Box::pin(may_have_had_same_restore(&others, chosen)).await? {
             others.clear();
         }
-        // The command `export` names the latest revision of the one store that it reads. The other may go further.
+        // `wants_latest` means that `chosen` only names what was the latest data in one store, as the command `export`
+        // does. The other store may go further.
         of_source.retain(|candidate| origin.wants_latest && candidate.revision() > held.revision);
         candidates = others.into_iter().chain(of_source).collect();
     }
@@ -91,6 +92,7 @@ fn starting_data(
     origin: &Origin,
     overviews: &[StoreOverview<'_>],
 ) -> Result<Held> {
+    // Without a source UID, this is the cluster's own archive.
     let archive = first_store.archive_of(origin.cluster_uid.as_deref())?;
     let restored = origin.backup.as_deref().map(str::parse::<BackupId>).transpose()?;
     let mut held = Held::nothing(&archive);

@@ -69,7 +69,8 @@ impl StoreListing {
 /// Whether a versioned bucket has objects behind delete markers. If the store or the credentials cannot list versions,
 /// the answer is no, so that a first installation still works.
 async fn has_hidden_objects(store: &dyn Store, folder: &Key) -> Result<bool> {
-    match store.hidden(folder, None).try_next().await {
+    let start_after = None;
+    match store.hidden(folder, start_after).try_next().await {
         Ok(first) => Ok(first.is_some()),
         Err(Error::Unsupported(_) | Error::Denied { .. }) => Ok(false),
         Err(error) => Err(error),
@@ -90,6 +91,7 @@ pub(crate) async fn survey(
     }
     let catalog = stores.catalog().await?;
     let mut selection = Box::pin(select(stores, listed, &catalog, target, uid)).await?;
+    // Add the client settings from the spec that is stored with the backup, for comparison with the new cluster's.
     let spec_error = stored_spec::add_client_settings(stores, &mut selection).await.err();
     let selected = match &selection {
         Selection::Found(found) => {
@@ -97,6 +99,7 @@ pub(crate) async fn survey(
         }
         _ => None,
     };
+    // Attachments are files and Secrets that are stored with a backup, beside the database.
     let attached = selected.and_then(|backup| backup.attachments.as_ref());
     let archives: BTreeSet<_> =
         listed.iter().flat_map(|store| store.inventory.archives.keys()).collect();
@@ -115,8 +118,9 @@ pub(crate) async fn survey(
     })
 }
 
-/// Selects the backup for a new cluster. If the user has chosen neither a UID nor a moment, the clusters whose data is
-/// superseded by another cluster's are ruled out first.
+/// Selects the backup for a new cluster. If the user has chosen no UID and asks for the end of the change log (with or
+/// without naming a backup), the clusters whose data is superseded by another cluster's are ruled out first. If every
+/// cluster lacks some data of another, the selection is ambiguous.
 async fn select(
     stores: Stores<'_>,
     listed: &[StoreListing],
@@ -181,6 +185,8 @@ fn unrestorable_data_time(
     let without_manifest = stores.iter().flat_map(|store| &store.contents.incomplete).copied();
     let last_data = changes.chain(without_manifest).max()?;
     let Some(backup_start) = newest_backup_start else { return Some(last_data) };
+    // A restore reaches the newest backup or the end of the log, whichever is later. So only a backup without a
+    // manifest can be later still.
     let restorable_until = pieces.map(|piece| piece.time).fold(backup_start, Timestamp::max);
     (last_data > restorable_until).then_some(last_data)
 }

@@ -10,7 +10,7 @@ use archive::{catalogue, inventory::Listing, layout::ArchivePath, store::Store};
 pub(super) const NEVER_WRITTEN: u64 = 1;
 
 pub(super) struct SameNameClusters {
-    /// The chosen cluster and all that the keys may open, such as one that was rebuilt from it.
+    /// The chosen cluster and all that the user's encryption keys may open, such as one that was rebuilt from it.
     pub related: Vec<ArchivePath>,
     /// The clusters with another key that took a backup after all related clusters, oldest first.
     newer: Vec<NewerCluster>,
@@ -80,6 +80,7 @@ impl SameNameClusters {
 /// Whether the archive's newest backup needs a key that `store` lacks. After any other failure the answer is no,
 /// because the cluster may still be related.
 async fn has_another_key(archive: &ArchivePath, store: &dyn Store, listing: &Listing) -> bool {
+    // The listing is newest first.
     let Some(newest) = listing.backups.iter().find(|backup| backup.archive == *archive) else {
         return false;
     };

@@ -3,7 +3,7 @@
 //! An *order* is a backup that the operator has requested and waits for, before a recovery, a hibernation or a
 //! rollout goes on. The *record* is the operator's memory in the Cluster's status, and has the ID of that order.
 //!
-//! A background task polls each sidecar, and most reconciles use its last *report*. The sidecar is called directly
+//! A background task polls each sidecar, and most reconciles use its last *report*. The list is fetched directly
 //! only while an order is open, or if [`needs_fresh_list`] says so.
 
 use api::sidecar::{BackupRequest, RequestState, StoredBackup};
@@ -56,7 +56,7 @@ async fn read_archive(
     Ok(Archive::Known { backups: usable, unusable, order }.after(last_undone_revision))
 }
 
-/// Whether the cluster may hold data, and its member list cannot be read. Reading that list needs a quorum.
+/// Whether the cluster may hold data, and no trusted member list was read. Reading that list needs a quorum.
 fn may_have_lost_quorum(current: &ClusterState) -> bool {
     current.observed.has_served() && current.members().is_none()
 }
@@ -71,8 +71,8 @@ fn may_choose_a_backup(current: &ClusterState) -> bool {
 /// Removes the suspect backups that a recovery does not need.
 ///
 /// A backup is *suspect* if it was taken from a member that was found corrupt. The sidecar marks it as skipped if an
-/// earlier backup and the change log have the same writes. It is not listed as unusable, because the planner must be
-/// able to return to it if that earlier backup cannot be restored.
+/// earlier backup and the change log have the same writes. A skipped backup is not listed as unusable, because the
+/// planner must be able to return to it if the earlier backup cannot be restored.
 async fn remove_skipped_suspects(
     usable: &mut Vec<BackupRef>,
     current: &ClusterState,

@@ -32,7 +32,7 @@ impl Rate {
 #[derive(Debug)]
 pub(crate) struct RateLimiter {
     rate: Option<Rate>,
-    /// When the next piece may be read.
+    /// When the next chunk of the snapshot may be read.
     next: Instant,
 }
 
@@ -41,11 +41,12 @@ impl RateLimiter {
         Self { rate, next: Instant::now() }
     }
 
-    /// Waits after a piece of this size until the next piece may be read.
+    /// Waits after a chunk of this size until the next chunk may be read.
     pub(crate) async fn wait(&mut self, bytes: usize) {
         let Some(rate) = self.rate else { return };
         let now = Instant::now();
         let earliest = now.checked_sub(CATCH_UP).unwrap_or(now);
+        // The `max` keeps a long delay from building up more credit than `CATCH_UP`.
         self.next = self.next.max(earliest) + rate.time_of(bytes);
         sleep_until(self.next).await;
     }

@@ -97,6 +97,7 @@ impl CombinedStore {
 
     /// Removes the first store's entries whose substitutes the copy still lists, and the records of their damage.
     fn remove_substituted(&self, first: &mut Vec<Entry>, copied: &[Entry]) {
+        // A substitute's `key` is a single object or a backup's folder, so several entries may share it.
         let substitute_of = |entry: &Entry| Some(&self.substitutes.of_object(&entry.key)?.key);
         let available: BTreeSet<_> = copied.iter().filter_map(substitute_of).collect();
         first.retain(|entry| {

@@ -1,4 +1,5 @@
-//! Reports a service that keeps crashing before it has backed up a change of etcd's users or of the attached files.
+//! Reports a service that keeps crashing before it has backed up a change of etcd's users or of the *attached files*,
+//! which the user stores with each backup, for example by `--attach`.
 //!
 //! Such a change is normally reported if no backup has it after some minutes. But a new process gets time for its
 //! backup, so a process that dies during each backup would never report it. Each of those attempts has left a folder in
@@ -35,6 +36,7 @@ pub(super) async fn watch(shared: &SharedState, clock: Clock) -> Infallible {
     loop {
         let status = shared.status.current();
         let evidence = status.protection.and_then(|it| it.evidence).unwrap_or_default();
+        // Each field says since when the newest backup has lacked such a change. The older change counts.
         let changed = evidence.users_changed.into_iter().chain(evidence.files_changed).min();
         let newest = shared.newest_good().map(|backup| backup.id.start());
         // Attempts count from the change or from the newest backup, whichever is later.
@@ -56,7 +58,9 @@ pub(super) async fn watch(shared: &SharedState, clock: Clock) -> Infallible {
         }
         match problem {
             Some(problem) => {
-                if shared.checks.breaks(Subject::Restarts, &problem) {
+                // `breaks` records the check as failed, and `holds` records it as passed.
+                let is_new_problem = shared.checks.breaks(Subject::Restarts, &problem);
+                if is_new_problem {
                     tracing::warn!(reason = problem.reason, "{problem}");
                 }
             }

@@ -85,6 +85,7 @@ impl Reporter {
         let (registry, metrics) = new_metrics();
         let health = health(registry, metrics, &problem_metric);
         let checks = Checks::default();
+        // This check shows that an archive can be chosen for a session.
         checks.begin(Subject::Archive);
         let content = Content {
             status,
@@ -108,9 +109,12 @@ impl Reporter {
     ) {
         let mut content = self.lock();
         content.health = health(registry, metrics, &content.problem_metric);
+        // These check that etcd has the earlier etcd's data, that the newest backup has the current attachments (files
+        // and Secrets that are stored with it), and that Kubernetes could decrypt its restored Secrets.
         for subject in [Subject::Succession, Subject::Attachments, Subject::AtRest] {
             content.checks.begin(subject);
         }
+        // This checks that the store and its copy are separate, and that etcd has no v2 keys.
         shared.checks.begin(Subject::Setup);
         let uid = uid.to_owned();
         content.session = Some(Session { uid, shared, is_surveyed: false });
@@ -131,7 +135,7 @@ impl Reporter {
         self.lock().checks.clone()
     }
 
-    /// Records the result of a check, and logs a new problem.
+    /// Records that a check has passed (`holds`) or, with a `problem`, has failed (`breaks`). Logs a new problem.
     pub(super) fn report(&self, subject: Subject, problem: Option<BackupError>) {
         let Some(mut problem) = problem else { return self.checks().holds(subject) };
         if problem.reason == api::condition::reason::AUTH_REQUIRED {
@@ -139,7 +143,8 @@ impl Reporter {
                 .message
                 .push_str("; the login comes from --user, or from the chart's value userSecret");
         }
-        if self.checks().breaks(subject, &problem) {
+        let is_new_problem = self.checks().breaks(subject, &problem);
+        if is_new_problem {
             tracing::warn!(target: LOG_TARGET, reason = problem.reason, "{problem}");
         }
     }
@@ -206,13 +211,16 @@ impl Content {
         let mut status = self.status.clone();
         let mut checks = self.checks.current();
         let Some(session) = &self.session else {
+            // `unlisted` says that the store has not been listed, so the numbers of backups are unknown.
             status.sidecar = SidecarStatus { unlisted: true, ..SidecarStatus::default() };
-            problems::add(&mut status, checks, None, &self.policy, now());
+            let log_status = None;
+            problems::add(&mut status, checks, log_status, &self.policy, now());
             return (status, None);
         };
         status.uid = Some(session.uid.clone());
         // Read the checks first. Tasks update the status before they mark a check, so the status is then no older.
         let of_session = session.shared.checks.current();
+        // `started` is the time before which no failures are known.
         checks.started = of_session.started;
         checks.all.extend(of_session.all);
         status.sidecar = session.shared.status.current();
@@ -233,6 +241,7 @@ fn is_confirmed(status: &StandaloneStatus) -> bool {
     let is_copied = protection.copy.is_none_or(|copy| {
         copy.problem.is_none() && copy.backups.is_some_and(|ids| !ids.is_empty())
     });
+    // With encryption, `keys` is empty until the store has been listed.
     let are_keys_known = !status.encrypted || !protection.keys.is_empty();
     let has_keys = status.problems.iter().all(|problem| problem.reason != KEY_MISSING);
     status.sidecar.recent_backup.is_some() && is_copied && are_keys_known && has_keys

@@ -45,6 +45,9 @@ fn later_in(compared: &ComparedArchive<'_>) -> Vec<Later> {
             .as_ref()
             .is_some_and(|finding| !matches!(finding.kind, LaterKind::Concurrent(_)));
         if !is_archive_reported {
+            // Report the first of these: later changes in a log that a restore would accept; later data that does not
+            // raise the archive's highest revision, because its etcd was emptied or restored; writes that the held
+            // cluster has not inherited and the user has not given up.
             let changes = logs::later_trusted_changes(compared)
                 .or_else(|| lower_revisions::find(compared))
                 .or_else(|| branches::missing_writes(compared));
@@ -52,7 +55,8 @@ fn later_in(compared: &ComparedArchive<'_>) -> Vec<Later> {
         }
         findings.extend(backup);
     }
-    // The check above considers neither unencrypted changes while keys are in use, nor backups without a manifest.
+    // `is_irrelevant` considers neither unencrypted ("unsigned") changes while encryption keys are in use, nor backups
+    // without a manifest. So these are reported for every archive.
     findings.extend(logs::later_unsigned_changes(compared));
     findings.extend(backups::later_incomplete_backup(compared));
     findings

@@ -39,7 +39,8 @@ impl Target {
         Self { backup, moment, or_earlier: false }
     }
 
-    /// Whether the end of the change log is asked for.
+    /// Whether the end of the change log is asked for. That includes a named backup with [`Moment::Latest`], which
+    /// means that backup and all changes after it.
     pub fn is_latest(&self) -> bool {
         self.moment.map_or(self.backup.is_none(), |moment| moment == Moment::Latest)
     }
@@ -74,7 +75,7 @@ pub struct RestorePlan {
     pub lacks_only_log: bool,
     /// What users should know although the result is exact.
     pub warnings: Vec<String>,
-    /// The same, each with its kind. [`Self::warn`] adds to both.
+    /// The entries of [`Self::warnings`], each with its kind. [`Self::warn`] adds to both.
     pub coded_warnings: Vec<Warning>,
     /// For `latest`, the later data that [`Self::warnings`] names.
     pub later: Vec<Later>,
@@ -159,6 +160,7 @@ impl fmt::Display for RestorePlan {
         write!(f, "revision {} ", self.revision)?;
         // `file` is set if the data comes from a snapshot file, whose time is unknown.
         if let Some(file) = self.extensions.file.valid() {
+            // If the file packs several files, `entry_note` names the one that was read. Otherwise it is empty.
             write!(f, "of the file {:?}{}", file.name, file.entry_note())?;
             // An import compresses the file, so its manifest has encodings. A file that is read in place has none.
             let is_stored = !self.manifest.stored.encodings.is_empty();

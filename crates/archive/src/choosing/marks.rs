@@ -38,7 +38,7 @@ const MAX_SEARCHED_BYTES: u64 = 32 << 20;
 
 /// Returns the last mark that was answered by `time`, and its etcd cluster ID. The mark is adjusted in two cases:
 ///
-/// - If other marks show that the clock went back, `asked` is set to that long after `answered`.
+/// - If other marks show that the clock went back, `asked` is set to `answered` plus the size of that jump.
 ///   [`Log::clock_error`](super::timeline::Log::clock_error) reads the jump from there.
 /// - Otherwise, if the next mark shows that nothing changed until `time`, `answered` is set to `time`.
 pub(super) async fn at_time(
@@ -61,7 +61,8 @@ pub(super) async fn at_time(
         sample.add_if_readable(run, listed).await?;
     }
     let Some(last) = sample.last_until_time() else { return Ok(None) };
-    // If the clock has jumped over the time, a distant next mark may have been written before the last one.
+    // If the clock has jumped ahead over `time`, a distant next mark may have been written before `last`. Distant means
+    // `LONGEST_PAUSE` or more, which the marks of an active log are never apart.
     let follows_last = |next: &SampledMark| {
         !sample.clock_skipped_time(&last)
             || next.mark.answered.duration_since(last.mark.answered) < LONGEST_PAUSE
@@ -150,8 +151,8 @@ fn pieces_that_may_hide_jump<'a>(
     affordable.map(|(_, run, listed)| (run, listed)).collect()
 }
 
-/// When etcd was first seen at `revision` or later, according to the piece that has this revision. The time of the
-/// piece's last mark if there is no such mark.
+/// When etcd was first seen at `revision` or later. `step` names the piece that has this revision. Returns the time of
+/// the piece's last mark if none of its marks reaches `revision`.
 pub async fn time_of(source: &dyn Source, step: Step, revision: u64) -> Result<Timestamp> {
     let mut marks = read_marks(source, step).await?.into_iter().map(|(_, mark)| mark);
     Ok(marks.find(|mark| mark.revision >= revision).map_or(step.piece.time, |mark| mark.answered))

@@ -51,6 +51,7 @@ pub enum Refusal {
     },
 }
 
+/// Ends the message of [`Refusal::Revision`] with the nearest revisions that can be restored.
 fn nearest(before: Option<u64>, after: Option<u64>) -> String {
     match (before, after) {
         (Some(before), Some(after)) => format!("the nearest are {before} and {after}"),

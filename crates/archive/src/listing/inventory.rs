@@ -46,7 +46,7 @@ pub struct Listing {
     pub archives: BTreeMap<ArchivePath, Contents>,
 }
 
-/// What an archive holds besides its committed backups.
+/// What an archive holds besides its *committed* backups, which are those with a manifest.
 #[derive(Clone, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub struct Contents {
@@ -156,7 +156,9 @@ pub async fn list_names(
     folder: &Key,
     is_selected: &(dyn Fn(&ArchivePath) -> bool + Sync),
 ) -> Result<Listing> {
+    // These are encryption keys, whereas `entry.key` is the path of an object.
     let keys = store.keys();
+    // The objects of each backup, by its archive and start time.
     let mut folders: BTreeMap<_, Folder> = BTreeMap::new();
     let mut collected: BTreeMap<ArchivePath, (Contents, RunCollector)> = BTreeMap::new();
     let mut entries = store.list_stored(folder);

@@ -26,26 +26,28 @@ pub fn plan_with(
     circumstances: &Circumstances,
     now: Timestamp,
 ) -> Plan {
-    // A failed copy of a running etcd is final, even if the first member runs by now: the source may have taken writes
-    // since.
+    // With `spec.adopt.mode: Copy`, a new cluster copies the data of a running etcd. A failure of that is final, even
+    // if the first member runs by now: the source may have taken writes since.
     if let Some(why) = &circumstances.failed_copy {
         return Plan::wait(Phase::Failed, Requeue::AtRest, why);
     }
     let inputs = Inputs::new(desired, observed, circumstances, now);
+    // `blocked` is what the user must fix before a new cluster can start.
     let mut plan = match &circumstances.blocked {
         Some(why) if !observed.has_served() && !desired.paused => {
             Plan::wait(Phase::Failed, Requeue::AtRest, why)
         }
         _ => plan_unblocked(inputs),
     };
-    // If etcd refuses the operator's password, say so. The rules do not know that there is one, and would ask the user
-    // to set it.
+    // If etcd refuses the operator's password, say so. The rules do not know that the operator has a password, and
+    // would ask the user to set one.
     if let Some(message) = &circumstances.refused_login
         && plan.phase == Phase::Failed
         && circumstances.blocked.is_none()
     {
         plan.message.clone_from(message);
     }
+    // `certificates` is set if some are unusable. `limit` then allows only the steps that are safe without them.
     let Some(certificates) = &circumstances.certificates else { return plan };
     let is_stopping = circumstances.in_place.desired(desired).hibernated;
     without_certificates::limit(plan, certificates, is_stopping, observed)

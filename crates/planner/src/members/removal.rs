@@ -11,21 +11,23 @@ use crate::values::plan::{PlannedStep, Step};
 impl<'a> ClusterView<'a> {
     /// Whether a member that needs replacing may be removed now.
     ///
-    /// A learner or an unhealthy voter may go if the quorum survives. A voter that still answers goes only if the
-    /// cluster has its full size, every voter is healthy, and those without any problem are a quorum. Otherwise an
-    /// outage of the kubelets, during which etcd runs on, would cost one voter after another.
+    /// A learner or an unhealthy voter may go if the quorum survives. A healthy voter goes only if the
+    /// cluster has its full size, every voter is healthy, and the others without any problem are a quorum. Otherwise
+    /// an outage of the kubelets, during which etcd runs on, would cost one voter after another.
     pub(crate) fn can_replace(&self, member: &Member) -> bool {
         if member.learner || !self.is_healthy(member) {
             return self.keeps_quorum_without(member);
         }
         let voters = self.voters().count();
         let is_fine = |voter: &&Member| voter.id != member.id && self.has_no_problem(voter);
+        // `voters_toward_size` leaves out the old members of an etcd that the operator is taking over.
         self.voters_toward_size() >= self.desired.size
             && self.healthy_voters() == voters
             && self.voters().filter(is_fine).count() >= quorum(voters)
     }
 
-    /// Whether the member is healthy and its pod and node have no problem.
+    /// Whether the member is healthy and its pod and node have no problem. An `Unmanaged` member, which the operator
+    /// did not add, only needs to be healthy.
     fn has_no_problem(&self, member: &Member) -> bool {
         let is_fine =
             matches!(self.health(member), MemberHealth::Healthy | MemberHealth::Unmanaged);

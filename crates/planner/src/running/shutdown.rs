@@ -33,8 +33,9 @@ enum DataLocation {
 /// The member that stays until a successor has taken its place: because it is leaving, for a rollout, or to move to
 /// another node. Meanwhile the cluster has one extra member.
 pub(crate) fn waits_for_successor<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
-    // A missing member is replaced first.
+    // A missing member is replaced first. `voters_toward_size` leaves out the old members of an adopted etcd.
     let has_full_size = view.voters_toward_size() >= view.desired.size;
+    // `pod_refusal` is set if the API server has recently refused a pod, so that no successor can be created.
     let is_possible = has_full_size && view.observed.pod_refusal.is_none();
     let leaving = leaving_voters(view, DataLocation::Pod).first().copied().filter(|_| is_possible);
     leaving.or_else(|| rollout::being_replaced(view)).or_else(|| spread::being_replaced(view))
@@ -45,7 +46,8 @@ pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
     remove_member_without_volume(view).or_else(|| stop_member_on_volume(view))
 }
 
-/// Removes a leaving member without a volume from etcd, once its successor votes or cannot be created.
+/// Removes a leaving member without a volume from etcd, once its successor votes or cannot be created. Without a
+/// successor, only a cluster that has its full size and at least three voters gives up a member.
 ///
 /// The others need only be a quorum of the membership after the removal. The pod ends anyway, and its vote would then
 /// still count: two healthy voters are a quorum of three, but not of four.
@@ -84,6 +86,7 @@ fn stop_member_on_volume(view: &ClusterView<'_>) -> Option<PlannedStep> {
         "stopping {}, whose pod is being deleted: it will return on its volume",
         view.name(member)
     );
+    // Without an `image`, the member keeps its present one.
     Some((Step::RecreatePod { number: member.number?, image: None }, why))
 }
 
@@ -102,6 +105,7 @@ fn others_have_quorum(view: &ClusterView<'_>, member: &Member) -> bool {
 /// Whether a new member has waited too long for a node.
 fn is_successor_unschedulable(view: &ClusterView<'_>) -> bool {
     let members = view.numbers();
+    // `revisions` describes each pod, not etcd's revisions. A new pod is one that etcd does not list as a member yet.
     let mut new = view.observed.revisions.iter().filter(|(number, _)| !members.contains(number));
     new.any(|(_, revision)| {
         let unschedulable = revision.unschedulable.as_ref();
@@ -130,6 +134,7 @@ fn leaving_voters<'a>(view: &ClusterView<'a>, location: DataLocation) -> Vec<&'a
 pub fn must_keep_running(desired: &Desired, observed: &Observed, now: Timestamp) -> BTreeSet<u32> {
     let pods = observed.pods.iter().filter(|(_, pod)| pod.shutting_down && !pod.terminating);
     let leaving = pods.map(|(number, _)| *number);
+    // A cluster that has never served clients has no data to protect.
     if !observed.has_served() {
         return BTreeSet::new();
     }

@@ -61,7 +61,7 @@ pub struct InPlace {
 
 impl InPlace {
     /// Returns the spec with `hibernated` overridden: members must stop while a restore is under way, and run again
-    /// once it has failed.
+    /// once the restore has failed. Without a recorded restore, the spec is unchanged.
     pub fn desired(&self, desired: &Desired) -> Desired {
         let hibernated = self.recorded.as_ref().map(|recorded| recorded.failure.is_none());
         Desired { hibernated: hibernated.unwrap_or(desired.hibernated), ..desired.clone() }

@@ -99,6 +99,7 @@ impl Observed {
         let existing = self.pods.keys().chain(self.volumes.keys());
         let used = existing.chain(self.record.members.keys()).chain(&members).max();
         let after = used.map_or(Some(0), |highest| highest.checked_add(1))?;
+        // The record also remembers the numbers of members of which nothing is left.
         Some(after.max(self.record.next_number))
     }
 }
@@ -254,11 +255,12 @@ fn why_untrusted(observed: &Observed, members: &Members) -> Option<String> {
     }
 }
 
-/// Whether this member list may be this cluster's, when no cluster ID is recorded. One listed member must run in a pod
-/// of the cluster. If the cluster has served, that pod or its volume must be marked.
+/// Whether this member list may be this cluster's, when no cluster ID is recorded. One listed member must have a pod of
+/// the cluster that is not terminating. If Kubernetes objects or backups show that the cluster has served, that pod
+/// must be marked, or its volume must hold data of the etcd cluster that answers.
 fn is_ours(observed: &Observed, members: &Members) -> bool {
     let numbers = members.numbers();
-    // Each of these shows that the cluster has served.
+    // These are the signs of `has_served` outside the status. `record.served` alone does not require a mark.
     let has_traces_or_backups = observed.has_traces || !observed.archive.backups().is_empty();
     let has_marked_volume = observed.volumes.values().any(|volume| volume.holds.is_some());
     let needs_mark =

@@ -86,6 +86,7 @@ pub async fn check(
     now: Timestamp,
 ) -> Result<SelectedData, CheckError> {
     let is_new = in_place::age(request, now) < GRACE_PERIOD;
+    // The query says which store and which data the request means.
     let query = query(cluster, request, ctx)
         .map_err(|why| if is_new { CheckError::Waiting(why) } else { CheckError::Refused(why) })?;
     refuse_future(request, query.target)?;
@@ -108,6 +109,7 @@ pub async fn check(
     };
     let selected = selection::select(&server, &query, Purpose::InPlace).await?;
     let stored = &selected.backup;
+    // The target as the sidecar's URLs spell it: a backup ID, a revision, a time or `latest`.
     let moment = selection::moment(&query);
     let uid = &stored.cluster_uid;
     let version = cluster.status.as_ref().and_then(|status| status.current_version.as_deref());
@@ -138,6 +140,7 @@ pub async fn check(
     }
     let backup = reference(stored);
     pins::pin(&server, &backup).await.map_err(CheckError::Waiting)?;
+    // Warn of differences between this cluster and the one that was backed up.
     let warnings = differences::warnings(cluster, &selected, Intent::Restore);
     let message = differences::with_warnings(checked.message, &warnings);
     let backup_for_status = pinned(&backup);
@@ -169,6 +172,7 @@ async fn restore_server(
 }
 
 /// Refuses a target time that is later than the creation of the request. That is usually a local time written as UTC.
+/// The user's clock may be ahead by [`CLOCK_SKEW`].
 fn refuse_future(request: &EtcdRestore, target: BackupTarget) -> Result<(), CheckError> {
     match (target, request.creation_timestamp()) {
         (BackupTarget::Time(time), Some(created))

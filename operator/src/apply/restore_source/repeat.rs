@@ -59,6 +59,7 @@ pub(super) async fn select(
         "{missing}{}, from which this cluster was created: it has not stored a backup of its own yet",
         selection::message(&query, &selected)
     );
+    // Without the log, the data ends with the backup, or earlier if the first restore has stopped earlier.
     Ok(DataToRestore { selected, last_revision: Some(up_to.min(original.revision)), message })
 }
 

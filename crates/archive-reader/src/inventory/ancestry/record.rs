@@ -31,6 +31,7 @@ pub struct AncestryWriter<'a> {
 /// Whether `ancestry` has all choices that the user has made since the cluster's start. A provisional ancestry never
 /// counts, because a store did not answer when it was computed.
 pub fn is_recorded(provenance: &Provenance, ancestry: &Ancestry) -> bool {
+    // `reaches` is true if the list has the cluster, at this revision or a higher one.
     let is_ancestor = |data: &Data| reaches(ancestry.ancestors.get(&data.uid), data.revision);
     let is_declined = |data: &Data| reaches(ancestry.declined.get(&data.uid), data.revision);
     !ancestry.is_provisional
@@ -102,6 +103,7 @@ impl AncestryWriter<'_> {
         };
         // Whoever restores a cluster wants all of its data. `at_start` handles the exception, a rollback.
         let is_source = source.is_some_and(|source| source.uid == branch.uid);
+        // `others` is the user's decision about the other clusters of the name.
         match self.provenance.others {
             Others::Undecided => false,
             Others::Declined => !is_source,
@@ -131,6 +133,7 @@ impl AncestryWriter<'_> {
         }
         let Some(branch) = branch else { return };
         if let Some(theirs) = &branch.ancestry {
+            // etcd counts changes of users and roles apart from those of keys, so they have a list of their own.
             ancestry.auth_revisions.raise(&branch.uid, branch.auth_revision);
             ancestry.auth_revisions.merge(&theirs.auth_revisions);
             ancestry.ancestors.merge(&theirs.ancestors);

@@ -19,7 +19,8 @@ use super::{
 };
 use crate::inventory::items::last_piece;
 
-/// Reports such data in the compared archive, with the backup that started last as the one to restore.
+/// Reports data in the compared archive that is later than the held data, but does not raise the archive's highest
+/// revision. The finding names the backup that started last as the one to restore.
 pub(super) fn find(compared: &ComparedArchive<'_>) -> Option<Later> {
     let contents = compared.inventory.archives.get(compared.archive)?;
     let revision = if compared.is_held_archive() {
@@ -35,12 +36,14 @@ pub(super) fn find(compared: &ComparedArchive<'_>) -> Option<Later> {
 fn in_held_archive(compared: &ComparedArchive<'_>, contents: &Contents) -> Option<u64> {
     let backup = contents.last_started?;
     let is_lower = compared.held.backup.is_some_and(|held| backup < held);
+    // Without a record of what the writer has seen, nothing is reported. `last` is the backup or change with the latest
+    // date in that record, if it names one.
     let last_seen = compared.seen_by_held()?.last;
     let is_unseen = last_seen.is_none_or(|last_seen| Dated::from(backup) > last_seen);
     (is_lower && is_unseen).then_some(backup.revision())
 }
 
-/// The last revision of such data in another cluster's archive.
+/// The last revision of the data that [`find`] looks for, in another cluster's archive.
 fn in_other_archive(compared: &ComparedArchive<'_>, contents: &Contents) -> Option<u64> {
     let other = OtherArchive {
         contents,
@@ -68,10 +71,10 @@ fn in_other_archive(compared: &ComparedArchive<'_>, contents: &Contents) -> Opti
     // Merging small objects of the log gives the highest revision a later date, without any new change. So that
     // revision is new only if the archive had gone down to a lower one in between.
     let was_lower_before = last_seen.revision < seen.revision;
-    let is_hidden = |revision: &u64| {
+    let is_missed_by_other_searches = |revision: &u64| {
         *revision < seen.revision || (*revision == seen.revision && was_lower_before)
     };
-    by_date.into_iter().chain(by_log_end).find(is_hidden)
+    by_date.into_iter().chain(by_log_end).find(is_missed_by_other_searches)
 }
 
 /// An archive with a backup, other than the held one.

@@ -11,8 +11,8 @@ use crate::planning::restore_plan::RestorePlan;
 use crate::planning::warning::Code;
 use crate::sources::ArchiveSource;
 
-/// If the plan's data comes from a snapshot file, adds what the manifest and the source know against that file, as
-/// warnings or as reasons for being inexact.
+/// If the plan's data comes from a snapshot file, clears the plan's time, and adds the file's problems that the
+/// manifest and `source` report, as warnings or as reasons for being inexact. A request for a time is always inexact.
 pub(crate) fn note(plan: &mut RestorePlan, source: &dyn ArchiveSource) {
     let Some(file) = plan.extensions.file.valid() else { return };
     // The backup is dated by the import or by the file's modification, and the data may be much older.

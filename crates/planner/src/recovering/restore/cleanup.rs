@@ -18,7 +18,8 @@ use crate::values::plan::{Phase, Plan, Requeue, Step};
 use crate::values::record::RestoreCause;
 
 /// Deletes one pod that holds no needed data: an earlier attempt of this restore, a pod whose etcd never ran, or one
-/// whose data is gone. `first_member` is the restored member that stays.
+/// whose data is gone. `first_member` is the restored member that stays. With `None`, no pod of the
+/// restore stays.
 pub(crate) fn delete_pod_without_data(
     restoring: RestoreContext<'_>,
     first_member: Option<u32>,
@@ -47,6 +48,7 @@ pub(crate) fn remove_old_members(restoring: RestoreContext<'_>) -> Option<Plan> 
         return finish_cleanup(restoring);
     }
     let loss = QuorumLoss::of(desired, observed, restore.first);
+    // `is_lost` means that a majority of the voters is gone. "It" in the message is the quorum.
     if !loss.is_lost() {
         let why = "the recovery is waiting, because it may come back";
         return Some(wait_for_quorum(desired, observed, &loss, why));
@@ -82,7 +84,8 @@ fn why_not_listed(archive: &Archive, saved: &BackupRef) -> Option<String> {
     }
 }
 
-/// Whether the stored data is gone while a survivor still holds it, so that it must be stored again.
+/// Whether the store no longer has the backup `saved`, while a survivor that is not being deleted holds all of its data
+/// (`is_in`), so that the data must be stored again.
 fn is_to_be_saved_again(observed: &Observed, loss: &QuorumLoss, saved: &BackupRef) -> bool {
     let is_being_deleted = |number| is_being_deleted(observed, number);
     let mut staying = loss.survivors.iter().filter(|survivor| !is_being_deleted(survivor.number));
@@ -91,7 +94,7 @@ fn is_to_be_saved_again(observed: &Observed, loss: &QuorumLoss, saved: &BackupRe
     is_gone && staying.any(|survivor| survivor.position.is_some_and(|held| saved.is_in(held)))
 }
 
-/// Deletes one survivor. `saved` holds all data of those that answer.
+/// Deletes the pod of one survivor, or waits until that is safe. `saved` holds all data of the survivors that answer.
 fn delete_survivor(restoring: RestoreContext<'_>, loss: &QuorumLoss, saved: &BackupRef) -> Plan {
     let inputs = restoring.inputs;
     let Inputs { desired, observed, .. } = inputs;
@@ -101,6 +104,7 @@ fn delete_survivor(restoring: RestoreContext<'_>, loss: &QuorumLoss, saved: &Bac
     let unreachable =
         staying().filter(|survivor| survivor.position.is_none()).map(|survivor| survivor.number);
     let unreachable: Vec<u32> = unreachable.collect();
+    // `unmanaged.are_left()` means that a member which the operator did not add may still hold data.
     if !unreachable.is_empty() || loss.unmanaged.are_left() {
         return wait(format!(
             "recovering: newer data than backup {} may still exist, so nothing is deleted until {}",

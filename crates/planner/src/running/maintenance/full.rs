@@ -57,6 +57,7 @@ pub(super) fn next(view: &ClusterView<'_>) -> Decision {
              (spec.version)"
         ));
     }
+    // `defragment` also passes the member's number to both closures. It returns `None` if it has no step to take.
     let why = |_, database: &Database| {
         format!("it is full, and at least {} % of its database is free", free_percent(database))
     };
@@ -101,7 +102,7 @@ fn when_freed(auto_compaction: AutoCompaction) -> String {
 ///
 /// `in_use` can be too high: etcd may count what a compaction freed until the next write, and a full database takes no
 /// writes. So it is trusted only after a defragmentation that followed the operator's last compaction, and only for an
-/// hour, since a user may have compacted too.
+/// hour ([`DEFRAGMENT_INTERVAL`]), since a user may have compacted too.
 fn may_shrink(view: &ClusterView<'_>, database: &Database) -> bool {
     let compacted = view.observed.space.compacted.map(|(_, at)| at);
     let is_old = |at| {
@@ -127,7 +128,8 @@ fn percent(part: u64, whole: u64) -> u64 {
     u64::try_from(percent).unwrap_or(u64::MAX)
 }
 
-/// The revision up to which etcd's auto-compaction would go now, if it has not been compacted yet.
+/// The revision up to which etcd's auto-compaction would go now. `None` if there is none, if the operator has already
+/// compacted that far, or if its last compaction is within [`COMPACT_AGAIN_AFTER`] of now.
 fn revision_to_compact(view: &ClusterView<'_>) -> Option<i64> {
     let space = &view.observed.space;
     let revision = match view.desired.auto_compaction {
@@ -137,6 +139,7 @@ fn revision_to_compact(view: &ClusterView<'_>) -> Option<i64> {
         AutoCompaction::Revision(kept) => space.revision.checked_sub(kept.max(0)),
     };
     let revision = revision.filter(|revision| *revision > 0 && *revision <= space.revision)?;
+    // `compacted` is the revision and the time of the operator's last compaction.
     let is_due = space.compacted.is_none_or(|(last, at)| {
         revision > last && view.now.duration_since(at).abs() >= COMPACT_AGAIN_AFTER
     });

@@ -26,11 +26,15 @@ pub fn rollout_problem(desired: &Desired, observed: &Observed, now: Timestamp) -
 /// Waiting for a node, a volume or an image does not count. Nor does a stopped rollout whose spec has changed since,
 /// because it is about to start over.
 pub fn rollout_needs_user(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
+    // `target(..).to` is the image that the members should run now. It is `None` if the wanted version is unknown,
+    // which leaves all images as they are. Like a rollout that records no template, that counts as an unchanged spec.
     let has_stopped = observed.record.rollout.as_ref().is_some_and(|rollout| {
         rollout.stopped.is_some()
             && target(desired, observed).to.is_none_or(|to| to == rollout.to)
             && rollout.template.as_ref().is_none_or(|template| *template == desired.template)
     });
+    // `pod_refusal` is why the API server has recently refused a pod. `blocked_by` finds the member whose new pod holds
+    // up the rollout.
     let is_refused = observed.pod_refusal.as_deref().is_some_and(refusal_needs_user)
         && blocked_by(desired, observed, now).is_some();
     has_stopped || is_refused || failed_template(desired, observed).is_some()
@@ -60,6 +64,8 @@ pub(super) fn problem(desired: &Desired, observed: &Observed, now: Timestamp) ->
     if let Some((number, why)) = blocked_by(desired, observed, now) {
         return Some(format!("{name} is waiting: {}", advice(desired, observed, number, &why)));
     }
+    // `rolling` means that the preparation is over, and members are being changed. "It" in the message is the member
+    // whose node cannot pull the image, which `pull_problem` reports.
     let consequence =
         if rollout.rolling { "it is not changed until then" } else { "no member was changed" };
     let why = pull_problem(desired, observed, now)?;
@@ -79,7 +85,8 @@ fn advice(desired: &Desired, observed: &Observed, number: u32, why: &str) -> Str
     let Some(old) = recreating.filter(is_other_with_pod) else {
         return format!("{new} is down ({why}) and no other member is changed: correct spec.pod");
     };
-    // `kept_apart_from` counts the nodes that only anti-affinity rules out.
+    // `revisions` describes each member's pod, not etcd's revisions. `kept_apart_from` counts the nodes that only
+    // anti-affinity rules out.
     let unschedulable =
         observed.revisions.get(&number).and_then(|revision| revision.unschedulable.as_ref());
     let remedy = if !has_volume(observed, number) {

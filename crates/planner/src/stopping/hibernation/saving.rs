@@ -49,6 +49,8 @@ pub(super) fn begin(
         return Err(why);
     }
     let has_policy = view.observed.archive != Archive::NoPolicy;
+    // Always false for a restore in place, which replaces the volumes. A hibernation waits here while only some voters
+    // have a volume.
     let is_on_volumes = purpose.keeps_volumes(view)?;
     if !is_on_volumes && !has_policy {
         return Err("hibernating would lose the data because the members have no volumes; set spec.backup so that a \
@@ -92,6 +94,8 @@ pub(super) fn save(
         let backup = backup.filter(|_| !is_on_volumes).cloned();
         purpose.record(Some(Hibernation { ending: true, backup, ..hibernation.clone() }), why)
     };
+    // `archive` is the sidecar's report, and `NoPolicy` means that `spec.backup` is unset. `answer` is the state of the
+    // order, or `None` if the sidecar does not answer.
     let (answer, why) = match &view.observed.archive {
         Archive::NoPolicy if is_on_volumes => return allow_stopping(None, "stopping the members"),
         Archive::NoPolicy => return wait("set spec.backup again, or set spec.hibernated: false"),
@@ -110,6 +114,7 @@ pub(super) fn save(
     }
     let until = hibernation.began.checked_add(BACKUP_TIMEOUT).ok().filter(|_| is_on_volumes);
     let retry = OrderRetry { after: Some(ORDER_AGAIN_AFTER), until };
+    // A hibernation that an earlier release or CRD has recorded has no `auth_revision` to compare with.
     let is_auth_revision_unknown =
         hibernation.auth_revision.is_some() && view.observed.space.auth_revision.is_none();
     match OrderStep::next(answer, &retry, view.now) {
@@ -120,11 +125,13 @@ pub(super) fn save(
             allow_stopping(Some(backup), "the last backup is stored: stopping the members")
         }
         OrderStep::GiveUp => allow_stopping(None, "stopping the members without a last backup"),
+        // The stored backup may lack a write or a change of users, or the order has failed.
         OrderStep::Done(_) | OrderStep::TryAgain => {
             save_again(view.observed, hibernation, purpose, "requesting the last backup again")
         }
         OrderStep::Order => match view.observed.record.order_id() {
             Some(id) => {
+                // Without a `member`, the sidecar chooses which one to back up.
                 let step = Step::OrderBackup { id, member: None };
                 Plan::act(purpose.phase(), step, "storing the last backup before the members stop")
             }
