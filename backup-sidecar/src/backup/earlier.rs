@@ -5,6 +5,7 @@
 //! builds that record, and warns if `latest` may not mean what the user expects.
 //!
 //! The *copy* is the optional second store. The *change log* stores etcd's writes between backups, in *runs*.
+//! *Attached files* are small files, such as Secrets, that are stored beside a backup's snapshot.
 
 use std::slice;
 use std::sync::Arc;
@@ -44,6 +45,7 @@ impl BackgroundListing {
         let store = store.clone();
         let folder = ArchivePath::folder_of_name(archive.namespace(), archive.cluster());
         let mut task = JoinSet::new();
+        // The filter accepts every archive in the folder. `list_names` reads no object's content.
         task.spawn(async move { inventory::list_names(&*store, &folder?, &|_| true).await });
         Self::Running(task)
     }
@@ -105,8 +107,10 @@ pub(super) async fn follows(
 
 /// A reader of all archives with this one's name.
 pub(super) fn reader(store: &Arc<dyn Store>, archive: &ArchivePath) -> Reader {
-    let name = Scope::new(Some(archive.namespace()), Some(archive.cluster()), None);
-    Reader::new(StoreSource::new(store.clone(), "", name))
+    let any_uid = None;
+    let name = Scope::new(Some(archive.namespace()), Some(archive.cluster()), any_uid);
+    let no_store_url = "";
+    Reader::new(StoreSource::new(store.clone(), no_store_url, name))
 }
 
 /// Logs the [`warnings`] about a backup, and warns of a wrong clock. `before` is the listing from before the backup.
@@ -148,6 +152,7 @@ fn warnings(
     new_backup: Option<&Manifest>,
 ) -> Vec<String> {
     let previous = before.backups_of(archive).find(|it| !matches!(it.state(), State::Damaged(_)));
+    // The baseline for finding later data: the archive's newest undamaged backup, or nothing if it has none.
     let archive_data = previous.map_or_else(|| Held::nothing(archive), |it| Held::of_backup(it));
     let mut warnings = Vec::new();
     if let Some((previous, new_backup)) = previous.zip(new_backup) {
@@ -204,6 +209,7 @@ fn warnings(
 /// Returns a warning if `previous` has attached files that the new backup lacks. Files that could not be read do not
 /// count, because they are reported elsewhere with the reason.
 fn dropped_files(previous: &Backup, new_backup: &Manifest) -> Option<String> {
+    // The manifest's index of attached files: `files` were stored, and `missing` could not be read.
     let attached = Extensions::of(new_backup).attachments.into_valid();
     let mut dropped: Vec<_> = previous.attachments.as_ref()?.names().collect();
     if let Some(now) = &attached {

@@ -35,8 +35,8 @@ pub trait BackupRunner: Send + Sync {
 /// Which backup to take.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackupJob {
-    /// Only [`Reason::Scheduled`] may end as [`BackupOutcome::Unchanged`]. `Handling` has the rest of what a reason
-    /// means.
+    /// Only [`Reason::Scheduled`] may end as [`BackupOutcome::Unchanged`]. The reason also decides how a member
+    /// is chosen, whether the rate limit applies, and whether the backup is read back.
     pub reason: Reason,
     /// The ID of the order, for the manifest.
     pub request: Option<String>,
@@ -113,7 +113,7 @@ impl Progress {
         self.expected.load(Ordering::Relaxed)
     }
 
-    /// The bytes that are still to come from etcd, if that is known.
+    /// The bytes that are still to come from etcd, or `None` if that is unknown or all have come.
     pub(crate) fn remaining(&self) -> Option<u64> {
         self.expected().checked_sub(self.received()).filter(|bytes| *bytes > 0)
     }
@@ -122,8 +122,8 @@ impl Progress {
         self.received.load(Ordering::Relaxed)
     }
 
-    /// Adds an upload's live byte counter to [`Self::sent`]. It also grows within a part of a multipart upload, which
-    /// can take minutes on a slow connection.
+    /// Adds an upload's live byte counter to [`Self::sent`]. Unlike `stored`, that counter also grows within a part of
+    /// a multipart upload, which can take minutes on a slow connection.
     pub fn watch(&self, upload: Moved) {
         self.uploads().push(upload);
     }
@@ -142,7 +142,7 @@ impl Progress {
         self.stages.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Lifts the rate limit for the rest of this attempt.
+    /// Lifts the rate limit on reading from etcd for the rest of this attempt, because an urgent order waits behind it.
     pub(crate) fn hurry(&self) {
         self.is_hurried.store(true, Ordering::Relaxed);
     }

@@ -7,6 +7,8 @@
 //! The change log consists of *runs* (unbroken recordings of etcd's changes), which are stored as objects called
 //! *pieces*. A [`Step`] names one piece of one run. A `uid` argument selects one of the clusters that have had this
 //! name. Unless a method says otherwise, `None` means this cluster.
+//!
+//! [`is_absent`] means that an object or its bucket does not exist. [`empty_if_gone`] treats a missing bucket as empty.
 
 pub(crate) mod combined_store;
 mod copy_archive;
@@ -117,8 +119,9 @@ impl<'a> Stores<'a> {
 
     /// Plans from the copy when the first store lists an object but does not return it, as in S3 Glacier.
     ///
-    /// Returns `None` unless the copy reaches the target exactly. For the latest data, the copy must also have the
-    /// newest backup and the last change that the first store lists.
+    /// Returns `None` unless the copy reaches the target exactly. If the target is the end of the change log
+    /// (`is_latest`), the plan must also start from the newest backup of both stores, and reach the last change that the
+    /// first store lists. That applies even if the target also names the backup to start from.
     async fn plan_around_archive_tier(
         self,
         target: Target,
@@ -152,10 +155,13 @@ impl<'a> Stores<'a> {
         let copied = if is_copy_needed {
             listing.await?
         } else if copy.has_failed() {
+            // The copy's most recent listing has failed, so do not wait for another one.
             Vec::new()
         } else {
             with_timeout(LIST_TIMEOUT, "listing the copy", listing).await.unwrap_or_default()
         };
+        // The writer merges small pieces into larger ones. `without_false_merges` drops a damaged merged piece whose
+        // parts are still listed, so that the parts are used. It does not read the pieces in `verified`.
         // The copy's pieces were verified when they were copied.
         let mut verified = copied.iter().flat_map(steps).collect();
         let mut runs = Vec::new();
@@ -176,7 +182,7 @@ impl<'a> Stores<'a> {
         let archive = self.first.archive_of(uid)?;
         let first = match log::read_piece(&*self.first.store, &archive, &step).await {
             Ok(bytes) if is_whole(step, bytes.clone()).await => return Ok(Some(bytes)),
-            // The whole store fails, not only this object.
+            // An error without a `Usability` says nothing about this object: the whole store fails.
             Err(error) if !is_absent(&error) && Usability::of(&error).is_none() => {
                 return Err(error);
             }

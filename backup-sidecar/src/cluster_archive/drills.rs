@@ -27,6 +27,7 @@ impl ClusterArchive {
         let problem =
             problem.map(|text| if are_backups_encrypted { redacted.into() } else { text });
         let this_cluster = None;
+        // `committed` reads the backup's manifest.
         let manifest_digest = self.committed(id, this_cluster).await?.digest;
         let start_and_end = [now, now];
         let record =

@@ -51,6 +51,7 @@ pub(crate) async fn add_client_settings(
         let preferred = read_from(stores.holder(id, uid).await?, id, uid).await;
         let Some(copy) = stores.copy.filter(|_| preferred.is_err()) else { return preferred };
         match read_from(copy.open()?, id, uid).await {
+            // The copy cannot help, so the error of the first read decides whether a retry is worthwhile.
             Err(error) if is_object_unusable(&error) => preferred,
             copied => copied,
         }

@@ -7,7 +7,8 @@ use encryption::Encryptor;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::task::spawn_blocking;
 
-/// Returns the bytes to store, and a future that fails if they are incomplete. Without an encryptor they pass unchanged.
+/// Returns the bytes to store, and a future that fails if encrypting them has failed. Without an encryptor, the bytes
+/// of `plain` pass unchanged.
 pub(super) fn stage(
     encryptor: Option<Encryptor>,
     plain: Receiver<Bytes>,

@@ -39,7 +39,7 @@ pub(super) struct ChosenArchive {
     /// The first store, with the encryption keys.
     pub(super) store: Keyed,
     pub(super) archive: ArchivePath,
-    /// The state of etcd that the choice is based on.
+    /// The revision, cluster ID and Raft index of etcd that the choice is based on.
     pub(super) present: Present,
     /// etcd's Raft term at that time.
     pub(super) term: u64,
@@ -85,8 +85,10 @@ async fn choose(
 ) -> Result<ChosenArchive, BackupError> {
     let keyed = open(options, &options.store).await?;
     let store: Arc<dyn Store> = Arc::new(keyed.clone());
+    // `owner` derives the paths of archives from the cluster's name and etcd's cluster ID.
     let owner = options.owner();
     let cluster = member.status.cluster_id;
+    // `begun` is an archive that counts as taken even if the first store has no backup in it.
     let of_copy = Box::pin(choose_in_copy(options, &*store, member, in_use)).await;
     let begun = of_copy.as_ref().or(in_use);
     let destination = Destination::read(&owner, &*store, cluster, begun).await?;
@@ -97,8 +99,10 @@ async fn choose(
     if options.policy.change_log.is_none()
         && Box::pin(compare::why_behind_log(&*store, &archive, member)).await?.is_some()
     {
+        // `next_archive` returns `None` only for a UID that the user has chosen, and this `owner` has none.
         archive = owner.next_archive(cluster, &archive)?.unwrap_or(archive);
     }
+    // `--no-encryption` turns this check off.
     if options.guards_encryption && options.keys.is_empty() {
         Box::pin(compare::refuse_unencrypted(&store, &archive)).await?;
     }
@@ -145,6 +149,7 @@ async fn choose_in_copy(
     Some(archive)
 }
 
+/// Opens the store at `url`, with the encryption keys.
 async fn open(options: &Options, url: &str) -> Result<Keyed, BackupError> {
     let open = opener(url).map_err(|error| BackupError::new("BadInput", error))?;
     Ok(Keyed::new(open().await?, options.keys.clone()))

@@ -16,10 +16,12 @@ use crate::change_log::LogStatus;
 
 /// How long the change log may fail unreported. An election or a slow read interrupts it for less than this.
 const LOG_GRACE: Duration = Duration::from_secs(5);
-/// The time that an overdue backup gets.
+/// How long a backup may be overdue before that is reported.
 const BACKUP_GRACE: SignedDuration = SignedDuration::from_mins(2);
 
 /// Fills in `status.problems`, and `status.pending` for what is unconfirmed but not yet a problem.
+///
+/// `checks` has the results of the sidecar's own checks. `log` is `None` if no change log is running.
 pub(super) fn add(
     status: &mut StandaloneStatus,
     checks: Checks,
@@ -35,6 +37,7 @@ pub(super) fn add(
     let conflict = log.and_then(|log| log.conflict.clone());
     report.log = Some(ChangeLogReport { conflict, ..ChangeLogReport::default() });
     let mut facts = Facts::default();
+    // `known` takes the gaps that the caller of `judge` has found itself.
     facts.known.extend(log.and_then(failing));
     let case = Case {
         report: &report,
@@ -56,6 +59,8 @@ pub(super) fn add(
 }
 
 /// Returns the change log's problem once it has lasted longer than [`LOG_GRACE`].
+///
+/// Each gap is filed under a rule for the stored data. `Reported` is "not behind anything that was reported as stored".
 fn failing(log: &LogStatus) -> Option<Gap> {
     let message = format!("the change log is failing: {}", log.problem.as_ref()?);
     (log.failing_since?.elapsed() > LOG_GRACE)
@@ -77,6 +82,8 @@ fn deadline(
     let both = status.etcd.as_ref().zip(status.sidecar.recent_backup.as_ref());
     let is_current = both.is_some_and(|(etcd, backup)| etcd.revision == backup.revision);
     let since = if is_current { last.max(began) } else { last };
+    // The policy gives an age limit or a cron schedule, or else there is no deadline. No time is allowed here for a
+    // delayed start of a scheduled run.
     let schedule_delay = SignedDuration::ZERO;
     schedule::internal::deadline(policy, since, schedule_delay)?.checked_add(BACKUP_GRACE).ok()
 }

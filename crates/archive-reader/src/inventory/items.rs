@@ -52,6 +52,7 @@ impl Inventory {
 
     /// When the newest backup or piece was written. The store's clock shows at least this time.
     pub fn last_write(&self) -> Option<Timestamp> {
+        // `listed` has the facts from the store's listing, and `committed` is when the manifest was written.
         let backups = self.catalog.backups.iter().filter_map(|backup| backup.listed.as_ref());
         let runs = self.archives.values().flat_map(|contents| &contents.runs);
         let pieces = runs.flat_map(|stored| &stored.run.pieces).map(|piece| piece.modified);

@@ -23,10 +23,12 @@ impl Inventory {
     /// The unsigned backups of `archive` that a usable backup supersedes, in this archive or in that of the cluster
     /// which has replaced it. The usable backup must be at least as late as the end of the unsigned change log.
     pub(super) fn superseded(&self, archive: &ArchivePath) -> BTreeSet<BackupId> {
+        // Leave out backups whose listing shows damage. An unsigned backup counts as "unread".
         let intact = self.backups_of(archive).filter(|backup| is_unread_but_may_be_intact(backup));
         let unsigned = intact.filter(|backup| backup.usability() == Usability::Unsigned);
         let mut ids: BTreeSet<_> = unsigned.map(|backup| backup.id).collect();
         let Some(newest_unsigned) = ids.last().copied() else { return ids };
+        // Without an unsigned log this is revision 0, which every backup reaches.
         let unsigned_log_end =
             last_unsigned_piece(self.runs_of(archive)).map_or(0, |piece| piece.last);
 

@@ -40,6 +40,7 @@ pub(super) fn reach(
     let choice = timeline.choose(moment);
     let (fallback, why) = match (moment, &choice) {
         // The log's clock may be ahead of the local one, so a time that the log covers is never in the future.
+        // `is_exact` says that the chosen data is known to have been etcd's state at `time`.
         (Moment::Time(time), _)
             if time > now()
                 && !choice
@@ -49,10 +50,12 @@ pub(super) fn reach(
             let (time, now) = (seconds(time), seconds(now()));
             (Moment::Latest, format!("{time} is in the future; it is {now} now"))
         }
+        // `before` is the nearest earlier revision that can be restored.
         (_, Err(Refusal::Revision { wanted, before: Some(before), .. })) if target.or_earlier => {
             let why = format!("no backup or change log has revision {wanted}");
             (Moment::Revision(*before), missing_after(*before, &why))
         }
+        // The log has a hole at the wanted time, or ends before it. `last` is the last earlier time that can be restored.
         (_, Err(Refusal::NoMark { wanted, last })) if target.or_earlier => {
             (Moment::Time(*last), inexact::uncovered_message(*wanted, *last))
         }

@@ -24,7 +24,8 @@ const MAX_SEARCHES: usize = 5;
 
 impl Log {
     /// Reads the runs of the archive with this UID. If the moment is a time, also reads the mark for that time.
-    /// A run without a readable `run.json` gets its `info` from its first piece.
+    /// A run's `info`, such as its etcd cluster ID, comes from its `run.json`, or from its first piece if that file
+    /// cannot be read.
     pub async fn read(source: &dyn Source, uid: String, moment: Moment) -> Result<Self> {
         let mut runs = list_runs(source, &uid).await?;
         let Moment::Time(time) = moment else { return Ok(Self { uid, runs, mark: None }) };
@@ -60,6 +61,7 @@ impl From<&Manifest> for Snapshot {
             uid: manifest.cluster.uid.clone(),
             etcd_cluster: Some(manifest.cluster.etcd_cluster_id),
             compact_revision: manifest.compact_revision,
+            // `log` ties the backup to the run that was being written, by a revision and the log's running hash there.
             run: manifest.log.as_ref().map(|place| place.run),
             position: manifest.log.as_ref().map(Place::position),
             // The ID of the backup request says whether a change of etcd's users triggered the backup.

@@ -42,9 +42,10 @@ pub(crate) async fn now(store: &dyn Store, folder: &Key, local: Timestamp) -> Re
 /// Processes that ask in the same second share one probe. If another process deletes it before it is read, it is
 /// written again.
 async fn write_probe(store: &dyn Store, probe: &Key) -> Result<Timestamp> {
+    let lock_until = None;
     let mut attempt = 1;
     loop {
-        retry(|| store.put_if_absent(probe, Bytes::new(), None)).await?;
+        retry(|| store.put_if_absent(probe, Bytes::new(), lock_until)).await?;
         match retry(|| store.head(probe)).await {
             Err(Error::NotFound(_)) if attempt < ATTEMPTS => attempt += 1,
             read => return Ok(read?.modified),

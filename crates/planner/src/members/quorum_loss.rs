@@ -40,7 +40,7 @@ pub(crate) struct QuorumLoss {
 #[derive(Clone, Copy)]
 pub(crate) struct Survivor {
     pub(crate) number: u32,
-    /// How far its data goes; none if it does not answer.
+    /// How far its data goes; `None` if it does not answer, or still sees a leader.
     pub(crate) position: Option<DataPosition>,
     /// It was a voter.
     is_voter: bool,
@@ -97,13 +97,15 @@ impl QuorumLoss {
                 loss.add_survivor(observed, number, recorded.voter);
             }
         }
+        // Only the record shows who votes, so the remaining survivors do not count as voters.
+        let is_voter = false;
         // Pods that the record does not know yet.
         let is_unrecorded = |number: &u32| !observed.record.members.contains_key(number);
         for (&number, pod) in
             observed.pods.range(..first_restored).filter(|(number, _)| is_unrecorded(number))
         {
             if may_hold_data(pod, observed.volumes.get(&number)) {
-                loss.add_survivor(observed, number, false);
+                loss.add_survivor(observed, number, is_voter);
             }
         }
         // Volumes with this cluster's data that have neither a pod nor an entry in the record.
@@ -112,25 +114,27 @@ impl QuorumLoss {
         for (&number, volume) in
             observed.volumes.range(..first_restored).filter(|(number, _)| is_orphaned(number))
         {
+            // `holds` is the ID of the etcd cluster whose data is on the volume.
             if volume.holds.is_some() && volume.holds == observed.record.cluster_id {
-                loss.add_survivor(observed, number, false);
+                loss.add_survivor(observed, number, is_voter);
             }
         }
         loss
     }
 
     fn add_survivor(&mut self, observed: &Observed, number: u32, is_voter: bool) {
+        // `leaderless` omits a member that sees a leader, since a quorum may be serving that the operator cannot reach.
         let position = observed.leaderless.get(&number).copied();
         self.survivors.push(Survivor { number, position, is_voter });
     }
 
-    /// Whether a majority of the voters is gone.
+    /// Whether too few voters are left for a quorum. False if the record names no managed voter.
     pub(crate) fn is_lost(&self) -> bool {
         let left = self.left.len() + self.unmanaged.voters_left();
         self.knows_voters() && left < quorum(self.voters)
     }
 
-    /// Whether the record names any voter.
+    /// Whether the record names any managed voter.
     pub(crate) fn knows_voters(&self) -> bool {
         !self.gone.is_empty() || !self.left.is_empty()
     }
@@ -148,7 +152,7 @@ impl QuorumLoss {
             .max_by_key(|survivor| (survivor.position, survivor.is_voter, Reverse(survivor.number)))
     }
 
-    /// The survivors that do not answer.
+    /// The survivors without a known position: they do not answer, or still see a leader.
     pub(crate) fn unreachable(&self) -> impl Iterator<Item = u32> {
         self.survivors
             .iter()
@@ -180,10 +184,11 @@ impl QuorumLoss {
 /// The value of the annotation [`crate::APPROVAL`] that approves a recovery now. `None` unless the quorum is lost.
 pub fn approval(desired: &Desired, observed: &Observed) -> Option<String> {
     let loss = QuorumLoss::of(desired, observed, NO_RESTORE);
+    // There is a trusted membership only while a quorum of this cluster answers.
     (observed.trusted_membership().is_err() && loss.is_lost()).then(|| loss.approval_value(desired))
 }
 
-/// Whether the quorum is lost and no managed member may hold data.
+/// Whether the quorum is lost and no managed member may hold data. All unmanaged members count as lost here.
 pub fn is_all_lost(observed: &Observed) -> bool {
     let loss = QuorumLoss::with_unmanaged(
         UnmanagedMembers::all_declared_lost(&observed.record),
@@ -204,7 +209,7 @@ fn data_state(
     match (pod, last_node) {
         (_, _) if volume.is_some() => DataState::MayExist,
         (None, _) if still_runs => DataState::MayExist,
-        (Some(pod), _) if may_hold_data_if_started(pod, None) => DataState::MayExist,
+        (Some(pod), _) if may_hold_data_if_started(pod, volume) => DataState::MayExist,
         (Some(_), _) | (None, NodeState::Ready | NodeState::Gone) => DataState::Gone,
         // A pod that was deleted from a node that is away may still run there.
         (None, NodeState::Away(_)) => DataState::MayExist,
@@ -214,13 +219,16 @@ fn data_state(
 
 /// Whether this pod or its volume may hold data, assuming that etcd has run in it.
 fn may_hold_data_if_started(pod: &MemberPod, volume: Option<&MemberVolume>) -> bool {
+    // `DataLost`: the guard found no data, or the PVC is gone. `RestoreRefused`: the pod could not restore its backup.
     let is_lost = pod.state == PodState::DataLost || pod.node == NodeState::Gone;
     let never_had_any = matches!(pod.state, PodState::RestoreRefused(_));
     !never_had_any && (volume.is_some() || !is_lost)
 }
 
-/// Whether etcd has run in this pod, so that its data may be the last copy.
+/// Whether etcd may have run in this pod, and its data may still exist.
 fn may_hold_data(pod: &MemberPod, volume: Option<&MemberVolume>) -> bool {
+    // etcd does not run in these states: the pod is starting, has an outdated template, or is held by the guard
+    // (`Gated`). The mark shows whether etcd has run earlier.
     let never_ran =
         matches!(pod.state, PodState::Pending(_) | PodState::Outdated | PodState::Gated)
             && !pod.marked;

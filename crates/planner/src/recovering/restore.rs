@@ -6,6 +6,9 @@
 //! The *first member* starts a new etcd cluster, which the others join later. A *survivor* is an old member that may
 //! still hold data. The cause `Manual` means `spec.restore`. Members numbered from `restore.first` on were created by
 //! the restore. A pod is *marked* once its member has held data.
+//!
+//! Any other cause is a *recovery* from a lost quorum. In the record, `saved` is the backup of a survivor's data, if one
+//! was taken, and `refused` has the IDs of the backups that have failed to restore.
 
 mod cleanup;
 mod context;
@@ -32,17 +35,19 @@ use crate::values::record::{Restore, RestoreCause, RestoreStage};
 pub(crate) fn begin(observed: &Observed) -> Plan {
     let wait = |phase, message| Plan::wait(phase, Requeue::Later, message);
     let backup = match &observed.source {
+        // Neither value names a backup to restore. `Before` only suggests an alternative to an already recorded one.
         RestoreSource::None | RestoreSource::Before(_) => {
             let message = "nothing is created until the backup to restore is found".to_owned();
             return wait(Phase::Creating, message);
         }
-        RestoreSource::ToFreeze(is_frozen) => {
-            let why = if *is_frozen {
+        // The new cluster is to be a copy of a running etcd. The value is the state that this etcd must be put in.
+        RestoreSource::ToFreeze(should_freeze) => {
+            let why = if *should_freeze {
                 "freezing the running etcd: it now refuses writes, so that the copy holds all of them"
             } else {
                 "ending the freeze of the running etcd, because the copy no longer asks for one"
             };
-            return Plan::act(Phase::Creating, Step::SetSourceFrozen(*is_frozen), why);
+            return Plan::act(Phase::Creating, Step::SetSourceFrozen(*should_freeze), why);
         }
         RestoreSource::Unresolved(why) => {
             let message = format!("nothing is created until it is known what to restore: {why}");
@@ -78,6 +83,7 @@ pub(crate) fn plan(inputs: Inputs<'_>, restore: &Restore) -> Plan {
         return plan;
     }
     match &restore.stage {
+        // The member `survivor` is being backed up. `order` counts how often that backup was requested again.
         RestoreStage::Saving { survivor, order } => {
             let saving = SurvivorOrder { survivor: *survivor, order: *order };
             save_survivor::plan(inputs, restore, saving)
@@ -118,6 +124,7 @@ impl<'a> RestoreContext<'a> {
         let inputs = self.inputs;
         let first_member = self.first_member();
         let phase = self.phase();
+        // If pods fail because of the spec's pod template, this records it, so that new pods get the last good one.
         let failed_template = || rollout::fail_template_without_quorum(inputs, phase);
         if let Some(plan) = failed_template()
             .or_else(|| self.follow_changed_spec())
@@ -139,6 +146,7 @@ impl<'a> RestoreContext<'a> {
         if let PodState::RestoreRefused(why) = &pod.state {
             return refused_backup::plan(self, number, why);
         }
+        // The restored data may have authentication enabled, so that the user must supply credentials.
         if let Some(plan) = authentication::wait_if_restored_member_refuses(
             self.inputs.desired,
             self.inputs.observed,
@@ -153,7 +161,7 @@ impl<'a> RestoreContext<'a> {
     }
 
     /// Starts again when `spec.restore` asks for another backup. That is possible until the first member is marked,
-    /// since no client has reached it before.
+    /// since no client has reached it before. The pods of this restore are deleted first, one at a time.
     fn follow_changed_spec(self) -> Option<Plan> {
         let observed = self.inputs.observed;
         // Both values mean that the recorded backup is still the one that the spec asks for.
@@ -179,6 +187,7 @@ impl<'a> RestoreContext<'a> {
         let may_switch = self.restore.cause != RestoreCause::Manual && self.saved.is_none();
         let newest = archive.newest(&self.restore.refused)?;
         let is_newer = archive.holds(self.backup) && newest.is_newer(self.backup);
+        // `why_must_wait` objects if an even newer backup may be intact, but cannot be read.
         if !may_switch
             || !is_newer
             || unusable_backups::why_must_wait(archive, Some(newest)).is_some()
@@ -233,6 +242,8 @@ impl<'a> RestoreContext<'a> {
         Plan::act(self.phase(), Step::FinishRestore { cluster_id, number }, why)
     }
 
+    /// Creates the first member from the backup. `Creating` is replaced by this restore's phase, which is `Recovering` in
+    /// a recovery. The phase `Failed`, when no member number is left, stays.
     fn create(self) -> Plan {
         let backup = PodData::Backup(self.backup.clone());
         let plan = create::create(self.inputs.desired, self.inputs.observed, backup);

@@ -10,7 +10,8 @@
 //! - Databases are defragmented before a rollout of a new image or pod template begins.
 //!
 //! A pod is *marked* with an annotation once its member holds data. The *guard*, an init container, then refuses to
-//! start etcd on an empty directory. An *old* member belongs to a running etcd that the Cluster adopts.
+//! start etcd on an empty directory. An *old* member belongs to a running etcd that the Cluster adopts. Old
+//! members are left out of `view.count()` and `view.voters_toward_size()`.
 
 use crate::members::cluster_view::ClusterView;
 use crate::members::descriptions::list;
@@ -30,7 +31,10 @@ pub(crate) fn plan(inputs: Inputs<'_>, members: &Members) -> Plan {
     let Inputs { desired, observed, modes, now, .. } = inputs;
     let view = ClusterView { desired, observed, members, modes, now };
     let phase = phase(&view);
+    // `is_running` says that a maintenance task, such as a defragmentation, is in progress.
     let is_healthy = phase == Phase::Running && !maintenance::is_running(&view);
+    // Correct the phase for the status: a member that is being defragmented is no reason for `Healing`, and a rollout
+    // shows as `Upgrading`.
     let phase = rollout::phase(&view, maintenance::phase(&view, phase));
     let mut waits = problems(&view);
     // A rule's `Err` says what it waits for. Collect that, and go on to the next rule.
@@ -40,23 +44,28 @@ pub(crate) fn plan(inputs: Inputs<'_>, members: &Members) -> Plan {
             None
         })
     };
+    // Every plan names the image to pull in advance for the next member of a rollout, whichever step wins.
     let image_to_pull = rollout::image_to_pull(&view);
     let step = record_served(&view)
         .or_else(|| mark(&view))
         .or_else(|| rollout::roll_back(&view))
         .or_else(|| maintenance::clear_old_alarm(&view))
+        // Follows a spec that has changed during a rollout.
         .or_else(|| rollout::change_target(&view))
+        // Records that the spec's pod template has failed, so that new pods get the last good one.
         .or_else(|| rollout::fail_template(&view))
         .or_else(|| replace::leftover_pod(&view))
         .or_else(|| replace::leftover_volume(&view))
         .or_else(|| step_of(scale_down::next(&view)))
         .or_else(|| return_on_volume::step(&view))
         .or_else(|| replace::step(&view))
+        // Handles members that still run while their pod is deleted or their node shuts down.
         .or_else(|| shutdown::step(&view))
         .or_else(|| scale_up::add_parallel_learner(&view))
         .or_else(|| promote(&view))
         .or_else(|| step_of(scale_up::next(&view)))
         .or_else(|| step_of(adoption::next(&view)))
+        // Moves a member off a node that it shares with another one.
         .or_else(|| spread::step(&view, is_healthy))
         .or_else(|| step_of(maintenance::next(&view)))
         .or_else(|| step_of(rollout::next(&view, is_healthy)));
@@ -90,6 +99,7 @@ fn mark(view: &ClusterView<'_>) -> Option<PlannedStep> {
         let pod = view.pod(member).filter(|pod| !pod.terminating && !pod.shutting_down);
         let volume = member.number.and_then(|number| view.observed.volumes.get(&number));
         let volume = volume.filter(|volume| !volume.terminating);
+        // A volume's mark is `holds`: the ID of the etcd cluster whose data it has.
         pod.is_some_and(|pod| !pod.marked) || volume.is_some_and(|volume| volume.holds.is_none())
     };
     let member = view.managed().filter(|member| member.started).find(is_unmarked)?;
@@ -97,8 +107,10 @@ fn mark(view: &ClusterView<'_>) -> Option<PlannedStep> {
     Some((Step::MarkHasData { number: member.number? }, why))
 }
 
-/// Promotes a healthy learner, if another voter is wanted and the healthy voters would then be a quorum.
+/// Promotes a healthy learner, if another voter is wanted and the healthy voters would then be a quorum. It waits
+/// if the promotion would hold up another learner that can join in a moment.
 fn promote(view: &ClusterView<'_>) -> Option<PlannedStep> {
+    // `wanted_members` is `spec.size`, plus one while a member waits for its successor.
     let has_enough_voters = view.voters_toward_size() >= wanted_members(view);
     let would_lack_quorum = view.healthy_voters() + 1 < quorum(view.voters().count() + 1);
     if has_enough_voters || would_lack_quorum || scale_up::should_delay_promotion(view) {
@@ -115,6 +127,8 @@ fn promote(view: &ClusterView<'_>) -> Option<PlannedStep> {
 fn phase(view: &ClusterView<'_>) -> Phase {
     let reached = view.observed.record.reached_size;
     let has_full_size = view.voters().count() == view.desired.size && view.learners().count() == 0;
+    // `health` judges the member's data, volume, node and pod. `is_healthy` says that it answers now, and that its pod
+    // is not terminating.
     let healthy = |member| view.health(member) == MemberHealth::Healthy && view.is_healthy(member);
     if has_full_size && view.all().all(healthy) {
         Phase::Running
@@ -180,6 +194,7 @@ fn problem(view: &ClusterView<'_>, member: &Member, name: &str) -> Option<String
             let advice = adoption::advice_for_learner(view, member).unwrap_or_default();
             Some(format!("waiting for {name} to start{advice}"))
         }
+        // Neither is replaced: the member may recover by itself, or returns in a new pod on its volume.
         MemberHealth::Waiting(why) | MemberHealth::Return(why) => Some(format!("{name}: {why}")),
         MemberHealth::ReplaceAt { why, until } => Some(format!(
             "{name}: {why}; it will be replaced at {} unless it recovers",
@@ -189,6 +204,7 @@ fn problem(view: &ClusterView<'_>, member: &Member, name: &str) -> Option<String
             "{name}: {why}; it will be replaced as soon as the other members have a healthy quorum"
         )),
         MemberHealth::Unmanaged if view.is_old(member) => (!member.healthy).then(|| {
+            // At this step of an adoption the user stops the old members, so do not advise a restart.
             if adoption::old_members_may_stop(view) {
                 return format!("{name} does not answer");
             }

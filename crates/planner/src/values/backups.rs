@@ -193,7 +193,7 @@ impl Archive {
     }
 
     /// Drops the backups up to revision `undone`. They hold changes that a restore in place has undone, which a
-    /// recovery must not bring back.
+    /// recovery must not bring back. With `None`, all backups stay.
     #[must_use]
     pub fn after(mut self, undone: Option<i64>) -> Self {
         if let (Self::Known { backups, unusable, .. }, Some(undone)) = (&mut self, undone) {
@@ -220,7 +220,9 @@ impl Archive {
     /// Chooses the backup to restore after the data of a member that survived a quorum loss was stored as `saved`.
     ///
     /// That member may have lagged, so a backup of the same etcd cluster with more data wins. On a tie `saved` wins.
-    /// The result never holds less than `saved`, and is not among the `refused` IDs.
+    /// The result never holds less than `saved`, and is not among the `refused` IDs. It is `None` if that leaves none.
+    ///
+    /// `cluster_id` is that of the etcd cluster that lost its quorum. If it is unknown, only `saved` qualifies.
     pub(crate) fn with_most_data<'a>(
         &'a self,
         saved: &'a BackupRef,
@@ -238,25 +240,26 @@ impl Archive {
     }
 }
 
-/// How far a member's data goes. Users, leases and alarms change without a new revision, so the log decides between
-/// equal revisions.
+/// How far a member's data goes. Users, leases and alarms change without a new revision, so the Raft log decides
+/// between equal revisions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct DataPosition {
     /// The last revision of the keys.
     pub revision: i64,
-    /// The last applied log entry.
+    /// The index of the last applied Raft log entry.
     pub applied: u64,
 }
 
 impl BackupRef {
-    /// Whether this backup holds all data of a member of the same etcd cluster. Without a known log entry the revision
-    /// decides.
+    /// Whether this backup holds all data of a member of the same etcd cluster. `held` is that member's position.
+    /// If the backup's log index is unknown, the revision alone decides.
     pub(crate) fn contains(&self, held: DataPosition) -> bool {
         let applied = self.applied.unwrap_or(u64::MAX);
         held <= DataPosition { revision: self.revision, applied }
     }
 
-    /// Whether a member of the same etcd cluster holds all data of this backup.
+    /// Whether a member of the same etcd cluster holds all data of this backup. `held` is that member's position.
+    /// If the backup's log index is unknown, the revision alone decides.
     pub(crate) fn is_in(&self, held: DataPosition) -> bool {
         held >= DataPosition { revision: self.revision, applied: self.applied.unwrap_or_default() }
     }

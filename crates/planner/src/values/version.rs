@@ -51,7 +51,7 @@ impl Version {
         }
     }
 
-    /// Whether it reports a storage version.
+    /// Whether this etcd reports a storage version, which is the version of its data's format.
     pub(crate) fn has_storage_version(&self) -> bool {
         (self.major, self.minor) >= (3, 6)
     }

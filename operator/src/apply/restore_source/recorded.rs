@@ -1,7 +1,8 @@
 //! Looks after the backup that `status.restore` has recorded, until the first member has restored it.
 //!
 //! The backup stays *pinned*: a pin keeps retention from deleting it for a day, and a member may wait longer for a
-//! node. It must be selected again if the spec has changed, or if it was a temporary copy that is gone.
+//! node. A backup must be selected again if the spec has changed, or if the recorded one was a temporary snapshot of a
+//! running etcd and is gone.
 //!
 //! The *restore server* is a temporary backup sidecar that reads backups for one restore.
 
@@ -47,6 +48,7 @@ pub(super) fn spec_asks_for_other_data(cluster: &Cluster, defaults: &BackupDefau
 pub(super) async fn has_lost_copy(current: &ClusterState, ctx: &BackupContext<'_>) -> bool {
     let stage = current.observed.record.restore.as_ref().map(|restore| &restore.stage);
     let Some(planner::RestoreStage::Restoring { backup, .. }) = stage else { return false };
+    // The query describes the backup to restore. Its field `copied` is the running etcd, if one is copied.
     let Ok(query) = query(current, ctx) else { return false };
     if query.copied.is_none() {
         return false;
@@ -59,8 +61,8 @@ pub(super) async fn has_lost_copy(current: &ClusterState, ctx: &BackupContext<'_
 
 /// Pins the recorded backup again if that is due. `pin_state` remembers when the next attempt is due.
 ///
-/// Both results tell the planner to keep the recorded backup. [`RestoreSource::Before`] adds the ID of the previous
-/// backup, which the status suggests if the recorded one cannot be restored.
+/// Returns [`RestoreSource::None`] or [`RestoreSource::Before`]. Both tell the planner to keep the recorded backup.
+/// `Before` adds the ID of the previous backup, which the status suggests if the recorded one cannot be restored.
 pub(super) async fn renew_pin(
     current: &ClusterState,
     ctx: &BackupContext<'_>,

@@ -63,6 +63,7 @@ pub(super) async fn missing_volume_problem(
 /// Returns advice on how to restore from the second store (`spec.backup.copy`), or `None` if there is none. The
 /// operator does not switch to the copy itself, because the copy may lack the latest changes.
 pub(super) fn how_to_use_copy(query: &BackupQuery) -> Option<String> {
+    // `place` is the store with the backups to restore, and `policy` has its backup settings.
     let copy = query.place.policy.copy.clone()?;
     let location = RestoreLocation {
         cluster_name: query.cluster.clone(),

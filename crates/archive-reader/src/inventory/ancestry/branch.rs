@@ -5,7 +5,7 @@
 //!
 //! An [`Ancestry`] has two lists of cluster UIDs, each UID with a revision. The cluster has the writes of its
 //! *ancestors* up to that revision, and the user has given up the writes of the *declined* clusters up to that
-//! revision.
+//! revision. `settled_up_to` returns the higher of a UID's revisions in the two lists, or `None` if it is in neither.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -123,6 +123,7 @@ impl Branch {
 
     /// Whether clients may have written to this cluster by this revision.
     pub(super) fn has_writes_by(&self, revision: u64) -> bool {
+        // Up to `first_revision`, the cluster has only its ancestors' data. If that is not recorded, assume writes.
         let began_at = self.ancestry.as_ref().and_then(|ancestry| ancestry.first_revision);
         began_at.is_none_or(|began_at| revision > began_at)
     }
@@ -131,6 +132,7 @@ impl Branch {
     /// changes do not raise the revision of etcd's keys, so they need their own check.
     fn lacks_users_of(&self, other: &Self) -> bool {
         let Some(ancestry) = &self.ancestry else { return false };
+        // The `auth_revision` of `other` that this branch began with, if that is recorded.
         let inherited = ancestry.auth_revisions.get(&other.uid);
         let is_declined = reaches(ancestry.declined.get(&other.uid), other.revision);
         !is_declined && inherited.is_some_and(|revision| other.auth_revision > revision)

@@ -2,7 +2,7 @@
 //!
 //! The *held* data is what is about to be restored or served. It is compared with an *archive*: the backups and the
 //! change log of one cluster UID with the same cluster name. A backup's manifest records how far each archive went when
-//! the backup began, which is what its writer has *seen*.
+//! the backup began, which is what its writer has *seen*. The *held archive* is the one that the held data is from.
 //!
 //! A log consists of *runs*, whose objects are *pieces*. The name of a piece has its last revision (`last`) and its
 //! time. A run is *unsigned* if it is unencrypted although encryption keys are in use, and otherwise *trusted*.
@@ -40,6 +40,7 @@ pub(super) fn later_unsigned_changes(compared: &ComparedArchive<'_>) -> Option<L
         is_later(compared, piece)
     };
     let mut backups = compared.inventory.backups_of(compared.archive);
+    // The finding names the newest unencrypted backup, if any, as the one to restore these changes from.
     let replay_from = backups.find(|backup| backup.usability() == Usability::Unsigned);
     let kind = LaterKind::UnsignedLog(replay_from.map(|backup| backup.id));
     is_lacking.then(|| compared.finding(kind, piece.last))
@@ -50,7 +51,8 @@ fn is_later(compared: &ComparedArchive<'_>, piece: PieceName) -> bool {
     let is_higher = piece.last > compared.held.revision;
     let is_dated_later = compared.held.is_dated_before(piece.time);
     let Some(seen) = compared.seen_by_held() else {
-        // There is no record. In the held archive both signs are needed: a higher piece may be from before a restore,
+        // The held backup records nothing about this archive, which leaves two signs: the revision and the date.
+        // In the held archive both signs are needed: a higher piece may be from before a restore,
         // and a piece with a later date may only lag behind the backup. Between two archives neither sign is reliable,
         // so either is enough.
         return if compared.is_held_archive() {
@@ -66,8 +68,9 @@ fn is_later(compared: &ComparedArchive<'_>, piece: PieceName) -> bool {
         return is_higher;
     }
     if seen.is_log_unknown {
-        // The writer has not listed all of this log, so the piece may have been there all along, and another sign is
-        // needed. If the writer has listed a part, a date after that listing is such a sign.
+        // The held backup's writer has not listed all of this log, so the piece may have been there all along, and
+        // another sign is needed. If the writer has listed a part (`seen.log`), a date after that listing, which was made
+        // at the backup's start, is such a sign.
         let is_after_listing =
             seen.log.is_some() && compared.held.backup.is_some_and(|id| piece.time > id.start());
         // An etcd that the held one is known to have replaced is expected to have higher revisions.

@@ -1,7 +1,7 @@
 //! Which member is defragmented next.
 //!
 //! Some versions lose data when a member receives a snapshot while it is defragmented
-//! ([`Version::defragmentation_fix`]). They are never defragmented.
+//! ([`Version::defragmentation_fix`]). Members that run them are never defragmented.
 //!
 //! [`Version::defragmentation_fix`]: crate::version::Version::defragmentation_fix
 
@@ -39,6 +39,7 @@ pub(super) fn data_loss_bug<'a>(
     view: &ClusterView<'a>,
     number: u32,
 ) -> Option<(&'a Version, &'static str)> {
+    // A member's revision is its image and its pod template here, not etcd's counter.
     let revision = view.observed.revisions.get(&number)?;
     // Prefer the version that etcd reports to the one in its image's tag.
     let version = revision.reports.as_ref().unwrap_or(&revision.image.version);
@@ -47,6 +48,8 @@ pub(super) fn data_loss_bug<'a>(
 
 /// Defragments the next member for which `is_due` holds. The leader comes last, and hands over leadership first. `why`
 /// gives the reason for the status. Both closures get a member's number and database.
+///
+/// `None` if no member is due, no leader is known, or the leader is next and none of the other voters can take over.
 pub(super) fn defragment(
     view: &ClusterView<'_>,
     is_due: impl Fn(u32, &Database) -> bool,
@@ -65,12 +68,12 @@ pub(super) fn defragment(
     let name = view.name(member);
     let why = why(number, database);
     if member.id == leader && view.voters().count() > 1 {
-        let (next, number) = view.next_leader(member)?;
+        let (next, next_number) = view.next_leader(member)?;
         let why = format!(
             "moving leadership from {name} to {}: {name} is defragmented next",
             view.name(next)
         );
-        return Some((Step::MoveLeader { to: next.id, number }, why));
+        return Some((Step::MoveLeader { to: next.id, number: next_number }, why));
     }
     Some((Step::Defragment { number }, format!("defragmenting {name}: {why}")))
 }

@@ -32,7 +32,8 @@ pub(super) fn next(view: &ClusterView<'_>, rollout: &Rollout) -> Decision {
     back_up_and_start(view, rollout)
 }
 
-/// The image that the next member gets.
+/// The rollout's new image (`to`), and the member that gets it next. `None` if there is no rollout, the image has
+/// failed (`stopped`), or no member is next.
 pub(crate) fn image_to_pull(view: &ClusterView<'_>) -> Option<ImageToPull> {
     let rollout =
         view.observed.record.rollout.as_ref().filter(|rollout| rollout.stopped.is_none())?;
@@ -40,7 +41,8 @@ pub(crate) fn image_to_pull(view: &ClusterView<'_>) -> Option<ImageToPull> {
     Some(ImageToPull { number, image: rollout.to.clone() })
 }
 
-/// The next member that gets the image. The leader comes last.
+/// The next member that gets the image. The leader comes last. A member is skipped while its etcd does not report the
+/// version of its present image.
 fn next_to_upgrade<'a>(view: &ClusterView<'a>, rollout: &Rollout) -> Option<&'a Member> {
     let pending = view.managed().filter(|member| has_other_image(view, member, &rollout.to));
     let pending = pending.filter(|member| runs_its_image(view, member));
@@ -69,11 +71,13 @@ pub(super) fn wait_for_image(
     Err(format!("pulling {} on the node of {}", rollout.to.reference, view.name(member)))
 }
 
+/// Whether the refusal of the pod that pulls the image is so recent that the rollout still waits for that pod.
 fn may_be_accepted(refusal: &Refusal, now: Timestamp) -> bool {
     now.duration_since(refusal.since) < REFUSAL_TIMEOUT
 }
 
-/// Why the image cannot be pulled on the node of a member.
+/// Why the image cannot be pulled on the node of a member that still needs it. A refusal older than
+/// [`REFUSAL_TIMEOUT`] is not reported, because the rollout no longer waits for that pull.
 pub(super) fn pull_problem(
     desired: &Desired,
     observed: &Observed,
@@ -121,9 +125,11 @@ fn back_up_and_start(view: &ClusterView<'_>, rollout: &Rollout) -> Decision {
         }
         Archive::Known { order, .. } => order,
     };
+    // With a pause (`after`) and no deadline (`until`), the order is retried for ever, so `GiveUp` does not occur.
     let retry = OrderRetry { after: Some(ORDER_AGAIN_AFTER), until: None };
     match OrderStep::next(Some(order), &retry, view.now) {
         OrderStep::Order => {
+            // With `member: None`, the sidecar chooses the member. `order_id` is `Some` while a backup is wanted.
             let order = |id| {
                 (
                     Step::OrderBackup { id, member: None },
@@ -136,6 +142,7 @@ fn back_up_and_start(view: &ClusterView<'_>, rollout: &Rollout) -> Decision {
             start_rolling(Rollout { backup: Some(stored.id.clone()), ..rollout.clone() })
         }
         OrderStep::TryAgain => {
+            // A failed order stays failed. `attempt` is part of the order's ID, so raising it makes a new order.
             let attempt = rollout.attempt.saturating_add(1);
             let step =
                 Step::SaveRecord(RecordChange::Rollout(Rollout { attempt, ..rollout.clone() }));

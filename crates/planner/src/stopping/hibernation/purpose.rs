@@ -49,7 +49,8 @@ impl Purpose {
     }
 
     /// Whether the volumes preserve the data, so that the last backup is optional. A restore in place replaces the
-    /// volumes, so it always needs the backup. For a hibernation, it fails while only some voters have a volume.
+    /// volumes, so it always needs the backup. For a hibernation, this returns an error while only some voters have a
+    /// volume.
     pub(super) fn keeps_volumes(self, view: &ClusterView<'_>) -> Result<bool, String> {
         if self == Self::Restore { Ok(false) } else { is_on_volumes(view) }
     }
