@@ -39,16 +39,19 @@ const NEXT_STEPS: &str = "to check the result, and before Helm or Git takes the 
                           docs/rebuild.md#after-the-rebuild";
 
 pub(crate) async fn run(args: ExportArgs) -> anyhow::Result<()> {
+    // The manifests go to a file or to standard output, or nowhere with `--check`.
     let sink = Sink::of(&args)?;
     let url = config::location(&args.store)?;
     let access_key = args.with_store_credentials.then(|| store::access_key(&url)).transpose()?;
     let chosen = Box::pin(choice::choose(&args, &url)).await.map_err(reword_missing_bucket)?;
     let plan = &chosen.plan;
     let silence = Silence::of(&chosen).await?;
+    // The output includes the Cluster unless `--secrets-only` or `--key-only` is passed.
     if args.wants_cluster() && !args.check && !args.allow_running_source {
         silence.ensure_stopped()?;
     }
     let mut notes = vec![summary(plan, &silence)];
+    // These notes are about newer clusters of this name that have another encryption key.
     notes.extend(chosen.same_name.notes());
     notes.extend(chosen.warnings.iter().map(|warning| format!("warning: {warning}")));
     if args.namespace == OUTSIDE_KUBERNETES {
@@ -58,7 +61,8 @@ pub(crate) async fn run(args: ExportArgs) -> anyhow::Result<()> {
                  `etcd-restore-init`, and if the key file is lost, recover it with `age -d -i ESCROW_KEY key.age`"
             );
         }
-        notes.push(check_passed_note(&chosen, &[]));
+        let no_objects = &[];
+        notes.push(check_passed_note(&chosen, no_objects));
         print(&notes);
         return Ok(());
     }
@@ -68,6 +72,7 @@ pub(crate) async fn run(args: ExportArgs) -> anyhow::Result<()> {
     if args.check {
         notes.push(check_passed_note(&chosen, &manifests.names()));
     } else if args.wants_cluster() {
+        // Asks the user to make sure that the old cluster has stopped, unless its last backup proves that.
         notes.extend(silence.caveat());
         notes.push(match saved.as_ref().and_then(SavedConfig::permanent_restore) {
             Some(restore) => how_to_reset_restore(restore, &args),
@@ -101,9 +106,11 @@ fn build(
     let cluster = args.cluster.as_str();
     let policy = saved.and_then(|saved| saved.typed.backup.as_ref());
     let mut manifests = Manifests::new(&args.namespace, cluster);
-    let (mut location, caveat) = store::location(&chosen.url, cluster, policy);
+    // The store for `spec.restore`, and a note if the user must prepare or check something about that store.
+    let (mut location, store_note) = store::location(&chosen.url, cluster, policy);
     location.uid = Some(plan.archive.uid().to_owned());
     if let (Some(access_key), Some(s3)) = (access_key, &mut location.s3) {
+        // `credentials()` is the name of the Secret. It is always set after this `if`.
         if s3.credentials().is_none() {
             s3.credentials_secret = Some(format!("{cluster}-restore-credentials"));
         }
@@ -134,20 +141,23 @@ fn build(
             )
         })?;
         // The new cluster gets the etcd version that wrote the backup, unless the backup was imported from a snapshot
-        // file.
+        // file. With `None`, the saved `spec.version` stays.
         let version = Some(plan.manifest.source.etcd_version.as_str());
         let version = version.filter(|_| !plan.extensions.is_from_file());
         let spec = restored::spec(saved.spec.clone(), version, &restore)?;
+        // Lists the objects that the spec refers to, but that are not exported.
         notes.extend(references::missing(&spec, &manifests.secret_names()));
         if args.trust_store {
             notes.extend(fields_to_review(&spec));
         }
         manifests.add_cluster(spec);
         // The user has asked for the latest data, so the operator should report it if it finds a later revision.
+        // With a named backup, `is_latest` means only the end of the log that continues that backup.
         if args.at.is_none_or(|at| at.is_latest() && at.backup.is_none()) {
             manifests.mark_as_latest(plan.revision);
         }
     } else if saved.and_then(SavedConfig::permanent_restore).is_some() {
+        // Only Secrets are exported, and the saved `spec.restore` has `ifNoBackup`.
         notes.push(format!(
             "a Cluster with spec.restore.ifNoBackup restores the latest data once it has its Secrets; without that \
              field, {by_hand}"
@@ -155,7 +165,7 @@ fn build(
     } else {
         notes.push(format!("to restore this data, {by_hand}"));
     }
-    notes.extend(caveat);
+    notes.extend(store_note);
     Ok(manifests)
 }
 
@@ -172,6 +182,7 @@ fn add_key_secret(
     let default_name = objects::backup_key(cluster);
     let name = policy.and_then(|policy| restored::key_secret(cluster, policy));
     let name = name.unwrap_or_else(|| default_name.clone());
+    // A Secret of the operator gets the labels by which the new cluster takes it over.
     let creator = if name == default_name { CreatedBy::Operator } else { CreatedBy::User };
     manifests.add_secret(&name, &[(objects::KEY_FILE, keys.to_key_file())], creator);
     Some(name)

@@ -23,7 +23,7 @@ use tokio::sync::OnceCell;
 
 /// Larger values are neither read nor compared.
 const MAX_VALUE_SIZE: usize = 16 << 10;
-/// The size to claim for a key whose value is not needed.
+/// The size to claim for a key whose value is not needed. It exceeds [`MAX_VALUE_SIZE`], so no value is read.
 const WITHOUT_VALUE: usize = usize::MAX;
 /// Limits the load on etcd, which may load even the values that it does not send.
 const PARALLEL_READS: usize = 16;
@@ -75,6 +75,7 @@ impl SampledKeys {
         revision: u64,
     ) -> Result<&ReadKeys, Error> {
         let reading = self.read.get_or_init(|| async move {
+            // `narrowed` lowers the limit until at most that many keys are left.
             let few = ReadKeys::of(self.sample.narrowed(READ_KEYS), client, revision).await?;
             let is_whole_sample = few.asked.limit() == self.sample.limit();
             if few.live.len() >= FEWEST_LIVE_KEYS || is_whole_sample {
@@ -85,7 +86,7 @@ impl SampledKeys {
         Box::pin(reading).await.as_ref().map_err(Clone::clone)
     }
 
-    /// Builds the fingerprints for the new backup's manifest.
+    /// Builds the fingerprints for the new backup's manifest. `None` if [`hash_or_mac`] lacks the encryption key.
     pub(super) fn fingerprints(&self, store: &dyn Store, read: &ReadKeys) -> Option<Fingerprints> {
         let encryption_keys = store.keys();
         let hash = |bytes: &[u8]| hash_or_mac(&encryption_keys, encryption_keys.current(), bytes);
@@ -115,9 +116,9 @@ impl SampledKeys {
         if stored.contradict(revision, &read.live, hash) {
             return Ok(Evidence::Contradiction);
         }
-        // A suspect is a sampled key that the previous backup should have, but lacks. It may come from a free page and
-        // have been deleted before that backup, so etcd must confirm it. Keys that have changed since are also read
-        // again, at the previous backup's revision.
+        // A suspect is a sampled key that the previous backup should have, but lacks. It may come from a free page of
+        // the database file and have been deleted before that backup, so etcd must confirm it. Keys that have changed
+        // since are also read again, at the previous backup's revision, so that their values can be compared.
         let is_suspect = |&(name, created): &(&[u8], u64)| {
             created <= revision && stored.lack(name, created, hash)
         };
@@ -137,6 +138,7 @@ impl SampledKeys {
             return self.find_uncovered(client, revision, is_covered).await;
         }
         let is_covered = |name: &[u8], created| stored.cover_name(name, created);
+        // Nothing contradicts the fingerprints, so each covered key that is old enough counts as a match.
         let matching: BTreeSet<_> = read
             .live
             .iter()
@@ -161,6 +163,7 @@ impl SampledKeys {
         is_covered: impl Fn(&[u8], u64) -> bool,
     ) -> Result<Evidence, Error> {
         let is_unchecked = |name: &[u8], created| created <= revision && !is_covered(name, created);
+        // `creations` and `keys` list the same keys in the same order, with their create revisions and their sizes.
         let sampled: Vec<_> = self
             .sample
             .creations()
@@ -168,6 +171,7 @@ impl SampledKeys {
             .filter_map(|((name, created), key)| is_unchecked(name, created).then_some(key))
             .collect();
         let mut keys = read_at_or_now(client, &sampled, revision).await?;
+        // etcd is asked by name, so a key that was deleted and created again may have another create revision.
         keys.retain(|key| is_unchecked(&key.name, key.create_revision));
         Ok(if keys.is_empty() { Evidence::NoContradiction } else { Evidence::Inconclusive(keys) })
     }
@@ -187,7 +191,7 @@ impl ReadKeys {
         Ok(Self { asked, live })
     }
 
-    /// The keys that were changed or deleted after `revision`, with their sizes.
+    /// The asked keys that were changed after `revision` or no longer exist, with their sizes.
     fn changed_since(&self, revision: u64) -> Vec<NameAndSize<'_>> {
         let is_unchanged =
             |name| self.live.iter().any(|it| it.name == name && it.mod_revision <= revision);
@@ -226,6 +230,7 @@ async fn read_keys(
     Ok(live)
 }
 
+/// Reads one key from the member's own data, without asking the leader. `None` if it does not exist at `revision`.
 async fn read_key(
     client: &MemberClient,
     name: &[u8],

@@ -28,10 +28,12 @@ pub(super) struct Inputs<'a> {
     /// The folder that was reserved for the backup.
     pub(super) attempt: &'a Attempt,
     pub(super) archive: &'a ArchivePath,
+    /// The member that sent the snapshot.
     pub(super) source: &'a ReachableMember,
     pub(super) streamed: Streamed,
     pub(super) job: &'a BackupJob,
     pub(super) finished: Timestamp,
+    /// Until when the store refuses to delete the backup. `None` if backups are not locked.
     pub(super) lock_until: Option<Timestamp>,
     /// The result of etcd's `HashKV`, if it was requested.
     pub(super) keys_hash: Option<u32>,
@@ -57,7 +59,9 @@ pub(super) fn build(inputs: Inputs<'_>) -> Manifest {
         spec,
         ..archive_reader::describe(checked, archive, cluster, source, start)
     };
+    // Adds the size, the checksum and the encodings of the uploaded object.
     streamed.record(&mut manifest);
+    // The revision of etcd's users and roles is an optional field, which only backups with authentication have.
     if let Some(revision) = streamed.auth_revision.filter(|_| manifest.auth_enabled) {
         let auth_revision = Field::Valid(revision);
         Extensions { auth_revision, ..Extensions::default() }.add_to(&mut manifest);

@@ -1,7 +1,8 @@
 //! Reads the Cluster's spec and Secrets that were saved with its backups, for `export`.
 //!
 //! A backup's *manifest* is the JSON object that describes it. An encrypted backup also has *attachments*: files with
-//! the spec and with each entry of the saved Secrets, such as `secrets/root/password`.
+//! the spec and with each entry of the saved Secrets, such as `secrets/root/password`. Messages call them
+//! "attached files".
 //!
 //! If the user restores an earlier moment, two backups matter. The passwords must match the users in the *restored*
 //! backup. The certificates, stores and volumes must be those that were last in use, so they come from the *newest*
@@ -54,6 +55,7 @@ impl SavedConfig {
         let restored = read_attachments(chosen, &restored_manifest).await?;
         let Some(mut spec) = spec_of(&restored_manifest, &restored)? else { return Ok(None) };
         let mut newest = Files::new();
+        // `is_latest` says that the end of the change log was asked for, even if it is replayed from a named backup.
         if args.files_from.is_none() && !chosen.plan.target.is_latest() {
             let newest_manifest = newest_authentic(chosen).await?;
             newest = read_attachments(chosen, &newest_manifest).await?;
@@ -76,7 +78,8 @@ impl SavedConfig {
         self.spec.get("restore").filter(|restore| restore.get("ifNoBackup").is_some())
     }
 
-    /// Rebuilds each saved Secret as a Kubernetes object.
+    /// Rebuilds each saved Secret as a Kubernetes object. User names and passwords come from the restored backup. The
+    /// other entries come from the newest backup if that has the Secret.
     pub(super) fn secrets(&self, cluster: &str) -> serde_json::Result<Vec<Value>> {
         let rebuild = |secret: SavedSecret| {
             // The entries of a CA belong together, so they all come from one backup.
@@ -92,8 +95,8 @@ impl SavedConfig {
         SavedSecret::ALL.into_iter().filter_map(rebuild).map(serde_json::to_value).collect()
     }
 
-    /// Returns a warning for each credential that the backups lack. `is_auth_enabled` says whether etcd required
-    /// authentication when the backup was taken.
+    /// Returns a warning for each credential that the backups lack, and one for `--files-from`. `is_auth_enabled` says
+    /// whether etcd required authentication when the backup was taken.
     pub(super) fn caveats(&self, cluster: &str, is_auth_enabled: bool) -> Vec<String> {
         let has_entry = |files: &Files, secret: SavedSecret, entry: &str| {
             secret
@@ -144,12 +147,13 @@ async fn read_manifest(chosen: &ChosenData, id: BackupId) -> archive::Result<Man
 /// Returns the newest manifest of the chosen cluster that can be read and authenticated, or else that of the restored
 /// backup.
 async fn newest_authentic(chosen: &ChosenData) -> archive::Result<Manifest> {
+    // The listing has the newest backup first.
     for backup in
         chosen.listing.backups.iter().filter(|backup| backup.archive == chosen.plan.archive)
     {
         match read_manifest(chosen, backup.id).await {
             Err(Error::NotFound(_)) => {}
-            // The error concerns only this manifest, not the whole store.
+            // `Usability::of` is `Some` if the error concerns only this manifest, not the whole store.
             Err(error) if Usability::of(&error).is_some() => {}
             read => return read,
         }
@@ -190,11 +194,13 @@ async fn read_attachments(chosen: &ChosenData, manifest: &Manifest) -> anyhow::R
         Err(error) => return Err(error.into()),
     };
     let id = manifest.id;
+    // An alternative's manifest records no missing attachment, and the store still lists its attachments.
     let is_alternative = |backup: &Backup| {
         backup.id != id
             && backup.attachments.as_ref().is_some_and(|attached| attached.missing.is_empty())
             && backup.listed.as_ref().is_some_and(Listed::has_attachments)
     };
+    // The catalog only improves the advice, so a failure to read it is ignored.
     let catalog = chosen.reader.catalog().await.unwrap_or_default();
     let other = catalog.backups.iter().find(|backup| is_alternative(backup));
     let other =

@@ -1,4 +1,4 @@
-//! The result of the pipeline.
+//! The result of the pipeline that checks, compresses and uploads a snapshot.
 
 use archive::{digest::Digest, encoding::Encoding, manifest::Manifest};
 use snapshot::{Checked, internal::KeySample};
@@ -8,6 +8,7 @@ use snapshot::{Checked, internal::KeySample};
 pub(crate) struct Streamed {
     /// What the check has found in the database.
     pub checked: Checked,
+    /// The revision of etcd's users and roles, if it is known.
     pub auth_revision: Option<u64>,
     /// Some of etcd's keys, by which the next backup recognizes this etcd.
     pub key_sample: KeySample,
@@ -22,6 +23,7 @@ impl Streamed {
         let stored = &mut manifest.stored;
         stored.size = self.stored_size;
         stored.sha256 = self.stored_sha256;
+        // The pipeline always compresses with the default encoding.
         stored.encodings = Encoding::default().names();
     }
 }

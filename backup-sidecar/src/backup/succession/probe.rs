@@ -17,8 +17,9 @@ use crate::members::{EtcdConnection, TlsFiles};
 /// The earlier members are usually gone, and may not even refuse a connection.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Whether a member in the `earlier` manifest still has a leader and that backup's revision, and is not a member of the
-/// new etcd. Fails if none does, but an address that the new etcd does not use refuses TLS or the login.
+/// Whether a member in the `earlier` manifest still has a leader and at least that backup's revision, and is not a
+/// member of the new etcd. Fails if that stays unknown: no such member answers, but an address that the new etcd does
+/// not use refuses TLS or the login.
 pub(super) async fn is_still_served(
     connection: &EtcdConnection,
     earlier: &Manifest,
@@ -64,6 +65,7 @@ pub(super) async fn is_still_served(
                 outcome =
                     Err(refusal).context(format!("the earlier etcd may still be running at {url}"));
             }
+            // A timeout, no serving member, or a refusal at an address that now belongs to the new etcd.
             _ => {}
         }
     }
@@ -82,7 +84,7 @@ async fn ask(
         Err(SourceError::LoginRefused(_)) => true,
         Err(SourceError::Unreachable(errors)) => match errors.first() {
             Some(Error::Tls { .. } | Error::CertificateRequired { .. }) => true,
-            // If only one side uses TLS, the client does not even connect.
+            // If only one side uses TLS, the client does not even connect. So check whether anything listens.
             Some(Error::BadEndpoint { .. }) => TcpStream::connect(address(url)).await.is_ok(),
             _ => false,
         },

@@ -66,9 +66,10 @@ impl CopyArchive {
         self.open()
     }
 
-    /// Lists the backups of all clusters with this name, and remembers the result.
+    /// Lists the backups of all clusters with this name, and remembers the result. `limit` is the timeout.
     pub(crate) async fn refresh(&self, limit: Duration) -> Result<Catalog> {
         let listed = with_timeout(limit, "listing the copy", self.open()?.catalog()).await;
+        // A bucket that no longer exists counts as empty, not as a failure.
         let listed = empty_if_gone(listed);
         let mut last = self.last();
         last.failure = listed.as_ref().err().map(|error| (Instant::now(), error.clone()));

@@ -39,7 +39,8 @@ fn marker(archive: &ArchivePath) -> Result<Key> {
 /// Writes the archive's marker, unless it exists. The marker's modification time says since when the archive is in use.
 pub(super) async fn mark(store: &dyn Store, archive: &ArchivePath) -> Result<()> {
     if marked_at(store, archive).await?.is_none() {
-        store.put_if_absent(&marker(archive)?, Bytes::from_static(b"{}\n"), None).await?;
+        let lock_until = None;
+        store.put_if_absent(&marker(archive)?, Bytes::from_static(b"{}\n"), lock_until).await?;
     }
     Ok(())
 }
@@ -72,19 +73,22 @@ pub(super) struct RetiredArchives {
 
 impl RetiredArchives {
     /// Finds the retired archives in `inventory`, which lists the cluster's name in the first store. `first` is the
-    /// archive in use there. `keep` is the retention of the log, if one is written.
+    /// archive in use there. `keep` is the retention of the log, if one is written. Otherwise retired logs stay
+    /// for a day.
     pub(super) async fn find(
         first: &ClusterArchive,
         inventory: &Inventory,
         keep: Option<SignedDuration>,
         now: Timestamp,
     ) -> Result<Self> {
+        let store = first.keyed();
         let mut marked = BTreeMap::new();
         // The service only uses UIDs that are derived from etcd's cluster ID, which have this prefix.
         for archive in inventory.archives.keys().filter(|it| it.uid().starts_with("etcd-")) {
-            marked.extend(marked_at(first.keyed(), archive).await?.map(|time| (archive, time)));
+            marked.extend(marked_at(store, archive).await?.map(|time| (archive, time)));
         }
-        // Clusters that ran at the same time under one name do not retire each other. Any policy finds them.
+        // Clusters that ran at the same time under one name do not retire each other. Retention's decision lists them
+        // whatever the policy, so the default one will do.
         let concurrent = inventory.decide(&Rules::new(Policy::default(), now)).concurrent;
         let retirement_of = |archive: &ArchivePath| {
             let last = last_write(inventory, archive)?;
@@ -103,7 +107,7 @@ impl RetiredArchives {
         self.retired_at.is_empty()
     }
 
-    /// The archives of which nothing has expired yet.
+    /// The archives that were retired at most `keep` ago, so that nothing of them has expired yet.
     pub(super) fn recent(&self, now: Timestamp) -> Vec<&ArchivePath> {
         self.retired_at
             .keys()
@@ -126,19 +130,21 @@ impl RetiredArchives {
     ) -> Result<()> {
         let has_current_backup =
             inventory.backups_of(current.path()).any(|backup| backup.is_good());
-        // Reading the store's clock needs a write, so the local clock decides first.
+        // Reading the store's clock needs a write, so first check by the local clock whether anything has expired.
         let (logs, decision) = self.expired(inventory, &rules);
         if !has_current_backup || logs.is_empty() && decision.unwanted().is_empty() {
             return Ok(());
         }
         let store = current.keyed();
         let store_time = log::now(store, current.path(), rules.now).await;
+        // If the store is too full for that write, the time of its last write counts. An earlier time deletes less.
         rules.store_time = or_last_write(store_time, inventory)?;
         let (logs, decision) = self.expired(inventory, &rules);
         for (archive, log) in logs {
             log.delete(store, archive).await?;
             tracing::info!(%archive, "the change log from before a restore has expired");
         }
+        // Deletes the backups that the decision does not keep.
         let pruned = carry_out(store, inventory, &decision, rules.store_time).await?;
         pruned.failed.into_iter().next().map_or(Ok(()), |(_, error)| Err(error))
     }
@@ -155,6 +161,7 @@ impl RetiredArchives {
             self.retired_at.keys().filter(|archive| self.is_retired_for(archive, self.keep, now));
         let logs = old.filter_map(|it| Some((it, self.expired_log(inventory, it, now)?))).collect();
         let mut decision = inventory.decide(rules);
+        // Backups stay as long as the log, and at least for `DAY`. A backup without a verdict is not deleted.
         let age = self.keep.max(DAY);
         decision.verdicts.retain(|(backup, _)| self.is_retired_for(&backup.archive, age, now));
         let is_unsettled = |id| self.unsettled.iter().any(|earlier| earlier.backup == id);
@@ -163,7 +170,7 @@ impl RetiredArchives {
     }
 
     /// Returns what may be deleted of a retired archive's log: everything, or only the pieces before the backup that an
-    /// unsettled etcd keeps.
+    /// unsettled etcd keeps. `None` if nothing may be deleted.
     fn expired_log(
         &self,
         inventory: &Inventory,
@@ -175,11 +182,12 @@ impl RetiredArchives {
         let Some(kept) = unsettled.map(|earlier| earlier.backup.revision()).min() else {
             return Some(log);
         };
-        // Delete nothing if this store lacks that backup, as the copy may. It then needs the earlier pieces.
+        // Delete nothing if this store lacks that backup, as the copy may. A restore then needs the earlier pieces.
         inventory
             .backups_of(archive)
             .find(|backup| backup.is_good() && backup.id.revision() == kept)?;
         log.pieces.retain(|step| step.piece.last < kept);
+        // Delete no run as a whole, because the later pieces stay.
         log.runs.clear();
         Some(log).filter(|log| !log.pieces.is_empty())
     }

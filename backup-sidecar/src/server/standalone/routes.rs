@@ -24,7 +24,7 @@ pub(super) fn all(reporter: Reporter) -> Router {
 
 /// Answers the readiness probe. Anybody may ask, so a failure shows only the first problem's reason, not its message.
 async fn readyz(State(reporter): State<Reporter>) -> (StatusCode, String) {
-    let (status, _) = reporter.status();
+    let (status, _log_status) = reporter.status();
     if status.ready {
         return (StatusCode::OK, "ok\n".to_owned());
     }
@@ -51,7 +51,8 @@ async fn status(
     }
 }
 
-/// Serializes the status. The change log's part is inserted as JSON, because it has more fields than the public type.
+/// Serializes the status. If a change log is written, its status replaces `sidecar.log` in the JSON, because it has
+/// more fields than the public type of that field.
 fn json(reporter: &Reporter) -> serde_json::Result<String> {
     let (status, log) = reporter.status();
     let mut status = serde_json::to_value(status)?;

@@ -54,7 +54,7 @@ pub struct Backup {
     pub(crate) locked_until: Option<Timestamp>,
     /// The number of keys, if its manifest was read from a store and has it.
     pub(crate) live_keys: Option<u64>,
-    /// Why the manifest cannot be read.
+    /// Why the manifest cannot be read. `None` if it was read.
     unreadable: Option<Usability>,
     has_wrong_mac: bool,
     /// See [`Self::snapshot`].
@@ -122,6 +122,7 @@ impl Backup {
             finish_time: listed.committed,
             verified: listed.verified,
             damaged: Some(error.to_string()),
+            // "Unread" means that it may be intact, as when its key is missing. `state` then ignores `damaged`.
             is_unread: unreadable.is_some_and(Usability::is_unread),
             is_kept: listed.is_kept,
             ..described_by_id(store_url, &listed.archive, listed.id)
@@ -187,6 +188,7 @@ impl Backup {
 
     /// Updates the facts from the listing: known damage, the last verification, and whether it is marked to keep.
     pub(crate) fn with_listing(mut self, listed: Listed) -> Self {
+        // `flaw` describes the damage that the listing shows. It takes the size that the data should have.
         self.stored.damaged = listed.flaw(Some(self.stored.stored_size));
         self.stored.verified = listed.verified;
         self.stored.is_kept = listed.is_kept;
@@ -253,6 +255,7 @@ impl Backup {
         let snapshot = self.snapshot.as_ref();
         Base {
             revision: self.id.revision(),
+            // Without a manifest, assume that the backup holds no revision before its own.
             compacted: snapshot.map_or(self.id.revision(), |snapshot| snapshot.compact_revision),
             start: self.id.start(),
             committed: listed.map_or(self.stored.finish_time, |listed| listed.committed),

@@ -29,7 +29,8 @@ use crate::inventory::backup::Backup;
 pub enum LogRule {
     /// Every revision that its stored pieces reach. For callers that do not know the log's retention.
     Stored,
-    /// Like `Stored`, and also keeps the backups that the log needs to reach back this far, see [`log::needed`].
+    /// Like `Stored`, and also keeps the backups that the log needs to reach back this far: the newest one from
+    /// before that period, and a few later ones, see [`log::needed`].
     StoredAnd(SignedDuration),
     /// Only this far back, with every backup of that time. Older pieces may lose their backup before they expire.
     Only(SignedDuration),
@@ -100,6 +101,7 @@ impl Inventory {
         let histories =
             [Pieces::Stored, Pieces::Usable].map(|pieces| self.histories(archive, pieces));
         let histories = histories.into_iter().flatten();
+        // Besides the gaps, `holes` returns the ranges between them. `begins` has the backups that a range needs.
         let stretches =
             histories.flat_map(|history| log::holes(&history.runs, &history.bases).stretches);
         stretches.flat_map(|stretch| stretch.begins).collect()
@@ -112,29 +114,30 @@ impl Inventory {
         let usable = self.backups_of(archive).filter(|backup| backup.is_good());
         let oldest = usable.map(|backup| backup.id.start()).min();
         let mut unknown_history = Vec::new();
-        let mut may_be_restored = false;
+        let mut may_follow_hidden_restore = false;
         for stored in self.runs_of(archive) {
             let info = stored.run.info.as_ref();
             match stored.usability {
-                // No restore combines it with a backup that these keys can read.
+                // No restore combines it with an encrypted backup.
                 Usability::Unsigned => continue,
                 Usability::Unreadable(_) => {
                     // No restore lies before a run that continues the previous run without a gap. And without an older
                     // backup, a hidden restore cannot cause a wrong choice.
                     let is_continuation = info.is_some_and(|info| info.continues.is_some());
                     let has_older_backup = oldest.is_some_and(|time| time <= stored.run.id.start());
-                    may_be_restored |= has_older_backup && !is_continuation;
+                    may_follow_hidden_restore |= has_older_backup && !is_continuation;
                 }
                 Usability::Usable | Usability::Damaged | Usability::Incomplete => {}
             }
-            if may_be_restored || info.is_none() {
+            if may_follow_hidden_restore || info.is_none() {
                 unknown_history.push(stored);
             }
         }
         unknown_history
     }
 
-    /// The backups of an archive as starting points of its change log. Only usable ones are sound.
+    /// The backups of an archive as starting points of its change log. Only usable ones are *sound*, that is, fit to
+    /// start from. `store_time` tells which of them a client has pinned so recently that it may still be reading.
     pub fn bases(&self, archive: &ArchivePath, store_time: Timestamp) -> Vec<Base> {
         self.backups_of(archive).map(|backup| backup.base(Some(store_time))).collect()
     }

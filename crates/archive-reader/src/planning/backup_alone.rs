@@ -11,6 +11,7 @@ impl Reader {
     /// Warns of the later data that is left out if backup `id` is restored without the change log. It finds that data
     /// by planning a restore from the same backup to the end of the log.
     pub async fn warnings_if_alone(&self, id: BackupId) -> Vec<Warning> {
+        // With `or_earlier`, a gap or damage in the log ends the plan early instead of failing it.
         let target = Target { backup: Some(id), moment: Some(Moment::Latest), or_earlier: true };
         // The backup alone can be restored whatever is wrong with the log, so an error is only a warning.
         let latest = match self.plan(target).await {

@@ -21,6 +21,7 @@ use crate::planning::restore_plan::Target;
 #[derive(Clone)]
 pub(super) struct StartingBackup {
     pub backup: Arc<Backup>,
+    /// The manifest and its digest.
     pub committed: Committed,
 }
 
@@ -36,8 +37,10 @@ impl Reader {
         moment: Moment,
         catalog: &Catalog,
     ) -> Result<StartingBackup> {
+        // `reach` asks the timeline. It may fall back to an earlier moment: for a time in the future, or if `target`
+        // allows that. `fit` says whether it did.
         let reached = reach(timeline, target, moment);
-        let has_revision = matches!(
+        let has_requested_revision = matches!(
             reached,
             Ok(Reached { moment: Moment::Revision(_), fit: Fit::AsRequested, .. })
         );
@@ -51,7 +54,7 @@ impl Reader {
         // revision that signed data has.
         let is_unreadable = |backup: &Backup| {
             backup.state() == State::Unread
-                && !(has_revision && backup.usability() == Usability::Unsigned)
+                && !(has_requested_revision && backup.usability() == Usability::Unsigned)
         };
         let is_at_or_before_moment = |backup: &Backup| match moment {
             Moment::Revision(revision) => backup.id.revision() <= revision,

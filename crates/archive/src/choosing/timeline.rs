@@ -14,6 +14,10 @@
 //! The change log consists of *runs*, one for each start of a writer, and a run consists of stored objects called
 //! *pieces*. A [`Step`] names a piece and its run. A run may continue an earlier run without a gap, and the first run
 //! of such a sequence is the *origin* of them all. A backup is *sound* if no damage is known.
+//!
+//! A [`Snapshot`] describes a backup. Its `run` is the run that was being written during the backup, if the manifest
+//! names one. Its `continuing_runs` leave out the runs of other origins that had ended before that run's origin began,
+//! because a restore may have undone their changes. A *hole* is a gap in the log's revisions.
 
 use super::{moment::Moment, refusal::Refusal};
 use crate::formats::log::{self, Step};
@@ -57,8 +61,8 @@ impl Timeline {
         ends.max().filter(|last| *last > choice.revision)
     }
 
-    /// The pieces of a backup's history that were written since the backup started. Includes empty pieces and pieces
-    /// after a hole.
+    /// The pieces of a backup's history that were written since the backup started, or have later changes. Includes
+    /// empty pieces and pieces after a hole.
     pub fn since(&self, snapshot: &Snapshot) -> Vec<Step> {
         let runs = snapshot.continuing_runs(&self.runs(snapshot));
         let origin = snapshot.run.map(|run| log::origin(&runs, run));

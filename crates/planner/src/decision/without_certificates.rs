@@ -4,7 +4,8 @@ use crate::values::circumstances::UnusableCertificates;
 use crate::values::observed::{Membership, Observed};
 use crate::values::plan::{Phase, Plan, PodData, RecordChange, Requeue, Step};
 
-/// Returns `plan` if its step is safe. Otherwise it drops the step, and reports the problem with the certificates.
+/// Returns `plan` if the cluster is paused or the plan has a safe step. Otherwise it drops any step, and reports the
+/// problem with the certificates.
 ///
 /// If the members' certificates are unusable, a member that starts would not come up, so only steps that let clients
 /// write again are safe. If only the operator's is unusable, every step is safe while etcd still answers, which it may
@@ -35,9 +36,12 @@ pub(crate) fn limit(
 /// None of these steps starts or stops a member.
 fn resumes_writes(step: &Step, is_stopping: bool) -> bool {
     match step {
+        // These end the freeze, or remove a recovery or a restore in place from the status.
         Step::SetFrozen(false)
         | Step::SaveRecord(RecordChange::RecoveryCancelled | RecordChange::InPlace(None)) => true,
+        // Recording a `failure` gives the restore up.
         Step::SaveRecord(RecordChange::InPlace(Some(restore))) => restore.failure.is_some(),
+        // If the members should no longer stop, a change of this record leads back to a running cluster.
         Step::SaveRecord(RecordChange::Hibernation(_)) => !is_stopping,
         _ => false,
     }
@@ -49,6 +53,7 @@ fn resumes_writes(step: &Step, is_stopping: bool) -> bool {
 /// container has failed. A timeout is not, since the operator may only be unable to reach the member. Nor is a
 /// recovery, whose end the operator could not see.
 fn needs_no_answer(step: &Step, observed: &Observed) -> bool {
+    // A member's `revision` is its image and pod template, and `change` is an unconfirmed change of that image.
     let has_failed = |number: &u32| {
         let change = observed.revisions.get(number).and_then(|revision| revision.change.as_ref());
         change.is_some_and(|change| change.failure.is_some())
@@ -107,10 +112,12 @@ mod tests {
         let requeue = Requeue::Soon;
         let message = "as planned".to_owned();
         let plan = Plan { phase, message, step: Some(step.clone()), image_to_pull: None, requeue };
-        let plan = limit(plan, certificates, false, observed);
+        let is_stopping = false;
+        let plan = limit(plan, certificates, is_stopping, observed);
         (plan.step, plan.message)
     }
 
+    /// The step by which member 4 returns on its volume.
     fn returns() -> Step {
         Step::CreatePod {
             number: 4,

@@ -14,6 +14,7 @@ use crate::values::version::Version;
 /// arrive between the members' answers.
 pub(crate) const MAX_LAG: u64 = 500;
 
+/// The member's observed revision, if any. A member that the operator did not add has no number, and so no revision.
 pub(crate) fn revision<'a>(view: &ClusterView<'a>, member: &Member) -> Option<&'a MemberRevision> {
     view.observed.revisions.get(&member.number?)
 }
@@ -25,7 +26,8 @@ pub(crate) fn is_changing(view: &ClusterView<'_>) -> bool {
         .any(|member| revision(view, member).is_some_and(|revision| revision.change.is_some()))
 }
 
-/// Whether the member's pod is outdated, or has another image than `image`. With `None`, images are not compared.
+/// Whether the member has another image than `image`, or is outdated: a rollout must give it a new pod or replace it,
+/// as for a new template. With `None`, images are not compared.
 pub(crate) fn needs_change(view: &ClusterView<'_>, member: &Member, image: Option<&Image>) -> bool {
     image.is_some_and(|image| has_other_image(view, member, image))
         || member.number.is_some_and(|number| is_outdated(view, number))
@@ -35,7 +37,8 @@ pub(crate) fn has_other_image(view: &ClusterView<'_>, member: &Member, image: &I
     revision(view, member).is_some_and(|revision| revision.image.reference != image.reference)
 }
 
-/// Whether the member is ready, runs its image and has caught up with the leader.
+/// Whether the member is ready, runs its image and has caught up with the leader, and `health` finds no problem with
+/// its data, volume, node or pod.
 pub(crate) fn has_caught_up(view: &ClusterView<'_>, member: &Member) -> bool {
     let is_ready = |pod: &MemberPod| matches!(pod.state, PodState::Running { ready: true, .. });
     serves_with_image(view, member)
@@ -48,6 +51,7 @@ pub(crate) fn has_caught_up(view: &ClusterView<'_>, member: &Member) -> bool {
 
 /// Whether the member answers from the image that its pod names. After a change, the container must have restarted,
 /// because the previous image may report the same version.
+/// `is_of` compares two versions, but accepts a suffix that only the image's tag has, as in `3.6.16-r1`.
 pub(crate) fn serves_with_image(view: &ClusterView<'_>, member: &Member) -> bool {
     revision(view, member).is_some_and(|revision| {
         revision.change.as_ref().is_none_or(|change| change.started)
@@ -60,6 +64,7 @@ pub(crate) fn serves_with_image(view: &ClusterView<'_>, member: &Member) -> bool
 }
 
 /// Whether the pod is deleted or its node is not ready. Then its etcd may end for that reason.
+/// `Unknown` does not count, because it only means that the operator may not read nodes.
 pub(crate) fn is_interrupted(pod: &MemberPod) -> bool {
     pod.terminating || !matches!(pod.node, NodeState::Ready | NodeState::Unknown)
 }

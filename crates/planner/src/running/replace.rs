@@ -19,6 +19,7 @@ pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
         if !view.can_replace(member) {
             return None;
         }
+        // For the leader, this step moves the leadership first.
         view.remove(member, &why)
     })
 }
@@ -72,9 +73,11 @@ fn reason(pod: &MemberPod) -> &'static str {
         (_, _, NodeState::Away(_) | NodeState::Gone) => {
             "its node is unreachable and it has not joined"
         }
+        // A joiner's pod is made for one membership. `Gated` means that the guard still holds etcd back.
         (PodRole::Joiner(_), PodState::Pending(_) | PodState::Gated, _) => {
             "the membership that it was created for is out of date"
         }
+        // These pods were created as the first member, empty or from a backup.
         (PodRole::Seed | PodRole::Restored(_), _, _) => "the cluster already has its first member",
         _ => "it is no longer a member",
     }

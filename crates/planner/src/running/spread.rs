@@ -19,6 +19,7 @@ pub(crate) fn being_replaced<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
 
 /// Takes the next step of a move: removes a member whose replacement votes, or deletes the pod of a member with a
 /// volume. `is_healthy` says that the cluster has its full size and every member is healthy.
+/// A leader hands over its leadership first.
 pub(crate) fn step(view: &ClusterView<'_>, is_healthy: bool) -> Option<PlannedStep> {
     let member = moving(view)?;
     let voters = view.voters().count();
@@ -46,12 +47,15 @@ pub(crate) fn step(view: &ClusterView<'_>, is_healthy: bool) -> Option<PlannedSt
         "moving {} to another node: it shares its node with another member",
         view.name(member)
     );
+    // With `image: None`, the member returns with its present image.
     Some((Step::RecreatePod { number: member.number?, image: None }, why))
 }
 
-/// The member that moves. It moves only while all members are healthy and no rollout is under way.
+/// The member that moves. It moves only at full size, while all voters are healthy and no rollout is under way.
 fn moving<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
     let number = view.observed.sharing.moves?;
+    // `health` judges the data, volume, node and pod. `is_healthy` says that etcd answers and the pod is not
+    // terminating.
     let is_fine =
         |member: &Member| view.health(member) == MemberHealth::Healthy && view.is_healthy(member);
     let is_full_and_healthy =

@@ -10,7 +10,7 @@ pub enum AutoCompaction {
     /// All of them.
     #[default]
     Off,
-    /// The revisions of this past period.
+    /// The revisions that are at most this old.
     Periodic(SignedDuration),
     /// This many of the latest revisions.
     Revision(i64),
@@ -30,7 +30,7 @@ pub struct DatabaseState {
     pub is_disputed: bool,
     /// The last revision of the data.
     pub revision: i64,
-    /// The revision of etcd's users and roles. It is read only before all members stop.
+    /// The revision of etcd's users and roles. The operator reads it only when all members are about to stop.
     pub auth_revision: Option<u64>,
     /// The newest revision that is older than the period of [`AutoCompaction::Periodic`]. `None` if the operator has
     /// not watched the cluster for that long.

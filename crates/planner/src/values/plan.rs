@@ -86,7 +86,7 @@ pub enum Phase {
 /// One change. Each can be repeated: a crash before, during or after it loses nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Step {
-    /// Create the pod of a member. A new member's number is recorded as used before.
+    /// Create the pod of a member. A new member's number is first recorded as used, so that it is never reused.
     CreatePod {
         /// The member's number.
         number: u32,
@@ -110,7 +110,7 @@ pub enum Step {
     },
     /// Ask the backup sidecar for a backup. Repeating the request with the same ID takes no second backup.
     OrderBackup {
-        /// The id of the order.
+        /// The ID of the request.
         id: String,
         /// The member to back up after a quorum loss. `None` leaves the choice to the sidecar.
         member: Option<u32>,
@@ -178,12 +178,12 @@ pub enum Step {
         /// The member's number.
         number: u32,
     },
-    /// Let etcd delete old revisions. That goes on after the step.
+    /// Let etcd delete old revisions. The step starts the compaction, and does not wait for it.
     Compact {
         /// The oldest revision that can still be read.
         revision: i64,
     },
-    /// Let a member write a new database file without free pages. That goes on after the step.
+    /// Let a member write a new database file without free pages. The step does not wait for the result.
     Defragment {
         /// The member's number.
         number: u32,
@@ -192,7 +192,7 @@ pub enum Step {
     ClearAlarm(Alarm),
     /// Make etcd refuse all writes (`true`), or accept them again.
     SetFrozen(bool),
-    /// The same for the running etcd cluster that a new cluster copies.
+    /// Like [`Self::SetFrozen`], for the running etcd cluster that a new cluster copies.
     SetSourceFrozen(bool),
 }
 
@@ -225,7 +225,7 @@ pub enum PodData {
     Members {
         /// The membership with which its etcd starts, including this member.
         initial: BTreeSet<u32>,
-        /// The member whose place it takes.
+        /// The member whose place it takes, if any.
         instead_of: Option<u32>,
     },
     /// The member returns on its volume with its old number and identity. The membership does not change.
@@ -240,13 +240,13 @@ pub enum PodData {
 /// A change of the record. Each replaces one part of it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum RecordChange {
-    /// The cluster has served, with this etcd cluster ID.
+    /// The cluster has served clients, with this etcd cluster ID.
     Served(u64),
     /// This running etcd cluster is now the cluster's own.
     Adoption(RunningCluster),
     /// No member of the adopted etcd cluster is left but the new ones.
     AdoptionFinished,
-    /// A restore. With a recovery, [`crate::Record::recoveries`] becomes its number.
+    /// A restore. If it is a recovery, the counter [`crate::Record::recoveries`] is set to that recovery's number.
     Restore(Restore),
     /// A hibernation; none when the cluster is back.
     Hibernation(Option<Hibernation>),

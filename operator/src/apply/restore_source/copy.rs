@@ -5,7 +5,7 @@
 //! misses none. The Cluster's status records the freeze, with the `spec.adopt` that asked for it.
 //!
 //! `spec.copied()` is `spec.adopt` in this mode, and `current.copied` is what this reconcile has learned from the
-//! source.
+//! source. `frozen(cluster)` is the freeze that the status records.
 
 use api::v1beta1::AdoptPolicy;
 use planner::BackupRef;
@@ -28,12 +28,13 @@ pub(super) fn freeze_change(current: &ClusterState) -> Option<FreezeChange> {
         return None;
     }
     let wanted = current.cluster.spec.copied().filter(|policy| policy.freeze);
-    // A change of `freezeTimeout` alone must not end the freeze.
+    // A change of `freezeTimeout` alone must not end the freeze, so the policies are compared without it.
     let wanted = wanted.map(AdoptPolicy::without_timeout);
     if frozen(&current.cluster).is_some_and(|recorded| wanted.as_ref() != Some(&recorded.policy)) {
         // The spec no longer asks for the freeze that the status has recorded.
         return Some(FreezeChange::Unfreeze);
     }
+    // `running` describes the source, or says why the new cluster cannot take it over.
     let can_be_copied = matches!(current.observed.running, Some(Ok(_)));
     (wanted.is_some() && !is_frozen(current) && can_be_copied).then_some(FreezeChange::Freeze)
 }

@@ -68,6 +68,7 @@ async fn select_from_list(
     let moment = &moment(query);
     // The selector calls this to find the restore point of the target in the cluster with this UID.
     let resolve = |uid: String| async move {
+        // This is a new cluster. If the sidecar finds no point, the selector chooses from the list alone.
         if purpose.accepts_inexact() {
             return server.restore_point(moment, &uid).await;
         }
@@ -83,6 +84,7 @@ async fn select_from_list(
     let listed = server.all_backups().await?;
     let selector = Selector::new(&query.cluster, &listed.backups);
     let selection = selector.select(wanted, query.uid.as_deref(), purpose, resolve).await?;
+    // `None` means that the target was resolved to a backup that is newer than `listed`.
     selection
         .ok_or_else(|| SidecarError::Unreadable("the selected backup is not listed yet".into()))
 }
@@ -116,6 +118,7 @@ fn selected_or_message(query: &BackupQuery, selection: Selection) -> Result<Sele
         Selection::Unusable { backup, previous } => {
             unusable_message(&source, &backup, previous.as_deref())
         }
+        // An answer that this release does not know.
         _ => "the sidecar is from a later release than the operator: upgrade the operator".into(),
     })
 }
@@ -158,6 +161,7 @@ pub fn last_revision(query: &BackupQuery, selected: &Selected) -> Option<i64> {
     match &selected.point {
         Some(point) => Some(point.revision),
         None if query.id.is_none() && query.target == BackupTarget::Latest => None,
+        // A named backup, or the last backup before the target, is restored without the change log.
         None => Some(selected.backup.revision),
     }
 }
@@ -190,6 +194,7 @@ fn describe_data(query: &BackupQuery, selected: &Selected) -> String {
 
 /// Describes a restore that ends at `point`, and how far that is from the target.
 fn describe_point(query: &BackupQuery, point: &RestorePoint) -> String {
+    // `point.time` is a time at which `point.revision` was etcd's last revision, if the sidecar has reported one.
     let distance = match (query.target, point.time) {
         (BackupTarget::Revision(wanted), _) if wanted != point.revision => {
             revisions_before(point.revision, wanted)

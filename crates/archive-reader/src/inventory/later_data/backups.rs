@@ -19,7 +19,7 @@ use crate::inventory::backup::Backup;
 
 /// A cluster without a backup for this long counts as stopped, however rare its backups were.
 const LONGEST_PAUSE: SignedDuration = SignedDuration::from_hours(8 * 24);
-/// See [`Later::revision`].
+/// The value of [`Later::revision`] for data whose last revision is unknown.
 const UNKNOWN_REVISION: u64 = 0;
 
 /// The archive's newest backup, if the held data may lack it.
@@ -47,6 +47,7 @@ pub(super) fn later_incomplete_backup(compared: &ComparedArchive<'_>) -> Option<
 /// decides first, then the record of `other`, and then the clocks and the revisions.
 fn in_other_archive(compared: &ComparedArchive<'_>, other: &Backup) -> Option<LaterKind> {
     let held = compared.held;
+    // If no backup is held, any backup counts as later.
     let Some(held_backup) = held.backup else { return Some(LaterKind::Backup(other.id)) };
     let seen_by_held = newest_seen(held.follows.as_ref(), compared.archive);
     let seen_by_other = newest_seen(other.follows.as_ref(), &held.archive);
@@ -88,6 +89,7 @@ fn may_be_running(
         return end > held_backup.start();
     }
     // A cluster that took a backup between the held cluster's last two shows no sign of having stopped.
+    // If the held cluster has no previous backup on record, there is no such sign either.
     let held_previous = newest_seen(compared.held.follows.as_ref(), &compared.held.archive);
     let is_since_held_previous = held_previous.is_none_or(|previous| seen_by_other >= previous);
     if is_since_held_previous {

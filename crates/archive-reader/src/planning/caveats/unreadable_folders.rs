@@ -29,14 +29,16 @@ pub(crate) fn note(plan: &mut RestorePlan, moment: Moment, runs: &[Run], folders
     let Some(folder) = folders.iter().find(is_later) else { return };
     plan.lacks_only_log = false;
     if moment == Moment::Latest {
+        // The full text is "changes after revision N are missing: {problem}", so "them" means those changes.
         let problem = format!("the folder {folder} cannot be read, and may hold them");
         plan.inexact.get_or_insert(missing_after(plan.revision, &problem));
     }
 }
 
-/// Whether `folder` is that of a backup that started after the planned state, and no later than `until`. Other backups
-/// do not matter if the user has named one.
+/// Whether `folder` is that of a backup that started after the planned state, and no later than `until`. Always false
+/// if the user has named a backup, because no other backup may then be used.
 fn is_later_backup(folder: &Key, plan: &RestorePlan, until: Option<Timestamp>) -> bool {
+    // `plan.time` is a time at which etcd was at the planned revision. If none is known, the backup's start counts.
     let planned_time = plan.time.unwrap_or(plan.manifest.id.start());
     // The bounds are the folders that backups from those two times would have.
     let Ok(lower_bound) = plan.archive.backup(planned_time) else { return false };

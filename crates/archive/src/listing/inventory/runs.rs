@@ -137,6 +137,7 @@ async fn read(
             stored.run.info = Some(info);
             stored.info_state = Usability::Usable;
         }
+        // `Usability::of` is `None` if the error concerns the whole store, such as a timeout.
         Err(error) => stored.info_state = Usability::of(&error).ok_or(error)?,
     }
     stored.usability = stored.info_state;
@@ -163,6 +164,7 @@ async fn infer_missing_infos(
     }
     let mut runs: Vec<_> = signed.iter().map(|stored| stored.run.clone()).collect();
     let source = KnownRuns { store, archive, runs: runs.clone() };
+    // Fills in the `info` of those `runs` for which it can be inferred.
     missing_infos(&source, archive.uid(), &mut runs).await?;
     for stored in signed.into_iter().filter(|stored| stored.run.info.is_none()) {
         let inferred = runs.iter().find(|run| run.id == stored.run.id);
@@ -174,7 +176,7 @@ async fn infer_missing_infos(
     Ok(())
 }
 
-/// A change log that was already listed. A piece that cannot be read counts as missing.
+/// A change log that was already listed. A piece that cannot be read counts as missing, unless the whole store fails.
 struct KnownRuns<'a> {
     store: &'a dyn Store,
     archive: &'a ArchivePath,

@@ -1,7 +1,9 @@
 //! The second half of a hibernation or a restore in place: stops the members once their data is safe.
 //!
-//! If the record has a `backup`, the cluster will depend on it, so it is checked again before each member stops.
-//! Otherwise the data stays on the volumes. A *freeze* is an alarm by which the operator makes etcd refuse writes.
+//! The status records both as a [`Hibernation`]. If that has a `backup`, the cluster will depend on the backup, which
+//! is therefore checked again before each member stops. Otherwise the data stays on the volumes.
+//!
+//! A *freeze* is an alarm by which the operator makes etcd refuse writes.
 
 use std::collections::BTreeSet;
 
@@ -31,8 +33,10 @@ pub(super) fn stop_members(
         || observed.pods.iter().filter(|(_, pod)| !pod.terminating).map(|(number, _)| number);
     if let Some(backup) = hibernation.backup.as_ref().filter(|_| running().next().is_some()) {
         let is_stored = observed.archive.holds(backup);
+        // `Known` means that the sidecar has listed the store. Without that list, the backup may still exist.
         let is_gone = matches!(observed.archive, Archive::Known { .. }) && !is_stored;
         // A person may have ended the freeze, so that clients have written since.
+        // `holds_all` checks that the backup has every write, and the present users and roles.
         let is_complete =
             |view: &ClusterView<'_>| !accepts_writes(view) && holds_all(view, hibernation, backup);
         if view.is_some_and(|view| is_gone || !is_complete(view)) {
@@ -49,14 +53,17 @@ pub(super) fn stop_members(
                 backup.id
             ));
         }
+        // `frozen` has the members that confirm the freeze. Without any, a quorum may accept writes that the backup
+        // lacks.
         if observed.space.frozen.is_empty() && may_have_quorum(observed) {
             return wait("no member is stopped until one confirms that etcd is frozen".into());
         }
     }
+    // `has_volume` is false for a volume that is being deleted.
     let may_stop = |number: &&u32| hibernation.backup.is_some() || has_volume(observed, **number);
     if let Some(number) = running().find(may_stop) {
         // A restore in place keeps the volumes, to return to them if it fails. `DeletePod` also deletes the volume,
-        // whereas `RecreatePod` deletes only the pod.
+        // whereas `RecreatePod` deletes only the pod. Its `image: None` leaves the image unchanged.
         let keeps_volume = has_volume(observed, *number) && purpose == Purpose::Restore;
         let (step, place) = match &hibernation.backup {
             Some(backup) if !keeps_volume => {
@@ -84,6 +91,7 @@ pub(super) fn stop_members(
     if !not_stopped.is_empty() {
         let names: Vec<String> = not_stopped.iter().copied().map(name).collect();
         let mut nodes = not_stopped.iter().filter_map(|number| observed.node_of(**number));
+        // If a node has not been ready for unusually long, tell the user how to declare it permanently off.
         let advice = nodes.find(|node| node.is_long_away(now)).map_or("", |node| node.advice(now));
         return wait(format!("waiting for {} to stop{advice}", list(&names)));
     }
