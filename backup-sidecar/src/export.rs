@@ -152,7 +152,7 @@ fn build(
         }
         manifests.add_cluster(spec);
         // The user has asked for the latest data, so the operator should report it if it finds a later revision.
-        // With a named backup, `is_latest` means only the end of the log that continues that backup.
+        // That is so without `--at` and with `--at latest`. The flag names either a moment or a backup, never both.
         if args.at.is_none_or(|at| at.is_latest() && at.backup.is_none()) {
             manifests.mark_as_latest(plan.revision);
         }

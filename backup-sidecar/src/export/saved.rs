@@ -55,7 +55,7 @@ impl SavedConfig {
         let restored = read_attachments(chosen, &restored_manifest).await?;
         let Some(mut spec) = spec_of(&restored_manifest, &restored)? else { return Ok(None) };
         let mut newest = Files::new();
-        // `is_latest` says that the end of the change log was asked for, even if it is replayed from a named backup.
+        // `is_latest` is false if `--at` names a revision, a time or a backup.
         if args.files_from.is_none() && !chosen.plan.target.is_latest() {
             let newest_manifest = newest_authentic(chosen).await?;
             newest = read_attachments(chosen, &newest_manifest).await?;
