@@ -46,7 +46,7 @@ pub(crate) async fn run(args: ExportArgs) -> anyhow::Result<()> {
     let chosen = Box::pin(choice::choose(&args, &url)).await.map_err(reword_missing_bucket)?;
     let plan = &chosen.plan;
     let silence = Silence::of(&chosen).await?;
-    // The output includes the Cluster unless `--secrets-only` or `--key-only` is passed.
+    // Only a printed Cluster starts a second etcd. `--secrets-only`, `--key-only` and `--check` print none.
     if args.wants_cluster() && !args.check && !args.allow_running_source {
         silence.ensure_stopped()?;
     }
@@ -140,8 +140,8 @@ fn build(
                  operator; run this command with --secrets-only to get the Secret of the backup key, and {by_hand}"
             )
         })?;
-        // The new cluster gets the etcd version that wrote the backup, unless the backup was imported from a snapshot
-        // file. With `None`, the saved `spec.version` stays.
+        // The new cluster gets the etcd version that wrote the backup, which differs from `spec.version` during an
+        // upgrade. An imported snapshot file does not tell the exact version, so the saved `spec.version` then stays.
         let version = Some(plan.manifest.source.etcd_version.as_str());
         let version = version.filter(|_| !plan.extensions.is_from_file());
         let spec = restored::spec(saved.spec.clone(), version, &restore)?;

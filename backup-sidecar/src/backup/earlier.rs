@@ -98,7 +98,8 @@ pub(super) async fn follows(
     for backup in copied.backups.iter().filter(|backup| backup.archive != *archive) {
         follows.add_copied_backup(&backup.archive, backup.id);
     }
-    // The copy may also have more of their change logs than the first store.
+    // The copy may also have more of their change logs than the first store. Record that, or readers would take those
+    // changes for writes that were made after this backup.
     for earlier in earlier_histories {
         follows.set_log_unknown(&earlier.uid);
     }

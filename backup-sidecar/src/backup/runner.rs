@@ -157,7 +157,7 @@ impl EtcdBackup {
         if is_unchanged {
             if !self.has_operator() {
                 // Warn if a restore of `latest` may not select what the user expects, given what is stored under the
-                // cluster's name.
+                // cluster's name. An operator reports the data of other UIDs itself.
                 let before = BackgroundListing::start(&store, &archive).finish().await;
                 let new_backup = None;
                 earlier::warn(&store, &archive, before, new_backup).await;

@@ -137,7 +137,8 @@ impl Review<'_> {
     }
 
     /// Compares the last data of an earlier history, including its change log, with the newcomer. If that history
-    /// `is_settled`, more evidence is needed that the newcomer comes from it.
+    /// `is_settled`, more evidence is needed that the newcomer comes from it: it may be little more than an
+    /// application's first writes, and a match would also settle the newer histories, which have the real data.
     async fn compare(
         &self,
         earlier: &Backup,
@@ -146,8 +147,9 @@ impl Review<'_> {
     ) -> anyhow::Result<Likeness> {
         let old = catalogue::read(&**self.store, &earlier.archive, earlier.id).await?.manifest;
         let new = catalogue::read(&**self.store, &newcomer.archive, newcomer.id).await?.manifest;
-        // Ask first whether the earlier etcd still runs, so that a lasting refusal does not cost two downloads per
-        // retry.
+        // If the earlier etcd still runs, the newcomer is concurrent with it, and has not replaced it. The probe asks
+        // the addresses in the old manifest, and fails if one refuses TLS or the login. That may last, so probe before
+        // the downloads, which each retry would repeat.
         let is_still_served = Box::pin(probe::is_still_served(self.members, &old, &new)).await?;
         let earlier = self.read_sample(earlier, Some(Moment::Latest)).await?;
         let newcomer = self.read_sample(newcomer, None).await?;

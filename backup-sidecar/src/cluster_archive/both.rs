@@ -119,9 +119,10 @@ impl<'a> Stores<'a> {
 
     /// Plans from the copy when the first store lists an object but does not return it, as in S3 Glacier.
     ///
-    /// Returns `None` unless the copy reaches the target exactly. If the target is the end of the change log
-    /// (`is_latest`), the plan must also start from the newest backup of both stores, and reach the last change that the
-    /// first store lists. That applies even if the target also names the backup to start from.
+    /// The copy may lag behind, and must not silently supply older data. So this returns `None` unless the copy reaches
+    /// the target exactly. If the target is the end of the change log (`is_latest`), the plan must also start from the
+    /// newest backup of both stores, and reach the last change that the first store lists. That applies even if the
+    /// target also names the backup to start from.
     async fn plan_around_archive_tier(
         self,
         target: Target,
@@ -145,7 +146,8 @@ impl<'a> Stores<'a> {
 
     /// Lists the runs of the change log, each with its pieces from both stores.
     ///
-    /// A copy that fails is left out if the first store supplies the newest backup. Otherwise its failure is an error.
+    /// A copy that fails is left out if the first store supplies the newest backup. Otherwise its failure is an error,
+    /// because the changes after that backup may be only in the copy.
     pub(crate) async fn log(self, uid: Option<&str>) -> Result<Vec<Run>> {
         let Some(copy) = self.copy else { return self.first.log(uid).await };
         let first = empty_if_gone(self.first.log(uid).await)?;

@@ -88,7 +88,8 @@ pub(super) async fn choose(args: &ExportArgs, url: &StoreUrl) -> anyhow::Result<
         // This refuses a plan that ends before the requested moment, unless that is allowed.
         exactness.check(&plan)?;
     }
-    // If the keys had to be recovered from an older backup, `--check` fails, and a real run warns.
+    // If the keys had to be recovered from an older backup, a real run only warns, because they have opened this data.
+    // `--check` fails, because the escrow key may stop working once retention deletes the older backups.
     let problem = ring.problem(&archive);
     if let Some(problem) = problem.as_ref().filter(|_| args.check) {
         bail!("{problem}; it opens only that of an older backup");

@@ -60,6 +60,7 @@ impl SavedConfig {
             let newest_manifest = newest_authentic(chosen).await?;
             newest = read_attachments(chosen, &newest_manifest).await?;
             let newest_spec = spec_of(&newest_manifest, &newest)?.unwrap_or_default();
+            // A field that the newest spec lacks is not removed, so data that was served over TLS returns with TLS.
             for field in ["backup", "TLS", "storage"] {
                 if let (Some(fields), Some(value)) = (spec.as_object_mut(), newest_spec.get(field))
                 {

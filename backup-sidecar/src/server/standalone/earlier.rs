@@ -205,7 +205,7 @@ fn whole_log(inventory: &Inventory, archive: &ArchivePath, now: Timestamp) -> Op
     let is_partly_unreadable = !contents.unreadable_folders.is_empty()
         || contents.runs.iter().any(|stored| is_unreadable(stored.usability));
     let mut log = Expired::default();
-    // If the store has encryption keys, runs that were written without a key are left alone.
+    // A store with encryption keys cannot delete the runs that were written without a key, so they stay.
     for run in contents.signed_runs().map(|stored| &stored.run) {
         log.runs.push(run.id);
         log.pieces.extend(run.pieces.iter().map(|it| Step { piece: it.name, run: run.id }));

@@ -37,7 +37,8 @@ const NOT_ATTACHED: &str = "Kubernetes encrypts values in this etcd, and its enc
     for k3s and RKE2 of the server token, and pass --keys-kept-elsewhere (in the chart: keysKeptElsewhere)";
 
 /// Reports files that cannot be read, and requests a backup when a file has changed. Requests begin after
-/// `first_success`, the first job that has stored a backup or found etcd unchanged.
+/// `first_success`, the first job that has stored a backup or found etcd unchanged, because that job stores changed
+/// files anyway.
 pub(super) async fn watch(
     options: &Options,
     reporter: &Reporter,

@@ -154,6 +154,7 @@ pub(super) async fn run(
         // Takes a last backup if a file from `--attach` has changed.
         files::store_changes(&runner.backup, runner.cluster, &shared).await;
     }
+    // This copies once more, so it comes after the last backup and the last changes are stored.
     protection_task.finish().await;
     Ok(ending)
 }
@@ -198,6 +199,8 @@ async fn or_never<T>(future: Option<impl Future<Output = T>>) -> T {
 /// Stores the changes received so far, and stops the log.
 async fn end_log(log: &SharedLog, ending: &Ending) {
     if let Some(writer) = log.writer() {
+        // `stop` flushes too, but waits less long, as suits a process that exits. After a restore, etcd no longer has
+        // these changes, so they could not be read again.
         if matches!(ending, Ending::Moved(..)) {
             writer.flush(FLUSH_TIMEOUT).await;
         }
