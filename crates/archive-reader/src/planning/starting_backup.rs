@@ -51,7 +51,8 @@ impl Reader {
             })
         };
         // An unsigned backup is not encrypted although keys are in use. Anybody can write one, so it must not block a
-        // revision that signed data has.
+        // revision that signed data has. For a time or a fallback it still counts, because it may be closer to the
+        // requested moment than the signed data.
         let is_unreadable = |backup: &Backup| {
             backup.state() == State::Unread
                 && !(has_requested_revision && backup.usability() == Usability::Unsigned)

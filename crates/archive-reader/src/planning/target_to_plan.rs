@@ -139,7 +139,8 @@ impl Reader {
         // backup the user did not choose.
         if target.is_latest() {
             skipped_backups::note_damaged(&mut plan, &candidates.catalog, &backup);
-            // There is a warning if the log shows that etcd was restored or replaced after the backup.
+            // Warn if the log shows that etcd was restored or replaced after the backup. An inexact plan needs consent
+            // anyway, and its reason may already name the same run.
             let replaced = inexact::later_history_warning(&timeline, choice.snapshot);
             if let Some(text) = replaced.filter(|_| plan.inexact.is_none()) {
                 plan.warn(Code::LaterData, text);

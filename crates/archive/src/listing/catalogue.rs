@@ -237,7 +237,8 @@ impl Folder {
     fn list(&self, archive: &ArchivePath, start: Timestamp) -> Vec<Listed> {
         let others = || self.entries.iter().filter(|(kind, _)| !matches!(kind, Kind::Manifest(_)));
         let checks = self.last_checks();
-        // Any later success clears a failed verification, but only a drill clears a failed drill.
+        // Any later success clears a failed verification, but only a drill clears a failed drill, because a backup with
+        // intact bytes may still fail to restore.
         let passed = checks.verified.max(checks.proven);
         let damaged = checks.damaged.filter(|failure| !failure.is_cleared_by(passed));
         let disproven = checks.disproven.filter(|failure| !failure.is_cleared_by(checks.proven));

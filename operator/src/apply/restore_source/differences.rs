@@ -47,7 +47,8 @@ pub(super) fn warnings(cluster: &Cluster, selected: &Selected, intent: Intent) -
         | Finding::OtherVersion { .. }
         | Finding::NoUsers
         | Finding::NoClientPassword => intent == Intent::Rebuild,
-        // The rest are not warnings here. They include missing keys and Secrets, and a version that cannot be used.
+        // The rest are not warnings here. A missing key or Secret holds a rebuild back instead, and the first member
+        // refuses a version that cannot be used.
         _ => false,
     };
     let findings = compare(&cluster.name_any(), &cluster.spec, &backup_facts(selected));

@@ -84,7 +84,8 @@ async fn select_and_pin(
     };
     let backup = reference(&selected.backup);
     pins::pin(&server, &backup).await.map_err(NoData::Waiting)?;
-    // The ID of the last usable backup before the selected one. It is only remembered, not pinned.
+    // The ID of the last usable backup before the selected one. The status suggests it if the selected one cannot be
+    // restored. It is not pinned.
     let older_backup_id = selected.previous;
     history.pinned_backup.pinned(&backup.id, older_backup_id, clock::now());
     let details = SelectedBackup {

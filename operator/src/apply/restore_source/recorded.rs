@@ -24,7 +24,7 @@ use crate::spec::restore;
 const LOG_TARGET: &str = "etcd_operator::apply::restore_source";
 
 /// Whether the user has changed which data a new cluster should get, since its backup was recorded. Removing
-/// `spec.restore` is no such change.
+/// `spec.restore` is no such change, so the restore that has begun goes on.
 pub(super) fn spec_asks_for_other_data(cluster: &Cluster, defaults: &BackupDefaults) -> bool {
     let recorded = cluster.status.as_ref().and_then(|status| status.restore.as_ref());
     // `Manual` is the restore of a new cluster. A recovery does not follow changes of the spec.

@@ -79,8 +79,8 @@ impl Reader {
         if user_has_chosen || lineage.is_settled() {
             return;
         }
-        // A provisional lineage may lack earlier etcds. `OUTSIDE_KUBERNETES` is the namespace of the backups of an etcd
-        // that no operator manages.
+        // A provisional lineage may lack earlier etcds. In Kubernetes only the backups of the same UID matter, and
+        // `warn_of_unsettled` looks at those. `OUTSIDE_KUBERNETES` marks an etcd that no operator manages.
         if lineage.is_provisional && plan.archive.namespace() == OUTSIDE_KUBERNETES {
             let text = "etcd or a store did not answer during this backup, so it was not checked that this etcd has the \
                         data of the earlier one";
