@@ -107,7 +107,7 @@ impl<'a> ClusterView<'a> {
         self.healthy_voters() >= quorum(self.voters().count())
     }
 
-    /// Whether the quorum survives the removal of this member (safety rule 1).
+    /// Whether the quorum survives the removal of this member.
     ///
     /// The remaining voters must hold a healthy quorum of the new membership. A member that is down is removed only
     /// while the others hold a quorum of the current one.

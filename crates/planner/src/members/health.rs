@@ -188,7 +188,7 @@ impl ClusterView<'_> {
             }
             PodState::Pending(why) => MemberHealth::Waiting(format!("its pod is pending: {why}")),
             // `Outdated`: etcd does not run, and the pod has an old template. `started`: the member's etcd has run
-            // before.
+            // before. One that never ran has no data, so replacing it loses nothing.
             PodState::Outdated if !member.started => {
                 MemberHealth::Replace("its pod was created from an earlier spec".into())
             }

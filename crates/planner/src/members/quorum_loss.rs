@@ -188,7 +188,8 @@ pub fn approval(desired: &Desired, observed: &Observed) -> Option<String> {
     (observed.trusted_membership().is_err() && loss.is_lost()).then(|| loss.approval_value(desired))
 }
 
-/// Whether the quorum is lost and no managed member may hold data. All unmanaged members count as lost here.
+/// Whether the quorum is lost and no managed member may hold data. All unmanaged members count as lost here,
+/// because the operator uses the answer only to look for a backup. The recovery itself still waits for them.
 pub fn is_all_lost(observed: &Observed) -> bool {
     let loss = QuorumLoss::with_unmanaged(
         UnmanagedMembers::all_declared_lost(&observed.record),

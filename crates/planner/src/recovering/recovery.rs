@@ -206,6 +206,7 @@ fn record_recovery(observed: &Observed, stage: RestoreStage) -> Option<(Step, u3
     let cause = RestoreCause::Recovery(observed.record.recoveries.saturating_add(1));
     let mut refused = refused_ids(observed);
     if let RestoreStage::Restoring { backup, .. } = &stage {
+        // Record the newer backups that are skipped as unusable, so that the status lists them.
         refused.extend(unusable_backups::skipped_ids(&observed.archive, backup));
     }
     Some((Step::SaveRecord(RecordChange::Restore(Restore { cause, first, stage, refused })), first))

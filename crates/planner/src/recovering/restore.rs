@@ -7,8 +7,9 @@
 //! still hold data. The cause `Manual` means `spec.restore`. Members numbered from `restore.first` on were created by
 //! the restore. A pod is *marked* once its member has held data.
 //!
-//! Any other cause is a *recovery* from a lost quorum. In the record, `saved` is the backup of a survivor's data, if one
-//! was taken, and `refused` has the IDs of the backups that have failed to restore.
+//! Any other cause is a *recovery*: from a lost quorum, or after the operator has stopped all members for a hibernation
+//! or a restore in place. In the record, `saved` is the backup of the old members' data, if one was taken, and
+//! `refused` has the IDs of the backups that have failed to restore.
 
 mod cleanup;
 mod context;
@@ -180,8 +181,8 @@ impl<'a> RestoreContext<'a> {
         Some(Plan::act(self.phase(), Step::DeletePod { number }, why))
     }
 
-    /// Switches a recovery to a newer backup than the recorded one, if one has appeared. A recovery from a survivor's
-    /// backup (`saved`) never switches.
+    /// Switches a recovery to a newer backup than the recorded one, if one has appeared. With `saved` it never
+    /// switches: the recorded backup then holds all data of the old members, or is the target of a restore in place.
     fn switch_to_newer_backup(self) -> Option<Plan> {
         let archive = &self.inputs.observed.archive;
         let may_switch = self.restore.cause != RestoreCause::Manual && self.saved.is_none();

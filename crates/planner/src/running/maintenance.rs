@@ -37,7 +37,7 @@ const MAX_DOUBLINGS: u32 = 7;
 /// Clears an alarm of a removed member. etcd refuses writes while any alarm is active.
 pub(crate) fn clear_old_alarm(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let is_of_removed_member = |alarm: &&Alarm| {
-        // etcd reports member 0 when it does not know the member.
+        // etcd reports member 0 when it does not know the member. That alarm stays, as it may be a present member's.
         alarm.member != 0 && view.all().all(|member| member.id != alarm.member)
     };
     // A freeze is the alarm by which the operator makes etcd refuse writes. On etcd 3.5, clearing NOSPACE would
@@ -84,7 +84,8 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     Ok(step)
 }
 
-/// Whether free space alone is a reason to defragment now.
+/// Whether free space alone is a reason to defragment now. A full database does not wait for this, because etcd
+/// refuses writes until it has room.
 fn may_be_defragmented(view: &ClusterView<'_>) -> bool {
     // A rollout that is `stopped` has failed, and restarts no further member.
     let is_upgrading =

@@ -4,10 +4,12 @@
 //!
 //! - Marking that a member holds data comes before any change, since that must never be forgotten.
 //! - Rolling back a failed image comes early, because it needs no healthy quorum.
-//! - Leftover pods are deleted before the next member is removed.
+//! - Leftover pods are deleted before the next member is removed, so that the pods of removed members do not pile up.
 //! - Members are removed before learners are promoted, because etcd refuses a promotion while the learner lags.
-//! - New members come after repairs and promotions, except a learner that can join beside another one.
-//! - Databases are defragmented before a rollout of a new image or pod template begins.
+//! - New members come after repairs, because a new pod fits only one membership. They also come after promotions,
+//!   except a learner that can join beside another one.
+//! - Databases are defragmented before a rollout of a new image or pod template begins, because during one only full
+//!   databases are.
 //!
 //! A pod is *marked* with an annotation once its member holds data. The *guard*, an init container, then refuses to
 //! start etcd on an empty directory. An *old* member belongs to a running etcd that the Cluster adopts. Old

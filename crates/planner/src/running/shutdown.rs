@@ -47,7 +47,8 @@ pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
 }
 
 /// Removes a leaving member without a volume from etcd, once its successor votes or cannot be created. Without a
-/// successor, only a cluster that has its full size and at least three voters gives up a member.
+/// successor, only a cluster that has its full size and at least three voters gives up a member, so that at least two
+/// voters remain.
 ///
 /// The others need only be a quorum of the membership after the removal. The pod ends anyway, and its vote would then
 /// still count: two healthy voters are a quorum of three, but not of four.

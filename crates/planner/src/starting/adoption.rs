@@ -54,7 +54,7 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     if !are_new_members_ready(view) {
         return quorum_warning(view, &old).map_or(Ok(None), Err);
     }
-    // An old member that does not answer is removed first.
+    // An old member that does not answer is removed first, because that costs no healthy vote.
     old.sort_by_key(|member| (member.healthy, member.id));
     let (Some(member), Some(leader)) = (old.first(), view.members.leader) else { return Ok(None) };
     if view.desired.adopts == Some(OldMembers::Stay) {

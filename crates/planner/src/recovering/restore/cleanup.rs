@@ -134,8 +134,8 @@ fn delete_survivor(restoring: RestoreContext<'_>, loss: &QuorumLoss, saved: &Bac
     Plan::act(Phase::Recovering, Step::DeletePod { number: survivor.number }, why)
 }
 
-/// Waits until the old pods are gone, except those whose node is gone, and then deletes volumes without data. `None`
-/// when nothing is left to do.
+/// Waits until the old pods are gone, and then deletes volumes without data. A pod whose node is gone is not awaited,
+/// because it no longer runs. `None` when nothing is left to do.
 fn finish_cleanup(restoring: RestoreContext<'_>) -> Option<Plan> {
     let old = restoring.inputs.observed.pods.range(..restoring.restore.first);
     let mut leaving = old.filter(|(_, pod)| pod.node != NodeState::Gone);

@@ -1,7 +1,7 @@
 //! Decides what follows when a pod *refuses* a backup: it reports that the backup cannot be restored.
 //!
 //! A recovery falls back to the next older backup. But if the surviving members were backed up (`saved`), only a backup
-//! with all of that data will do. `spec.restore` (the cause `Manual`) never falls back.
+//! with all of that data will do. `spec.restore` (the cause `Manual`) never falls back, since the user chose the data.
 
 use std::collections::BTreeSet;
 
@@ -37,7 +37,7 @@ pub(crate) fn plan(restoring: RestoreContext<'_>, number: u32, why: &str) -> Pla
         next.finished,
         unusable_backups::skipped_message(&restoring.inputs.observed.archive, Some(&next))
     );
-    // Also record the newer backups that are skipped as unusable.
+    // Also record the newer backups that are skipped as unusable, so that the status lists them.
     refused.extend(unusable_backups::skipped_ids(&restoring.inputs.observed.archive, &next));
     let stage = RestoreStage::Restoring { backup: next, saved: saved.cloned() };
     let step =

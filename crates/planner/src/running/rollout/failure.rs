@@ -157,7 +157,7 @@ pub(super) fn template_failure(
 
 /// Whether a failure may be due to a new image, and so says nothing about the template. The image stays suspect until
 /// the container has restarted after a rollback. It is not suspect if the pod is unschedulable or has failed as a
-/// whole.
+/// whole, because a bad image only makes the container fail.
 fn may_be_image_failure(revision: &MemberRevision, pod: &MemberPod) -> bool {
     let has_run = revision.unschedulable.is_none() && !matches!(pod.state, PodState::Failed(_));
     let change = revision.change.as_ref().filter(|change| has_run && change.from != revision.image);

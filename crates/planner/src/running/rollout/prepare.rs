@@ -42,7 +42,7 @@ pub(crate) fn image_to_pull(view: &ClusterView<'_>) -> Option<ImageToPull> {
 }
 
 /// The next member that gets the image. The leader comes last. A member is skipped while its etcd does not report the
-/// version of its present image.
+/// version of its present image, because the upgrade was checked only from that version.
 fn next_to_upgrade<'a>(view: &ClusterView<'a>, rollout: &Rollout) -> Option<&'a Member> {
     let pending = view.managed().filter(|member| has_other_image(view, member, &rollout.to));
     let pending = pending.filter(|member| runs_its_image(view, member));

@@ -192,7 +192,7 @@ fn needs_pod(observed: &Observed, number: u32, now: Timestamp) -> bool {
 /// Records the spec's template as failed, if there is a different, good template to fall back to.
 ///
 /// A refusal by the API server counts only if the cluster `needs_pods`. A pod that does not start counts only if
-/// `is_missing` holds for its number.
+/// `is_missing` holds for its number. Otherwise no member is down because of the template, so the rollout can wait.
 fn record_failed_template(
     desired: &Desired,
     observed: &Observed,

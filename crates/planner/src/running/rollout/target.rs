@@ -123,7 +123,8 @@ fn lowest_above(observed: &Observed, version: &Version) -> Option<Image> {
 }
 
 /// The image of a cluster without a quorum whose rollout has failed: the old one. During a restore it is the spec's
-/// image instead, if that is not the failed one and etcd can go there from the old one.
+/// image instead, if that is not the failed one and etcd can go there from the old one. Outside a restore the members
+/// restart on their own data, and only a rollout may change their version.
 fn recovery_image<'a>(
     desired: &'a Desired,
     observed: &Observed,

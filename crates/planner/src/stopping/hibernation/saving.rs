@@ -103,7 +103,7 @@ pub(super) fn save(
         Archive::Known { order, .. } => (Some(order), order.message()),
     };
     // While backups fail, let clients write. Once one is stored, etcd is frozen, and the backup is repeated if it lacks
-    // a write.
+    // a write. No freeze begins while the sidecar does not answer, since no backup could be ordered.
     if preflight.backups_fail && !matches!(answer, Some(OrderState::Stored(_))) {
         if let Some(plan) = unfreeze(view, purpose, "backups are failing") {
             return plan;
