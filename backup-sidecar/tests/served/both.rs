@@ -62,8 +62,7 @@ async fn what_the_first_store_lacks_comes_from_the_copy() {
     blame().await;
     // The repair from the copy removes the mark, at times before it is seen here.
     let repaired = || std::fs::read(&data).is_ok_and(|now| now == whole).then_some(());
-    until("the sidecar has confirmed the damage", async || has("damaged-").or_else(repaired))
-        .await;
+    until("the sidecar has confirmed the damage", async || has("damaged-").or_else(repaired)).await;
     // The sidecar also takes a new backup, which may already be the latest one.
     assert_eq!(site.backups().await.last().unwrap().damaged, None);
     assert_eq!(site.get(&format!("/v1/backups/{id}/data")).await.body, whole);
