@@ -13,6 +13,8 @@ use crate::members::choice::{self, Purpose};
 use crate::members::cluster_info::ClusterInfoSource;
 use crate::members::source::{self, ReachableMember, SourceError};
 
+/// The name by which `--log` filters select this module.
+const LOG_TARGET: &str = "etcd_backup_sidecar::backup::runner";
 /// How long a backup before a recovery from quorum loss waits for members other than the named one. It is short because
 /// the operator has already compared all members that answer, and clients are waiting.
 const DISCOVERY_BEFORE_RECOVERY: Duration = Duration::from_millis(300);
@@ -58,7 +60,7 @@ pub(super) async fn choose(
     })?;
     let fallbacks: &[ReachableMember] = if job.member.is_some() { &[] } else { &all };
     let chosen = up_to_date(chosen, fallbacks, purpose).await?.clone();
-    tracing::info!(member = chosen.name(), url = chosen.url, reason = ?job.reason, "taking a backup");
+    tracing::info!(target: LOG_TARGET, member = chosen.name(), url = chosen.url, reason = ?job.reason, "taking a backup");
     Ok((all, chosen))
 }
 
@@ -86,7 +88,7 @@ async fn up_to_date<'a>(
     let is_up_to_date = |member: &'a ReachableMember| async move {
         let result = source::wait_until_up_to_date(member).await;
         if let Err(error) = &result {
-            tracing::warn!(member = member.name(), %error, "the member cannot confirm that it has all writes");
+            tracing::warn!(target: LOG_TARGET, member = member.name(), %error, "the member cannot confirm that it has all writes");
         }
         result.is_ok()
     };

@@ -1,6 +1,6 @@
 //! The errors of calls to a store and of reading stored objects.
 //!
-//! Each kind of store translates its errors in one function (`store/objects/error.rs`, `store/s3/error.rs`). The
+//! Each kind of store translates its errors in one function (`stores/objects/error.rs`, `stores/s3/error.rs`). The
 //! texts here tell users what to do.
 
 /// The result of a call to a store.
