@@ -10,7 +10,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use api::internal::Progress;
 use archive::{
     digest::Digest,
@@ -81,7 +81,8 @@ impl NewBackup<'_> {
         let has_broken = !self.has_cluster_id_of(previous)
             || !self.is_managed() && has_lost_majority(&voters(previous), &voters(self.manifest))
             || self.is_behind(previous).await?
-            || self.compares_keys() && has_other_keys(&**self.store, self.source, previous).await?
+            || self.compares_sample()
+                && has_other_keys(&**self.store, self.source, previous).await?
             || self.has_log_restarted_since(previous, &extensions, stored).await?
             || Box::pin(self.contradicts(backup, previous)).await?;
         Ok(!has_broken)
@@ -92,8 +93,20 @@ impl NewBackup<'_> {
         let earlier = Progress::new(previous.revision, previous.raft_applied_index);
         let is_behind_previous = |now: Progress| now.gone_back_from(earlier).is_some();
         let of_snapshot = Progress::new(self.manifest.revision, self.manifest.raft_applied_index);
-        if self.may_lack_quorum() || !is_behind_previous(of_snapshot) {
+        if !is_behind_previous(of_snapshot) {
             return Ok(false);
+        }
+        if self.may_lack_quorum() {
+            // The operator backs up members that lag. Otherwise the keys decide, unless the revision is lower.
+            if self.is_managed() || self.manifest.revision >= previous.revision {
+                return Ok(false);
+            }
+            // Only a quorum can tell a member that lags from an emptied etcd. The error leaves that to the next backup.
+            let status = &self.source.status;
+            ensure!(
+                status.leader.is_some() && !status.is_learner,
+                "the member is behind the last backup, and may only be lagging"
+            );
         }
         // Another process may have taken `previous` after this snapshot, so ask etcd for its present state.
         let client = &self.source.client;
@@ -136,14 +149,15 @@ impl NewBackup<'_> {
         Ok(false)
     }
 
-    /// Whether this backup gets a sample and fingerprints, and is checked against those of the previous backup.
-    fn compares_keys(&self) -> bool {
+    /// Whether this backup gets a sample, and is checked against that of the previous backup. Reading it needs a quorum.
+    fn compares_sample(&self) -> bool {
         !self.is_managed() && !self.may_lack_quorum()
     }
 
-    /// Reads the keys for the fingerprints from etcd. `None` if no keys are compared, or if etcd refuses the reads.
+    /// Reads the keys for the fingerprints from the member's own data, which needs no quorum. `None` for a managed etcd,
+    /// or if etcd refuses the reads.
     pub(super) async fn live_keys(&self) -> Result<Option<&ReadKeys>> {
-        if !self.compares_keys() {
+        if self.is_managed() {
             return Ok(None);
         }
         Ok(unless_refused(
@@ -178,7 +192,7 @@ impl NewBackup<'_> {
 
     /// The [`sample`] for this backup's manifest.
     pub(super) async fn sample(&self) -> Result<Option<Digest>> {
-        if !self.compares_keys() {
+        if !self.compares_sample() {
             return Ok(None);
         }
         let key = self.store.keys().current();

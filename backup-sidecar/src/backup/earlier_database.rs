@@ -39,7 +39,8 @@ impl<'a> DatabaseLookup<'a> {
     }
 
     /// Whether the backup lacks one of etcd's `keys`, or has it in a conflicting state. All `keys` must have been
-    /// created up to the backup's revision. False if the backup cannot be read. Fails only if the process is stopping.
+    /// created up to the backup's revision. False if the backup cannot be read, so that it does not hold up all later
+    /// ones. Fails if the next backup can try again: the store is unavailable, or the process is stopping.
     pub(super) async fn contradicts(
         &self,
         store: &Arc<dyn Store>,
@@ -51,13 +52,16 @@ impl<'a> DatabaseLookup<'a> {
         let comparing = timeout(TIMEOUT, Box::pin(self.has_mismatch(store, backup, keys)));
         let compared = self.stop.run_until_cancelled(comparing).await;
         let compared = compared.context("interrupted while reading the last backup")?;
-        Ok(compared.context("timed out").flatten().unwrap_or_else(|error| {
-            tracing::warn!(
-                backup = %backup.id,
-                "cannot read the last backup, so this etcd counts as the same one; check that it has your data: {error:#}"
-            );
-            false
-        }))
+        match compared.context("timed out").flatten() {
+            Err(error) if !is_temporary(&error) => {
+                tracing::warn!(
+                    backup = %backup.id,
+                    "cannot read the last backup, so this etcd counts as the same one; check that it has your data: {error:#}"
+                );
+                Ok(false)
+            }
+            compared => compared,
+        }
     }
 
     /// Downloads the backup into a temporary folder, and returns whether any of the `keys` does not match it.
@@ -96,6 +100,12 @@ impl<'a> DatabaseLookup<'a> {
     }
 }
 
+/// Whether the store has failed in a way that says nothing about this backup.
+fn is_temporary(error: &anyhow::Error) -> bool {
+    let Some(archive_reader::Error::Store(error)) = error.downcast_ref() else { return false };
+    error.is_retryable() || matches!(error, archive::Error::Throttled(_))
+}
+
 /// Whether `live` can be a later state of the key that was `stored` in a backup at `revision`: it has the same create
 /// revision, and is either unchanged or was modified after the backup.
 fn can_follow(live: &LiveKey, stored: &Record, revision: u64) -> bool {
@@ -108,6 +118,14 @@ fn can_follow(live: &LiveKey, stored: &Record, revision: u64) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_an_outage_of_the_store_leaves_the_comparison_to_the_next_backup() {
+        let is_left = |error| is_temporary(&archive_reader::Error::Store(error).into());
+        assert!(is_left(archive::Error::Unavailable("status 503".into())));
+        assert!(is_left(archive::Error::Timeout("reading".into())));
+        assert!(!is_left(archive::Error::NotFound("the data".into())));
+    }
 
     #[test]
     fn a_key_keeps_its_creation_and_changes_only_after_the_backup() {

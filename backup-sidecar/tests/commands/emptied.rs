@@ -289,3 +289,18 @@ async fn churn_needs_no_download_and_a_mass_deletion_keeps_the_history() {
         assert!(!continues_unchecked(&etcd).await, "{deleted}");
     }
 }
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_backup_that_needs_no_quorum_does_not_hide_it() {
+    for (reason, writes) in [("final", 30), ("before-recovery", 30), ("before-recovery", 5)] {
+        let mut etcd = Followed::in_a_folder().await;
+        put(&etcd, "/real", 0..20, "real").await;
+        let real = etcd.archive.take(&etcd.cluster, &[]).await;
+        seed_again(&mut etcd).await;
+        put(&etcd, "/stray", 0..writes, "stray").await;
+        let flags = ["--reason", reason];
+        assert!(is_reported(&etcd.archive, url(&etcd), &flags).await, "{reason} {writes}");
+        assert!(etcd.archive.ids().await.contains(&real.id.to_string()), "{reason} {writes}");
+    }
+}
