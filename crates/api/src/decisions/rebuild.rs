@@ -15,6 +15,7 @@ pub use self::backup::BackupFacts;
 pub use self::finding::{Finding, NeededSecret, SecretSource};
 pub use self::site::{Address, Site, lost_with_kubernetes};
 pub use self::unproven::{is_copied, needs_copy, why_rebuild_is_unproven, why_restore_is_unproven};
+use crate::decisions::restored_spec::key_secret;
 use crate::names::objects;
 use crate::resources::quantity;
 use crate::resources::spec::ClusterSpec;
@@ -52,10 +53,14 @@ fn key(cluster: &str, spec: &ClusterSpec, backup: &BackupFacts) -> Option<Findin
         Some(name) => (!name.is_empty()).then_some((name, SecretSource::User)),
         None => encryption.map(|_| (objects::backup_key(cluster), SecretSource::Backup)),
     };
+    let own_key = spec.backup.as_ref().and_then(|policy| key_secret(cluster, policy));
     match (key, backup.is_encrypted) {
         (None, false) => None,
         (None, true) => Some(Finding::NoKey),
         (Some(_), false) => Some(Finding::NotEncrypted),
+        (Some((name, _)), true) if backup.has_key_of_spec && Some(&name) != own_key.as_ref() => {
+            Some(Finding::OtherKey(name))
+        }
         (Some((name, source)), true) => {
             let is_saved = encryption.is_some_and(|it| !it.escrow.is_empty());
             Some(Finding::Secret(NeededSecret { name, kind: None, source, is_saved }))

@@ -14,6 +14,8 @@ pub struct BackupFacts {
     pub size: u64,
     pub has_authentication: bool,
     pub is_encrypted: bool,
+    /// Whether it is known to have the key of `spec.backup.encryption`. The backup of an earlier cluster may have another.
+    pub has_key_of_spec: bool,
     /// The Secrets that it includes.
     pub secrets: Vec<SavedSecret>,
     /// `None` if it has no readable spec, or the sidecar is of an earlier release.
@@ -32,6 +34,7 @@ impl BackupFacts {
         Self {
             has_authentication: clients.has_password,
             is_encrypted: encryption.is_some(),
+            has_key_of_spec: encryption.is_some(),
             secrets: SavedSecret::ALL.into_iter().filter(is_saved).collect(),
             clients: Some(clients),
             ..Self::default()

@@ -13,6 +13,7 @@ const MIB: u64 = 1024 * 1024;
 pub enum Finding {
     NoKey,
     NotEncrypted,
+    OtherKey(String),
     WithoutTls,
     AllowsPlainClients,
     TlsUnknown,
@@ -56,6 +57,7 @@ impl Finding {
         match self {
             Self::NoKey
             | Self::NotEncrypted
+            | Self::OtherKey(_)
             | Self::WithoutTls
             | Self::AllowsPlainClients
             | Self::VersionUnfit { .. }
@@ -87,6 +89,11 @@ impl fmt::Display for Finding {
             Self::NotEncrypted => {
                 f.write_str("the backup is not encrypted, although the spec names a key")
             }
+            Self::OtherKey(name) => write!(
+                f,
+                "a rebuild would use only the key in the Secret {name}, but backups have the key of \
+                 spec.backup.encryption: remove spec.restore.keySecret"
+            ),
             Self::WithoutTls => f.write_str(
                 "the data was served only over TLS, but with this spec clients need no certificate: set spec.TLS",
             ),

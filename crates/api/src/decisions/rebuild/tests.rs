@@ -77,6 +77,12 @@ fn each_change_that_brings_back_another_cluster_is_a_fault() {
             &json!({"backup": encrypted["backup"], "restore": {"keySecret": ""}}),
             "names no key",
         ),
+        (
+            &encrypted,
+            &json!({"backup": encrypted["backup"], "restore": {"keySecret": "old"}}),
+            "only the key in the Secret old",
+        ),
+        (&encrypted, &json!({"backup": encrypted["backup"], "restore": {"keySecret": "k"}}), ""),
         (&plain, &encrypted, "not encrypted"),
         (&with_users, &plain, "cannot log in"),
         (&with_users, &secure, "gets none"),

@@ -254,8 +254,9 @@ impl<'a> StartFacts<'a> {
         let why = backup.damaged.as_deref().unwrap_or_default();
         if backup.is_unread {
             return format!(
-                "backup {id} may be intact, but cannot be read: {why}; if its key is missing, {RECOVER_SECRETS}; if it \
-                 is not encrypted, set spec.restore.keySecret to \"\" {UNTIL_OWN_BACKUP}"
+                "backup {id} may be intact, but cannot be read: {why}; if its key is missing, {RECOVER_SECRETS}, and \
+                 remove any spec.restore.keySecret that names an older key; if it is not encrypted, set \
+                 spec.restore.keySecret to \"\" {UNTIL_OWN_BACKUP}"
             );
         }
         let advice = previous.map_or_else(
