@@ -22,8 +22,8 @@ pub(crate) fn of_stores(first: &Inventory, copy: &Inventory) -> Vec<Branch> {
     Branch::all(first.catalog.backups.iter().chain(&copy.catalog.backups), &[first, copy])
 }
 
-/// Returns the UID and the last revision of each branch that this cluster lacks. Returns nothing if the stores have no
-/// branch of this cluster yet.
+/// Returns the UID and the last revision of each branch that keeps a rebuild from restoring this cluster. Returns
+/// nothing if the stores have no branch of this cluster yet.
 ///
 /// A copy that cannot be listed is an error only if nothing was found, because the copy might hold such a branch.
 pub(crate) async fn other_data(stores: Stores<'_>) -> Result<Vec<Data>> {
@@ -40,15 +40,14 @@ pub(crate) async fn other_data(stores: Stores<'_>) -> Result<Vec<Data>> {
     // Without an ancestry, `lacks` is always false. The next backup of a cluster from an earlier release will record an
     // empty ancestry, so compare as if it had.
     this_cluster.ancestry.get_or_insert_default();
-    let lacking = branches.into_iter().filter(|other| this_cluster.lacks(other));
-    let missing: Vec<_> =
-        lacking.map(|Branch { uid, revision, .. }| Data { uid, revision }).collect();
-    if missing.is_empty()
+    let to_data = |rival: &Branch| Data { uid: rival.uid.clone(), revision: rival.revision };
+    let rivals: Vec<_> = this_cluster.rivals(&branches).into_iter().map(to_data).collect();
+    if rivals.is_empty()
         && let Err(error) = copy
     {
         return Err(error);
     }
-    Ok(missing)
+    Ok(rivals)
 }
 
 /// Narrows `catalog` to the backups from which a new cluster of this name may be restored: it finds the branch that

@@ -21,8 +21,8 @@ pub(super) fn message(cluster: &Cluster, found: Option<&[Data]>) -> Option<Strin
     };
     let Data { uid, revision } = found.first()?;
     let problem = format!(
-        "another cluster of this name, such as a rehearsal, has stored data that this one lacks (UID {uid}, revision \
-         {revision}), so a rebuild would restore that cluster or wait for your choice"
+        "another cluster of this name, such as a rehearsal, has stored a later backup or data that this one lacks (UID \
+         {uid}, revision {revision}), so a rebuild would restore that cluster or wait for your choice"
     );
     let declined = provenance::declined(cluster);
     if found.iter().all(|data| declined.contains(data)) {

@@ -94,6 +94,20 @@ impl Branch {
         BranchChoice::Conflict(branches.iter().filter(|branch| !is_outdated(branch)).collect())
     }
 
+    /// The other branches that keep a rebuild from restoring this one: it would restore one of them, or wait for the
+    /// user's choice. `branches` is newest first.
+    pub fn rivals<'a>(&self, branches: &'a [Self]) -> Vec<&'a Self> {
+        let choice = Self::choose(branches);
+        let is_rival = |other: &&Self| {
+            // A rehearsal without writes lacks nothing either, and would bring back its own etcd version and users.
+            let is_chosen = choice == BranchChoice::Complete(other);
+            // If `other` has no ancestry, a rebuild compares the revisions.
+            let is_ahead = other.revision > self.revision && !self.supersedes(other);
+            other.uid != self.uid && (self.lacks(other) || is_chosen || is_ahead)
+        };
+        branches.iter().filter(is_rival).collect()
+    }
+
     /// Whether `other` is known to hold data that this branch neither has nor has declined. That is unknown, and so
     /// false, if this branch has no ancestry, or if `other` has none and is not named in this branch's.
     pub fn lacks(&self, other: &Self) -> bool {
@@ -105,20 +119,34 @@ impl Branch {
 
     /// Whether choosing this branch over `other` loses nothing that the user still wants.
     pub fn supersedes(&self, other: &Self) -> bool {
-        if self.lacks_users_of(other) {
+        if self.declines(other) {
+            return true;
+        }
+        if self.lacks_users_of(other) || self.undoes_a_choice_of(other) {
             return false;
         }
         if self.has_or_declines(&other.uid, other.revision) {
             return true;
         }
         // That leaves the case that no client wrote to `other`. It then consists only of its ancestors' data, which
-        // this branch must cover, and of the user's choices against other data, which this branch must not undo.
+        // this branch must cover.
         if other.has_writes_by(other.revision) {
             return false;
         }
         let Some(theirs) = &other.ancestry else { return false };
         theirs.ancestors.entries().all(|(uid, revision)| self.has_or_declines(uid, revision))
-            && !theirs.declined.entries().any(|(uid, revision)| self.brings_back(uid, revision))
+    }
+
+    /// Whether this branch's user has given up all that `other` has stored.
+    fn declines(&self, other: &Self) -> bool {
+        let Some(ancestry) = &self.ancestry else { return false };
+        reaches(ancestry.declined.get(&other.uid), other.revision)
+    }
+
+    /// Whether this branch has data that the user of `other` has declined.
+    fn undoes_a_choice_of(&self, other: &Self) -> bool {
+        let Some(theirs) = &other.ancestry else { return false };
+        theirs.declined.entries().any(|(uid, revision)| self.brings_back(uid, revision))
     }
 
     /// Whether clients may have written to this cluster by this revision.
@@ -128,14 +156,13 @@ impl Branch {
         began_at.is_none_or(|began_at| revision > began_at)
     }
 
-    /// Whether `other` has changed its users or roles since this branch began from it, and was not declined. Such
-    /// changes do not raise the revision of etcd's keys, so they need their own check.
+    /// Whether `other` has changed its users or roles since this branch began from it. Such changes do not raise the
+    /// revision of etcd's keys, so they need their own check.
     fn lacks_users_of(&self, other: &Self) -> bool {
         let Some(ancestry) = &self.ancestry else { return false };
         // The `auth_revision` of `other` that this branch began with, if that is recorded.
         let inherited = ancestry.auth_revisions.get(&other.uid);
-        let is_declined = reaches(ancestry.declined.get(&other.uid), other.revision);
-        !is_declined && inherited.is_some_and(|revision| other.auth_revision > revision)
+        inherited.is_some_and(|revision| other.auth_revision > revision)
     }
 
     /// Whether the writes of the cluster `uid` up to `revision` are all either in this branch or declined by it.

@@ -125,8 +125,35 @@ impl World {
         next.back_up(site)
     }
 
+    /// The clusters of which the running production cluster is warned.
+    fn rivals(&self) -> Vec<Data> {
+        let Some(running) = &self.sites[PRODUCTION] else { return Vec::new() };
+        let branches = self.branches();
+        let own = branches.iter().find(|it| it.uid == running.uid).unwrap();
+        own.rivals(&branches).iter().map(|it| data(&it.uid, it.revision)).collect()
+    }
+
+    /// Sets the annotation `decline-data` as the warning says, which causes a backup.
+    fn decline(&self, rivals: Vec<Data>) -> Self {
+        let mut next = self.clone();
+        let cluster = next.sites[PRODUCTION].as_mut().unwrap();
+        for stored in &self.store {
+            if rivals.iter().any(|it| it.uid == stored.branch.uid) {
+                cluster.given_up |= stored.writes & !cluster.writes;
+            }
+        }
+        cluster.provenance.declined = rivals;
+        next.back_up(PRODUCTION)
+    }
+
     fn successors(&self) -> Vec<Self> {
         let mut all = Vec::new();
+        let rivals = self.rivals();
+        if self.records_ancestry && !rivals.is_empty() {
+            let declined = self.decline(rivals);
+            assert_eq!(declined.rivals(), [], "{declined:#?}");
+            all.push(declined);
+        }
         for site in [PRODUCTION, ELSEWHERE] {
             if self.sites[site].is_some() {
                 let deleted = self.back_up(site).lose(site);
@@ -149,6 +176,12 @@ impl World {
     }
 
     fn fault(&self) -> Option<&'static str> {
+        if let Some(running) = self.sites[PRODUCTION].as_ref().filter(|_| self.records_ancestry)
+            && self.rivals().is_empty()
+            && self.choice().is_none_or(|chosen| chosen.branch.uid != running.uid)
+        {
+            return Some("production is not warned that it would not return");
+        }
         let Some(chosen) = self.choice() else {
             return (!self.may_wait).then_some("waits after plain losses");
         };
@@ -268,4 +301,31 @@ fn an_idle_rehearsal_does_not_undo_a_change_of_users() {
 fn a_rebuild_under_an_earlier_release_does_not_break_the_chain() {
     let stored = [Branch::new("downgraded", 1009, None), original("old", 9)];
     assert!(!rebuilt_from(&stored).lacks(&stored[1]));
+}
+
+#[test]
+fn production_is_warned_of_an_idle_rehearsal_and_of_one_by_an_earlier_release() {
+    let production = original("old", 9);
+    let idle = rebuilt_from(std::slice::from_ref(&production));
+    let unrecorded = Branch::new("new", 5000, None);
+    for (branches, is_warned) in [
+        ([idle.clone(), production.clone()], true),
+        ([production.clone(), idle], false),
+        ([unrecorded.clone(), production.clone()], true),
+        ([production.clone(), unrecorded], true),
+        ([production.clone(), Branch::new("older", 8, None)], false),
+    ] {
+        assert_eq!(!production.rivals(&branches).is_empty(), is_warned, "{branches:?}");
+    }
+}
+
+#[test]
+fn the_final_backup_of_a_declined_rehearsal_does_not_bring_it_back() {
+    let rehearsal = Branch { revision: 5001, ..rebuilt_from(&[original("old", 9)]) };
+    let mut production = original("old", 9);
+    production.ancestry.as_mut().unwrap().declined.raise("new", 5001);
+    assert_eq!(
+        Branch::choose(&[rehearsal, production.clone()]),
+        BranchChoice::Complete(&production)
+    );
 }
