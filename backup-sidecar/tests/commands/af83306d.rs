@@ -1,4 +1,4 @@
-//! Today's programs restore what release af83306d has stored, and the reverse.
+//! Today's programs restore what release af83306d has stored. It and 23fa460c restore what they store.
 
 use std::path::Path;
 
@@ -52,15 +52,24 @@ mod released {
 
     const SIDECAR: &str = "etcd-backup-sidecar";
 
-    async fn old(archive: &Archive, program: &str, words: &[&str]) {
-        let mut command = archive.command_of(&of_release("af83306d", program), words);
-        let run = Run::of(command.spawn().unwrap()).await;
-        assert_eq!(run.code, Some(0), "{words:?}: {run:?}");
+    #[tokio::test]
+    #[ignore = "runs with --all"]
+    async fn it_verifies_copies_prunes_and_restores_what_we_write() {
+        reads_what_we_write("af83306d").await;
     }
 
     #[tokio::test]
     #[ignore = "runs with --all"]
-    async fn it_verifies_copies_prunes_and_restores_what_we_write() {
+    async fn the_last_release_without_fingerprints_does_so_too() {
+        reads_what_we_write("23fa460c").await;
+    }
+
+    async fn reads_what_we_write(release: &str) {
+        let old = async |archive: &Archive, program: &str, words: &[&str]| {
+            let mut command = archive.command_of(&of_release(release, program), words);
+            let run = Run::of(command.spawn().unwrap()).await;
+            assert_eq!(run.code, Some(0), "{words:?}: {run:?}");
+        };
         let (log, key_file, _) = Followed::encrypted(Version::V3_6).await;
         let (first, mut far) = (&log.archive, Archive::in_a_folder());
         far.use_keys(Some(&key_file));

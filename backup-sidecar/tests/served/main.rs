@@ -20,6 +20,7 @@ mod families;
 mod golden;
 mod live;
 mod lost;
+mod released;
 mod rivals;
 mod saved;
 mod sidecar;
