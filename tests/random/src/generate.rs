@@ -225,7 +225,7 @@ impl Generator {
     fn back_up(&mut self) -> Operation {
         Operation::BackUp {
             keys: self.keys(),
-            reason: self.pick(&[Reason::OnDemand, Reason::OnDemand, Reason::Scheduled]),
+            reason: self.pick(&[Reason::OnDemand, Reason::Final, Reason::Scheduled]),
             alarm: self.alarm(5),
             kill_at: self.kill_at(&BACKUP_POINTS),
         }

@@ -290,6 +290,8 @@ pub enum Keys {
 pub enum Reason {
     OnDemand,
     Scheduled,
+    /// Such a backup needs no quorum, so `once` checks it differently.
+    Final,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]

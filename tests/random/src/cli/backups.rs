@@ -35,6 +35,7 @@ impl World {
         let once = |world: &Self| {
             let call = world.writer("once", choice, &keys).flag("--json").kill_at(kill_at);
             call.flag_if(reason == Reason::Scheduled, "--reason=scheduled")
+                .flag_if(reason == Reason::Final, "--reason=final")
         };
         let extras = Extras { users: etcd::users(&mut self.live.client).await?, alarm };
         etcd::raise(&mut self.live.client, alarm).await?;
@@ -75,7 +76,7 @@ impl World {
         if stored.id() == Some(output.text("id")) {
             self.taken.insert(output.text("id").to_owned(), extras);
             // A scheduled backup may turn out to be one that the follower has just taken.
-            if self.attaches(&keys) && reason == Reason::OnDemand {
+            if self.attaches(&keys) && reason != Reason::Scheduled {
                 self.attachments.promise(output.text("id"));
                 if !stored.has_files || lacks_file && output.is_ok() {
                     self.violate(Rule::Whole, "attach", format!("a file is missing, but {output}"));
