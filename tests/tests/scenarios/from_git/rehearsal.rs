@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use api::annotations::{DECLINE_DATA, RESTORE_FROM};
 use api::condition::{LATER_DATA, REBUILDABLE, reason};
 use etcd::KeyValue;
-use tests::scenario::{Sandbox, TestCluster};
+use tests::scenario::{Poll, Sandbox, TIMEOUT, TestCluster, until};
 
 use super::site::{Site, has};
 
@@ -63,11 +63,15 @@ async fn rehearse(site: &Site<'_>) -> Result<(TestCluster, Vec<KeyValue>)> {
 
 async fn copy_archive(cluster: &TestCluster, from: &Site<'_>, to: &Site<'_>) -> Result<()> {
     let folder = format!("v1/{}/kv/{}", from.sandbox.namespace(), cluster.uid);
-    for file in from.bucket.files(&folder).await? {
-        let path = format!("{folder}/{file}");
-        to.bucket.write(&path, &from.bucket.read(&path).await?).await?;
-    }
-    Ok(())
+    // A sidecar that is still terminating may merge pieces of the log after they were listed.
+    until("the archive is copied", TIMEOUT, async || {
+        for file in from.bucket.files(&folder).await? {
+            let path = format!("{folder}/{file}");
+            to.bucket.write(&path, &from.bucket.read(&path).await?).await?;
+        }
+        Ok(Poll::Ready(()))
+    })
+    .await
 }
 
 async fn returns_unaided(site: &Site<'_>, cluster: &TestCluster, keys: &[KeyValue]) -> Result<()> {
