@@ -151,8 +151,8 @@ fn build(
             notes.extend(fields_to_review(&spec));
         }
         manifests.add_cluster(spec);
-        // The user has asked for the latest data, so the operator should report it if it finds a later revision.
-        // That is so without `--at` and with `--at latest`. The flag names either a moment or a backup, never both.
+        // The user has asked for the latest data, so the operator should report it if it finds a later revision. That
+        // is so without `--at` and with `--at latest`, but not if `--at` names a backup.
         if args.at.is_none_or(|at| at.is_latest() && at.backup.is_none()) {
             manifests.mark_as_latest(plan.revision);
         }
@@ -182,7 +182,8 @@ fn add_key_secret(
     let default_name = objects::backup_key(cluster);
     let name = policy.and_then(|policy| restored::key_secret(cluster, policy));
     let name = name.unwrap_or_else(|| default_name.clone());
-    // A Secret of the operator gets the labels by which the new cluster takes it over.
+    // The default name shows that the operator has created the Secret. It then gets the labels by which the new cluster
+    // takes it over.
     let creator = if name == default_name { CreatedBy::Operator } else { CreatedBy::User };
     manifests.add_secret(&name, &[(objects::KEY_FILE, keys.to_key_file())], creator);
     Some(name)

@@ -67,7 +67,7 @@ impl Activity {
         }
     }
 
-    /// Returns how long the change log has been silent. `None` if there is no log, or the cluster is known to have stopped.
+    /// How long the change log has been silent. `None` if there is no log, or the cluster is known to have stopped.
     pub(crate) fn silence(self) -> Option<SignedDuration> {
         match self {
             Self::SilentFor(duration) => Some(duration),

@@ -117,7 +117,8 @@ impl<'a> Stores<'a> {
         }
     }
 
-    /// Plans from the copy when the first store lists an object but does not return it, as in S3 Glacier.
+    /// Plans from the copy when the first store lists an object but does not return it, as in an *archive tier* such as
+    /// S3 Glacier.
     ///
     /// The copy may lag behind, and must not silently supply older data. So this returns `None` unless the copy reaches
     /// the target exactly. If the target is the end of the change log (`is_latest`), the plan must also start from the

@@ -22,8 +22,9 @@ pub(crate) fn of_stores(first: &Inventory, copy: &Inventory) -> Vec<Branch> {
     Branch::all(first.catalog.backups.iter().chain(&copy.catalog.backups), &[first, copy])
 }
 
-/// Returns the UID and the last revision of each branch that keeps a rebuild from restoring this cluster. Returns
-/// nothing if the stores have no branch of this cluster yet.
+/// Returns the UID and the last revision of each branch that keeps a rebuild from restoring this cluster: the rebuild
+/// would restore that branch instead, or wait for the user's choice. Returns nothing if the stores have no branch of
+/// this cluster yet.
 ///
 /// A copy that cannot be listed is an error only if nothing was found, because the copy might hold such a branch.
 pub(crate) async fn other_data(stores: Stores<'_>) -> Result<Vec<Data>> {

@@ -64,7 +64,8 @@ impl ClusterArchive {
             // The store dates its objects, so their ages need the store's clock.
             let rules = with_store_time(&*self.store, &inventory, rules).await?;
             let decision = inventory.decide(&rules);
-            // Deletes the unwanted backups, and writes the marker objects that later prunes depend on.
+            // Deletes the unwanted backups, and writes markers for later prunes, such as which clusters of this name
+            // have run at the same time.
             let pruned = carry_out(&*self.store, &inventory, &decision, rules.store_time).await?;
             // A change log that was turned off, or replaced by an encrypted log, has no writer that would prune it.
             let is_log_enabled = log_retention.is_some();
@@ -75,8 +76,8 @@ impl ClusterArchive {
         .await
     }
 
-    /// Removes abandoned uploads, also those of earlier clusters with the same name: their own sidecars are gone. Gives
-    /// the number of removed uploads and objects.
+    /// Removes abandoned uploads, also those of earlier clusters with the same name: their own sidecars are gone.
+    /// Returns the number of removed uploads and objects.
     pub(crate) async fn remove_abandoned(&self, now: Timestamp) -> Result<usize> {
         with_timeout(DELETE_TIMEOUT, "removing abandoned uploads", async {
             let (namespace, cluster) = (self.path.namespace(), self.path.cluster());

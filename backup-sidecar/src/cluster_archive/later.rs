@@ -64,12 +64,13 @@ pub(crate) async fn compare(stores: Stores<'_>, origin: &Origin) -> Result<Compa
         // `spec.restore` names a moment, a backup or a UID, so later data is expected. Two cases still count.
         let (mut of_source, mut others): (Vec<_>, Vec<_>) =
             candidates.into_iter().partition(|candidate| candidate.archive == held.archive);
-        // If an earlier cluster had the same `spec.restore`, that field is a leftover, and has undone its writes.
+        // First: an earlier cluster has already carried out the same `spec.restore`. The field was then left in the
+        // spec, and restoring it again has dropped that cluster's writes.
         if !Box::pin(may_have_had_same_restore(&others, chosen)).await? {
             others.clear();
         }
-        // `wants_latest` means that `chosen` only names what was the latest data in one store, as the command `export`
-        // does. The other store may go further.
+        // Second: with `wants_latest`, `chosen` only names what was the latest data in one store, as the command
+        // `export` does. The other store may have later data of the same source cluster.
         of_source.retain(|candidate| origin.wants_latest && candidate.revision() > held.revision);
         candidates = others.into_iter().chain(of_source).collect();
     }
@@ -147,7 +148,7 @@ impl<'a> StoreOverview<'a> {
     }
 
     /// Returns the archives in this store whose data is later than `held`. Leaves out this cluster, clusters that never
-    /// had a key, unfinished uploads, and clusters that merely run at the same time under the same name.
+    /// had a key, unfinished uploads, and other clusters that may still be running under the same name.
     fn later(&'a self, held: &Held) -> Vec<Candidate<'a>> {
         let mut later = archive_reader::later(held, slice::from_ref(&self.inventory));
         later.retain(|data| {
@@ -212,7 +213,8 @@ impl Candidate<'_> {
             Usability::Unsigned => "; if you trust it, add keySecret: \"\" to the EtcdRestore",
             _ => "; if it needs another key, name that key's Secret in the EtcdRestore's keySecret",
         };
-        // The base backup is never damaged, so this field can only say why it is unreadable.
+        // The base backup is never damaged, so `damaged`, which is also set for an unreadable backup, can only say why
+        // it is unreadable.
         base.stored.damaged.as_ref().map(|why| format!("{why}{advice}"))
     }
 }

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use crate::clock::Clock;
 
-/// How often the object is written again while clients read the backup.
+/// How often the pin's object, which has the time of the read in its name, is renewed while clients read the backup.
 const RECORD_INTERVAL: Duration = Duration::from_hours(6);
 
 /// The pins that this process has set, by archive (the folder of one cluster UID) and backup.

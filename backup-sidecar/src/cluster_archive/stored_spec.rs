@@ -37,8 +37,8 @@ pub(crate) async fn read(store: &dyn Store, backup: &Manifest) -> Result<Option<
 /// Adds to the selected backup how clients reached its cluster, such as whether they needed TLS. The operator compares
 /// that with the spec of the new cluster.
 ///
-/// The settings stay unknown if the spec is [unusable](is_object_unusable). Any other failure is an error, because a retry
-/// may succeed.
+/// The settings stay unknown if the spec is [unusable](is_object_unusable). Any other failure is an error, because a
+/// retry may succeed.
 pub(crate) async fn add_client_settings(
     stores: Stores<'_>,
     selection: &mut Selection,

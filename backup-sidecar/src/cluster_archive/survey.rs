@@ -86,7 +86,7 @@ pub(crate) async fn survey(
     uid: Option<&str>,
 ) -> Result<Survey> {
     if let Some(copy) = stores.copy {
-        // The copy must answer now. After a recent failure, `catalog` would not ask it.
+        // The copy must answer now. `catalog` alone would hide its failure, and use its last list.
         copy.refresh(TIMEOUT).await?;
     }
     let catalog = stores.catalog().await?;

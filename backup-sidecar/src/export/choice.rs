@@ -114,7 +114,8 @@ pub(super) async fn choose(args: &ExportArgs, url: &StoreUrl) -> anyhow::Result<
 /// Implements `--strict`: fails if a warning suggests that the user may mean other data (`is_doubt`), and names the
 /// flag that confirms the choice. With `--uid`, later data of another UID is accepted.
 ///
-/// The reader's own check does not fit, because this reader always has a UID, even if the user has chosen none.
+/// `Reader::objection` does not fit: it ignores later data outside the reader's UID, and this reader always has a UID,
+/// even if the user has chosen none.
 fn enforce_strict(
     args: &ExportArgs,
     plan: &RestorePlan,
@@ -185,7 +186,8 @@ impl NameInStore<'_> {
     /// Chooses among several archives of the name.
     ///
     /// Archives that the keys do not open are left out, such as that of an empty cluster from Argo CD. The exception is
-    /// a cluster that was restored from the readable archives, because it has their data and more.
+    /// a cluster that was restored from the readable archives, because it has their data and more. If that one is
+    /// chosen, the user learns that its key is missing.
     async fn choose_cluster(
         &self,
         ring: &KeyRing,

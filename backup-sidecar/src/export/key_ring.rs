@@ -158,7 +158,7 @@ impl KeyRing {
         }
     }
 
-    /// Why the keys of an archive are not from its newest backup.
+    /// Why the key file of the archive's newest backup could not be opened, if that of an older backup was used.
     pub(super) fn problem(&self, archive: &ArchivePath) -> Option<String> {
         let Self::Recovered(by_archive) = self else { return None };
         by_archive.get(archive)?.as_ref().ok()?.problem.clone()

@@ -83,7 +83,7 @@ impl SavedConfig {
     /// other entries come from the newest backup if that has the Secret.
     pub(super) fn secrets(&self, cluster: &str) -> serde_json::Result<Vec<Value>> {
         let rebuild = |secret: SavedSecret| {
-            // The entries of a CA belong together, so they all come from one backup.
+            // A certificate must match its private key, so decide once for the whole Secret, not for each entry.
             let is_in_newest =
                 secret.attachments().iter().any(|name| self.newest.contains_key(name));
             let read = |name: &str| {

@@ -34,8 +34,8 @@ pub(super) fn access_key(url: &StoreUrl) -> Result<AccessKey, Usage> {
     )))
 }
 
-/// Reads an environment variable of the store. The URL may give the variable another name than the standard one. `None`
-/// if it is unset, empty, or not a valid single line.
+/// Reads an environment variable of the store. With `env=FAR_` in the URL, its name has the prefix `FAR_`. `None` if it
+/// is unset, empty, or not a valid single line.
 fn variable(url: &StoreUrl, standard_name: &str) -> Option<String> {
     let name = url.variable(standard_name);
     let value = credentials::line(&name, &std::env::var(&name).ok()?).ok()?;

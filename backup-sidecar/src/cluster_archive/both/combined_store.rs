@@ -50,8 +50,8 @@ pub(crate) fn copy_fails(error: &Error) -> String {
 }
 
 impl CombinedStore {
-    /// Compares the stores once, to find the substitutes for the clusters in `scope`. `keys` authenticate the manifests.
-    /// If the comparison fails, this warns, and the copy supplies only what the first store lacks.
+    /// Compares the stores once, to find the substitutes for the clusters in `scope`. `keys` authenticate the
+    /// manifests. If the comparison fails, this warns, and the copy supplies only what the first store lacks.
     pub(crate) async fn open(
         first: Arc<dyn Store>,
         copy: Arc<dyn Store>,
@@ -95,7 +95,8 @@ impl CombinedStore {
         Ok(entries)
     }
 
-    /// Removes the first store's entries whose substitutes the copy still lists, and the records of their damage.
+    /// Removes the first store's entries whose substitutes the copy still lists, and the records of their damage, which
+    /// would make the good substitutes count as damaged.
     fn remove_substituted(&self, first: &mut Vec<Entry>, copied: &[Entry]) {
         // A substitute's `key` is a single object or a backup's folder, so several entries may share it.
         let substitute_of = |entry: &Entry| Some(&self.substitutes.of_object(&entry.key)?.key);
@@ -158,7 +159,8 @@ impl CombinedStore {
 /// Returns the copy's entries that `first` lacks.
 ///
 /// Verifications leave their results as objects, in the backup's folder or in `damaged-pieces`. The copy's results say
-/// nothing about the first store. So `damaged-pieces` is left out, and so is the folder of each backup that `first` has.
+/// nothing about the first store. So `damaged-pieces` is left out, and so is the folder of each backup that `first`
+/// has.
 fn only_in_copy(first: &[Entry], mut copied: Vec<Entry>) -> Vec<Entry> {
     let keys: BTreeSet<_> = first.iter().map(|entry| &entry.key).collect();
     let manifests = keys.iter().filter(|key| key.as_str().contains("/manifest-"));

@@ -21,7 +21,7 @@ use crate::cluster_archive::{ClusterArchive, with_timeout};
 
 /// How long a request waits for the copy's list. The operator waits 20 seconds for the whole answer.
 pub(super) const LIST_TIMEOUT: Duration = Duration::from_secs(8);
-/// How long [`CopyArchive::opened`] waits. The copy is opened while the first backup already runs.
+/// How long [`CopyArchive::opened`] waits. After a start, a backup may need the copy before it is open.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
 const OPEN_INTERVAL: Duration = Duration::from_millis(20);
 /// After a failure, requests use the last list for this long.
@@ -32,7 +32,8 @@ const PAUSE: Duration = Duration::from_secs(20);
 pub(crate) struct CopyArchive {
     /// Set once the store is open.
     pub(crate) archive: OnceLock<Arc<ClusterArchive>>,
-    /// Asks the task that copies for another pass. Set if a backup has changed since the last pass began.
+    /// Asks the task that copies for another pass. Set if a backup was added, deleted or marked since the last pass
+    /// began. Otherwise the task may skip a pass.
     pub(crate) needs_round: AtomicBool,
     last: Mutex<LastListing>,
     /// Done when nobody should wait for the first listing any longer.
@@ -80,7 +81,8 @@ impl CopyArchive {
         listed
     }
 
-    /// Waits for the end of the first listing. A copy that does not answer delays only the first caller.
+    /// Waits for the first `refresh` to end, so that `last_listed` can have a result. After one timeout, nobody waits
+    /// again.
     pub(crate) async fn await_first_listing(&self, limit: Duration) {
         timeout(limit, self.first_listing.wait()).await.ok();
         self.first_listing.mark_done();

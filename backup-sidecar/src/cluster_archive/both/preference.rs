@@ -25,7 +25,7 @@ pub(crate) fn is_better(copied: &Backup, first: &Backup) -> bool {
     match (copied.state(), first.state()) {
         // A manifest never changes. If the two differ, somebody has overwritten the first store.
         (State::Good, State::Good) => copied.stored.manifest_digest != first.stored.manifest_digest,
-        // An unread backup, such as one whose key is missing, may still be intact.
+        // `Unread` means that the backup cannot be read now, as when its key is missing. It may still be intact.
         (State::Good, _) | (State::Unread, State::Damaged(_)) => true,
         _ => false,
     }
@@ -53,14 +53,16 @@ pub(super) fn merge_backups(first: Catalog, copied: Result<Catalog>) -> Result<V
     let has_several_archives =
         rows.first().map(|row| &row.backup.archive) != rows.last().map(|row| &row.backup.archive);
     if has_several_archives {
-        // Between archives the time decides, unless `newest_first` finds their order recorded in the manifests.
+        // This interleaves the archives by time. `newest_first` then restores the order within each archive, and
+        // corrects the order between archives where the manifests record it.
         rows.sort_by_key(|row| Reverse(row.backup.id.start()));
     }
     Ok(newest_first(rows, |row| &row.backup))
 }
 
 /// Merges the change logs of both stores. Each run (an unbroken recording of changes) gets the pieces (stored objects)
-/// of both. If both stores have the run's description, `info`, the copy's is used.
+/// of both. If both stores have the run's description, `info`, the copy's is used, because the first store may have
+/// been overwritten.
 pub(super) fn merge_runs(first: Vec<Run>, copied: Vec<Run>) -> Vec<Run> {
     let mut all: BTreeMap<_, _> = first.into_iter().map(|run| (run.id, run)).collect();
     for Run { id, info, pieces } in copied {
