@@ -29,8 +29,9 @@ use crate::inventory::backup::Backup;
 pub enum LogRule {
     /// Every revision that its stored pieces reach. For callers that do not know the log's retention.
     Stored,
-    /// Like `Stored`, and also keeps the backups that the log needs to reach back this far: the newest one from
-    /// before that period, and a few later ones, see [`log::needed`].
+    /// Like `Stored`, and also keeps the backups that the log needs to reach back this far: the newest one from before
+    /// that period, and a few later ones, which limit how much of the log a restore replays and let old pieces expire.
+    /// See [`log::needed`].
     StoredAnd(SignedDuration),
     /// Only this far back, with every backup of that time. Older pieces may lose their backup before they expire.
     Only(SignedDuration),
@@ -95,8 +96,8 @@ impl Inventory {
 
     /// The backups that are needed to restore all ranges of the stored log.
     ///
-    /// A damaged piece splits a range, but may be repaired later. So the ranges count both with and without such
-    /// pieces.
+    /// A damaged or unreadable piece splits a range, but may become usable later. So the ranges count both with such
+    /// pieces (`Stored`) and without them (`Usable`).
     fn range_starts(&self, archive: &ArchivePath) -> Vec<Base> {
         let histories =
             [Pieces::Stored, Pieces::Usable].map(|pieces| self.histories(archive, pieces));
@@ -143,8 +144,8 @@ impl Inventory {
     }
 
     /// Protects the log of an earlier history while the user has yet to choose between that history and the present
-    /// one. Returns the run with which the present history began, or the last run if no run records such a beginning.
-    /// `None` if no choice is pending, so that every run may expire.
+    /// one. Runs before the returned one keep all their pieces. It is the run with which the present history began, or
+    /// the last run if no run records such a beginning. `None` if no choice is pending, so that every run may expire.
     fn first_run_that_may_expire(&self, archive: &ArchivePath) -> Option<log::RunId> {
         if self.awaiting_choice(archive).is_empty() {
             return None;

@@ -18,8 +18,8 @@ use super::succession::Likeness;
 /// becomes `Unrelated` where it would hide a loss of data.
 ///
 /// All indexes refer to `lineage.earlier`, which is newest first. Its entries before `index` must have their verdicts.
-/// `comparisons` has the pairwise results. `lacking_data` has the histories that, like B, have left an earlier one
-/// unsettled.
+/// `comparisons` has the pairwise results, and omits the histories whose backups are deleted or unreadable.
+/// `lacking_data` has the histories that, like B, have left an earlier one unsettled.
 pub fn verdict_by_origin(
     lineage: &Lineage,
     index: usize,
@@ -38,7 +38,8 @@ pub fn verdict_by_origin(
     // A similar beginning proves nothing now. This history must be the origin itself, or the new etcd must have had at
     // least half of this history's last values (`has_values`).
     let has_its_data = origin == Some(index) || comparison.has_values;
-    // `Restored` also settles the newer histories, and the real data may have been restored into one of them.
+    // `Restored` also settles the newer histories. An unsettled one that is not in `lacking_data` may have the real
+    // data, for instance from a restore, so its warning must stay.
     let mut newer = lineage.earlier.iter().take(index).enumerate();
     let hides_data =
         newer.any(|(other, history)| !history.is_settled && !lacking_data.contains(&other));

@@ -72,6 +72,7 @@ impl Inventory {
         // A pin only keeps retention from deleting a backup, which does not matter here.
         let bases: Vec<_> =
             self.backups_of(archive).map(|backup| backup.base_ignoring_pins()).collect();
+        // This ignores the histories. It is the result if no run is usable, and otherwise only supplies holes.
         let whole_archive = log::holes(&self.log_of(archive, Pieces::Usable), &bases);
         let newest_run =
             self.runs_of(archive).iter().rfind(|stored| stored.usability == Usability::Usable);

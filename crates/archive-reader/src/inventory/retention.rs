@@ -36,7 +36,8 @@ pub struct Rules {
     pub pinned: BTreeSet<BackupId>,
     /// Until when the store locks a backup.
     pub locks: LockRule,
-    /// If set, only backups whose request ID has this prefix may be deleted.
+    /// If set, only backups whose request ID has this prefix may be deleted. A change log that runs without a scheduler
+    /// sets it, so that it deletes only the backups that it has requested itself.
     pub own_requests: Option<&'static str>,
     /// The local time, with which the starts of backups are compared.
     pub now: Timestamp,
@@ -146,6 +147,7 @@ impl Inventory {
                 let may_have_latest_data = is_unread_but_may_be_intact(backup)
                     && newest_usable.is_none_or(|usable| backup.id > usable)
                     && !superseded.contains(&backup.id);
+                // This includes `Fate::Later`: no rule keeps the backup, but the store still locks it.
                 let is_unwanted = verdict.fate != Fate::Keep;
                 if need == Some(Need::Start) {
                     keep(verdict, "the change log begins with it");
@@ -212,8 +214,8 @@ impl Inventory {
         for (index, archive) in turns.iter().enumerate() {
             let last = turns.iter().rposition(|other| other == archive).unwrap_or(index);
             concurrent.extend(turns.get(index..last).unwrap_or_default().iter().copied());
-            // A prune may delete the backups that alternated, so it marks the archive in the store. That mark counts
-            // while another archive has backups.
+            // A prune may delete the backups that alternated, so it marks the archive in the store (`is_concurrent`).
+            // That mark counts while another archive has backups.
             if turns.len() > 1
                 && self.archives.get(*archive).is_some_and(|contents| contents.is_concurrent)
             {

@@ -39,7 +39,8 @@ impl Default for Thresholds {
 pub struct Sample {
     /// How many keys exist at its last revision.
     pub keys: u64,
-    /// Whether its revisions show that it began with a restore.
+    /// Whether its revision shows that it began with a restore: it is above the Raft index, which a restore resets, or
+    /// above the jump that a restore may add.
     pub was_restored: bool,
     /// How many of its keys have a lease.
     pub(crate) leased_keys: u64,
@@ -66,7 +67,7 @@ impl Sample {
     /// Adds a change, if the sample has room for it. Call this with each change in the database, oldest first. A full
     /// sample still follows the keys that it has, so that it ends with their last values.
     pub fn add(&mut self, record: &Record) {
-        // The record that raises the revision of a restored database has no key.
+        // A restore raises the revision by adding a record without a key, which is no client's change.
         if record.key.is_empty() {
             return;
         }

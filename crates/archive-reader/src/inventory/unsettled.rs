@@ -81,7 +81,8 @@ impl Inventory {
             unsettled.extend(self.predecessor_of_unsettled(backup, &lineage));
         }
         if let Some(last) = self.before_provisional(backup) {
-            // The lineage may omit the history of `last`, and all that this history has left unsettled.
+            // The lineage may omit the history of `last`, and all that this history has left unsettled. `last` itself
+            // needs no warning if the revisions in its archive may simply have continued up to `backup`.
             let may_be_same_history = last.archive == backup.archive && last.id < backup.id;
             if !may_be_same_history {
                 unsettled.push(Unsettled::new(last, None));
@@ -170,6 +171,7 @@ impl Inventory {
         };
         let of_archive = self.catalog.backups.iter().filter(|backup| backup.archive == archive);
         of_archive.filter(|backup| is_of_history(backup)).max_by_key(|backup| {
+            // In a shared archive, the highest ID may be from an even older history, so the recorded end wins.
             let is_known_end = shares_archive && backup.id == recorded_last;
             (backup.is_good(), is_known_end, backup.id)
         })
@@ -232,7 +234,8 @@ pub fn last_taken<'a>(
 }
 
 /// Returns a message for the user if the backups of one Cluster show that its etcd has gone back without a restore. The
-/// message names the oldest unsettled history whose last backup is still stored.
+/// message names the oldest unsettled history whose last backup is still stored, because that one has the data from
+/// before the first loss.
 pub fn divergence(backups: &[Arc<Backup>]) -> Option<String> {
     let mut last = last_taken(backups)?;
     // A provisional lineage may omit histories, so the last complete lineage of the same etcd cluster decides.

@@ -2,7 +2,7 @@
 //!
 //! An *archive* holds the backups and the change log of one cluster UID. A cluster that was recreated under its name
 //! has several archives. A [`Row`] is a backup as a listing shows it, and a [`Catalog`] has backups with the details
-//! from their manifests.
+//! from their manifests. A `Committed` is a manifest with its digest.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

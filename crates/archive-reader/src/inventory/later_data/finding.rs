@@ -8,7 +8,7 @@ use std::fmt;
 use archive::layout::{ArchivePath, BackupId};
 use jiff::Timestamp;
 
-/// Stored data that [`Held`](crate::Held) lacks. Its text says how to select it.
+/// Stored data that [`Held`](crate::Held) lacks. It displays as a warning that says how to select that data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Later {
@@ -32,8 +32,8 @@ pub struct Later {
 pub enum LaterKind {
     /// A later backup.
     Backup(BackupId),
-    /// The newest backup of an archive that is dated earlier but has a higher revision, when neither manifest records
-    /// which came first.
+    /// An archive whose backup or change log is dated earlier but has a higher revision, when no manifest records which
+    /// came first. The ID is that of its newest backup.
     Unordered(BackupId),
     /// The newest backup of another cluster that may still be running under the same name.
     Concurrent(BackupId),

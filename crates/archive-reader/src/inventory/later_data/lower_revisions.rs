@@ -37,7 +37,7 @@ fn in_held_archive(compared: &ComparedArchive<'_>, contents: &Contents) -> Optio
     let backup = contents.last_started?;
     let is_lower = compared.held.backup.is_some_and(|held| backup < held);
     // Without a record of what the writer has seen, nothing is reported. `last` is the backup or change with the latest
-    // date in that record, if it names one.
+    // date in that record, if it names one. A backup dated after that was stored since the held one began.
     let last_seen = compared.seen_by_held()?.last;
     let is_unseen = last_seen.is_none_or(|last_seen| Dated::from(backup) > last_seen);
     (is_lower && is_unseen).then_some(backup.revision())
@@ -65,7 +65,8 @@ fn in_other_archive(compared: &ComparedArchive<'_>, contents: &Contents) -> Opti
     }
     // New data shows in a later date or, whatever the clocks say, in a log whose end has moved.
     let by_date = (other.last > last_seen).then_some(other.last.revision);
-    // A log that ends at exactly the held revision is taken for an idle log of the held etcd, with nothing later.
+    // The held etcd may also be logged under this other UID. So a log that ends at exactly the held revision is assumed
+    // to be that etcd's, with no write since the held data.
     let by_log_end =
         other.log_end_after(seen).filter(|revision| *revision != compared.held.revision);
     // Merging small objects of the log gives the highest revision a later date, without any new change. So that

@@ -136,7 +136,8 @@ pub(crate) fn last_seen(timeline: &Timeline, choice: &Choice<'_>, wanted: Timest
     let seen = starts.map(|start| start.min(wanted)).chain(marked).max();
     let seen = seen.unwrap_or(chosen.id.start());
     let is_fresh = marked.is_some_and(|answered| wanted.duration_since(answered) <= MAX_MARK_AGE);
-    // A backup between the mark and `wanted` may show changes that a stopped log has missed.
+    // The mark is outdated if the log had stopped, and a backup between the mark and `wanted` has a higher revision.
+    // `has_unlogged_changes` compares the backup with the mark.
     let is_outdated = timeline.snapshots.iter().any(|backup| {
         backup.uid == chosen.uid
             && backup.id.revision() > choice.revision
@@ -147,8 +148,8 @@ pub(crate) fn last_seen(timeline: &Timeline, choice: &Choice<'_>, wanted: Timest
     LastSeen { time: seen, is_exact: seen == wanted || is_shown_by_mark }
 }
 
-/// Returns why the state at `wanted` is uncertain, if the choice rests on a mark around which the log's clock went
-/// back.
+/// Returns why the state at `wanted` is uncertain, if the chosen revision is that of the log's mark, and the writer's
+/// clock went back around that mark. `Log::clock_error` says by how much.
 pub(crate) fn clock_went_back(
     timeline: &Timeline,
     choice: &Choice<'_>,
@@ -206,7 +207,8 @@ pub(crate) fn uncovered_message(wanted: Timestamp, seen: Timestamp) -> String {
 }
 
 /// Returns why the chosen revision is ambiguous, if etcd was later restored, kept its cluster ID, and reached that
-/// number again.
+/// number again. If both histories can restore the revision, `Timeline::choose` refuses it, unless the user names a
+/// backup.
 pub(crate) fn reused_revision(timeline: &Timeline, choice: &Choice<'_>) -> Option<String> {
     let chosen = choice.snapshot;
     let wanted = choice.revision;

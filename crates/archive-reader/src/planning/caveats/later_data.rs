@@ -40,8 +40,9 @@ impl Reader {
         }
     }
 
-    /// Warns of later backups that other UIDs have stored under the same cluster name, if the source is a sidecar. For
-    /// a store, `namesakes` returns nothing, because [`Self::note_later_data`] sees them in the listing.
+    /// Warns of later backups that other UIDs have stored under the same cluster name, if the source is a sidecar and
+    /// the user has selected a UID. For a store, `namesakes` returns nothing, because [`Self::note_later_data`] sees
+    /// them in the listing.
     ///
     /// Does nothing if the target names a backup, as the operator's targets do. The operator reports later data in the
     /// status itself.

@@ -4,7 +4,7 @@
 //! *lineage* identifies its etcd by that etcd's first backup (`began`), and lists the [`Earlier`] etcds, newest first,
 //! each with its last backup. A [`Verdict`] says whether the etcd has an earlier one's data. It is stored after the
 //! backup, so the [`Inventory`] of the store may know verdicts that a manifest lacks. An earlier etcd is *unsettled*
-//! until its data is known to be carried over, or may be left behind.
+//! until it is known to have been empty, a restore has replaced it, or the user has accepted its loss.
 
 use archive::layout::OUTSIDE_KUBERNETES;
 use archive::lineage::{Earlier, Verdict};
@@ -105,8 +105,8 @@ impl Reader {
     }
 }
 
-/// Warns if earlier etcds remain unsettled according to the stored verdicts, and names the flags that select the
-/// oldest.
+/// Warns if earlier etcds remain unsettled according to the stored verdicts. Names the flags that select the oldest,
+/// which has the data from before the first loss.
 fn warn_of_unsettled(plan: &mut RestorePlan, inventory: &Inventory) {
     // Use the newest backup of the planned etcd (`backups_of` lists newest first). Its manifest repeats the verdicts,
     // whose own objects a copy of the store may lack.

@@ -48,6 +48,7 @@ fn contradiction(catalog: &Catalog, timeline: &Timeline, plan: &RestorePlan) -> 
     let Some(Moment::Time(wanted)) = plan.target.moment else { return None };
     let is_before = |backup: &Arc<Backup>| backup.is_good() && backup.id.start() <= wanted;
     let newest_before = catalog.backups.iter().position(is_before);
+    // `rest` begins with the backup that the dates select for `wanted`.
     let (newer, rest) = catalog.backups.split_at(newest_before.unwrap_or(catalog.backups.len()));
     // Drop the fraction, because IDs have whole seconds.
     let wanted = seconds(wanted);
