@@ -26,8 +26,9 @@ pub fn plan_with(
     circumstances: &Circumstances,
     now: Timestamp,
 ) -> Plan {
-    // With `spec.adopt.mode: Copy`, a new cluster copies the data of a running etcd. A failure of that is final, even
-    // if the first member runs by now: the source may have taken writes since.
+    // With `spec.adopt.mode: Copy`, a new cluster copies the data of a running etcd. It fails if it does not serve
+    // within `freezeTimeout`. That is final, even if the first member runs by now: the operator then ends the source's
+    // freeze, so the copy may lack later writes.
     if let Some(why) = &circumstances.failed_copy {
         return Plan::wait(Phase::Failed, Requeue::AtRest, why);
     }
@@ -39,8 +40,8 @@ pub fn plan_with(
         }
         _ => plan_unblocked(inputs),
     };
-    // If etcd refuses the operator's password, say so. The rules do not know that the operator has a password, and
-    // would ask the user to set one.
+    // If etcd refuses the operator's password, say so. The message from `members::authentication` would ask the user to
+    // set one, because the plan was made without knowing that there is one.
     if let Some(message) = &circumstances.refused_login
         && plan.phase == Phase::Failed
         && circumstances.blocked.is_none()
@@ -49,6 +50,7 @@ pub fn plan_with(
     }
     // `certificates` is set if some are unusable. `limit` then allows only the steps that are safe without them.
     let Some(certificates) = &circumstances.certificates else { return plan };
+    // A recorded restore in place overrides `hibernated`: it is true until that restore is given up.
     let is_stopping = circumstances.in_place.desired(desired).hibernated;
     without_certificates::limit(plan, certificates, is_stopping, observed)
 }
@@ -75,7 +77,8 @@ fn plan_unblocked(inputs: Inputs<'_>) -> Plan {
             if let Some(why) = stalled_restore::why_give_up(inputs, recorded) {
                 return in_place::give_up(recorded, why);
             }
-            // The restore overrides `hibernated`, to stop the members and to bring them back.
+            // The restore stops the members as a hibernation does, so `hibernated` is overridden: true until the
+            // restore is given up, and then false.
             let overridden = in_place.desired(desired);
             let inputs = Inputs { desired: &overridden, ..inputs };
             let keep_running = || plan_members(inputs);
@@ -105,7 +108,7 @@ fn plan_restore_or_hibernation(inputs: Inputs<'_>) -> Plan {
 fn plan_members(inputs: Inputs<'_>) -> Plan {
     let Inputs { desired, observed, .. } = inputs;
     match (observed.trusted_membership(), observed.has_served()) {
-        // A running etcd that is copied must first be told to refuse writes, or to accept them again.
+        // A running etcd that is copied must first be frozen or unfrozen. `restore::begin` plans that step.
         (_, false) if matches!(observed.source, RestoreSource::ToFreeze(_)) => {
             restore::begin(observed)
         }

@@ -46,7 +46,8 @@ pub(crate) fn wait_if_restored_member_refuses(
 ///
 /// The usual advice is to declare the member lost. But a member with authentication can never report its revision
 /// without a quorum, since both a login and `auth disable` need one. Its data may be the newest, so the user must copy
-/// that data. A running member gets a similar warning, because a restarted etcd also needs a quorum to report.
+/// that data. A member that runs without answering gets a similar warning, because an etcd that has restarted answers
+/// only once there is a quorum.
 pub(crate) fn advice(desired: &Desired, observed: &Observed, unreachable: &[u32]) -> String {
     let mut refusing = unreachable.iter().copied().filter(|number| is_required(observed, *number));
     let Some(number) = refusing.next() else {

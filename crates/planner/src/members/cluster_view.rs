@@ -24,7 +24,7 @@ pub(crate) struct ClusterView<'a> {
 }
 
 impl<'a> ClusterView<'a> {
-    /// Builds a view that ignores changes of storage and TLS, for rules that start no rollout.
+    /// Builds a view in which no member's mode needs to change, for rules that start no rollout.
     pub(crate) fn new(
         desired: &'a Desired,
         observed: &'a Observed,

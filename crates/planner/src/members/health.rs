@@ -25,8 +25,8 @@ pub(crate) const AUTH_REQUIRED: &str = "its etcd requires a user and a password"
 pub(crate) const UNLABELLED: &str = "its pod's labels app, etcd_cluster or etcd.coreos.com/cluster-uid were changed, \
                                      so Services do not select it: revert them, or delete the pod to have it replaced";
 
-/// Time until a failed pod without data is recreated. Otherwise a node that refuses every pod would use up one member
-/// number a second.
+/// Time until a failed pod without data is recreated. Each new member gets a new number, so without it a node that
+/// refuses every pod would use up one number a second.
 pub(crate) const FAILED_POD_DELAY: SignedDuration = SignedDuration::from_secs(10);
 
 /// A pod waits for a volume that only one node has.
@@ -55,6 +55,7 @@ impl ClusterView<'_> {
     pub(crate) fn health(&self, member: &Member) -> MemberHealth {
         let Some(number) = member.number else { return MemberHealth::Unmanaged };
         if self.is_corrupt(member) {
+            // No majority holds the same data, so this member's may be the right one.
             if self.observed.space.is_disputed {
                 return MemberHealth::Waiting(DISPUTED.into());
             }
@@ -201,7 +202,8 @@ impl ClusterView<'_> {
             PodState::Unlabelled => MemberHealth::Waiting(UNLABELLED.into()),
             PodState::Corrupt => MemberHealth::Replace(CORRUPT.into()),
             PodState::Running { .. } if member.healthy => MemberHealth::Healthy,
-            // A new learner does not answer before it has the leader's snapshot, and often for seven seconds more.
+            // A new learner does not answer before it has the leader's snapshot, and often for seven seconds more,
+            // which is etcd's request timeout.
             PodState::Running { restarts: 0, .. } if member.learner => {
                 MemberHealth::Waiting("it is catching up with the leader".into())
             }
@@ -243,7 +245,8 @@ pub(crate) enum ReturnStep {
     DeletePod,
 }
 
-/// The next step to let this member return on its volume; none if the volume is deleted or the old pod may still run.
+/// The next step to let this member return on its volume; `None` if it has no volume that stays, or its old pod may
+/// still run or is already being deleted.
 pub(crate) fn return_step(observed: &Observed, number: u32, now: Timestamp) -> Option<ReturnStep> {
     observed.volumes.get(&number).filter(|volume| !volume.terminating)?;
     let Some(pod) = observed.pods.get(&number) else {

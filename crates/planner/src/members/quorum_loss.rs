@@ -17,7 +17,8 @@ use crate::values::desired::Desired;
 use crate::values::node::NodeState;
 use crate::values::observed::{MemberPod, MemberVolume, Observed, PodState, quorum};
 
-/// Stands for the first member number of a restore when there is none, so that every member counts as older.
+/// The value of `first_restored` when no restore is under way. It is above all member numbers, so no member counts as
+/// created by a restore.
 pub(crate) const NO_RESTORE: u32 = u32::MAX;
 
 /// The voters and the survivors of a cluster whose quorum does not answer.
@@ -144,8 +145,8 @@ impl QuorumLoss {
         self.survivors.is_empty() && !self.unmanaged.are_left()
     }
 
-    /// The survivor with the most data; of equal ones a voter, then the lowest number. It is certain only after all
-    /// have answered.
+    /// The survivor with the most data; of equal ones a voter, then the lowest number. Any survivor that answers ranks
+    /// above those that do not, so the choice is certain only after all have answered.
     pub(crate) fn with_most_data(&self) -> Option<&Survivor> {
         self.survivors
             .iter()

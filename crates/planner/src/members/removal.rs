@@ -34,8 +34,9 @@ impl<'a> ClusterView<'a> {
         is_fine && self.is_healthy(member)
     }
 
-    /// Removes the member. A leader hands over leadership first, so that no write waits for an election. No voter is
-    /// removed while the leader is unknown.
+    /// Removes the member. A leader hands over leadership first, so that no write waits for an election. `None` for a
+    /// voter while the leader is unknown, for a leader without a successor, and for an unmanaged member that does not
+    /// lead.
     pub(crate) fn remove(&self, member: &Member, why: &str) -> Option<PlannedStep> {
         let name = self.name(member);
         let leader = self.members.leader;

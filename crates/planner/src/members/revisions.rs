@@ -63,13 +63,14 @@ pub(crate) fn serves_with_image(view: &ClusterView<'_>, member: &Member) -> bool
     })
 }
 
-/// Whether the pod is deleted or its node is not ready. Then its etcd may end for that reason.
+/// Whether the pod is deleted or its node is not ready. If its etcd then stops answering, a new image is not to blame.
 /// `Unknown` does not count, because it only means that the operator may not read nodes.
 pub(crate) fn is_interrupted(pod: &MemberPod) -> bool {
     pod.terminating || !matches!(pod.node, NodeState::Ready | NodeState::Unknown)
 }
 
-/// Whether the member reports the version of its image's tag. Unless the image is being changed, the minor version is
+/// Whether the member reports the version of its image's tag, which a rollout requires before it changes the member.
+/// Unlike `serves_with_image`, this checks only the version. Unless the image is being changed, the minor version is
 /// enough: an image may hold another patch version than its tag says, and that must not block an upgrade.
 pub(crate) fn runs_its_image(view: &ClusterView<'_>, member: &Member) -> bool {
     let reports = |revision: &MemberRevision| {

@@ -1,8 +1,8 @@
 //! Plans for a cluster that may hold data, and whose quorum does not answer.
 //!
 //! Without a quorum the membership cannot change, and what is left may be the last copy of the data. So members are
-//! only restarted on their volumes or rolled back, until [`QuorumLoss`] shows that a majority is gone for good. Then a
-//! recovery begins.
+//! only restarted on their volumes or rolled back from a failed image, until [`QuorumLoss`] shows that a majority is
+//! gone for good. Then a recovery begins.
 
 use std::collections::BTreeSet;
 

@@ -48,8 +48,8 @@ pub(crate) fn wait_for_quorum(
         // `gone` voters, so that it approves the recovery too.
         message = format!("{message}; {advice}");
     }
-    // A voter without a pod or a volume counts as gone once its node sends a heartbeat and its process has ended.
-    // Neither triggers a reconcile, so poll.
+    // A voter without a pod or a volume counts as gone once its etcd no longer answers, and its node has reported as
+    // ready since the pod was deleted. Neither triggers a reconcile, so poll.
     let may_be_gone_soon = |number: &u32| {
         !observed.pods.contains_key(number) && !observed.volumes.contains_key(number)
     };

@@ -46,7 +46,7 @@ pub(crate) fn begin(inputs: Inputs<'_>, loss: &QuorumLoss) -> Plan {
         Archive::Known { .. } => {}
     }
     // One survivor that answers is enough to begin, because the first stage only backs it up. Deleting and restoring
-    // wait for the others.
+    // wait for the others. `with_most_data` returns one that answers, if there is any.
     let can_begin = match loss.with_most_data() {
         Some(survivor) => survivor.position.is_some(),
         None => !loss.unmanaged.are_left(),
@@ -190,6 +190,8 @@ fn without_backup(observed: &Observed, message: &str) -> Plan {
             let none = "no member is left and the cluster has no backup";
             unrecoverable(&format!("{message}; {none}{skipped}; {why}"))
         }
+        // Nothing more can turn up. The first three values offer no backup to restore, and `original_backup` has
+        // already ruled out a `Found` one.
         RestoreSource::None
         | RestoreSource::ToFreeze(_)
         | RestoreSource::Before(_)
@@ -224,7 +226,7 @@ pub fn recovery_needs_approval(desired: &Desired, observed: &Observed) -> bool {
     loss.is_lost() && approval_request(desired, &loss).is_some()
 }
 
-/// Asks the user to approve the recovery. `None` if it is approved, or needs no approval.
+/// Returns the message that asks the user to approve the recovery. `None` if it is approved, or needs no approval.
 fn approval_request(desired: &Desired, loss: &QuorumLoss) -> Option<String> {
     // The annotation must name exactly the lost managed voters. Names are never reused, so it approves no later loss.
     let wanted = loss.approval_value(desired);

@@ -41,7 +41,7 @@ pub(crate) fn begin(observed: &Observed) -> Plan {
             let message = "nothing is created until the backup to restore is found".to_owned();
             return wait(Phase::Creating, message);
         }
-        // The new cluster is to be a copy of a running etcd. The value is the state that this etcd must be put in.
+        // The new cluster is to be a copy of a running etcd. That etcd must first be frozen or unfrozen.
         RestoreSource::ToFreeze(should_freeze) => {
             let why = if *should_freeze {
                 "freezing the running etcd: it now refuses writes, so that the copy holds all of them"
@@ -165,7 +165,8 @@ impl<'a> RestoreContext<'a> {
     /// since no client has reached it before. The pods of this restore are deleted first, one at a time.
     fn follow_changed_spec(self) -> Option<Plan> {
         let observed = self.inputs.observed;
-        // Both values mean that the recorded backup is still the one that the spec asks for.
+        // The operator reports `None` while the recorded backup is still the one that the spec asks for. `Before` means
+        // the same, and also names the preceding backup.
         let is_same_backup =
             matches!(observed.source, RestoreSource::None | RestoreSource::Before(_));
         let mut new_pods = observed.pods.range(self.restore.first..);
@@ -187,6 +188,8 @@ impl<'a> RestoreContext<'a> {
         let archive = &self.inputs.observed.archive;
         let may_switch = self.restore.cause != RestoreCause::Manual && self.saved.is_none();
         let newest = archive.newest(&self.restore.refused)?;
+        // `holds`: only one cluster's backups can be compared, and the recorded one may be that of another cluster,
+        // from which `spec.restore` created this one.
         let is_newer = archive.holds(self.backup) && newest.is_newer(self.backup);
         // `why_must_wait` objects if an even newer backup may be intact, but cannot be read.
         if !may_switch
@@ -231,8 +234,8 @@ impl<'a> RestoreContext<'a> {
         (is_new && numbers.contains(&number)).then_some(members)
     }
 
-    /// Marks the pod, and then records that the restore is finished. In that order, no client can write to an unmarked
-    /// member.
+    /// Marks the pod, and then records that the restore is finished, which lets clients reach it. In that order, no
+    /// client can write to an unmarked member, whose guard would not notice a loss of the data.
     fn finish(self, number: u32, pod: &MemberPod, cluster_id: u64) -> Plan {
         let name = self.inputs.desired.cluster.member(number);
         if !pod.marked {

@@ -7,7 +7,8 @@ use std::collections::BTreeSet;
 
 use crate::values::backups::{Archive, BackupRef, UnusableBackup};
 
-/// The unusable backups that are newer than `chosen`, or all of them if no backup was chosen.
+/// The unusable backups that are newer than `chosen`, or all of them if no backup was chosen. The revision decides
+/// which is newer, and then the time.
 pub(crate) fn newer_unusable<'a>(
     archive: &'a Archive,
     chosen: Option<&'a BackupRef>,

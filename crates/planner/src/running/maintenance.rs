@@ -40,8 +40,8 @@ pub(crate) fn clear_old_alarm(view: &ClusterView<'_>) -> Option<PlannedStep> {
         // etcd reports member 0 when it does not know the member. That alarm stays, as it may be a present member's.
         alarm.member != 0 && view.all().all(|member| member.id != alarm.member)
     };
-    // A freeze is the alarm by which the operator makes etcd refuse writes. On etcd 3.5, clearing NOSPACE would
-    // silently end the freeze, so NOSPACE stays until the freeze is over.
+    // A freeze is a CORRUPT alarm that the operator raises to make etcd refuse writes. On etcd 3.5, clearing NOSPACE
+    // lets writes through again although that alarm stays listed, so NOSPACE stays until the freeze is over.
     let is_frozen = !view.observed.space.frozen.is_empty();
     let mut old = view.observed.space.alarms.iter().filter(is_of_removed_member);
     let alarm = *old.find(|alarm| !is_frozen || alarm.kind != AlarmKind::NoSpace)?;
@@ -87,7 +87,8 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
 /// Whether free space alone is a reason to defragment now. A full database does not wait for this, because etcd
 /// refuses writes until it has room.
 fn may_be_defragmented(view: &ClusterView<'_>) -> bool {
-    // A rollout that is `stopped` has failed, and restarts no further member.
+    // A rollout restarts members, so it must finish first. One that is `stopped` has failed, and restarts no further
+    // member.
     let is_upgrading =
         view.observed.record.rollout.as_ref().is_some_and(|rollout| rollout.stopped.is_none());
     // Clients need a quorum of the other members meanwhile.

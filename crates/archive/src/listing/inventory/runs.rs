@@ -40,12 +40,13 @@ pub struct StoredRun {
     pub is_encrypted: bool,
     /// The ID of its encryption key, which is part of the name of a signed `run.json`.
     pub key: Option<KeyId>,
-    /// The state of its `run.json` alone.
+    /// The state of its `run.json` alone. Unlike `usability`, it does not become `Usable` when `info` is inferred.
     pub info_state: Usability,
 }
 
 impl StoredRun {
-    /// A run about which nothing else is known, such as one that a sidecar lists.
+    /// Wraps a run whose objects were not examined, such as one that a sidecar lists. It counts as usable if it has an
+    /// `info`.
     pub fn new(run: Run) -> Self {
         let usability = if run.info.is_some() { Usability::Usable } else { Usability::Incomplete };
         Self { run, usability, is_encrypted: false, key: None, info_state: usability }
@@ -101,7 +102,7 @@ impl RunCollector {
         }
     }
 
-    /// Returns the runs, oldest first, each with its pieces sorted.
+    /// Returns the runs, each with its pieces sorted. The oldest comes first, because run IDs sort by start time.
     pub(super) fn sorted(self) -> Vec<StoredRun> {
         let mut all: Vec<_> = self.0.into_values().collect();
         for stored in &mut all {

@@ -48,8 +48,8 @@ pub async fn list(store: &dyn Store, archive: &ArchivePath) -> Result<Vec<Run>> 
     stream::iter(reads).buffered(CONCURRENT_READS).try_collect().await
 }
 
-/// The store's current time. Expiry uses this time, because the local clock may be a day ahead. May write a temporary
-/// object to read the store's clock. `local` is the local time, and only names that object.
+/// The store's current time. Expiry uses this time, because a local clock that is ahead would delete pieces too early.
+/// May write a temporary object to read the store's clock. `local` is the local time, and only names that object.
 pub async fn now(store: &dyn Store, archive: &ArchivePath, local: Timestamp) -> Result<Timestamp> {
     clock::now(store, &folder(archive)?, local).await
 }

@@ -31,6 +31,7 @@ pub(crate) fn delete_pod_without_data(
     let is_leftover = |number: u32, pod: &MemberPod| match restore.cause {
         _ if number >= restore.first => Some(number) != first_member,
         RestoreCause::Manual => !pod.marked,
+        // Old members are left alone while their quorum may still return.
         RestoreCause::Recovery(_) => loss.is_lost() && !is_survivor(number),
     };
     let mut alive = observed.pods.iter().filter(|(_, pod)| !pod.terminating);
@@ -56,6 +57,7 @@ pub(crate) fn remove_old_members(restoring: RestoreContext<'_>) -> Option<Plan> 
     if loss.has_no_survivor() {
         return finish_cleanup(restoring);
     }
+    // Only survivors that answer are compared. `delete_survivor` waits for the others.
     let holds_more = |saved: &&BackupRef, survivor: &Survivor| {
         survivor.position.is_some_and(|held| !saved.contains(held))
     };
@@ -72,7 +74,7 @@ pub(crate) fn remove_old_members(restoring: RestoreContext<'_>) -> Option<Plan> 
     Some(delete_survivor(restoring, &loss, saved))
 }
 
-/// Why this backup is not known to be stored.
+/// Why this backup is not known to be stored. `None` if the sidecar lists it as usable.
 fn why_not_listed(archive: &Archive, saved: &BackupRef) -> Option<String> {
     match archive {
         Archive::NoPolicy => Some("the backup policy was removed: set spec.backup again".into()),
@@ -94,7 +96,8 @@ fn is_to_be_saved_again(observed: &Observed, loss: &QuorumLoss, saved: &BackupRe
     is_gone && staying.any(|survivor| survivor.position.is_some_and(|held| saved.is_in(held)))
 }
 
-/// Deletes the pod of one survivor, or waits until that is safe. `saved` holds all data of the survivors that answer.
+/// Deletes the pod and the volume of one survivor, or waits until that is safe. `saved` holds all data of the survivors
+/// that answer.
 fn delete_survivor(restoring: RestoreContext<'_>, loss: &QuorumLoss, saved: &BackupRef) -> Plan {
     let inputs = restoring.inputs;
     let Inputs { desired, observed, .. } = inputs;

@@ -45,8 +45,8 @@ pub(crate) fn plan(restoring: RestoreContext<'_>, number: u32, why: &str) -> Pla
     Plan::act(Phase::Recovering, step, why)
 }
 
-/// Reports the cluster as unrecoverable when every backup was refused. Unless `saved` rules that out, it switches back
-/// to the newest backup, whose pod keeps retrying in case a person repairs it.
+/// Reports the cluster as unrecoverable when every backup was refused. If no survivor was backed up (`saved`), it also
+/// switches back to the newest backup, whose pod keeps retrying in case a person repairs it.
 fn all_refused(restoring: RestoreContext<'_>, refused: BTreeSet<String>, message: &str) -> Plan {
     let RestoreContext { inputs, restore, backup, saved, .. } = restoring;
     let plan = unrecoverable(restoring, message);

@@ -94,7 +94,7 @@ fn order_again(restore: &Restore, saving: SurvivorOrder, why: &str) -> Plan {
 }
 
 /// Records which backup is restored, now that the survivor's data is stored as `saved`. That is `saved` itself, unless
-/// another backup holds more. If the survivor reports newer data by now, it is backed up again.
+/// the survivor lagged and another backup holds more. If the survivor reports newer data by now, it is backed up again.
 fn choose_backup(
     observed: &Observed,
     restore: &Restore,
