@@ -54,7 +54,7 @@ const LIST_TIMEOUT: Duration = Duration::from_mins(2);
 const OVERVIEW_TIMEOUT: Duration = Duration::from_mins(1);
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long Object Lock holds the object of [`ClusterArchive::try_write`] at most. S3 refuses a lock that has already
-/// ended, and tolerates a clock that is off by 15 minutes.
+/// ended, so this exceeds the 15 minutes of clock skew that S3 tolerates.
 const WRITE_CHECK_LOCK: SignedDuration = SignedDuration::from_mins(16);
 /// A manifest holds some kilobytes and the spec, which Kubernetes limits to 1.5 MB.
 const MAX_MANIFEST_SIZE: u64 = 8 << 20;
@@ -178,8 +178,8 @@ impl ClusterArchive {
         with_timeout(LIST_TIMEOUT, "listing the archives", self.reader.inventory()).await
     }
 
-    /// Like [`Self::inventory_of_name`], but cheaper: of most archives it includes only the newest backup. A bucket
-    /// that no longer exists counts as empty.
+    /// Like [`Self::inventory_of_name`], but cheaper: it includes only the newest backup of each archive, unless older
+    /// ones matter, as when the newest is unusable. A bucket that no longer exists counts as empty.
     pub(crate) async fn overview(&self) -> Result<Inventory> {
         let listing = Box::pin(self.reader.overview());
         match with_timeout(OVERVIEW_TIMEOUT, "listing the archives", listing).await {
@@ -345,8 +345,8 @@ impl ClusterArchive {
 
 /// Whether the store has the backup's manifest but refuses to return it, as in S3 Glacier or without permission.
 ///
-/// A manifest that needs an unknown encryption key or has an unknown format does not count, because somebody may have
-/// overwritten it.
+/// A manifest that needs an unknown encryption key or has an unknown format does not count. Somebody may have
+/// overwritten it, so a good version in the copy may replace it, which never happens to a withheld one.
 pub(crate) fn is_withheld(backup: &Backup) -> bool {
     matches!(backup.usability(), Usability::Unreadable(Obstacle::Inaccessible | Obstacle::Denied))
 }

@@ -155,7 +155,8 @@ impl NewBackup<'_> {
                     break;
                 }
                 Some(_) => records.provisional.push(listed.id.to_string()),
-                // An empty record stands in, unless an older backup has a real one.
+                // This backup has no record, as under an earlier release. Use an empty one, unless an older backup has
+                // a real one.
                 None => records.complete = Some(Ancestry::default()),
             }
         }

@@ -26,7 +26,8 @@ use super::secrets;
 
 /// The files are small and local, but their mount may hang.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
-/// The least time between backups for changed files. Otherwise they could make retention delete all older backups.
+/// The least time between backups for changed files. Otherwise files that keep changing could use up the number of
+/// backups that retention keeps.
 const SHORTEST_INTERVAL: Duration = Duration::from_mins(5);
 
 /// One file to attach.
@@ -72,7 +73,8 @@ impl BlockingReader {
     }
 }
 
-/// Reads a file up to [`MAX_SIZE`], which is enough for [`Files::insert`] to reject it as too large.
+/// Reads a file up to [`MAX_SIZE`]. [`Files::insert`] rejects a file that was cut off there, because its limit includes
+/// the overhead of tar and encryption.
 fn read_file(path: &Path) -> io::Result<Vec<u8>> {
     // Opening a named pipe would block.
     if !fs::metadata(path)?.is_file() {
@@ -148,7 +150,8 @@ pub(super) fn include_spec(store: &dyn Store) -> bool {
     !store.keys().is_empty()
 }
 
-/// Whether `backup`, whose manifest lists `attached`, already has these `files` and can return them intact.
+/// Whether `backup`, whose manifest lists `attached`, already has these `files` and can return them intact. Files that
+/// only the backup has are no reason for a new one.
 ///
 /// With `needs_spec`, the backup must also have tried to attach a spec. The spec's content is not compared, because
 /// most changes of it are not worth a backup of an idle cluster.

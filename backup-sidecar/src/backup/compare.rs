@@ -41,7 +41,7 @@ pub(super) fn readable<T>(read: archive::Result<T>) -> archive::Result<Option<T>
     }
 }
 
-/// Retries a check that must not prevent a backup. `None` if it fails again.
+/// Runs a check that must not prevent a backup, and retries it once. `None` if it fails again.
 pub(super) async fn retried<T, F: Future<Output = Result<T, BackupError>>>(
     check: impl Fn() -> F,
 ) -> Option<T> {
@@ -153,7 +153,7 @@ pub(super) fn is_unchanged(newest: &Manifest, members: &[ReachableMember]) -> bo
 }
 
 /// Whether the backup lists this member of its cluster, and the member still has the backup's revision and etcd
-/// version. Its Raft index may have grown, as it does with each login and each question about the users.
+/// version. Its Raft index may have grown, as it does with each login and each poll of the auth status.
 pub(crate) fn has_stayed_at(newest: &Manifest, member: &ReachableMember) -> bool {
     let status = &member.status;
     status.cluster_id.0 == newest.cluster.etcd_cluster_id.0
@@ -163,8 +163,9 @@ pub(crate) fn has_stayed_at(newest: &Manifest, member: &ReachableMember) -> bool
         && status.raft_applied_index >= newest.raft_applied_index
 }
 
-/// Whether the backup's auth revision is known, so that a change log would notice changed users. A manifest records it
-/// only if authentication is enabled. But if etcd is still at auth revision 1, it never had users.
+/// Whether the change log can notice that users have changed since the backup. It polls etcd's auth revision and
+/// compares it with the manifest's, which is recorded only if authentication is enabled. An etcd that is still at auth
+/// revision 1 needs no record, because it never had users.
 pub(crate) async fn can_compare_users(newest: &Manifest, member: &ReachableMember) -> bool {
     Extensions::of(newest).auth_revision.valid().is_some()
         || member.client.auth_state().await.is_ok_and(|state| state.revision <= 1)

@@ -48,12 +48,14 @@ pub(super) struct NewBackup<'a> {
     pub(super) lookup: &'a DatabaseLookup<'a>,
     /// The second store, to which backups are copied.
     pub(super) copy: Option<&'a CopyArchive>,
+    /// Whether this process is a Cluster's sidecar. `is_managed` also covers other commands that back up a Cluster.
     pub(super) has_operator: bool,
 }
 
 impl NewBackup<'_> {
-    /// Whether the etcd belongs to a Cluster of the operator. It then needs fewer checks, because the operator tracks
-    /// the members and each new cluster ID, and reports the data of other UIDs.
+    /// Whether the etcd belongs to a Cluster of the operator: this process is its sidecar, or was given a Kubernetes
+    /// namespace. It then needs fewer checks, because the operator tracks the members and each new cluster ID, and
+    /// reports the data of other UIDs.
     pub(super) fn is_managed(&self) -> bool {
         self.has_operator || self.archive.namespace() != OUTSIDE_KUBERNETES
     }
@@ -97,11 +99,13 @@ impl NewBackup<'_> {
             return Ok(false);
         }
         if self.may_lack_quorum() {
-            // The operator backs up members that lag. Otherwise the keys decide, unless the revision is lower.
+            // A managed member is assumed to lag, because the operator also backs up such members. For others, a lower
+            // Raft index alone proves nothing, and `contradicts` decides by comparing keys.
             if self.is_managed() || self.manifest.revision >= previous.revision {
                 return Ok(false);
             }
-            // Only a quorum can tell a member that lags from an emptied etcd. The error leaves that to the next backup.
+            // Only a quorum can tell a member that lags from an emptied etcd. The error makes this backup's lineage
+            // provisional, so that the next backup checks again.
             let status = &self.source.status;
             ensure!(
                 status.leader.is_some() && !status.is_learner,

@@ -88,7 +88,7 @@ impl<'a> DatabaseLookup<'a> {
             // Each key, and whether it matches the backup. A key without a record does not.
             let mut by_name: BTreeMap<_, _> =
                 keys.iter().map(|key| (key.name.clone(), (key, false))).collect();
-            // The last record of each key decides.
+            // The last record of each key decides. A deletion has no create revision, so it never matches.
             Database::open(File::open(&file.path)?, file.size)?.records(|record| {
                 if let Some((key, matches_backup)) = by_name.get_mut(&record.key) {
                     *matches_backup = can_follow(key, &record, revision);

@@ -5,7 +5,8 @@
 //! values, and of many more with only their name and create revision (their *creation*).
 //!
 //! A [`KeySample`] has all keys whose pseudo-random rank is below its *limit*, so two backups of one etcd sample mostly
-//! the same keys. Fingerprints *cover* a key if its rank is below their limit.
+//! the same keys. Fingerprints *cover* a key if its rank is below their limit. They have one limit for values
+//! (`cover_value`) and another for creations (`cover_name` accepts either).
 
 use std::collections::BTreeSet;
 
@@ -200,7 +201,7 @@ impl ReadKeys {
 }
 
 /// Reads the keys at `revision`, or in their present state if etcd has compacted that revision. That is safe, because
-/// what has been changed or deleted since is never compared.
+/// callers compare only keys that exist, and a value only if it is unchanged since the earlier backup.
 async fn read_at_or_now(
     client: &MemberClient,
     sampled: &[NameAndSize<'_>],

@@ -40,7 +40,8 @@ pub(super) enum History {
 pub(super) enum Changes {
     /// Any entry in etcd's Raft log.
     Any,
-    /// A write, an upgrade or other members. This is enough while a change log compares the users.
+    /// A write, an upgrade or other members. This is enough while a change log runs, because it orders a backup itself
+    /// when etcd's users change.
     OfData,
 }
 
@@ -147,8 +148,9 @@ impl Comparison<'_> {
         {
             return false;
         }
-        // A backup whose data the store does not return must be replaced. A long-running service checks that between
-        // its backups, and is recognized here by an identified etcd or a cluster ID in the job.
+        // A backup whose data the store does not return must be replaced. Long-running services check that between
+        // their backups, so skip it for them: a Cluster's sidecar has an identified etcd, and `serve --standalone` sets
+        // `job.cluster`.
         let checks_store = !is_etcd_identified && job.cluster.is_none();
         if checks_store && compare::is_withheld(store, archive, newest).await {
             return false;

@@ -137,7 +137,7 @@ impl NewBackup<'_> {
         if let Some(candidate) = last_here.or(without_log) {
             let previous =
                 reader.source().manifest(&candidate.archive, candidate.id).await?.manifest;
-            // The operator has restored the cluster, so there is nothing to compare.
+            // A new cluster ID means that the operator has restored the cluster, so there is nothing to compare.
             if self.is_managed() && !self.has_cluster_id_of(&previous) {
                 return Ok(Lineage::first(self.manifest.id));
             }

@@ -13,7 +13,7 @@ use crate::members::choice::{self, Purpose};
 use crate::members::cluster_info::ClusterInfoSource;
 use crate::members::source::{self, ReachableMember, SourceError};
 
-/// The name by which `--log` filters select this module.
+/// This module logs under the name of `runner`, so one `--log` filter selects both.
 const LOG_TARGET: &str = "etcd_backup_sidecar::backup::runner";
 /// How long a backup before a recovery from quorum loss waits for members other than the named one. It is short because
 /// the operator has already compared all members that answer, and clients are waiting.

@@ -1,7 +1,7 @@
 //! Detects changes of a Cluster's spec that need a new backup.
 //!
-//! Each backup holds the spec, from which a lost Cluster can be created again. That must not undo a change of TLS or of
-//! the volumes.
+//! Each backup holds the spec, from which a lost Cluster can be created again. That must not undo a change of TLS, or
+//! of the volumes' storage class or access modes, because these cannot simply be edited once the cluster has data.
 
 use archive::{manifest::Manifest, store::Store};
 use serde_json::{Value, json};

@@ -1,7 +1,8 @@
 //! Reads the cluster's Secrets from the folder in which the kubelet has mounted them.
 //!
-//! The kubelet writes each version of a volume into a new folder, points a link at it, and deletes the old one. Files
-//! that are read through the link could be from two versions, such as a new certificate with the old key.
+//! The kubelet writes each version of a volume into a new folder, points a link at it, and deletes the old one. The
+//! `folder` arguments are that link. Files that are read through it could be from two versions, such as a new
+//! certificate with the old key.
 
 use std::io;
 use std::path::{Path, PathBuf};

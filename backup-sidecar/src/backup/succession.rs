@@ -40,6 +40,7 @@ const COMPARISON_TIMEOUT: Duration = Duration::from_mins(50);
 pub(crate) struct Review<'a> {
     pub(crate) store: &'a Arc<dyn Store>,
     pub(crate) archive: &'a ArchivePath,
+    /// The connection to the new etcd. Its credentials are also used to ask whether an earlier etcd still runs.
     pub(crate) members: &'a EtcdConnection,
     /// The value of `--accept-uid`.
     pub(crate) accepted: Option<&'a str>,
@@ -176,7 +177,8 @@ struct Comparisons<'a> {
     newcomer: &'a Backup,
     last_backups: BTreeMap<usize, Arc<Backup>>,
     /// The histories that have themselves left an older history unsettled, so that a restore from them does not bring
-    /// the real data back. Excludes a history that the user has accepted, and all older ones.
+    /// the real data back. Excludes a history that the user has accepted in place of its predecessors, and all older
+    /// ones.
     unrelated: BTreeSet<usize>,
     results: BTreeMap<usize, Result<Likeness, String>>,
 }
@@ -214,7 +216,8 @@ impl<'a> Comparisons<'a> {
         for other in 0..lineage.earlier.len() {
             match self.likeness(lineage, other).await {
                 Ok(likeness) => all.extend([(other, likeness)]),
-                // The newcomer may have been restored from the unreadable history, so no verdict is safe.
+                // The newcomer may have been restored from the unreadable history, which lacks the real data. So no
+                // verdict is safe, unless the values show that the data is back.
                 Err(error) if self.unrelated.contains(&other) && !has_data_back => {
                     return Err(error);
                 }
