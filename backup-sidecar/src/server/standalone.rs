@@ -79,8 +79,9 @@ async fn protect(
         in_use = Some(match ending {
             Ending::Stopped => return Ok(()),
             Ending::Crashed => bail!("the change log ended unexpectedly"),
-            // etcd was restored, and belongs in another archive now.
+            // Usually etcd was restored. The session may name its own archive, and leave the move to the next choice.
             Ending::Moved(next_archive, _cluster_id) => next_archive,
+            // etcd has refused the change log's first login.
             Ending::Failed(problem) => {
                 reporter.report(Subject::Login, Some(problem));
                 stop.run_until_cancelled(sleep(LOGIN_PAUSE)).await;

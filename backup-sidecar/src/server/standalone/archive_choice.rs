@@ -88,14 +88,15 @@ async fn choose(
     // `owner` derives the paths of archives from the cluster's name and etcd's cluster ID.
     let owner = options.owner();
     let cluster = member.status.cluster_id;
-    // `begun` is an archive that counts as taken even if the first store has no backup in it.
+    // The choice starts from the highest-numbered archive that has a backup in the first store, or from `begun` if that
+    // is higher. `of_copy` already takes `in_use` into account.
     let of_copy = Box::pin(choose_in_copy(options, &*store, member, in_use)).await;
     let begun = of_copy.as_ref().or(in_use);
     let destination = Destination::read(&owner, &*store, cluster, begun).await?;
     let present = etcd_watch::read(member).await?;
     let mut archive = destination.archive(&owner, &present)?;
     // If etcd is behind a stored log, a restore would wrongly apply that log to new backups. A running change log would
-    // mark the break. Without one, only another archive keeps them apart.
+    // record the restore in this archive. Without one, only another archive keeps them apart.
     if options.policy.change_log.is_none()
         && Box::pin(compare::why_behind_log(&*store, &archive, member)).await?.is_some()
     {

@@ -4,9 +4,9 @@
 //! After a restore the service moves to a new archive. The old one is *retired*, and holds the writes that the restore
 //! undid. The *first store* gets the backups, and the *copy* mirrors them.
 //!
-//! The service puts a marker into each archive that it writes. An archive was retired when the first marker after its
-//! last write appeared in another archive. So an archive that only the commands `follow` or `once` have written never
-//! expires here, nor does one that is still written.
+//! The service puts a marker into each archive that it writes. A marked archive counts as retired from the time when,
+//! after its last write, another archive first got a marker. So an archive that only the commands `follow` or `once`
+//! have written never expires here, nor does one that is still written.
 
 use std::collections::BTreeMap;
 
@@ -26,8 +26,8 @@ use jiff::{SignedDuration, Timestamp};
 use crate::cluster_archive::ClusterArchive;
 use crate::retention::{carry_out, or_last_write};
 
-/// The least time that a retired log is kept. It may belong to another cluster with this name, whose pod is just
-/// moving.
+/// The least time that a retired log is kept. It may belong to another cluster with this name, whose backup pod is only
+/// being rescheduled.
 const SHORTEST_KEEP: SignedDuration = SignedDuration::from_mins(10);
 /// The least time that retired backups are kept. They may belong to another cluster that takes one backup a day.
 const DAY: SignedDuration = SignedDuration::from_hours(24);
@@ -120,8 +120,8 @@ impl RetiredArchives {
         self.retired_at.get(archive).is_some_and(|retired| now.duration_since(*retired) > age)
     }
 
-    /// Deletes what has expired in one store, provided that the `current` archive has a good backup there. Backups that
-    /// an expired log needs are deleted by the next call.
+    /// Deletes what has expired in one store, provided that the `current` archive has a good backup there. Retention
+    /// keeps the backups that a log in `inventory` needs, so those of an expired log are deleted only by the next call.
     pub(super) async fn expire(
         &self,
         current: &ClusterArchive,
@@ -161,7 +161,8 @@ impl RetiredArchives {
             self.retired_at.keys().filter(|archive| self.is_retired_for(archive, self.keep, now));
         let logs = old.filter_map(|it| Some((it, self.expired_log(inventory, it, now)?))).collect();
         let mut decision = inventory.decide(rules);
-        // Backups stay as long as the log, and at least for `DAY`. A backup without a verdict is not deleted.
+        // Backups stay as long as the log, and at least for `DAY`. Removing a backup's entry from `verdicts` protects
+        // it from deletion.
         let age = self.keep.max(DAY);
         decision.verdicts.retain(|(backup, _)| self.is_retired_for(&backup.archive, age, now));
         let is_unsettled = |id| self.unsettled.iter().any(|earlier| earlier.backup == id);
@@ -205,7 +206,8 @@ fn whole_log(inventory: &Inventory, archive: &ArchivePath, now: Timestamp) -> Op
     let is_partly_unreadable = !contents.unreadable_folders.is_empty()
         || contents.runs.iter().any(|stored| is_unreadable(stored.usability));
     let mut log = Expired::default();
-    // A store with encryption keys cannot delete the runs that were written without a key, so they stay.
+    // Runs that were written without a key stay: with encryption keys, the store deletes only encrypted objects of a
+    // log.
     for run in contents.signed_runs().map(|stored| &stored.run) {
         log.runs.push(run.id);
         log.pieces.extend(run.pieces.iter().map(|it| Step { piece: it.name, run: run.id }));

@@ -100,17 +100,17 @@ pub(super) async fn until_replaced(
             continue;
         };
         if let Some(present) = voters_of(&member).await {
-            // The member may have been restarted with `--force-new-cluster`. The next backup checks whether the other
-            // members go on without it.
-            // The sign of such a restart is that most of the earlier voters are no longer listed.
+            // If most of the earlier voters are no longer listed, the member may have been restarted with
+            // `--force-new-cluster`, which keeps its IDs and its data. The next backup checks whether the other members
+            // go on without it.
             if has_lost_majority(&voters, &present) {
                 drop(commands.try_send(Command::BackupDue));
             }
             voters = present;
         }
         for _ in 0..READS {
-            // Read before etcd's state, so that the backup is older than that state.
-            // Without a backup the revision is 0, which etcd cannot be behind.
+            // Read this before etcd's state, or a backup that finishes in between would make etcd seem to have gone
+            // back. Without a backup the revision is 0, which etcd cannot be behind.
             let backup_revision = shared.status.current().recent_backup.map_or(0, |it| it.revision);
             let Ok(present) = read(&member).await else {
                 outages.is_backup_due = true;
@@ -118,7 +118,8 @@ pub(super) async fn until_replaced(
             };
             let revision = present.revision.cast_signed();
             let is_behind = |earlier| present.progress().gone_back_from(earlier).is_some();
-            // If etcd is behind the last read but not behind the backup, a change log handles that within the archive.
+            // If etcd is behind the last read but not behind the backup, its next backup will still sort last. A change
+            // log then records the restore, and the archive can stay.
             let has_gone_back =
                 is_behind(Progress::at(backup_revision)) || !has_log && is_behind(last.progress());
             if present.cluster != last.cluster || has_gone_back {

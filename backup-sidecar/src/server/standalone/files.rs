@@ -63,6 +63,7 @@ pub(super) async fn watch(
         }
         let has_changed = before.is_some_and(|before| before != files);
         before = Some(files);
+        // `Survey::run` makes the first check, and repeats it regularly.
         if has_changed {
             check_encryption_at_rest(options, reporter).await;
         }

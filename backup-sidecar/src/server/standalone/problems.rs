@@ -32,8 +32,8 @@ pub(super) fn add(
     let deadline = deadline(status, policy, checks.started);
     let mut report = Report::from(status.sidecar.clone());
     report.checks = CheckResults::Known(checks);
-    // Of the log's state, pass on only a conflict between its writers. The log measures its own lag, which `failing`
-    // reports like its other problems.
+    // Of the log's state, pass on only `conflict`, which says that two processes have stored different changes. The log
+    // measures its own lag, which `failing` reports like its other problems.
     let conflict = log.and_then(|log| log.conflict.clone());
     report.log = Some(ChangeLogReport { conflict, ..ChangeLogReport::default() });
     let mut facts = Facts::default();
@@ -46,7 +46,7 @@ pub(super) fn add(
         writer: Writer::Standalone,
         last_success: report.last_success,
         deadline,
-        // The problem that was reported last is not tracked here.
+        // `judge` would skip the grace period of the problem that was reported last, which is not tracked here.
         before: None,
     };
     let verdict = judge(case, now);
@@ -60,7 +60,8 @@ pub(super) fn add(
 
 /// Returns the change log's problem once it has lasted longer than [`LOG_GRACE`].
 ///
-/// Each gap is filed under a rule for the stored data. `Reported` is "not behind anything that was reported as stored".
+/// The rule sets the rank among the problems. With `Reported`, this gap also counts as the cause of gaps that have a
+/// grace period, such as changed users, so `judge` keeps those pending.
 fn failing(log: &LogStatus) -> Option<Gap> {
     let message = format!("the change log is failing: {}", log.problem.as_ref()?);
     (log.failing_since?.elapsed() > LOG_GRACE)
@@ -82,8 +83,8 @@ fn deadline(
     let both = status.etcd.as_ref().zip(status.sidecar.recent_backup.as_ref());
     let is_current = both.is_some_and(|(etcd, backup)| etcd.revision == backup.revision);
     let since = if is_current { last.max(began) } else { last };
-    // The policy gives an age limit or a cron schedule, or else there is no deadline. No time is allowed here for a
-    // delayed start of a scheduled run.
+    // The policy gives an age limit or a cron schedule, or else there is no deadline. A session adds no delay to
+    // scheduled runs, so the deadline allows for none.
     let schedule_delay = SignedDuration::ZERO;
     schedule::internal::deadline(policy, since, schedule_delay)?.checked_add(BACKUP_GRACE).ok()
 }

@@ -46,7 +46,8 @@ struct Content {
     problem_metric: Family<Vec<(&'static str, String)>, Gauge>,
 }
 
-/// The restarts of the session after *provisional* backups, which could not tell which etcd came before them.
+/// The restarts of the session after *provisional* backups, which could not tell which etcd came before them because
+/// etcd or a store did not answer.
 #[derive(Clone, Copy)]
 struct Retries {
     last: Instant,

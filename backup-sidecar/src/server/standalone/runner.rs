@@ -54,7 +54,7 @@ impl BackupRunner for Runner {
         job: BackupJob,
         progress: Arc<Progress>,
     ) -> Result<BackupOutcome, BackupError> {
-        // A backup that the log itself has requested need not wait for the log.
+        // When the log requests a backup, it has already compared its end with etcd, so there is no need to wait.
         if !job.is_for_log() && self.wait_for_log().await.is_none() {
             return Err(BackupError::new("Stopping", "the backup was not started"));
         }
@@ -65,7 +65,7 @@ impl BackupRunner for Runner {
         }
         let job = BackupJob { cluster: Some(self.cluster), ..job };
         let is_first = !self.first_success.is_done();
-        // The start of the log has raised etcd's Raft index, which must not count as a change.
+        // A starting log reads etcd's users, and such requests raise the Raft index. That must not count as a change.
         let mut outcome = if is_first && self.log.as_ref().is_some_and(State::is_following) {
             self.backup.run_beside_new_log(store.clone(), job.clone(), progress.clone()).await?
         } else {
@@ -79,7 +79,8 @@ impl BackupRunner for Runner {
             let job = BackupJob { reason: Reason::OnDemand, ..job };
             outcome = self.backup.run(store.clone(), job, progress).await?;
         }
-        // A review is needed unless the manifest shows that no earlier history's data was left behind.
+        // A *review* compares this etcd with earlier histories. It is needed if the manifest lists one whose data this
+        // etcd is not known to have, or if that list is incomplete.
         if matches!(&outcome, BackupOutcome::Stored { manifest, .. } if needs_review(manifest)) {
             // The result of this check is unknown until the histories are compared.
             self.reporter.checks().begin(Subject::Succession);

@@ -103,8 +103,8 @@ pub(super) async fn run(
     // The default `Spread` adds no delay to the schedule.
     let context = settings.into_context(keys, Spread::default(), Some(runner.clone()), metrics);
     let scheduler = Scheduler::new(context, shared.clone(), commands, stop.clone());
-    // Request a backup at once, because only an attempt shows that the settings work. It is skipped if etcd is
-    // unchanged, and replaced if the log has requested a backup by then.
+    // Request a backup at once, because only an attempt shows that the settings work. It stores nothing if etcd is
+    // unchanged. The request is dropped if a backup that the log has ordered is stored first.
     drop(send.try_send(Command::BackupDue));
     let mut scheduling = JoinSet::new();
     let log_waiter = runner.clone();
@@ -135,7 +135,7 @@ pub(super) async fn run(
         }
         () = protection_task.crashed() => bail!("the task for keys and the copy ended unexpectedly"),
         never = list_regularly(send.clone()) => match never {},
-        // The survey returns if a store was down during a backup and is back, so that the choice can be repeated.
+        // The survey returns if a store was down during a backup and is back, so that the archive is chosen again.
         () = Box::pin(surveying) => Ending::Moved(archive, runner.cluster),
         never = Box::pin(crash_loop::watch(&shared, Clock::system())) => match never {},
         never = Box::pin(setup::watch(options, &shared)) => match never {},

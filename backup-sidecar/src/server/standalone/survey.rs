@@ -34,7 +34,7 @@ use crate::cluster_archive::{ClusterArchive, both::CopyArchive};
 use crate::copy::{CheckedAttachments, Copier, Side, Summary};
 use crate::error::BackupError;
 
-/// The pauses between rounds. Mistakes show at the start, so the first ones are short.
+/// The pauses between rounds. The first ones are short, so that a wrong setup is reported soon after the start.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_mins(5);
 /// The longest pause while the last backup is provisional, or a store fails.
@@ -56,7 +56,7 @@ pub(super) struct Survey<'a> {
     pub(super) copy_lock: Option<SignedDuration>,
     /// The retention of the change log, if one is written.
     pub(super) keep_log: Option<SignedDuration>,
-    /// The last write under the name when it was first listed.
+    /// The last write to any archive of the cluster's name, as the first round found it.
     pub(super) last_write_at_start: Option<Timestamp>,
     /// Notified when a new backup has an unsettled history before it.
     pub(super) review_due: Arc<Notify>,
@@ -119,7 +119,8 @@ impl Survey<'_> {
         self.needs_retry |= is_provisional;
         let message = "cannot tell whether this is the etcd of the earlier backups, because a store does not answer in \
                        time; check the connection to the stores";
-        // Retries are paused for a while after each one. `begin` sets a check's result to unknown.
+        // A pause follows each retry, so a running pause means that one has just failed. `begin` sets a check's result
+        // to unknown.
         if is_provisional && !self.reporter.is_retry_paused() {
             return self.reporter.checks().begin(Subject::Predecessor);
         }
@@ -156,7 +157,8 @@ impl Survey<'_> {
             Box::pin(self.complete_copy(copy, archive)).await?;
         }
         let mut rules = Rules::new(self.copy_retention, now());
-        // The manifests in the copy name the first store's locks, so compute the copy's locks from their duration.
+        // A copied manifest says until when the first store locks the backup. In the copy, the lock ends `copy_lock`
+        // after the backup's start.
         rules.locks = LockRule::After(self.copy_lock);
         expired.and(retired.expire(copy, &copy.inventory_of_name().await?, rules).await)
     }

@@ -241,7 +241,8 @@ impl Backup {
         self.snapshot.is_some()
     }
 
-    /// The backup as retention judges it. An unreadable one counts as damaged, so that it pushes out no good one.
+    /// The backup as retention judges it. An unreadable one counts as damaged, so that it does not take the place of a
+    /// good one among those that are kept.
     pub fn candidate(&self) -> Candidate {
         Candidate { id: self.id, is_damaged: !self.is_good(), locked_until: self.locked_until }
     }
@@ -255,7 +256,7 @@ impl Backup {
         let snapshot = self.snapshot.as_ref();
         Base {
             revision: self.id.revision(),
-            // Without a manifest, assume that the backup holds no revision before its own.
+            // `compacted` is the oldest revision that the backup can restore. Without a manifest, assume its own.
             compacted: snapshot.map_or(self.id.revision(), |snapshot| snapshot.compact_revision),
             start: self.id.start(),
             committed: listed.map_or(self.stored.finish_time, |listed| listed.committed),

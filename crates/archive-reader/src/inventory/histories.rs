@@ -28,7 +28,7 @@ pub(super) struct History {
 pub(super) enum Pieces {
     /// Those that a restore can use now.
     Usable,
-    /// Also those that need another key, and those that are marked as damaged: both may come back.
+    /// Also unreadable and damaged ones, which a missing key or a repair from another store may make usable again.
     Stored,
 }
 

@@ -30,7 +30,7 @@ pub struct Branch {
 /// The branch from which a lost cluster is restored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BranchChoice<'a> {
-    /// The newest branch records no ancestry, so revisions and clocks decide.
+    /// The newest branch records no ancestry, so no branch can be ruled out, and the order of the backups decides.
     Unrecorded,
     /// This one lacks nothing.
     Complete(&'a Branch),
@@ -99,7 +99,8 @@ impl Branch {
     pub fn rivals<'a>(&self, branches: &'a [Self]) -> Vec<&'a Self> {
         let choice = Self::choose(branches);
         let is_rival = |other: &&Self| {
-            // A rehearsal without writes lacks nothing either, and would bring back its own etcd version and users.
+            // `other` can win without having more data, as the unwritten cluster of a rehearsed rebuild does. Restoring
+            // it would bring back its own etcd version and users.
             let is_chosen = choice == BranchChoice::Complete(other);
             // If `other` has no ancestry, a rebuild compares the revisions.
             let is_ahead = other.revision > self.revision && !self.supersedes(other);

@@ -47,7 +47,7 @@ impl AncestryWriter<'_> {
         for source in &self.provenance.restored_in_place {
             let is_already_recorded = reaches(ancestry.ancestors.get(&source.uid), source.revision);
             if !is_already_recorded {
-                // `inherit` omits a source without writes, but this entry also shows that the restore is recorded.
+                // `inherit` omits a source without writes, but `is_recorded` and the check above need this entry.
                 ancestry.ancestors.raise(&source.uid, source.revision);
                 self.inherit(&mut ancestry, source);
                 // The user has chosen this revision, and so gives up the source's later writes.
@@ -83,8 +83,9 @@ impl AncestryWriter<'_> {
             Start::TakenOver { uid } => {
                 self.inherit(&mut ancestry, &Data { uid: uid.clone(), revision: self.revision });
             }
-            // The data came from a running etcd at `revision`, and replaces all that is stored. The other clusters are
-            // declined at least that far, because the old cluster may store its last writes only in its final backup.
+            // `spec.adopt` took the data from a running etcd at `revision`. It replaces all that is stored. The other
+            // clusters are declined at least that far, because the old cluster may store its last writes only in its
+            // final backup.
             Start::Moved { revision } => {
                 for branch in self.stored.iter().filter(|branch| branch.uid != self.uid) {
                     ancestry.declined.raise(&branch.uid, branch.revision.max(*revision));

@@ -26,6 +26,7 @@ const UNKNOWN_REVISION: u64 = 0;
 pub(super) fn later_backup(compared: &ComparedArchive<'_>) -> Option<Later> {
     let newest = compared.newest_backup()?;
     let kind = if compared.is_held_archive() {
+        // The held data is from this archive, so revisions can be compared.
         let is_higher = newest.id.revision() > compared.held.revision;
         is_higher.then_some(LaterKind::Backup(newest.id))?
     } else {
