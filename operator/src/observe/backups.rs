@@ -99,7 +99,7 @@ fn needs_fresh_list(
     // A reconcile bypasses its caches just before it changes something.
     let is_about_to_act = from == ReadFrom::Fresh;
     let is_restoring = record.restore.is_some();
-    // The user may copy a backup into the store at any time.
+    // Without a usable backup a recovery cannot begin, and the user may copy one into the store at any time.
     let awaits_a_backup = reported.as_ref().is_ok_and(|backups| backups.usable.is_empty());
     may_have_lost_quorum(current) && (is_about_to_act || is_restoring || awaits_a_backup)
 }

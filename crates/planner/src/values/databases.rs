@@ -26,11 +26,12 @@ pub struct DatabaseState {
     /// The members that have applied a freeze, an alarm by which the operator makes etcd refuse writes. They hold every
     /// write made before it.
     pub frozen: BTreeSet<u32>,
-    /// The members' data differs, and no majority holds the same.
+    /// The members' data differs and no majority holds the same, so it is unknown which member is corrupt.
     pub is_disputed: bool,
     /// The last revision of the data.
     pub revision: i64,
-    /// The revision of etcd's users and roles. The operator reads it only when all members are about to stop.
+    /// etcd's counter of changes to users and roles, which do not raise `revision`. The operator reads it only when all
+    /// members are about to stop, to tell whether their last backup has every such change.
     pub auth_revision: Option<u64>,
     /// The newest revision that is older than the period of [`AutoCompaction::Periodic`]. `None` if the operator has
     /// not watched the cluster for that long.

@@ -26,8 +26,8 @@ pub struct Observed {
     pub volumes: BTreeMap<u32, MemberVolume>,
     /// The membership.
     pub membership: Membership,
-    /// The data position of each member that answers but sees no leader. A member that sees a leader is not listed,
-    /// since a quorum may be serving that only the operator cannot reach.
+    /// The revision and applied Raft index of each member that answers but sees no leader. A member that sees a leader
+    /// is not listed, since a quorum may be serving that only the operator cannot reach.
     pub leaderless: BTreeMap<u32, DataPosition>,
     /// Members without a pod that still answer at their last address. Kubernetes does not end the processes of a pod
     /// that is deleted by force.
@@ -114,7 +114,7 @@ pub struct MemberVolume {
     pub holds: Option<u64>,
     /// Since when the only node that can use the volume is away, if a pod waits for it.
     pub node_away: Option<Timestamp>,
-    /// The volume's node accepts no pods now, for example because it is being drained.
+    /// The volume's node is cordoned, or became ready so recently that the scheduler may not have retried the pod.
     pub is_closed: bool,
 }
 
@@ -124,14 +124,15 @@ pub struct MemberVolume {
 pub struct MemberPod {
     /// How its etcd starts.
     pub role: PodRole,
-    /// The pod is being deleted and ends at any moment.
+    /// The pod is being deleted and ends at any moment. False while `shutting_down` is set.
     pub terminating: bool,
-    /// The pod is deleted with a long grace period, or its node shuts down. Its etcd runs until the operator lets it
-    /// end, or until the grace period is over.
+    /// Someone other than the operator has deleted the pod, or its node shuts down. A `preStop` hook keeps its etcd
+    /// running until the operator lets it end, or until the grace period is over.
     pub shutting_down: bool,
     /// The pod has the annotation that its member has held data. The guard reads it.
     pub marked: bool,
-    /// The headless Service publishes the pod's name in DNS.
+    /// The headless Service publishes the pod's name in DNS. A member is added only then, because the leader looks the
+    /// name up at once, and DNS would cache the failure.
     pub published: bool,
     /// The state of the pod's node.
     pub node: NodeState,
@@ -157,7 +158,7 @@ pub enum PodState {
     Pending(String),
     /// Its etcd does not run, and the pod has an outdated template. Unless the member has a volume, its etcd never ran.
     Outdated,
-    /// The guard runs, so etcd has not started.
+    /// The guard runs, so etcd has not started. A joining pod stays in this state until its member is added.
     Gated,
     /// The guard found that the member's data is gone, or the pod waits for a volume whose PVC is
     /// gone.
@@ -205,8 +206,8 @@ pub struct Members {
     pub cluster_id: u64,
     /// The leader's member ID.
     pub leader: Option<u64>,
-    /// How many learners may join side by side. It is 1 unless every member runs 3.6 or later: 3.5 has a constant, and
-    /// each member checks the limit.
+    /// How many learners may exist at once. Each member enforces its own limit, so this is the lowest of them. etcd 3.5
+    /// always allows only 1.
     pub learner_limit: usize,
     /// Voters and learners.
     pub members: Vec<Member>,

@@ -173,7 +173,7 @@ pub enum Step {
         /// The member was rolled back before and is tried once more.
         again: bool,
     },
-    /// Record at the pod that the change of its image is over.
+    /// End the change that `SetImage` began, by removing its annotation from the pod and the volume.
     ConfirmImage {
         /// The member's number.
         number: u32,
@@ -225,7 +225,7 @@ pub enum PodData {
     Members {
         /// The membership with which its etcd starts, including this member.
         initial: BTreeSet<u32>,
-        /// The member whose place it takes, if any.
+        /// The member that it replaces, if any. Anti-affinity ignores that member, so both may run on one node.
         instead_of: Option<u32>,
     },
     /// The member returns on its volume with its old number and identity. The membership does not change.

@@ -17,7 +17,7 @@ pub struct Preflight {
     /// The backup sidecar reports a failure, and has stored no backup since.
     pub backups_fail: bool,
     /// Since when a `ResourceQuota` has had no room for the next PVC unless an old one is deleted. The time is reset
-    /// whenever a PVC is gone.
+    /// whenever a PVC is gone, because the quota's count needs time to catch up.
     pub no_room_since: Option<Timestamp>,
     /// Why the PVC of the restored first member was not bound in time.
     pub unbound: Option<String>,

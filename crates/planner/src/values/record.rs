@@ -57,7 +57,8 @@ pub struct Hibernation {
     pub ending: bool,
     /// The backup with all data, from which members without volumes return.
     pub backup: Option<BackupRef>,
-    /// The revision of etcd's users and roles before the last backup was ordered, if known.
+    /// etcd's counter of changes to users and roles before the last backup was ordered, if known. If it has risen
+    /// since, the backup may lack such a change.
     pub auth_revision: Option<u64>,
 }
 
@@ -136,8 +137,8 @@ pub enum RestoreCause {
 
 /// The stage of a restore.
 ///
-/// There is no stage for the deletion of old members. It may begin when the backup is recorded, and each deletion
-/// checks the evidence again.
+/// Old members are deleted during `Restoring`. That needs no stage of its own, because each deletion is decided anew:
+/// a member that still has data is deleted only while a backup holds all of it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[expect(clippy::large_enum_variant, reason = "there is at most one in a cluster")]
 pub enum RestoreStage {

@@ -156,7 +156,8 @@ pub struct Rollout {
     pub backup: Option<String>,
     /// The preparation is over, and members are being changed.
     pub rolling: bool,
-    /// Members that were rolled back and are tried once more.
+    /// Members that were rolled back and are tried once more. This happens only if etcd exits in an upgrade from 3.6 to
+    /// 3.7, which cannot read log entries that 3.5 has written.
     pub again: BTreeSet<u32>,
     /// Members that do not start with the new image on their data, and are replaced.
     pub replaced: BTreeSet<u32>,

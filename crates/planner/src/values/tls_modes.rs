@@ -70,7 +70,8 @@ impl TlsModes {
     /// exists.
     ///
     /// Certificates may be the only access control. So a cluster that has become secure stays so, unless `may_open`
-    /// says that the user allows plain clients again. Once new members get another mode, the change goes on without it.
+    /// says that the user allows plain clients again. That is needed only to begin: once `self.new` is no longer
+    /// `Secure`, `may_open` is ignored.
     #[must_use]
     pub fn next(self, present: &PresentModes, wanted: TlsMode, may_open: bool) -> Self {
         // Keep the recorded range unless the list is complete. An incomplete list may also be out of date, and include

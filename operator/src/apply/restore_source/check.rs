@@ -98,6 +98,7 @@ pub async fn check(
     let newest_readable = cluster_backups.iter().find(|backup| !backup.is_unread);
     let has_passwords = newest_readable.is_some_and(|backup| backup.auth_enabled)
         || cluster.spec.auth.as_ref().is_some_and(|auth| auth.enabled == Some(true));
+    // Data is external if the request sets `spec.location`, or names data of another cluster UID.
     let external = in_place::is_external(cluster, request, &query);
     let server = if external {
         Box::pin(restore_server(&query, ctx)).await?
@@ -131,7 +132,8 @@ pub async fn check(
     if checked.point.backup != stored.id {
         return Err(CheckError::Waiting("checking a backup that was stored meanwhile".into()));
     }
-    // etcd's users are part of the data, so a backup without authentication would switch it off.
+    // etcd's users are part of the data, so a backup without authentication would switch it off. The sidecar's check
+    // has only looked for authentication in the source's change log, not at this cluster.
     if has_passwords && !stored.auth_enabled && !request.spec.without_passwords {
         return Err(CheckError::Refused(format!(
             "the cluster has authentication and backup {} has none, {NO_PASSWORDS_ADVICE}",
@@ -164,8 +166,8 @@ async fn restore_server(
     if let Some(problem) = volume::missing_volume_problem(query, ctx).await {
         return Err(CheckError::Refused(in_place::own_fields(&problem)));
     }
-    // Load the store's credentials into the cache. `client_for` needs them there to tell whether the server is up to
-    // date.
+    // Load the store's credentials into the cache. `client_for` reads them only from there, to tell whether the
+    // server's pod was created with them.
     let access = ctx.with_restore_access(&query.place).await;
     access.map_err(|error| CheckError::Waiting(error.message()))?;
     server::client_for(query, ctx).await.map_err(CheckError::Waiting)

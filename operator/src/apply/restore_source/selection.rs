@@ -68,7 +68,7 @@ async fn select_from_list(
     let moment = &moment(query);
     // The selector calls this to find the restore point of the target in the cluster with this UID.
     let resolve = |uid: String| async move {
-        // This is a new cluster. If the sidecar finds no point, the selector chooses from the list alone.
+        // Only a new cluster accepts inexact data. If the sidecar finds no point, the selector chooses from the list.
         if purpose.accepts_inexact() {
             return server.restore_point(moment, &uid).await;
         }

@@ -96,7 +96,8 @@ pub(super) async fn select(
     // The pods and volumes that an earlier Cluster of this name has left in Kubernetes.
     let left_behind = EarlierCluster::find(ctx.caches, cluster).map(|earlier| LeftBehind {
         names: earlier.names(),
-        // `home` is set if the volumes come from another namespace, which their members' peer URLs still name.
+        // `home` is set if the volumes come from another namespace. Their members cannot run here, because their peer
+        // URLs still name that namespace.
         can_be_taken_over: earlier.home(cluster).is_none(),
         has_pods: !earlier.pods.is_empty(),
         uid: earlier.uid,
@@ -156,7 +157,8 @@ async fn missing_secrets<'a>(
     for secret in findings.iter().filter_map(Finding::secret) {
         let is_encryption_key = secret.kind.is_none();
         let is_present = if is_encryption_key {
-            // The key counts only if the survey was made with it. Otherwise no backup's signature was checked.
+            // `without_missing_parts` has dropped the key from the query if its Secret was missing. A Secret that has
+            // appeared since does not count, because the survey could not check any backup's signature with it.
             query.place.key.is_some()
         } else {
             secret_exists(&secret.name, ctx)

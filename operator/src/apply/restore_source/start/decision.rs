@@ -191,7 +191,8 @@ impl<'a> StartFacts<'a> {
     }
 
     /// Returns a message with the user's options if an earlier cluster's PVCs or pods may hold newer data than the
-    /// backups.
+    /// backups. That is no problem if the cluster ended with a final backup and left no pods, or if the user has chosen
+    /// a backup anyway.
     fn left_behind_problem(&self) -> Option<String> {
         let LeftBehind { uid, names, can_be_taken_over, has_pods } = self.left_behind.as_ref()?;
         let ended_with_backup = is_deleted(self.survey, uid) && !has_pods;
@@ -237,6 +238,7 @@ impl<'a> StartFacts<'a> {
                     "no backup {searched} matches the annotation {RESTORE_FROM}: correct or remove it"
                 )
             }
+            // A versioned bucket still has the deleted objects.
             _ if self.survey.stores.contains(&Holding::Hidden) => {
                 format!(
                     "delete markers hide the backups {searched}: run `etcd-backup-sidecar undelete`"
@@ -366,8 +368,8 @@ impl<'a> StartFacts<'a> {
         })
     }
 
-    /// Returns an addition to the advice to set `spec.TLS`, if admission would refuse that change. An earlier
-    /// cluster's volumes use up member numbers, and admission then treats this Cluster as one that has members.
+    /// Returns an addition to the advice to set `spec.TLS`, if the CRD's validation would refuse that change. It treats
+    /// a Cluster with `status.nextMember` above 0 as having members, and an earlier cluster's volumes raise that field.
     fn how_to_add_tls(&self) -> &'static str {
         if self.cluster.status.as_ref().is_some_and(|status| status.next_member > 0) {
             " (delete this Cluster first, which has no data yet)"
