@@ -16,6 +16,7 @@ const OUTDATED: &str = "it was created from an earlier spec";
 pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
     view.managed().find_map(|member| {
         let MemberHealth::Replace(why) = view.health(member) else { return None };
+        // A voter that still answers also needs the cluster to have its full size, with every voter healthy.
         if !view.can_replace(member) {
             return None;
         }
@@ -27,8 +28,8 @@ pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
 /// Deletes one pod that is not a member and is not waiting to join. That is safe because the healthy quorum holds all
 /// data.
 ///
-/// While a running etcd is being adopted, a pod with data stays. If that etcd was restarted empty, it has the same IDs
-/// as before, so its quorum does not prove that the data exists.
+/// While a running etcd is being adopted, a pod with data stays. If that etcd was restarted empty, it has the same
+/// cluster and member IDs as before, so its quorum does not prove that the data exists.
 pub(crate) fn leftover_pod(view: &ClusterView<'_>) -> Option<PlannedStep> {
     if !view.has_healthy_quorum() {
         return None;
@@ -73,7 +74,8 @@ fn reason(pod: &MemberPod) -> &'static str {
         (_, _, NodeState::Away(_) | NodeState::Gone) => {
             "its node is unreachable and it has not joined"
         }
-        // A joiner's pod is made for one membership. `Gated` means that the guard still holds etcd back.
+        // A joiner's `--initial-cluster` must match the membership. `Gated` means that an init container still holds
+        // etcd back.
         (PodRole::Joiner(_), PodState::Pending(_) | PodState::Gated, _) => {
             "the membership that it was created for is out of date"
         }

@@ -189,7 +189,8 @@ fn current_image(view: &ClusterView<'_>) -> Option<Image> {
 /// Updates the recorded rollout when the spec asks for another template, or for another image that etcd can go to.
 ///
 /// New pods follow the record, so this runs before a member returns or joins. Another image waits while a member's
-/// image is being changed, because rolling that member back depends on the present record.
+/// image is being changed, because `roll_back` judges that member by the recorded `to`, `again` and `replaced`, which
+/// this overwrites.
 pub(crate) fn change_target(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let rollout = view.observed.record.rollout.as_ref()?;
     let to = target(view.desired, view.observed).to.unwrap_or_else(|| rollout.to.clone());

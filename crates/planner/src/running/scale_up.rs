@@ -135,8 +135,8 @@ fn create_pod(view: &ClusterView<'_>, waiting: BTreeSet<u32>) -> Option<PlannedS
     Some((Step::CreatePod { number, data: PodData::Members { initial, instead_of } }, why))
 }
 
-/// The pods that wait to join. Each was made for the membership that it will find: the current members and the pods before
-/// it. Other pods that are not members can never join.
+/// The pods that wait to join. Each one's `--initial-cluster` is the membership that it will find: the current members,
+/// the pods before it, and itself. Other pods that are not members can never join.
 pub(crate) fn waiting(view: &ClusterView<'_>) -> BTreeSet<u32> {
     let mut expected = view.numbers();
     let wanted = wanted_members(view).saturating_sub(view.count());
@@ -162,8 +162,8 @@ pub(crate) fn waiting(view: &ClusterView<'_>) -> BTreeSet<u32> {
     waiting
 }
 
-/// Whether etcd can still start in this pod. A failed pod is kept for a while, since the next one may fail for the same
-/// reason.
+/// Whether etcd can still start in this pod. A failed or crash-looping pod still counts for a while. That delays its
+/// deletion by `replace::leftover_pod`, since the next pod may fail for the same reason.
 fn can_join(view: &ClusterView<'_>, pod: &MemberPod) -> bool {
     let within = |since, limit: SignedDuration| view.now.duration_since(since) < limit;
     let waits = match &pod.state {

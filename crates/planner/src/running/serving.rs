@@ -2,14 +2,16 @@
 //!
 //! The reasons for the order:
 //!
-//! - Marking that a member holds data comes before any change, since that must never be forgotten.
+//! - Marking that a member holds data comes before any change, because an unmarked member that loses its data could
+//!   restart empty.
 //! - Rolling back a failed image comes early, because it needs no healthy quorum.
 //! - Leftover pods are deleted before the next member is removed, so that the pods of removed members do not pile up.
-//! - Members are removed before learners are promoted, because etcd refuses a promotion while the learner lags.
-//! - New members come after repairs, because a new pod fits only one membership. They also come after promotions,
-//!   except a learner that can join beside another one.
-//! - Databases are defragmented before a rollout of a new image or pod template begins, because during one only full
-//!   databases are.
+//! - Members are removed before learners are promoted, because etcd refuses a promotion while the learner lags, and
+//!   retrying it would keep all later rules from running.
+//! - New members come after repairs, because a joining pod's `--initial-cluster` must match the membership. They also
+//!   come after promotions, except a learner that can join beside another one.
+//! - Databases are defragmented before a rollout of a new image or pod template begins, because a rollout postpones
+//!   that unless a database is full.
 //!
 //! A pod is *marked* with an annotation once its member holds data. The *guard*, an init container, then refuses to
 //! start etcd on an empty directory. An *old* member belongs to a running etcd that the Cluster adopts. Old
@@ -51,6 +53,7 @@ pub(crate) fn plan(inputs: Inputs<'_>, members: &Members) -> Plan {
     let step = record_served(&view)
         .or_else(|| mark(&view))
         .or_else(|| rollout::roll_back(&view))
+        // Clears an alarm of a removed member, which would keep etcd from accepting writes.
         .or_else(|| maintenance::clear_old_alarm(&view))
         // Follows a spec that has changed during a rollout.
         .or_else(|| rollout::change_target(&view))

@@ -50,8 +50,8 @@ pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
 /// successor, only a cluster that has its full size and at least three voters gives up a member, so that at least two
 /// voters remain.
 ///
-/// The others need only be a quorum of the membership after the removal. The pod ends anyway, and its vote would then
-/// still count: two healthy voters are a quorum of three, but not of four.
+/// The others need only be a quorum of the membership after the removal. The pod ends anyway, and a dead member that
+/// stays listed would only raise the quorum: two healthy voters are a quorum of three, but not of four.
 fn remove_member_without_volume(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let voters = view.voters_toward_size();
     let has_full_size = voters >= view.desired.size;
@@ -91,7 +91,8 @@ fn stop_member_on_volume(view: &ClusterView<'_>) -> Option<PlannedStep> {
     Some((Step::RecreatePod { number: member.number?, image: None }, why))
 }
 
-/// Whether the other voters hold a quorum, or are all healthy, so that waiting gains nothing.
+/// Whether the other voters hold a quorum, or are all healthy, so that waiting gains nothing, as in a cluster of one or
+/// two.
 fn may_stop(view: &ClusterView<'_>, member: &Member) -> bool {
     let mut others = view.voters().filter(|other| other.id != member.id);
     others_have_quorum(view, member) || others.all(|other| view.is_healthy(other))

@@ -1,7 +1,8 @@
 //! Takes over a running etcd cluster: new members join it, then the old ones are removed.
 //!
 //! The old members are voters without a pod. They count for the quorum and not for the size, so the usual rules add the
-//! new members beside them. They are removed only because the spec names their cluster.
+//! new members beside them. The operator otherwise never removes a member that it did not add, but `spec.adopt` permits
+//! it for these.
 //!
 //! A rule's [`Decision`] is a step with its message, `Ok(None)` if there is nothing to do, or `Err` with what it waits
 //! for.
@@ -60,7 +61,7 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     if view.desired.adopts == Some(OldMembers::Stay) {
         return Err(advice_while_old_members_stay(view, &old));
     }
-    // The leader is never removed, so an old leader hands over first.
+    // An old leader hands over before any removal, so that no write waits for an election.
     if let Some(old_leader) = old.iter().find(|member| member.id == leader) {
         let Some((next, number)) = view.next_leader(old_leader) else { return Ok(None) };
         let why =

@@ -73,8 +73,8 @@ impl<'a> Stage<'a> {
 /// If that plan has no step, its message also says why the request waits.
 pub(crate) fn begin(inputs: Inputs<'_>, requested: &InPlaceRestore, without_request: Plan) -> Plan {
     let preflight = inputs.preflight;
-    // A failed dry run may succeed later, so the request waits. A refusal is final, so the restore is recorded and then
-    // fails before it changes anything.
+    // A `preflight.failure`, such as a webhook that is down, may pass, so the request waits. A `preflight.refusal` is
+    // final, so the restore is recorded, and `why_give_up` ends it before it changes anything.
     match obstacle(inputs).or_else(|| preflight.failure.clone()) {
         None => save_record(Some(requested.clone()), "recording the request to restore in place"),
         Some(_) if without_request.step.is_some() => without_request,
@@ -97,8 +97,8 @@ fn obstacle(inputs: Inputs<'_>) -> Option<String> {
     let Some(members) = members.filter(|_| record.served && record.restore.is_none()) else {
         return Some("the present data can only be stored while there is a quorum".into());
     };
-    // The status must list no removed voter: once members stop, it alone says whether the remaining ones can be a
-    // quorum.
+    // The status must list no removed voter: once members stop, etcd cannot be asked, and `kept_volumes::are_quorum`
+    // counts the voters in the status.
     let numbers = members.numbers();
     if record.members.iter().any(|(number, member)| member.voter && !numbers.contains(number)) {
         return Some("a member is being removed".into());
@@ -205,7 +205,7 @@ fn why_give_up(inputs: Inputs<'_>, recorded: &InPlaceRestore, stage: Stage<'_>) 
             let why = in_place.failing.clone().or_else(|| why_no_first_member(observed, preflight));
             why.or_else(|| why_target_failed(inputs, restore, recorded))
         }
-        // The way back begins only after giving up, so any other restore is a recovery.
+        // `saved` is restored only after giving up, which has not happened yet. So this restore is a recovery.
         Stage::RestoringOther { .. } | Stage::Recovering { .. } => {
             Some("the cluster has lost its quorum, and is recovered instead".into())
         }
@@ -249,6 +249,7 @@ fn why_target_failed(
     let mut new_pods = observed.pods.range(restore.first..).filter(|(_, pod)| pod.role == role);
     new_pods.find_map(|(number, pod)| match &pod.state {
         PodState::RestoreRefused(why) => Some(format!("the backup was refused: {why}")),
+        // etcd passes its readiness probe, but refuses the operator.
         PodState::AuthRequired { ready: true } => Some(
             "the restored data needs a login, and the operator's credentials are not valid in it"
                 .into(),

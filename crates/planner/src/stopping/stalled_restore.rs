@@ -14,7 +14,8 @@ use crate::values::record::InPlaceRestore;
 
 /// How long after the last backup the sidecar may fail to confirm that it is stored.
 const SIDECAR_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
-/// How long after the last backup the members may fail to stop. Reading a large backup back takes minutes of that.
+/// How long after the last backup the members may fail to stop. The sidecar first downloads and checks that backup,
+/// which takes minutes for a large one.
 const STOP_TIMEOUT: SignedDuration = SignedDuration::from_hours(1);
 
 /// Returns why the `recorded` restore must be given up now, or `None` if it may go on.
@@ -29,8 +30,8 @@ pub(crate) fn why_give_up(inputs: Inputs<'_>, recorded: &InPlaceRestore) -> Opti
     // The members are stopped by a hibernation, so that record has the last backup.
     let saved =
         observed.record.hibernation.as_ref().and_then(|hibernation| hibernation.backup.as_ref());
-    // Once too many members are stopping, giving up gains nothing: going back needs the certificates and the sidecar
-    // too.
+    // Once the healthy voters that are not shutting down are no quorum, giving up gains nothing: going back needs the
+    // certificates and the sidecar too.
     if saved.is_some() && !has_staying_quorum(&ClusterView::new(desired, observed, members, now)) {
         return None;
     }

@@ -192,8 +192,8 @@ impl Archive {
         }
     }
 
-    /// Drops the backups up to revision `undone`. They hold changes that a restore in place has undone, which a
-    /// recovery must not bring back. With `None`, all backups stay.
+    /// Drops the backups up to `undone`, the last revision that a restore in place has undone. A recovery must not
+    /// bring back the data from before that restore. With `None`, all backups stay.
     #[must_use]
     pub fn after(mut self, undone: Option<i64>) -> Self {
         if let (Self::Known { backups, unusable, .. }, Some(undone)) = (&mut self, undone) {

@@ -11,8 +11,8 @@
 //! | no node takes the pod | `replaceAfter` | the template |
 //! | the API server refuses the pod of a missing member | at once | the template |
 //!
-//! `replaceAfter` is [`Desired::replace_after`]. If image and template are new, the image counts first: it goes back in
-//! the same pod, and the pod shows then whether the template works.
+//! `replaceAfter` is [`Desired::replace_after`]. If both are new, the image is blamed first and rolled back in the same
+//! pod. If the pod still fails, the template is blamed.
 //!
 //! A member's *revision* is its image and its pod template. Its `change` describes a change of the image that is not
 //! confirmed yet: `from` is the image before, `started` says that the container has restarted since, and `back` that
@@ -120,8 +120,9 @@ impl<'a> ChangedMember<'a> {
     }
 }
 
-/// Whether the member was rolled back below etcd's cluster version. A single member raises that as soon as it leads with
-/// the new image. The old one then refuses to start (`invalid downgrade`), and the new one is needed.
+/// Whether the member was rolled back below etcd's cluster version. In a cluster of one, that version rises as soon as
+/// the member leads with the new image. The old image then refuses to start (`invalid downgrade`), so the rollback
+/// itself must be undone.
 fn is_invalid_downgrade(change: &ImageChange, revision: &MemberRevision) -> bool {
     let has_ended = change.failure.as_ref().is_some_and(|failure| failure.ended);
     has_ended && change.from.version.minor > revision.image.version.minor
@@ -164,7 +165,8 @@ fn may_be_image_failure(revision: &MemberRevision, pod: &MemberPod) -> bool {
     change.is_some_and(|change| !change.back || !change.started)
 }
 
-/// The numbers and revisions of the pods that have the spec's template, and need not be recreated for another reason.
+/// The numbers and revisions of the pods that have the spec's template, and need not be recreated for outdated flags or
+/// CAs (`must_recreate`).
 pub(super) fn with_desired_template<'a>(
     desired: &'a Desired,
     observed: &'a Observed,

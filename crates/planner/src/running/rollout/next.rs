@@ -55,10 +55,11 @@ pub(super) fn next(view: &ClusterView<'_>, rollout: &Rollout) -> Decision {
     }
     // Do nothing without a leader, or while a member's change of image is still unconfirmed.
     let Some(leader) = view.members.leader.filter(|_| !is_changing(view)) else { return Ok(None) };
-    // A new pod that does not start must not keep other members from a new image.
+    // While a new pod does not start, no further pod is recreated, but members still get the new image in place.
     let is_blocked = blocked_by(view.desired, view.observed, view.now).is_some();
     let is_recreated = |member: &Member| !is_blocked && needs_new_pod(view, member);
-    // `runs_its_image`: the member's etcd reports the version of the image that its pod has now.
+    // `runs_its_image`: the member's etcd reports the version of the image that its pod has now. Other members are
+    // skipped, because the upgrade was checked only from that version.
     let is_pending = |member: &&Member| {
         (is_recreated(member) || has_other_image(view, member, &rollout.to))
             && runs_its_image(view, member)
@@ -165,7 +166,8 @@ pub(crate) fn being_replaced<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
 /// Removes the old member when the new one has taken its place.
 ///
 /// With `antiAffinity` the only free node may be the old member's own. Then the old member leaves first, if the others
-/// hold a quorum. A member with a volume never does, because its successor may get no volume.
+/// hold a quorum. A member with a volume never does, because its volume would be deleted while the successor's PVC may
+/// never be bound.
 pub(super) fn remove_replaced(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let old = being_replaced(view)?;
     let is_ready = |member: &Member| has_caught_up(view, member) && !member.learner;

@@ -1,8 +1,8 @@
 //! The way back for a member that does not start with its new revision.
 //!
 //! The failure is recorded first. Then a failed image is changed back in the pod. After a failed template, new pods get
-//! the last good one, so the member returns on its volume or is replaced. Members that serve keep their pods. No
-//! quorum is needed, since one or two members have none while one of them is down.
+//! the last good one, so the member returns on its volume or is replaced. Members that serve keep their pods. This
+//! needs no quorum, because a cluster of one or two members has none while a member is down.
 //!
 //! An image that fails stops the rollout, with one exception. etcd 3.7 cannot read log entries that 3.5 has written,
 //! and 3.6 keeps them until it takes a snapshot. The operator triggers one before it changes the image, but its earlier

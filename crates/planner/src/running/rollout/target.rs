@@ -1,8 +1,8 @@
 //! Which image the members should run: the spec's, if etcd can go there from what runs.
 //!
-//! While a rollout is under way, another version must be reachable from where the rollout began. Otherwise the rollout is
-//! finished first. A way back is open as long as one voter runs the old minor version: etcd raises the cluster version
-//! only when all voters run the new one.
+//! While a rollout is under way, another version must be reachable from where the rollout began. Otherwise the rollout
+//! is finished first. The user can revert to the old minor version as long as one voter runs it: etcd raises the
+//! cluster version only when all voters run the new one.
 //!
 //! A *rollout* changes the members from the image `from` to the image `to`. It is `rolling` once members are being
 //! changed, and `stopped` if the new image has failed. A member's *revision* has the `image` of its pod and the version
@@ -94,7 +94,7 @@ pub fn image_for_new_pods(desired: &Desired, observed: &Observed) -> Option<Imag
     if uses_new_image {
         return Some(rollout.to.clone());
     }
-    // A member with the old version cannot join a cluster that has left it.
+    // The old image cannot join once etcd's cluster version has risen above it, so use a running member's image.
     let has_left_old_minor = has_quorum && has_left_minor(observed, &rollout.from.version);
     let lowest =
         has_left_old_minor.then(|| lowest_above(observed, &rollout.from.version)).flatten();

@@ -102,8 +102,9 @@ pub(super) fn save(
         Archive::Unknown(why) => (None, format!("the backup sidecar does not answer: {why}")),
         Archive::Known { order, .. } => (Some(order), order.message()),
     };
-    // While backups fail, let clients write. Once one is stored, etcd is frozen, and the backup is repeated if it lacks
-    // a write. No freeze begins while the sidecar does not answer, since no backup could be ordered.
+    // `backups_fail` means that the sidecar has stored nothing since its last failure. Let clients write meanwhile.
+    // Once the ordered backup is stored, etcd is frozen, and the backup is repeated if it lacks a write. No freeze
+    // begins while the sidecar does not answer, since no backup could be ordered.
     if preflight.backups_fail && !matches!(answer, Some(OrderState::Stored(_))) {
         if let Some(plan) = unfreeze(view, purpose, "backups are failing") {
             return plan;
@@ -141,8 +142,8 @@ pub(super) fn save(
     }
 }
 
-/// Ends the freeze while the last backup has to wait. `None` if there is no freeze, or if the members that keep running
-/// are no quorum.
+/// Ends the freeze while the last backup has to wait. `None` if there is no freeze, or if the healthy voters that are
+/// not shutting down are no quorum, because new writes could then be lost.
 fn unfreeze(view: &ClusterView<'_>, purpose: Purpose, why: &str) -> Option<Plan> {
     if view.observed.space.frozen.is_empty() || !has_staying_quorum(view) {
         return None;

@@ -53,8 +53,8 @@ pub(super) fn stop_members(
                 backup.id
             ));
         }
-        // `frozen` has the members that confirm the freeze. Without any, a quorum may accept writes that the backup
-        // lacks.
+        // `frozen` has the members that confirm the freeze. Without any, a quorum that the operator cannot reach may be
+        // accepting writes that the backup lacks.
         if observed.space.frozen.is_empty() && may_have_quorum(observed) {
             return wait("no member is stopped until one confirms that etcd is frozen".into());
         }
