@@ -16,8 +16,8 @@ use crate::inventory::catalog::Catalog;
 /// Removes a log's mark if an undamaged backup shows that etcd changed between that mark and `time`, so that the backup
 /// is chosen instead.
 ///
-/// The timeline handles that itself, except for a backup that started in the same second as `time`, because starts have
-/// whole seconds. Such a backup counts here if it had finished by `time`.
+/// `Timeline::choose` does that itself, except for a backup that started in the same second as `time`: starts have
+/// whole seconds, so it may have begun after `time`. Such a backup counts here if it had finished by `time`.
 pub(super) fn drop_outdated_marks(timeline: &mut Timeline, catalog: &Catalog, time: Timestamp) {
     let has_finished = |snapshot: &Snapshot| {
         let is_same =
@@ -38,8 +38,8 @@ pub(super) fn drop_outdated_marks(timeline: &mut Timeline, catalog: &Catalog, ti
 
 /// Removes the later backups that have the planned `revision`, but are from an etcd that has replaced that of `chosen`.
 ///
-/// A later backup of the same revision normally proves that nothing changed in between, which makes the plan exact. A
-/// replaced etcd may have reached that number with other data.
+/// A later backup of the same revision normally proves that nothing changed in between, which makes the plan exact. The
+/// replacement may have reached that number with other data.
 pub(super) fn drop_backups_of_replacement(
     timeline: &mut Timeline,
     catalog: &Catalog,

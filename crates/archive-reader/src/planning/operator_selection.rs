@@ -43,7 +43,7 @@ impl Catalog {
     }
 
     /// Builds a selector for these backups, and tells it which are *unsigned*: not encrypted although keys are in use,
-    /// so that anybody could have written them.
+    /// so that anybody could have written them. The selector does not let such a backup block a restore.
     fn selector(&self) -> Selector<'_> {
         let cluster = self.backups.first().map_or("", |backup| backup.archive.cluster());
         let mut selector = Selector::new(cluster, self.backups.iter().map(|backup| &backup.stored));
@@ -67,7 +67,8 @@ impl RestorePlan {
 }
 
 /// Turns the result of planning into the selector's answer. Returns `None` if no change log leads to the moment and
-/// `purpose` accepts an inexact result. The selector then takes the last backup before the moment.
+/// `purpose` accepts an inexact result, which only a new cluster does. The selector then takes the last backup before
+/// the moment.
 fn resolved_point(planned: Result<RestorePlan>, purpose: Purpose) -> Result<Option<RestorePoint>> {
     let is_not_in_log = match &planned {
         // `is_marked` is false if the log has recorded no revision up to that time.

@@ -16,8 +16,9 @@ const LOCKOUT_NOTICED_WITHIN: SignedDuration = SignedDuration::from_secs(2);
 /// revision, so a later piece may record it at the same one. The restore itself checks the pieces that it applies.
 ///
 /// The log's writer notices authentication only after it was enabled, and then requests a backup, which restores
-/// prefer. If the writer is locked out, there is no such backup, and its last pieces are the only record. So if the
-/// chosen backup is the newest, all pieces up to shortly after the choice's last piece count too.
+/// prefer. If etcd now refuses the writer for lack of a password, there is no such backup, and its last pieces are the
+/// only record. So if the chosen backup is the newest, all pieces up to shortly after the choice's last piece count
+/// too.
 pub(super) fn pieces_with_auth_state(
     timeline: &Timeline,
     choice: &Choice<'_>,

@@ -87,6 +87,7 @@ pub struct RestorePlan {
     /// same hash there, which shows that they continue this backup.
     pub(crate) joint: Option<Position>,
     /// The pieces that may show that etcd had authentication enabled for this data, although the backup has not.
+    /// `Reader::lacks_later_passwords` reads them.
     pub(crate) with_users: Vec<Step>,
 }
 
@@ -168,6 +169,7 @@ impl fmt::Display for RestorePlan {
         }
         match self.time {
             Some(time) => write!(f, "as of {}", seconds(time))?,
+            // Without pieces, this is an earlier revision that the backup still holds.
             None if self.pieces.is_empty() => write!(f, "from some time before {}", id.start())?,
             None => write!(f, "from some time after {}", id.start())?,
         }

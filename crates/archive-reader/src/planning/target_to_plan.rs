@@ -112,8 +112,8 @@ impl Reader {
         plan.joint = choice.joint;
         plan.pieces.clone_from(&choice.pieces);
         if matches!(reached, Moment::Time(_)) {
-            // The check below takes a later backup of the same revision as proof that nothing changed in between. That
-            // does not hold for the backups of an etcd that has replaced this one.
+            // `set_time_and_check` takes a later backup of the same revision as proof that nothing changed in between.
+            // That does not hold for the backups of an etcd that has replaced this one.
             drop_backups_of_replacement(&mut timeline, &candidates.catalog, &backup, plan.revision);
         }
         let why_inexact = self.set_time_and_check(&mut plan, &timeline, &choice, reached).await;
@@ -139,8 +139,8 @@ impl Reader {
         // backup the user did not choose.
         if target.is_latest() {
             skipped_backups::note_damaged(&mut plan, &candidates.catalog, &backup);
-            // Warn if the log shows that etcd was restored or replaced after the backup. An inexact plan needs consent
-            // anyway, and its reason may already name the same run.
+            // Warn if the log shows that etcd was restored or replaced after the backup. An inexact plan gets no such
+            // warning: it needs consent anyway, and its reason may already name the same run.
             let replaced = inexact::later_history_warning(&timeline, choice.snapshot);
             if let Some(text) = replaced.filter(|_| plan.inexact.is_none()) {
                 plan.warn(Code::LaterData, text);

@@ -30,11 +30,12 @@ pub enum Code {
     Unpinned,
     /// Clients may have seen higher revisions than the restored etcd will have.
     LowRevision,
-    /// The file has an alarm, so the restored etcd will refuse writes.
+    /// The written database file has an etcd alarm, so the restored etcd will refuse writes.
     Alarm,
-    /// Locks or leader keys go to another holder.
+    /// Restoring keys that have leases may give a lock or a leader key back to an earlier holder.
     LeasedKeys,
-    /// The restored etcd has the cluster ID of an earlier one, but its Raft term starts again.
+    /// The restored etcd has the cluster ID of an earlier one, but its Raft term starts again, which clients such as
+    /// Patroni reject.
     SameClusterId,
     /// The API server probably cannot decrypt or convert an object that `put-back` writes.
     UnreadableObject,

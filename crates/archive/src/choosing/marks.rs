@@ -61,8 +61,9 @@ pub(super) async fn at_time(
         sample.add_if_readable(run, listed).await?;
     }
     let Some(last) = sample.last_until_time() else { return Ok(None) };
-    // If the clock has jumped ahead over `time`, a distant next mark may have been written before `last`. Distant means
-    // `LONGEST_PAUSE` or more, which the marks of an active log are never apart.
+    // If the clock jumped ahead over `time` and later back, a mark from while it was ahead is dated after `time`, but
+    // may have been written before `last`. So the next mark then counts only if it is within `LONGEST_PAUSE` of `last`,
+    // as consecutive marks of an active log are.
     let follows_last = |next: &SampledMark| {
         !sample.clock_skipped_time(&last)
             || next.mark.answered.duration_since(last.mark.answered) < LONGEST_PAUSE
@@ -82,8 +83,9 @@ pub(super) async fn at_time(
 
 /// Whether the marks before and after `time` show that nothing changed from `last` until `time`.
 fn is_idle(last: &SampledMark, next: &SampledMark, time: Timestamp) -> bool {
-    // If the writer's clock jumped ahead between the marks, `next` may really be from before `time`. A restarted
-    // writer, or that of an earlier release, does not record such a jump, so only the store's clock shows it.
+    // If the writer's clock jumped ahead between the marks, `next` may really be from before `time`. The log does not
+    // record a jump during a restart of the writer, and earlier releases record none, so only the store's clock shows
+    // it.
     let has_jumped = next.is_ahead_of_store() && !last.is_ahead_of_store();
     (next.cluster, next.mark.revision) == (last.cluster, last.mark.revision)
         && next.mark.asked >= time
@@ -124,8 +126,9 @@ fn first_piece_reaching(stretch: &Stretch<'_>, time: Timestamp) -> usize {
 /// likely come first, up to the limits of the search.
 ///
 /// This only concerns runs of earlier releases, which lack `is_clock_checked`. After a jump back, they repeat the
-/// highest time in the names until the clock reaches it again. So the last pieces of a stretch rank highest, followed
-/// by the largest groups of pieces with the same time.
+/// highest time in the names until the clock reaches it again. So pieces are grouped by that time, and larger groups
+/// rank higher. The last group of a stretch ranks highest whatever its size, because the stretch may have ended before
+/// the clock caught up.
 fn pieces_that_may_hide_jump<'a>(
     stretches: &[Stretch<'a>],
     time: Timestamp,

@@ -6,7 +6,8 @@
 //! 2. the next later backup that was compacted at or before the revision. etcd keeps all revisions since its last
 //!    compaction, so the backup has them too. The restore leaves out the later revisions.
 //!
-//! The second candidate is preferred if etcd's users changed between the earlier backup and the revision.
+//! The second candidate is preferred if etcd's users changed between the earlier backup and the revision, because only
+//! backups contain users.
 //!
 //! A time is first resolved to a revision, in [`by_time`]. Revisions are comparable only within one [`history`], which
 //! a restore of etcd ends.
@@ -67,7 +68,7 @@ impl Timeline {
         let runs = snapshot.continuing_runs(&self.runs(snapshot));
         let origin = snapshot.run.map(|run| log::origin(&runs, run));
         // The log's clock may be behind the backup's. So a piece with higher revisions counts whatever its time, unless
-        // its run is older than the origin of the backup's run.
+        // its run is older than the origin of the backup's run: a restore may have undone such changes.
         let has_later_changes = |step: &Step| {
             origin.is_some_and(|origin| step.run >= origin)
                 && step.piece.last > snapshot.id.revision()
@@ -77,8 +78,9 @@ impl Timeline {
         runs.iter().flat_map(steps).filter(is_later).collect()
     }
 
-    /// Lists the ways to restore the last revision of `to` from older backups, oldest first: the last backup with a lower
-    /// revision plus the change log, and each older backup of the same revision.
+    /// Lists the ways to restore the last revision of `to` from older backups, oldest first: the last backup with a
+    /// lower revision plus the change log, and each older backup of the same revision. `Reader::settle_backup` takes
+    /// the first usable one, so that members that are restored separately use the same backup.
     pub fn earlier_ways(&self, to: &Snapshot) -> Vec<Choice<'_>> {
         let revision = to.id.revision();
         let history_id = self.history_of(to);

@@ -52,7 +52,7 @@ pub struct Listed {
     /// When the backup last failed a verification or a restore drill. `None` if it never did, or a later success has
     /// cleared the failure.
     pub damaged: Option<Timestamp>,
-    /// When a client last began to read it, for instance to restore it, by the clock of the store.
+    /// When a client last pinned it in order to read it, for instance for a restore, by the clock of the store.
     pub wanted: Option<Timestamp>,
     /// Whether retention keeps the backup indefinitely, see [`crate::keep`].
     pub is_kept: bool,
@@ -60,7 +60,7 @@ pub struct Listed {
     pub(crate) is_disproven: bool,
     /// All objects in its folder except manifests.
     pub(crate) others: Vec<Key>,
-    /// Whether its folder has another manifest. That happens only if a person has copied a backup.
+    /// Whether its folder has another manifest. That happens only if a person has copied a backup there.
     pub(crate) shares_its_folder: bool,
 }
 
@@ -82,7 +82,8 @@ impl Listed {
         self.archive.object(self.id, ATTACHMENTS).is_ok_and(|key| self.others.contains(&key))
     }
 
-    /// Whether the backup has failed a restore drill although its bytes may be intact.
+    /// Whether the backup has failed a restore drill although its bytes may be intact. A failure is stored only once a
+    /// newer backup has passed the drill.
     pub fn is_disproven(&self) -> bool {
         self.is_disproven
     }

@@ -60,7 +60,8 @@ pub struct Contents {
     pub is_concurrent: bool,
     /// The folders whose objects are missing from this listing, see [`Store::skipped_folders`].
     pub unreadable_folders: Vec<Key>,
-    /// The backup with the latest start. It is not the newest if a later one has a lower revision.
+    /// The backup with the latest start. Backups sort by revision, so this differs from the newest if etcd went back to
+    /// a lower revision, for example by a restore.
     pub last_started: Option<BackupId>,
     /// The stored results of comparing this archive's etcd with earlier ones of the same name, see [`crate::lineage`].
     pub markers: BTreeSet<Marker>,
@@ -161,6 +162,7 @@ pub async fn list_names(
     // The objects of each backup, by its archive and start time.
     let mut folders: BTreeMap<_, Folder> = BTreeMap::new();
     let mut collected: BTreeMap<ArchivePath, (Contents, RunCollector)> = BTreeMap::new();
+    // Unlike `list`, this includes unsigned runs, and shows encrypted pieces under their stored names.
     let mut entries = store.list_stored(folder);
     while let Some(entry) = entries.try_next().await? {
         let Some(archive) = ArchivePath::of(&entry.key).filter(is_selected) else { continue };

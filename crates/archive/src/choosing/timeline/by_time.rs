@@ -28,6 +28,7 @@ impl Timeline {
         let oldest =
             self.sound_backups().min_by_key(|backup| backup.id.start()).ok_or(Refusal::Nothing)?;
         if let Some(before) = self.sound_backups().find(|backup| backup.id.start() <= time) {
+            // A backup from the same second as `time` may have begun after it, and then holds later changes.
             let had_surely_begun = time.duration_since(before.id.start()) >= START_PRECISION;
             if had_surely_begun && self.has_unlogged_changes(before, time) {
                 return Ok(before.alone());

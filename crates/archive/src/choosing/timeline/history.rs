@@ -127,13 +127,14 @@ impl<'a> History<'a> {
     }
 
     /// Chooses the data for `revision`: normally the backup before it plus the change log. A later backup is used if
-    /// that is impossible, or if it would restore outdated etcd users, which only backups contain.
+    /// that is impossible, or if etcd's users changed since the earlier backup: only backups contain users.
     pub(super) fn choose(&self, revision: u64) -> Option<Choice<'a>> {
         let earlier =
             self.newest_backup_until(revision).and_then(|backup| self.with_log(backup, revision));
         let later = self.rewind_later_backup(revision);
         let Some(earlier) = earlier else { return later };
-        // Outdated users are better than no authentication at all.
+        // Keep the earlier backup if only it has authentication enabled: outdated users are better than unprotected
+        // data.
         let keeps_auth =
             |later: &Choice<'_>| later.snapshot.auth_enabled || !earlier.snapshot.auth_enabled;
         let later = later.filter(|later| self.has_outdated_users(&earlier) && keeps_auth(later));
@@ -145,7 +146,8 @@ impl<'a> History<'a> {
         let has_revision = |backup: &&Snapshot| {
             (backup.first_revision()..backup.id.revision()).contains(&revision)
         };
-        // The earliest backup lacks the fewest of the leases that have expired since `revision`.
+        // A backup has only the leases of its own time, so the earliest lacks the fewest of those that existed at
+        // `revision`.
         let snapshot =
             self.snapshots.iter().copied().filter(has_revision).min_by_key(|backup| backup.id)?;
         Some(Choice { snapshot, pieces: Vec::new(), joint: None, revision })

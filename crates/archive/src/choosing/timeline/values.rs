@@ -32,7 +32,8 @@ pub struct Snapshot {
     pub id: BackupId,
     /// The UID of its archive.
     pub uid: String,
-    /// The etcd cluster ID. Revisions are comparable only within one etcd cluster.
+    /// The etcd cluster ID. Revisions are comparable only within one etcd cluster. `None` if the backup comes from a
+    /// sidecar's list that has no valid ID for it.
     pub etcd_cluster: Option<EtcdId>,
     /// The revision up to which etcd had compacted.
     pub compact_revision: u64,
