@@ -68,7 +68,7 @@ impl Api {
             // Takes the data that the cluster started with (`api::later`). Names the earlier clusters that have later
             // data in either store, and protects that data from pruning for a day.
             .route("/v1/later", post(later::post))
-            // The other clusters of the name whose data this one neither began from nor has declined.
+            // The other clusters of the name that a rebuild would restore in place of this one, or for which it would wait.
             .route("/v1/other-data", get(later::other_data))
             // A hash of each key of the running etcd at `?revision=N`, for about 4 MiB of data. Optional: `from=HEX`
             // (inclusive), `until=HEX` (exclusive), `leader=true` and `member=ID`.
