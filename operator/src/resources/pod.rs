@@ -88,12 +88,13 @@ pub(crate) fn off(start: &MemberStart) -> &[String] {
     }
 }
 
-/// Names of types now and in earlier releases. They are part of the hash in the annotation of existing pods.
-const EARLIER_NAMES: [(&str, &str); 4] = [
+/// Names of types and fields now and in earlier releases. They are part of the hash in the annotation of existing pods.
+const EARLIER_NAMES: [(&str, &str); 5] = [
     ("TlsSettings", "Layout"),
     ("TlsSecret", "Bundle"),
     ("SecretKeys", "Keys"),
     ("UrlScheme", "Reach"),
+    ("ca_bundle", "authorities"),
 ];
 
 /// A hash of all settings of a pod except its member's number.
