@@ -45,7 +45,7 @@ impl<'a> Stores<'a> {
     pub(crate) async fn catalog(self) -> Result<Catalog> {
         let Some(copy) = self.copy else { return self.first.catalog().await };
         let (first, copied) = tokio::join!(self.first.catalog(), copy.catalog());
-        Ok(to_catalog(merge_backups(empty_if_gone(first)?, copied)?))
+        merge_catalogs(empty_if_gone(first)?, copied)
     }
 
     /// The backups of the cluster with this UID; without a UID, those of this cluster.
@@ -199,6 +199,11 @@ impl<'a> Stores<'a> {
             (_, copied) => copied.map(Some),
         }
     }
+}
+
+/// The backups of both stores, each once and newest first.
+pub(super) fn merge_catalogs(first: Catalog, copied: Result<Catalog>) -> Result<Catalog> {
+    merge_backups(first, copied).map(to_catalog)
 }
 
 fn to_catalog(backups: Vec<Supplied>) -> Catalog {

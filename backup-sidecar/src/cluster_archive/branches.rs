@@ -10,7 +10,7 @@ use archive::Result;
 use archive_reader::internal::{Branch, BranchChoice};
 use archive_reader::{Catalog, Inventory};
 
-use super::both::Stores;
+use super::both::{Stores, merge_catalogs};
 
 /// Keeps a message short if a name had many clusters.
 const MAX_CLUSTERS_IN_MESSAGE: usize = 5;
@@ -35,7 +35,11 @@ pub(crate) async fn other_data(stores: Stores<'_>) -> Result<Vec<Data>> {
         }
     };
     let (first, copy) = tokio::join!(Box::pin(stores.first.overview()), Box::pin(listing_copy));
-    let branches = of_stores(&first?, copy.as_ref().unwrap_or(&Inventory::default()));
+    let (first, nothing) = (first?, Inventory::default());
+    let in_copy = copy.as_ref().unwrap_or(&nothing);
+    // A rebuild orders the backups of both stores together, and a rehearsal may have written only to the copy.
+    let catalog = merge_catalogs(first.catalog.clone(), Ok(in_copy.catalog.clone()))?;
+    let branches = Branch::all(&catalog.backups, &[&first, in_copy]);
     let this_cluster = branches.iter().find(|branch| branch.uid == stores.first.path().uid());
     let Some(mut this_cluster) = this_cluster.cloned() else { return Ok(Vec::new()) };
     // Without an ancestry, `lacks` is always false. The next backup of a cluster from an earlier release will record an

@@ -158,3 +158,29 @@ async fn each_time_that_encryption_is_turned_on_or_off_a_backup_is_taken_at_once
         running.stop().await;
     }
 }
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn an_idle_rehearsal_that_has_written_only_to_the_copy_is_reported() {
+    let cluster = Cluster::start(Version::V3_6, 1).await;
+    cluster.client(0).await.put(b"/fig", b"ripe").await.unwrap();
+    let (first, far) = (Archive::in_a_folder(), Archive::in_a_folder());
+    let production = Site::of(&cluster, &first, 3600, 5);
+    production.change("provenance", json!({"start": {"kind": "empty"}}));
+    let _running = production.start(&first, &["--copy-to", far.url()]).await;
+    production.wait("the backup is copied", |status| copied(status) == 1).await;
+
+    let rehearsal = Site::of(&cluster, &far, 3600, 5);
+    rehearsal.change("cluster", json!({"namespace": "shop", "name": "kv", "uid": "rehearsal"}));
+    let source = json!({"uid": "0e1f-77", "revision": 2});
+    let start =
+        json!({"kind": "restored", "source": source, "firstRevision": 2, "isRollback": false});
+    rehearsal.change("provenance", json!({"start": start}));
+    let running = rehearsal.start(&far, &[]).await;
+    rehearsal.wait("a backup is stored", |status| status.recent_backup.is_some()).await;
+    running.stop().await;
+
+    let found = production.get("/v1/other-data").await;
+    let found: serde_json::Value = serde_json::from_slice(&found.body).unwrap();
+    assert_eq!(found, json!([{"uid": "rehearsal", "revision": 2}]));
+}

@@ -26,7 +26,9 @@ pub(super) fn message(cluster: &Cluster, found: Option<&[Data]>) -> Option<Strin
     );
     let declined = provenance::declined(cluster);
     if found.iter().all(|data| declined.contains(data)) {
-        return Some(format!("{problem}; you have declined it, and the next backup records that"));
+        return Some(format!(
+            "{problem}; you have declined it, and the next backup records that; take one if this lasts"
+        ));
     }
     let entries: Vec<_> = found
         .iter()

@@ -78,7 +78,13 @@ impl Branch {
     /// Chooses the branch that lacks nothing of the others. `branches` is newest first. If several qualify, the newest
     /// wins, because it has the latest etcd users and Cluster spec.
     pub fn choose(branches: &[Self]) -> BranchChoice<'_> {
-        if branches.first().is_none_or(|newest| newest.ancestry.is_none()) {
+        // A cluster of an earlier release may take its final backup after another one has replaced or declined it.
+        let is_replaced = |branch: &&Self| {
+            branch.ancestry.is_none()
+                && branches.iter().any(|other| other.uid != branch.uid && other.supersedes(branch))
+        };
+        let newest = branches.iter().find(|branch| !is_replaced(branch));
+        if newest.is_none_or(|newest| newest.ancestry.is_none()) {
             return BranchChoice::Unrecorded;
         }
         let mut recorded = branches.iter().filter(|branch| branch.ancestry.is_some());
@@ -177,13 +183,11 @@ impl Branch {
     }
 
     /// Whether restoring this branch would undo another branch's choice to decline the cluster `uid` up to `revision`.
-    /// It would if this branch is that cluster, or descends from it without having made the same choice.
+    /// It would if this branch is that cluster or descends from it, and has neither made nor inherited the same choice.
     fn brings_back(&self, uid: &str, revision: u64) -> bool {
-        uid == self.uid
-            || self.ancestry.as_ref().is_some_and(|ancestry| {
-                ancestry.ancestors.get(uid).is_some()
-                    && !reaches(ancestry.declined.get(uid), revision)
-            })
+        let Some(ancestry) = &self.ancestry else { return uid == self.uid };
+        let has_its_data = uid == self.uid || ancestry.ancestors.get(uid).is_some();
+        has_its_data && !reaches(ancestry.declined.get(uid), revision)
     }
 }
 

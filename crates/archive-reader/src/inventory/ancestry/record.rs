@@ -146,6 +146,9 @@ impl AncestryWriter<'_> {
         let older = self.stored.iter().skip_while(|other| *other != branch).skip(1);
         for other in older.filter(|other| other.revision < source.revision) {
             ancestry.ancestors.raise(&other.uid, other.revision);
+            if let Some(theirs) = &other.ancestry {
+                ancestry.declined.merge(&theirs.declined);
+            }
         }
     }
 

@@ -324,8 +324,26 @@ fn the_final_backup_of_a_declined_rehearsal_does_not_bring_it_back() {
     let rehearsal = Branch { revision: 5001, ..rebuilt_from(&[original("old", 9)]) };
     let mut production = original("old", 9);
     production.ancestry.as_mut().unwrap().declined.raise("new", 5001);
-    assert_eq!(
-        Branch::choose(&[rehearsal, production.clone()]),
-        BranchChoice::Complete(&production)
-    );
+    for rehearsal in [rehearsal, Branch::new("new", 5001, None)] {
+        assert_eq!(
+            Branch::choose(&[rehearsal, production.clone()]),
+            BranchChoice::Complete(&production)
+        );
+    }
+}
+
+#[test]
+fn the_choice_of_an_ancestor_is_inherited_through_a_downgrade_and_a_restore_in_place() {
+    let old = original("old", 9);
+    let rolled_back = begin("back", 1005, rollback(), Others::Undecided, &[original("old", 9)]);
+    let stored = [Branch::new("downgraded", 2005, None), rolled_back.clone(), old.clone()];
+    assert!(rebuilt_from(&stored).rivals(&stored).is_empty());
+
+    let rebuilt = rebuilt_from(&stored[1..]);
+    let stored = &[rebuilt, rolled_back, old.clone()];
+    let provenance =
+        &Provenance { restored_in_place: vec![data("new", 5000)], ..Provenance::default() };
+    let writer = AncestryWriter { uid: "old", revision: 6000, provenance, stored };
+    let restored = Branch::new("old", 6000, Some(writer.record(old.ancestry)));
+    assert!(stored.iter().all(|it| !restored.lacks(it)));
 }
