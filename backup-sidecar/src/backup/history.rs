@@ -50,7 +50,7 @@ pub(super) struct Comparison<'a> {
     pub store: &'a dyn Store,
     pub archive: &'a ArchivePath,
     pub job: &'a BackupJob,
-    /// All members that answer.
+    /// All members that answer. Where the first is asked, any would do.
     pub members: &'a [ReachableMember],
     /// Whether an operator or the job says which etcd is meant. Otherwise it is whichever answers at the endpoints.
     pub is_etcd_identified: bool,
@@ -80,7 +80,8 @@ impl Comparison<'_> {
         if let Some(why) = compare::why_other_cluster(&newest, members) {
             return Ok(self.behind(why));
         }
-        // When the change log requests a backup, it has already compared its end with etcd.
+        // The change log's writer compares its end with etcd itself. It has done so before it requests a backup, and a
+        // Cluster's sidecar leaves the comparison to it.
         if !is_etcd_identified
             && !job.is_for_log()
             && let Some(member) = members.first()

@@ -221,7 +221,7 @@ impl Content {
         status.uid = Some(session.uid.clone());
         // Read the checks first. Tasks update the status before they mark a check, so the status is then no older.
         let of_session = session.shared.checks.current();
-        // `started` is the time before which no failures are known.
+        // Deadlines count from `started`, the start of this session's scheduler.
         checks.started = of_session.started;
         checks.all.extend(of_session.all);
         status.sidecar = session.shared.status.current();

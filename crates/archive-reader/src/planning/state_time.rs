@@ -64,7 +64,7 @@ impl Reader {
         choice: &Choice<'_>,
     ) -> Option<Timestamp> {
         let revision = choice.revision;
-        // A choice that takes the revision from a later backup has no pieces, so search the log for that revision.
+        // A choice that cuts a later backup back to the revision has no pieces, so search the log for that revision.
         let step = choice.pieces.last().copied().or_else(|| {
             let runs = timeline.runs(choice.snapshot);
             // `path` returns the pieces that lead from one revision to another.

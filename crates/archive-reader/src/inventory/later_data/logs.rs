@@ -33,7 +33,7 @@ pub(super) fn later_trusted_changes(compared: &ComparedArchive<'_>) -> Option<La
 pub(super) fn later_unsigned_changes(compared: &ComparedArchive<'_>) -> Option<Later> {
     let piece = last_unsigned_piece(compared.runs())?;
     // In the held archive, the revision alone decides. The backup's writer lists the store while it takes the snapshot,
-    // so it may have seen changes that the backup lacks.
+    // so it may have seen changes that the backup lacks, and a restore never replays unsigned ones.
     let is_lacking = if compared.is_held_archive() {
         piece.last > compared.held.revision
     } else {

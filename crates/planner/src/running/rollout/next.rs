@@ -208,6 +208,7 @@ pub(super) fn progress(view: &ClusterView<'_>, member: &Member, rollout: &Rollou
     let count = format!("({} of {all})", all.saturating_sub(pending).max(1));
     let name = view.name(member);
     let revision = revision(view, member);
+    // A recreated pod has a `change` even if its image stays. With a new image, it is reported as upgrading.
     let keeps_image = |revision: &MemberRevision| {
         revision.change.as_ref().is_none_or(|change| change.from == revision.image)
     };
