@@ -118,3 +118,25 @@ async fn missing_leased_keys_are_excused_only_after_a_restore_of_a_stopped_etcd(
         assert!(marker.contains(&format!("-0-{verdict}")), "{marker}");
     }
 }
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_lock_may_have_moved_under_a_later_uid() {
+    let log = Followed::in_a_folder().await;
+    let [first, next] = [(); 2].map(|()| log.cluster.grant_lease(900));
+    let before = log.client.put_leased(b"/leader", b"a", first).await.unwrap();
+    log.archive.take(&log.cluster, &["--uid=earlier"]).await;
+    let moments = ["latest".to_owned(), format!("--at={before}")];
+    for moment in &moments {
+        assert_eq!(warnings(&log.archive, &["--uid=earlier", moment]).await, "");
+    }
+
+    log.client.put_leased(b"/leader", b"b", next).await.unwrap();
+    log.archive.take(&log.cluster, &["--uid=later"]).await;
+    let file = log.archive.scratch("then.db");
+    let fetch = ["fetch", "--uid=earlier", "--force", "-o", file.to_str().unwrap()];
+    for moment in &moments {
+        let said = log.archive.run(&[&fetch[..], &[moment]].concat()).await.stderr;
+        assert!(said.contains("may have changed hands") && said.contains("/leader"), "{said}");
+    }
+}

@@ -15,6 +15,7 @@ use super::holders::Holders;
 use super::rebuild::{Counted, read_watched};
 use crate::base::cluster_name::has_same_name;
 use crate::base::error::{Error, Result, blocking};
+use crate::inventory::later_data::{Held, LaterKind, later};
 use crate::listing::reader::Reader;
 use crate::planning::restore_plan::RestorePlan;
 
@@ -28,6 +29,7 @@ const STORE_TIMEOUT: Duration = Duration::from_secs(10);
 struct LaterChanges {
     /// The first pieces of the change log.
     pieces: Vec<Step>,
+    /// `u64::MAX` if it is unknown how far the later changes go.
     last_revision: u64,
 }
 
@@ -132,7 +134,23 @@ impl Reader {
                 pieces.push(*step);
             }
         }
+        if Box::pin(self.has_later_data_elsewhere(plan)).await? {
+            last_revision = u64::MAX;
+        }
         Ok(LaterChanges { pieces, last_revision })
+    }
+
+    /// Whether another UID, or an etcd that has replaced the plan's, has stored later data. Its changes are not read,
+    /// because they do not continue the plan's change log.
+    async fn has_later_data_elsewhere(&self, plan: &RestorePlan) -> archive::Result<bool> {
+        let found = later(&Held::of_plan(plan), &[self.overview().await?]);
+        // For a sidecar, only the plan knows of other UIDs.
+        Ok(found.iter().chain(&plan.later).any(|data| match data.kind {
+            // That cluster has its own locks.
+            LaterKind::Concurrent(_) => false,
+            LaterKind::LowerRevisions(_) => true,
+            _ => data.archive != plan.archive,
+        }))
     }
 }
 
