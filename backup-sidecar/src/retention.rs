@@ -14,7 +14,7 @@ use archive::{
     retention::Fate,
     store::{Keyed, Store},
 };
-use archive_reader::{Backup, Decision, Inventory, LogRule, Rules};
+use archive_reader::{Backup, Decision, Inventory, LogRule, Rules, internal::awaits_choice};
 use bytes::Bytes;
 use jiff::Timestamp;
 
@@ -104,7 +104,8 @@ pub(crate) fn how_to_retire(backup: &Backup) -> &'static str {
 }
 
 /// Deletes the change logs that nobody writes any more, a day after their last write, if a usable backup has their last
-/// revision: the unencrypted one after encryption was enabled, and the current one unless `is_written`.
+/// revision: the unencrypted one after encryption was enabled, and the current one unless `is_written`. Nothing is
+/// deleted while the user has yet to choose between two etcds, because the backups of one lack the changes of the other.
 pub(crate) async fn delete_discontinued_logs(
     store: &Keyed,
     archive: &ArchivePath,
@@ -113,6 +114,9 @@ pub(crate) async fn delete_discontinued_logs(
     now: Timestamp,
 ) -> Result<()> {
     let Some(contents) = inventory.archives.get(archive) else { return Ok(()) };
+    if awaits_choice(inventory, archive) {
+        return Ok(());
+    }
     if !is_written {
         delete_discontinued(store, archive, &contents.listed_runs(), inventory, now).await?;
     }

@@ -6,9 +6,11 @@ use std::sync::atomic::Ordering;
 use archive::{
     catalogue,
     layout::BackupId,
+    lineage::Lineage,
     log::Step,
     retention::{Fate, Policy},
 };
+use encryption::Keys;
 use jiff::SignedDuration;
 
 use super::*;
@@ -167,4 +169,25 @@ async fn the_order_of_the_archives_outranks_their_clocks() {
     inventory.catalog.backups.sort_by_key(|one| one.archive != story.archive);
 
     assert_eq!(unwanted(&inventory, &Rules::new(keep_last(2), now)), [before[0]].into());
+}
+
+#[tokio::test]
+async fn a_discontinued_log_stays_until_the_user_has_chosen_between_two_etcds() {
+    let mut story = Story::new(&[]);
+    let real = story.back_up().await;
+    story.begin_run(false).await;
+    story.change(2).await;
+    story.revision += 5;
+    let emptied = story.back_up().await;
+    let settled = story.inventory(&[]).await;
+    let mut unsettled = story.inventory(&[]).await;
+    let newest = std::sync::Arc::make_mut(&mut unsettled.catalog.backups[0]);
+    newest.lineage = Some(Lineage::first(real).next("u1", real, emptied));
+
+    let (keyed, archive) = (Keyed::new(story.store.clone(), Keys::default()), &story.archive);
+    let now = story.now + HOUR * 48;
+    for (inventory, remaining_runs) in [(unsettled, 1), (settled, 0)] {
+        delete_discontinued_logs(&keyed, archive, &inventory, false, now).await.unwrap();
+        assert_eq!(log::list(&keyed, archive).await.unwrap().len(), remaining_runs);
+    }
 }

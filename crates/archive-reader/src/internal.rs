@@ -5,5 +5,6 @@ pub use crate::inventory::ancestry::branch::{Branch, BranchChoice};
 pub use crate::inventory::ancestry::record::{AncestryWriter, is_recorded};
 pub use crate::inventory::origin::verdict_by_origin;
 pub use crate::inventory::succession::{Likeness, Thresholds};
+pub use crate::inventory::unsettled::awaits_choice;
 pub use crate::queries::value_hasher::ValueHasher;
 pub use crate::sources::store::{directions, with_directions};

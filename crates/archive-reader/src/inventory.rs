@@ -27,7 +27,7 @@ mod restorable;
 mod retention;
 pub(crate) mod succession;
 mod superseded;
-mod unsettled;
+pub(crate) mod unsettled;
 
 pub use items::Inventory;
 pub(crate) use items::{is_of_log, last_unsigned_piece};

@@ -147,7 +147,7 @@ impl Inventory {
     /// one. Runs before the returned one keep all their pieces. It is the run with which the present history began, or
     /// the last run if no run records such a beginning. `None` if no choice is pending, so that every run may expire.
     fn first_run_that_may_expire(&self, archive: &ArchivePath) -> Option<log::RunId> {
-        if self.awaiting_choice(archive).is_empty() {
+        if !super::unsettled::awaits_choice(self, archive) {
             return None;
         }
         let newest_first = || self.runs_of(archive).iter().rev().map(|stored| &stored.run);

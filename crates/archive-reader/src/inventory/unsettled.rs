@@ -196,6 +196,11 @@ impl Inventory {
     }
 }
 
+/// Whether the user has yet to choose between the histories of this archive.
+pub fn awaits_choice(inventory: &Inventory, archive: &ArchivePath) -> bool {
+    !inventory.awaiting_choice(archive).is_empty()
+}
+
 /// The archive with the same namespace and cluster name as `archive`, and this UID.
 fn with_uid(archive: &ArchivePath, uid: &str) -> Option<ArchivePath> {
     ArchivePath::new(archive.namespace(), archive.cluster(), uid).ok()
