@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use testbed::{TIMEOUT, programs::Version};
+use testbed::{TIMEOUT, member::Place, programs::Version, until};
 
 use crate::{
     followed::{Followed, fetch},
@@ -303,4 +303,23 @@ async fn a_backup_that_needs_no_quorum_does_not_hide_it() {
         assert!(is_reported(&etcd.archive, url(&etcd), &flags).await, "{reason} {writes}");
         assert!(etcd.archive.ids().await.contains(&real.id.to_string()), "{reason} {writes}");
     }
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_member_without_a_leader_that_is_behind_may_only_be_lagging() {
+    let mut etcd = Followed::in_a_folder().await;
+    put(&etcd, "/real", 0..5, "real").await;
+    etcd.archive.take(&etcd.cluster, &[]).await;
+    etcd.wipe().await;
+    // A second voter that never starts ends the quorum.
+    etcd.cluster
+        .etcdctl(&format!("member add absent --peer-urls={}", Place::new("absent").peer_url));
+    until("the member has no leader", async || {
+        etcd.client.status().await.ok().filter(|status| status.leader.is_none())
+    })
+    .await;
+
+    let manifest = etcd.archive.take(&etcd.cluster, &["--reason=before-recovery"]).await;
+    assert_eq!(manifest.unknown["lineage"]["provisional"], true);
 }
