@@ -28,6 +28,7 @@ mod history;
 pub(crate) mod import;
 pub(crate) mod job;
 mod lineage;
+mod log_boundary;
 mod manifest;
 mod member;
 mod owner;

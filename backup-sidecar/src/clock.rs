@@ -4,6 +4,7 @@
 //! [`latch`] lets tasks wait for an event instead of a time.
 
 pub(crate) mod latch;
+pub(crate) mod run_id;
 
 use std::fmt;
 use std::sync::Arc;

@@ -224,9 +224,33 @@ pub(crate) async fn why_behind_log(
     archive: &ArchivePath,
     member: &ReachableMember,
 ) -> Result<Option<String>, BackupError> {
-    let Some(end) = end_of_log(store, archive, member.status.cluster_id).await? else {
+    match last_run(store, archive).await? {
+        Some(run) => why_behind_run(&run, member).await,
+        None => Ok(None),
+    }
+}
+
+/// The last run of the change log. `None` if there is no log, or if it is not [`readable`].
+pub(super) async fn last_run(
+    store: &dyn Store,
+    archive: &ArchivePath,
+) -> archive::Result<Option<log::Run>> {
+    Ok(readable(log::list(store, archive).await)?.unwrap_or_default().pop())
+}
+
+/// Explains how etcd is behind the end of `run`. `None` if it is not, or if the run is from another cluster ID.
+pub(super) async fn why_behind_run(
+    run: &log::Run,
+    member: &ReachableMember,
+) -> Result<Option<String>, BackupError> {
+    let cluster = member.status.cluster_id;
+    let Some(info) = run.info.as_ref().filter(|info| info.cluster.etcd_cluster_id.0 == cluster.0)
+    else {
         return Ok(None);
     };
+    // A run without pieces ends at the revision after which it began.
+    let last_revision = run.pieces.iter().map(|piece| piece.name.last).max().or(info.after);
+    let Some(end) = last_revision.map(Progress::at) else { return Ok(None) };
     if Progress::at(revision(member)).gone_back_from(end).is_none() {
         return Ok(None);
     }
@@ -235,21 +259,6 @@ pub(crate) async fn why_behind_log(
     let now = now.map_err(|error| BackupError::new(error.reason(), error))?;
     let difference = Progress::at(now.revision).gone_back_from(end);
     Ok(difference.map(|difference| format!("the change log has {difference}")))
-}
-
-/// Returns the last revision in the change log. `None` if there is no log, if its last run is from another cluster, or
-/// if that run is not [`readable`].
-async fn end_of_log(
-    store: &dyn Store,
-    archive: &ArchivePath,
-    cluster: etcd::ClusterId,
-) -> archive::Result<Option<Progress>> {
-    let Some(run) = readable(log::list(store, archive).await)?.unwrap_or_default().pop() else {
-        return Ok(None);
-    };
-    let end = run.pieces.iter().map(|piece| piece.name.last).max();
-    let is_same_cluster = run.info.is_some_and(|info| info.cluster.etcd_cluster_id.0 == cluster.0);
-    Ok(end.filter(|_| is_same_cluster).map(Progress::at))
 }
 
 /// Explains that etcd's revision is lower than the newest backup's, if it is. Backups are ordered by revision, so a new

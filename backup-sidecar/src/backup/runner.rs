@@ -32,7 +32,7 @@ use super::history::{Changes, Comparison, History};
 use super::job::{BackupJob, BackupOutcome, BackupRunner, Progress};
 use super::owner::Owner;
 use super::pipeline::{Rate, StreamError, Streamed};
-use super::{compare, folder, manifest, member, read_back};
+use super::{compare, folder, log_boundary, manifest, member, read_back};
 use crate::clock::now;
 use crate::cluster_archive::both::CopyArchive;
 use crate::error::BackupError;
@@ -124,7 +124,10 @@ impl EtcdBackup {
             is_etcd_identified: self.has_operator() || job.member.is_some(),
             has_derived_uid: matches!(self.owner, Owner::ByEtcd { .. }),
         };
-        let is_unchanged = match Box::pin(comparison.history()).await? {
+        let history = Box::pin(comparison.history()).await?;
+        // The comparison leaves out the change log for a job that names its member.
+        let continues_log = matches!(history, History::Continues { .. }) && job.member.is_none();
+        let is_unchanged = match history {
             History::Continues { newest } if job.reason == Reason::Scheduled => {
                 let info = self.cluster_info.read().await;
                 // The user's choices about other clusters' data are stored in manifests, so a new choice needs a
@@ -163,6 +166,11 @@ impl EtcdBackup {
                 earlier::warn(&store, &archive, before, new_backup).await;
             }
             return Ok(BackupOutcome::Unchanged);
+        }
+        // The operator's restores change the cluster ID, and a log that orders a backup has already begun a new run.
+        if !continues_log && !self.has_operator() && !job.is_for_log() {
+            Box::pin(log_boundary::store_if_etcd_is_behind(&*store, &archive, &chosen, self.lock))
+                .await?;
         }
         let mut failed = Vec::new();
         let Written { manifest, digest, before } = loop {

@@ -10,7 +10,7 @@ use archive::{
     inventory::{Contents, Usability},
     keep,
     layout::{ArchivePath, BackupId},
-    log::{self, Expired, LONGEST, Run, Step},
+    log::{self, Expired, LONGEST, Run, RunInfo, Step},
     store::Store,
 };
 use archive_reader::{Inventory, LogRule, Reader};
@@ -135,6 +135,7 @@ impl Maintenance {
         let runs = self.runs(&inventory);
         let reach = inventory.reach(&self.archive);
         self.state.set_reach(&reach);
+        self.restart_after_boundary(&runs);
         self.order_backup(&inventory, &runs, reach.since.is_some(), now());
         let compared = self.compare(&runs).await;
         let before = now();
@@ -180,6 +181,17 @@ impl Maintenance {
 
     fn runs(&self, inventory: &Inventory) -> Vec<Run> {
         inventory.archives.get(&self.archive).map(Contents::listed_runs).unwrap_or_default()
+    }
+
+    /// Has the log restarted if a backup of another etcd has begun a new history after this writer's run. Later backups
+    /// belong to that history, so no restore would apply the run to them. A run with pieces is from a second writer
+    /// instead, and the two must not keep restarting each other.
+    fn restart_after_boundary(&self, runs: &[Run]) {
+        let (Some(own), Some(last)) = (self.state.status().run, runs.last()) else { return };
+        let begins_history = last.info.as_ref().is_some_and(RunInfo::is_other_history);
+        if last.id > own && begins_history && last.pieces.is_empty() {
+            self.state.boundary.send_replace(Some(last.id));
+        }
     }
 
     /// Reports two writers that disagree. A piece that cannot be read must not stop the rest of the work.

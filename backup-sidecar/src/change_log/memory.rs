@@ -31,6 +31,8 @@ pub(super) struct Memory {
     pub(super) was_interrupted: bool,
     /// The newest run that was in the store when this process began to write.
     pub(super) newest_stored: Option<Newest>,
+    /// The run by which a backup has begun another history while this process was writing.
+    boundary: Option<RunId>,
     /// Set if no watch can continue at the end of the log. Only a restart clears it.
     broken: Option<RestartReason>,
 }
@@ -66,6 +68,12 @@ impl Memory {
         }
     }
 
+    /// The log must restart with a run that sorts after `boundary`.
+    pub(super) fn note_boundary(&mut self, boundary: Option<RunId>) {
+        self.boundary = boundary;
+        self.broken = Some(RestartReason::OtherChanges);
+    }
+
     /// A watch is open, and the run of this process goes on from `written`.
     pub(super) fn note_opened(&mut self, written: Written) {
         self.end = self.run.map(|run| (run, written));
@@ -89,7 +97,7 @@ impl Memory {
     /// A new run must sort after this one.
     pub(super) fn newest_run(&self) -> Option<RunId> {
         let stored = self.newest_stored.as_ref().map(|newest| newest.run);
-        self.run.max(stored)
+        self.run.max(stored).max(self.boundary)
     }
 
     /// Where a watch can continue. The caller must still compare the resent changes.
@@ -138,7 +146,7 @@ mod tests {
     use jiff::Timestamp;
 
     use super::*;
-    use crate::change_log::run::new_id;
+    use crate::clock::run_id::new_id;
 
     /// A log that ends at revision 100 with so many changes.
     fn written(changes: u64) -> Written {

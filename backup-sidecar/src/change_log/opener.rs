@@ -25,13 +25,13 @@ use super::{
     memory::{LaterBackup, Memory},
     overload::Overloads,
     pack::Event,
-    run::{Run, new_id},
+    run::Run,
     snapshots::BackupRequests,
     tail,
 };
 use crate::backup::Owner;
 use crate::checks::Subject;
-use crate::clock::now;
+use crate::clock::{now, run_id::new_id};
 use crate::members::source::ReachableMember;
 
 /// Opens the watches for one archive.

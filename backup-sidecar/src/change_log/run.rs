@@ -6,13 +6,13 @@ use std::time::Duration;
 use archive::{
     Error,
     layout::ArchivePath,
-    log::{Place, Position, RunId, RunInfo},
+    log::{Place, Position, RunInfo},
     store::Store,
 };
 use jiff::{SignedDuration, Timestamp};
 use tokio::time::Instant;
 
-use crate::clock::now;
+use crate::clock::{now, run_id::new_id};
 
 /// With object lock a new run continues the log after this time. A lock is set only once, so the `run.json` of an
 /// endless run would lose its lock before the later pieces.
@@ -21,8 +21,6 @@ const LONGEST_LOCKED: Duration = Duration::from_hours(24);
 const LONGER_LOCK: SignedDuration = SignedDuration::from_hours(25);
 /// How often the writer checks that `run.json` still exists. A lifecycle rule deletes the oldest objects first.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(30);
-/// The random bits among the 32 bits in a run ID. The other bits hold the millisecond.
-const RANDOM_BITS: u32 = 22;
 
 /// A run of this process.
 #[derive(Debug)]
@@ -94,35 +92,4 @@ impl Run {
 /// The end of the lock of an object that is written now.
 pub(super) fn lock_until(lock: Option<SignedDuration>) -> Option<Timestamp> {
     now().checked_add(lock?).ok()
-}
-
-/// Creates a run ID. IDs must sort by age, but their time has whole seconds, so the suffix starts with the millisecond.
-/// It sorts after `newest` even if one of the two clocks is wrong, because that order tells histories apart.
-pub(super) fn new_id(start: Timestamp, newest: Option<RunId>) -> RunId {
-    let millisecond = start.subsec_millisecond().unsigned_abs();
-    let digits = millisecond << RANDOM_BITS | fastrand::u32(..1 << RANDOM_BITS);
-    let id = RunId::new(start, digits);
-    let Some(newest) = newest.filter(|newest| *newest >= id) else { return id };
-    RunId::new(newest.start().checked_add(SignedDuration::from_secs(1)).unwrap_or(start), digits)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn runs_of_one_second_are_listed_in_their_order() {
-        let at = |millisecond: i64| {
-            new_id(Timestamp::from_millisecond(5000 + millisecond).unwrap(), None)
-        };
-        assert!((0..=1000).map(at).is_sorted());
-    }
-
-    #[test]
-    fn a_run_sorts_after_one_whose_clock_was_ahead() {
-        let at = |second| Timestamp::from_second(second).unwrap();
-        let ahead = new_id(at(7200), None);
-        assert!(new_id(at(10), Some(ahead)) > ahead);
-        assert_eq!(new_id(at(9000), Some(ahead)).start(), at(9000));
-    }
 }

@@ -127,6 +127,8 @@ pub(crate) struct State {
     pub(crate) users_changed: watch::Sender<Option<Timestamp>>,
     /// Signals that only a backup can show whether etcd was replaced during an interruption.
     pub(super) unchecked: Arc<Notify>,
+    /// A run without changes by which a backup has ended the history of this writer's run.
+    pub(super) boundary: watch::Sender<Option<RunId>>,
     pub(super) checks: Checks,
     metrics: LogMetrics,
 }

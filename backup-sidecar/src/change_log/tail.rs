@@ -69,7 +69,7 @@ pub(super) async fn read(
             has_changes: run.pieces.iter().any(|piece| !piece.name.is_empty()),
             until: runs.iter().flat_map(|run| &run.pieces).map(|piece| piece.name.time).max(),
         });
-        read_last_piece(store, archive, &runs).await
+        read_last_piece(store, archive, present_history(&runs)).await
     };
     let tail = match reading.await {
         Err(log::Error::Damaged { piece, problem }) => {
@@ -83,6 +83,13 @@ pub(super) async fn read(
         tail => tail?,
     };
     Ok((newest, tail))
+}
+
+/// The runs since etcd was last restored or replaced. A new run belongs to that history, so it cannot continue an
+/// earlier one, even if that etcd has returned.
+fn present_history(runs: &[Run]) -> &[Run] {
+    let begins_history = |run: &Run| run.info.as_ref().is_some_and(RunInfo::is_other_history);
+    runs.iter().rposition(begins_history).and_then(|first| runs.get(first..)).unwrap_or(runs)
 }
 
 async fn read_last_piece(

@@ -127,8 +127,16 @@ impl Watcher {
         members: &[ReachableMember],
         chosen: &ReachableMember,
     ) -> Result<ReachableMember, Interruption> {
+        let mut boundary = self.opener.output.state.boundary.subscribe();
         loop {
+            let own_run = self.opener.memory.run;
+            let is_superseded =
+                async { boundary.wait_for(|run| *run > own_run).await.map(|run| *run) };
             let end = tokio::select! {
+                Ok(boundary) = is_superseded => {
+                    self.opener.memory.note_boundary(boundary);
+                    return Ok(chosen.clone());
+                }
                 end = follower.run(&mut self.opener.output, &mut self.opener.late) => Some(end),
                 () = self.queue.full() => None,
                 never = keep_signed_in(members) => match never {},

@@ -80,6 +80,10 @@ async fn a_damaged_piece_and_another_history_are_refused(version: Version) {
     for key in ["/fig", "/fig", "/plum"] {
         log.client.put(key.as_bytes(), b"other").await.unwrap();
     }
+    // A backup that does not see the log cannot separate itself from it, and neither did those of earlier releases.
+    let (folder, hidden) = (piece.ancestors().nth(2).unwrap(), log.archive.scratch("hidden"));
+    std::fs::rename(folder, &hidden).unwrap();
     log.archive.take(&log.cluster, &["--reason=before-recovery"]).await;
+    std::fs::rename(hidden, folder).unwrap();
     assert!(is_refused(&log, last, &[sound + 1]).await.contains("does not belong to this backup"));
 }

@@ -1,9 +1,11 @@
 //! etcd is restored while `follow` runs.
 
+use archive::log::{RunId, RunInfo};
+use jiff::SignedDuration;
 use testbed::until;
 
 use crate::{
-    harness::output,
+    harness::{Run, output},
     scene::{Follow, Scene},
 };
 
@@ -170,4 +172,92 @@ async fn a_disk_that_is_reverted_to_the_end_of_the_log_does_not_continue_a_later
     follow.stop().await;
     let keys = scene.archive.run(&["keys", "--at=latest"]).await;
     assert!(keys.stdout.contains("/fig") && !keys.stdout.contains("/abandoned"), "{keys:?}");
+}
+
+/// A log of revisions 2 to 6, and then a backup of a restored etcd at revision 3, while no log is running.
+async fn backed_up_inside_the_earlier_log() -> Scene {
+    let mut scene = Scene::new().await;
+    save(&scene);
+    let follow = scene.follow(&["--uid=u1"]).await;
+    for _ in 0..4 {
+        scene.put("undone").await;
+    }
+    scene.is_protected("last undone").await;
+    follow.stop().await;
+    restore_saved(&mut scene, &[]).await;
+    for _ in 0..2 {
+        scene.put("restored").await;
+    }
+    scene.archive.take(&scene.cluster, &["--uid=u1"]).await;
+    scene
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_backup_alone_is_not_continued_by_the_log_of_the_earlier_etcd() {
+    let scene = backed_up_inside_the_earlier_log().await;
+    let get = async |flags: &[&str]| scene.archive.run(&[&["get", "/fig"], flags].concat()).await;
+    assert_eq!(get(&["--at=latest"]).await.stdout, "restored");
+    assert_eq!(get(&["--at=6"]).await.stdout, "last undone");
+    assert!(get(&["--at=3"]).await.fails(1).contains("revision 3 was written twice"));
+
+    scene.put("second").await;
+    scene.archive.take(&scene.cluster, &["--uid=u1"]).await;
+    assert_eq!(get(&["--at=latest"]).await.stdout, "second");
+    assert_eq!(other_histories(&scene).await, [false, true]);
+
+    let follow = scene.follow(&["--uid=u1"]).await;
+    scene.is_protected("logged").await;
+    follow.stop().await;
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn an_etcd_that_returns_after_another_history_is_protected_again() {
+    let mut scene = backed_up_inside_the_earlier_log().await;
+    let data = scene.cluster.members[0].data_dir();
+    scene.cluster.members[0].kill();
+    std::fs::remove_dir_all(&data).unwrap();
+    std::fs::rename(data.with_extension("replaced"), data).unwrap();
+    start(&mut scene).await;
+    let follow = scene.follow(&["--uid=u1"]).await;
+    scene.is_protected("returned").await;
+    follow.stop().await;
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_refused_backup_leaves_the_log_as_it_is_and_is_refused_again() {
+    let mut scene = Scene::new().await;
+    save(&scene);
+    let follow = scene.follow(&[]).await;
+    scene.put("undone").await;
+    scene.is_protected("last undone").await;
+    follow.stop().await;
+    restore_saved(&mut scene, &[]).await;
+    scene.put("restored").await;
+    for _ in 0..2 {
+        let run = Run::of(scene.archive.once(&scene.cluster, &[]).spawn().unwrap()).await;
+        assert!(run.fails(1).contains("--uid"), "{run:?}");
+    }
+    assert_eq!(other_histories(&scene).await, [false]);
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_running_log_restarts_after_a_backup_of_another_etcd_has_ended_its_history() {
+    let scene = Scene::new().await;
+    let follow = scene.follow(&[]).await;
+    scene.is_logged("before").await;
+    let (own, archive) = (scene.runs().await.remove(0), scene.backups().await.remove(0).archive);
+    // The other machine's clock is ahead.
+    let id = RunId::new(own.id.start() + SignedDuration::from_hours(1), 0);
+    let mut boundary = RunInfo::new(id, &archive, own.info.unwrap().cluster.etcd_cluster_id);
+    boundary.set_other_history();
+    boundary.write(&scene.store().await, &archive).await.unwrap();
+
+    scene.has_backups(2).await;
+    scene.is_protected("after").await;
+    follow.stop().await;
+    assert_eq!(other_histories(&scene).await, [false, true, true]);
 }

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::formats::log::{Listed, PieceName, Run, RunId, Step, lineage, origin, reach};
+use crate::formats::log::{
+    Listed, PieceName, Run, RunId, RunInfo, Step, lineage, origin, reach, tip,
+};
 
 mod base;
 mod stretches;
@@ -44,13 +46,17 @@ pub fn expired(runs: &[Run], bases: &[Base], now: Timestamp, keep: SignedDuratio
             && !bases.iter().any(|base| base.is_read && follows(piece, base, bases))
     };
     let mut expired = Expired::default();
-    for run in runs {
+    for (earlier_runs, run) in runs.iter().enumerate() {
         let has_ended = !current.contains(&origin(runs, run.id));
         let over = run.pieces.iter().filter(|listed| is_over(listed, has_ended));
         let over = over.map(|listed| Step { piece: listed.name, run: run.id });
         let over: Vec<_> = over.filter(|step| Some(*step) != newest).collect();
         let is_last = runs.last().is_some_and(|last| last.id == run.id);
-        if over.len() == run.pieces.len() && run.id.start() < border && !is_last {
+        // The run that begins another history is all that separates it from the earlier runs that stay.
+        let separates_histories = run.info.as_ref().is_some_and(RunInfo::is_other_history)
+            && expired.runs.len() < earlier_runs;
+        let is_needed = is_last || separates_histories;
+        if over.len() == run.pieces.len() && run.id.start() < border && !is_needed {
             expired.runs.push(run.id);
         }
         expired.pieces.extend(over);
@@ -101,7 +107,8 @@ pub fn discontinued(runs: &[Run], bases: &[Base], now: Timestamp) -> Expired {
     let written =
         |run: &Run| run.pieces.iter().map(|it| it.modified).max().unwrap_or(run.id.start());
     let is_old = runs.iter().map(written).all(|time| now.duration_since(time) > DISCONTINUED);
-    let end = newest(runs).map_or(0, |step| step.piece.last);
+    // The last run may have no changes at all.
+    let end = newest(runs).or_else(|| tip(runs)).map_or(0, |step| step.piece.last);
     let is_backed_up = bases.iter().any(|base| base.is_sound && base.revision >= end);
     if !is_old || !is_backed_up || bases.iter().any(|base| base.is_read && base.revision < end) {
         return Expired::default();

@@ -251,3 +251,19 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn the_beginning_of_another_history_stays_as_long_as_an_earlier_run() {
+    let mut boundary = run(2, 100..100, None);
+    boundary.info.as_mut().unwrap().set_other_history();
+    let runs = [run(1, 0..100, None), boundary, run(3, 190..200, None)];
+    assert_eq!(expired(&runs, &[base(30, 0)], at(200), HOUR).runs, []);
+    assert_eq!(expired(&runs, &[base(120, 0)], at(200), HOUR).runs, [runs[0].id, runs[1].id]);
+}
+
+#[test]
+fn a_last_run_without_changes_does_not_hide_the_end_of_a_discontinued_log() {
+    let runs = [run(1, 0..100, None), run(2, 100..100, None)];
+    assert_eq!(discontinued(&runs, &[base(50, 0)], at(5000)), Expired::default());
+    assert_eq!(discontinued(&runs, &[base(100, 0)], at(5000)).runs.len(), 2);
+}

@@ -1,0 +1,53 @@
+//! Separates a new backup from the change log of an earlier history.
+//!
+//! The *change log* stores etcd's writes between backups, in *runs*. After a restore or a loss of data, etcd uses the
+//! log's revision numbers again for other changes. A log that is running notices that, and begins a run that is marked
+//! as another history. If none has done so, the backup stores such a run itself, without any changes: a *boundary*.
+//! Otherwise a restore would apply the earlier etcd's changes to this backup.
+
+use archive::{
+    Error,
+    layout::ArchivePath,
+    log::{RunId, RunInfo},
+    manifest::EtcdId,
+    store::Store,
+};
+use jiff::SignedDuration;
+
+use super::compare;
+use crate::clock::{now, run_id::new_id};
+use crate::error::BackupError;
+use crate::members::source::ReachableMember;
+
+/// Stores a boundary if etcd is behind the end of the archive's change log. The manifest of the next backup then names
+/// that run. `lock` is the time for which the store locks each backup.
+///
+/// A failed check only gets a warning, because it needs a quorum, which a backup before a recovery lacks.
+pub(super) async fn store_if_etcd_is_behind(
+    store: &dyn Store,
+    archive: &ArchivePath,
+    member: &ReachableMember,
+    lock: Option<SignedDuration>,
+) -> Result<(), Error> {
+    let checked = compare::retried(|| run_ahead_of(store, archive, member)).await;
+    let Some(Some(last_run)) = checked else { return Ok(()) };
+    let (id, status) = (new_id(now(), Some(last_run)), &member.status);
+    let mut boundary = RunInfo {
+        raft_index: status.raft_index,
+        after: Some(status.revision.unsigned_abs()),
+        ..RunInfo::new(id, archive, EtcdId(status.cluster_id.0))
+    };
+    boundary.set_other_history();
+    let lock_until = lock.and_then(|lock| now().checked_add(lock).ok());
+    boundary.write_locked(store, archive, lock_until).await
+}
+
+/// The last run of the change log, if it has revisions that etcd has not reached.
+async fn run_ahead_of(
+    store: &dyn Store,
+    archive: &ArchivePath,
+    member: &ReachableMember,
+) -> Result<Option<RunId>, BackupError> {
+    let Some(run) = compare::last_run(store, archive).await? else { return Ok(None) };
+    Ok(compare::why_behind_run(&run, member).await?.map(|_| run.id))
+}
