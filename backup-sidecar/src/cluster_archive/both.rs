@@ -1,8 +1,9 @@
 //! Reads the first store, to which the sidecar writes, and its optional copy as if they were one store.
 //!
 //! The first store may hold newer data than the copy, so nothing is answered while it fails. The copy supplies what is
-//! missing or damaged in the first store. [`preference`] decides which store supplies a backup. The HTTP routes apply
-//! that decision through [`Stores`], and the commands through [`combined_store`].
+//! missing or damaged in the first store. [`preference`] decides which store supplies a backup, and [`piece`] does so for
+//! the change log. The HTTP routes apply these decisions through [`Stores`], and the commands through
+//! [`combined_store`].
 //!
 //! The change log consists of *runs* (unbroken recordings of etcd's changes), which are stored as objects called
 //! *pieces*. A [`Step`] names one piece of one run. A `uid` argument selects one of the clusters that have had this
@@ -12,6 +13,7 @@
 
 pub(crate) mod combined_store;
 mod copy_archive;
+mod piece;
 mod preference;
 pub(crate) mod substitutes;
 
@@ -19,7 +21,6 @@ use std::sync::Arc;
 
 use archive::{
     Error, Result,
-    inventory::Usability,
     layout::BackupId,
     log::{self, Run, Step},
 };
@@ -183,21 +184,10 @@ impl<'a> Stores<'a> {
     pub(crate) async fn piece(self, step: Step, uid: Option<&str>) -> Result<Option<Bytes>> {
         let Some(copy) = self.copy else { return Ok(None) };
         let archive = self.first.archive_of(uid)?;
-        let first = match log::read_piece(&*self.first.store, &archive, &step).await {
-            Ok(bytes) if is_whole(step, bytes.clone()).await => return Ok(Some(bytes)),
-            // An error without a `Usability` says nothing about this object: the whole store fails.
-            Err(error) if !is_absent(&error) && Usability::of(&error).is_none() => {
-                return Err(error);
-            }
-            first => first,
-        };
-        match (first, log::read_piece(&*copy.open()?.store, &archive, &step).await) {
-            // Only the first store has the piece. Its damage or error tells the client more than "not found".
-            (first, Err(error)) if is_absent(&error) && !first.as_ref().is_err_and(is_absent) => {
-                first.map(Some)
-            }
-            (_, copied) => copied.map(Some),
-        }
+        let from_first = log::read_piece(&*self.first.store, &archive, &step);
+        let from_copy = async { log::read_piece(&*copy.open()?.store, &archive, &step).await };
+        let piece = piece::read(from_first, |bytes| is_whole(step, bytes), from_copy).await?;
+        Ok(Some(piece.bytes))
     }
 }
 

@@ -14,6 +14,7 @@ const PIECE: &str =
 enum Damage {
     Deleted,
     Truncated,
+    Flipped,
     FlippedAndVerified,
 }
 
@@ -27,6 +28,7 @@ async fn damaged(object: &str, damage: Damage) -> Archive {
     match damage {
         Damage::Deleted => fs::remove_file(file).unwrap(),
         Damage::Truncated => fs::write(&file, &fs::read(&file).unwrap()[..40]).unwrap(),
+        Damage::Flipped => flip(&file, 60),
         Damage::FlippedAndVerified => {
             flip(&file, 60);
             assert_eq!(archive.run(&["verify", "--all"]).await.code, Some(1));
@@ -51,6 +53,7 @@ async fn commands_read_the_good_copy_and_still_report_the_damaged_original() {
         (DATA, Damage::FlippedAndVerified, fetch),
         (MANIFEST, Damage::Truncated, fetch),
         (PIECE, Damage::Truncated, keys),
+        (PIECE, Damage::Flipped, keys),
         (PIECE, Damage::FlippedAndVerified, keys),
     ] {
         let (first, copy) = (damaged(object, damage).await, Archive::golden());

@@ -14,4 +14,5 @@ pub mod lineage;
 pub(crate) mod log;
 pub mod manifest;
 pub(crate) mod signature;
+pub(crate) mod stored_piece;
 pub mod verification;

@@ -1,7 +1,8 @@
 //! Presents the first store and its copy as one [`Store`], for the commands that read keys and backups.
 //!
-//! The copy supplies the objects that the first store lacks, and the [`Substitutes`] for what is damaged there. This
-//! hides the state of the first store, so commands that check or change a store, such as `verify`, must not use it.
+//! The copy supplies the objects that the first store lacks, the [`Substitutes`] for the backups that are damaged there,
+//! and the pieces of the change log that turn out to be damaged when they are read. This hides the state of the first
+//! store, so commands that check or change a store, such as `verify`, must not use it.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,7 +10,9 @@ use std::time::Duration;
 
 use archive::{
     Error, Result,
+    internal::{damage_recorded_at, piece_stored_at, reading_of},
     key::Key,
+    log::{MAX_PIECE_SIZE, Step},
     store::{Entry, Hidden, Keyed, Put, Reading, Span, Store, Unfinished, Upload},
 };
 use archive_reader::Scope;
@@ -21,9 +24,10 @@ use futures::{StreamExt, TryFutureExt, TryStreamExt};
 use jiff::Timestamp;
 use tokio::time::{Instant, timeout};
 
+use super::piece;
 use super::preference::{empty_if_gone, is_absent};
 use super::substitutes::Substitutes;
-use crate::cluster_archive::with_timeout;
+use crate::cluster_archive::{merged::is_whole, with_timeout};
 
 /// How long a command waits for the copy's list before it continues without the copy.
 const LIST_TIMEOUT: Duration = Duration::from_secs(15);
@@ -37,7 +41,11 @@ const PAUSE: Duration = Duration::from_mins(1);
 pub(crate) struct CombinedStore {
     first: Arc<dyn Store>,
     copy: Arc<dyn Store>,
+    /// The first store with the encryption keys, which are needed to check a piece.
+    decoder: Keyed,
     pub(crate) substitutes: Arc<Substitutes>,
+    /// The pieces for which the user has been told that the copy supplies them.
+    reported_pieces: Arc<Mutex<BTreeSet<Step>>>,
     /// When a listing of the copy last failed.
     last_failure: Arc<Mutex<Option<Instant>>>,
     /// Shows a warning to the user.
@@ -59,16 +67,23 @@ impl CombinedStore {
         scope: &Scope,
         warn: fn(String),
     ) -> Result<Self> {
-        let mut store =
-            Self { first, copy, substitutes: Arc::default(), last_failure: Arc::default(), warn };
+        let mut store = Self {
+            decoder: Keyed::new(first.clone(), keys.clone()),
+            first,
+            copy,
+            substitutes: Arc::default(),
+            reported_pieces: Arc::default(),
+            last_failure: Arc::default(),
+            warn,
+        };
         // This also pauses a copy that is down, so that the command waits for it only once.
         if store.list_copy(&scope.folder()?).await.is_empty() {
             return Ok(store);
         }
-        let first = Keyed::new(store.first.clone(), keys.clone());
         let copy = Keyed::new(store.copy.clone(), keys.clone());
-        let comparing = Box::pin(Substitutes::find(&first, &copy, scope));
-        match with_timeout(COMPARE_TIMEOUT, "comparing the stores", comparing).await {
+        let comparing = Box::pin(Substitutes::find(&store.decoder, &copy, scope));
+        let compared = with_timeout(COMPARE_TIMEOUT, "comparing the stores", comparing).await;
+        match compared {
             Ok(substitutes) => store.substitutes = Arc::new(substitutes),
             Err(error) => warn(format!("cannot compare the first store with the copy: {error}")),
         }
@@ -95,10 +110,10 @@ impl CombinedStore {
         Ok(entries)
     }
 
-    /// Removes the first store's entries whose substitutes the copy still lists, and the records of their damage, which
-    /// would make the good substitutes count as damaged.
+    /// Removes the first store's entries whose substitutes the copy still lists. Also removes the records of damaged
+    /// pieces that the copy has intact, because readers would avoid those pieces.
     fn remove_substituted(&self, first: &mut Vec<Entry>, copied: &[Entry]) {
-        // A substitute's `key` is a single object or a backup's folder, so several entries may share it.
+        // A substitute's `key` is a backup's folder, so several entries share it.
         let substitute_of = |entry: &Entry| Some(&self.substitutes.of_object(&entry.key)?.key);
         let available: BTreeSet<_> = copied.iter().filter_map(substitute_of).collect();
         first.retain(|entry| {
@@ -121,6 +136,36 @@ impl CombinedStore {
         })
     }
 
+    /// Reads and checks the piece that is stored under `key`.
+    async fn read_piece(&self, key: &Key, step: Step) -> Result<Bytes> {
+        let from_first =
+            async { self.first.get(key, Span::ALL).await?.bytes(MAX_PIECE_SIZE).await };
+        let from_copy = async { self.copy.get(key, Span::ALL).await?.bytes(MAX_PIECE_SIZE).await };
+        let is_intact = |stored| async move {
+            match self.decoder.decode(key, stored).await {
+                Ok(plain) => is_whole(step, plain).await,
+                // A missing key is no damage, and the copy's piece needs the same key.
+                Err(error) => !matches!(error, Error::Damaged { .. }),
+            }
+        };
+        let piece = match piece::read(from_first, is_intact, from_copy).await {
+            // A bucket that no longer exists counts as empty.
+            Err(Error::NoBucket(bucket)) => return Err(Error::NotFound(bucket)),
+            piece => piece?,
+        };
+        let mut reported = self.reported_pieces.lock().unwrap_or_else(PoisonError::into_inner);
+        if piece.replaces_damaged && reported.insert(step) {
+            self.warn_of_substitute(key, "it is damaged");
+        }
+        Ok(piece.bytes)
+    }
+
+    fn warn_of_substitute(&self, key: &Key, damage: &str) {
+        (self.warn)(format!(
+            "reading {key} from the copy; the problem in the first store: {damage}"
+        ));
+    }
+
     /// Sends a request for an object to the store that supplies it, and to the other store if the object is not there.
     async fn read<T>(
         &self,
@@ -132,10 +177,7 @@ impl CombinedStore {
             && !self.is_copy_paused()
         {
             substitute.warning.call_once(|| {
-                (self.warn)(format!(
-                    "reading {} from the copy; the problem in the first store: {}",
-                    substitute.key, substitute.damage
-                ));
+                self.warn_of_substitute(&substitute.key, &substitute.damage);
             });
             return match from_copy.await {
                 Err(error) if is_absent(&error) => from_first.await,
@@ -168,7 +210,7 @@ fn only_in_copy(first: &[Entry], mut copied: Vec<Entry>) -> Vec<Entry> {
     copied.retain(|Entry { key, .. }| {
         !keys.contains(key)
             && key.folder().is_none_or(|folder| !backup_folders.contains(&folder))
-            && !key.as_str().contains("/damaged-pieces/")
+            && damage_recorded_at(key).is_none()
     });
     copied
 }
@@ -197,6 +239,11 @@ impl Store for CombinedStore {
     }
 
     async fn get(&self, key: &Key, span: Span) -> Result<Reading> {
+        if let Some(step) =
+            piece_stored_at(key).filter(|_| span == Span::ALL && !self.is_copy_paused())
+        {
+            return Ok(reading_of(key, self.read_piece(key, step).await?));
+        }
         self.read(key, self.first.get(key, span), self.copy.get(key, span)).await
     }
 

@@ -1,5 +1,5 @@
-//! Finds what a command reads from the copy (the second store) although the first store has it too: the backups and
-//! the pieces (stored objects) of the change log that are damaged in the first store.
+//! Finds what a command reads from the copy (the second store) although the first store has it too: the backups that
+//! are damaged in the first store, and the pieces (stored objects) of the change log that are recorded as damaged there.
 //!
 //! No database is downloaded for this. Damage shows in a manifest, in a size, or in the record that a verification has
 //! left in the store.
@@ -9,28 +9,30 @@ use std::sync::{Arc, Once};
 
 use archive::{
     Result,
+    internal::damage_recorded_at,
     inventory::{Obstacle, Usability},
     key::Key,
+    layout::ArchivePath,
+    log::Step,
     store::Keyed,
 };
 use archive_reader::{Backup, Inventory, Reader, Scope, StoreSource};
 
 use super::preference::{empty_if_gone, is_better};
-use crate::cluster_archive::needed;
 
 /// The backups and pieces that the copy supplies in place of the first store.
 #[derive(Debug, Default)]
 pub(crate) struct Substitutes {
-    /// By the folder of the backup, or by the key of the piece.
+    /// The backups, by their folders.
     by_key: BTreeMap<Key, Substitute>,
-    /// The objects in the first store that record the damage of those pieces.
-    damage_records: BTreeSet<Key>,
+    /// The pieces, each with its archive.
+    pieces: BTreeSet<(ArchivePath, Step)>,
 }
 
-/// One backup or piece that the copy supplies.
+/// One backup that the copy supplies.
 #[derive(Debug)]
 pub(super) struct Substitute {
-    /// The folder of the backup, or the key of the piece.
+    /// The folder of the backup.
     pub key: Key,
     /// What is wrong with the version in the first store.
     pub damage: String,
@@ -41,16 +43,11 @@ pub(super) struct Substitute {
 impl Substitutes {
     /// Compares what both stores hold of the clusters in `scope`.
     pub(super) async fn find(first: &Keyed, copy: &Keyed, scope: &Scope) -> Result<Self> {
-        let (mut in_first, in_copy) =
+        let (in_first, in_copy) =
             tokio::try_join!(Box::pin(list(first, scope)), Box::pin(list(copy, scope)))?;
         let mut substitutes = Self::default();
         substitutes.add_backups(&in_first, &in_copy)?;
-        // A piece that is smaller than in the copy may be truncated. If so, mark it as damaged in `in_first`.
-        for archive in in_copy.archives.keys() {
-            let expected_sizes = needed::sizes(&in_copy, archive);
-            needed::note_truncated(first, &mut in_first, archive, &expected_sizes).await?;
-        }
-        substitutes.add_pieces(&in_first, &in_copy, copy)?;
+        substitutes.add_pieces(&in_first, &in_copy);
         Ok(substitutes)
     }
 
@@ -60,14 +57,14 @@ impl Substitutes {
         Some(&self.by_key.get(&folder)?.damage)
     }
 
-    /// Returns the substitute to which a stored object belongs.
+    /// Returns the substituted backup to which a stored object belongs.
     pub(super) fn of_object(&self, key: &Key) -> Option<&Substitute> {
-        self.by_key.get(key).or_else(|| self.by_key.get(&key.folder()?))
+        self.by_key.get(&key.folder()?)
     }
 
     /// Whether this object of the first store records the damage of a piece that the copy supplies.
     pub(super) fn is_damage_record(&self, key: &Key) -> bool {
-        self.damage_records.contains(key)
+        damage_recorded_at(key).is_some_and(|piece| self.pieces.contains(&piece))
     }
 
     /// Adds the backups whose version in the copy [`is_better`]: it is in a better state, or both are good but their
@@ -90,28 +87,16 @@ impl Substitutes {
     }
 
     /// Adds the pieces that are damaged in the first store, and that the copy has without known damage.
-    fn add_pieces(
-        &mut self,
-        in_first: &Inventory,
-        in_copy: &Inventory,
-        copy: &Keyed,
-    ) -> Result<()> {
+    fn add_pieces(&mut self, in_first: &Inventory, in_copy: &Inventory) {
         for (archive, original) in &in_first.archives {
             let Some(copied) = in_copy.archives.get(archive) else { continue };
             // A step names a piece and its run, which is the folder that holds the piece.
             for step in original.stored_damage() {
-                if !copied.has(&step) || copied.damaged_pieces.contains(&step) {
-                    continue;
+                if copied.has(&step) && !copied.damaged_pieces.contains(&step) {
+                    self.pieces.insert((archive.clone(), step));
                 }
-                // An encrypted piece is stored under another name.
-                let key = copy.stored_key(&step.run.piece(archive, &step.piece)?)?;
-                self.add(key, "it is damaged");
-                let records =
-                    archive.folder()?.join("damaged-pieces")?.join(&step.run.to_string())?;
-                self.damage_records.insert(records.join(&step.piece.to_string())?);
             }
         }
-        Ok(())
     }
 
     fn add(&mut self, key: Key, damage: &str) {

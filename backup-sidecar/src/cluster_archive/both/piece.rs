@@ -1,0 +1,35 @@
+//! Reads a piece (a stored object) of the change log from the first store, or from the copy if that has a better one.
+
+use archive::{Result, inventory::Usability};
+use bytes::Bytes;
+
+use super::preference::is_absent;
+
+/// A piece as one of the stores has it.
+pub(super) struct Piece {
+    pub bytes: Bytes,
+    /// Whether it is the copy's, and the first store's is damaged.
+    pub replaces_damaged: bool,
+}
+
+/// Returns the first store's piece if it is intact. If it is missing, damaged or unreadable, returns the copy's.
+pub(super) async fn read<Check: Future<Output = bool>>(
+    from_first: impl Future<Output = Result<Bytes>>,
+    is_intact: impl FnOnce(Bytes) -> Check,
+    from_copy: impl Future<Output = Result<Bytes>>,
+) -> Result<Piece> {
+    let of_first_store = |bytes| Piece { bytes, replaces_damaged: false };
+    let first = match from_first.await {
+        Ok(bytes) if is_intact(bytes.clone()).await => return Ok(of_first_store(bytes)),
+        // An error without a `Usability` says nothing about this object: the whole store fails.
+        Err(error) if !is_absent(&error) && Usability::of(&error).is_none() => return Err(error),
+        first => first,
+    };
+    match from_copy.await {
+        // The first store's damage or error tells the user more than the copy's "not found".
+        Err(error) if is_absent(&error) && !first.as_ref().is_err_and(is_absent) => {
+            first.map(of_first_store)
+        }
+        copied => copied.map(|bytes| Piece { bytes, replaces_damaged: first.is_ok() }),
+    }
+}
