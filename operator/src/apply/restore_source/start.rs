@@ -8,6 +8,7 @@
 //! The planner sees a restore that waits, until it gets a backup or the status records an empty start.
 
 mod decision;
+mod running_source;
 #[cfg(test)]
 mod tests;
 
@@ -89,7 +90,7 @@ pub(super) async fn select(
 ) -> Result<Selected, NoData> {
     // The record in the status remembers whether an earlier cluster of this name was seen writing to the store.
     let old_record = if_no_backup::record(cluster);
-    let mut record = decision::track_running_source(old_record.clone(), survey, clock::now());
+    let mut record = running_source::track_running_source(old_record.clone(), survey, clock::now());
     // What a restore of the selected backup needs or changes, such as a Secret or another etcd version.
     let findings = differences::findings_for_survey(cluster, survey);
     let missing_secrets = missing_secrets(&findings, query, ctx).await?;

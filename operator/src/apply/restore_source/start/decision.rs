@@ -5,39 +5,26 @@
 //!
 //! - The [`Survey`] reports what the stores hold under the name, for each cluster UID, and which backup would be
 //!   restored.
-//! - A running cluster with a *change log* writes to the store at least every minute. Its *silence* is the time since
-//!   the last such write. After [`STOPPED_AFTER`] it counts as stopped.
 //! - A backup's *manifest* is the file that completes it. Data without a manifest cannot be selected.
 //! - The user *confirms* something by setting an annotation to this Cluster's UID, and makes a *choice* of data with
 //!   the annotation [`RESTORE_FROM`].
 
+mod advice;
+mod waits;
+
 use std::time::Duration;
 
-use api::annotations::{ALLOW_PLAIN_CLIENTS, RESTORE_FROM, SOURCE_STOPPED, START_EMPTY, TAKE_OVER};
+use api::annotations::{ALLOW_PLAIN_CLIENTS, RESTORE_FROM, START_EMPTY, TAKE_OVER};
 use api::cluster::{Cluster, IfNoBackup};
-use api::current::StartRecord;
-use api::internal::rebuild::{Finding, NeededSecret, SecretSource};
-use api::internal::survey::{Holding, STOPPED_AFTER, Survey};
+use api::internal::rebuild::{Finding, NeededSecret};
+use api::internal::survey::{Holding, Survey};
 use api::selection::{Selected, Selection};
 use api::sidecar::StoredBackup;
-use jiff::{SignedDuration, Timestamp};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use kube::ResourceExt;
 
-use crate::record::restore::whole_seconds;
+use super::running_source::is_deleted;
 use crate::spec::confirmation::is_confirmed;
 use crate::spec::if_no_backup;
-
-/// The sidecar of a lost cluster may write for this long while its pod terminates.
-const TERMINATION_GRACE: SignedDuration = SignedDuration::from_mins(2);
-
-/// Advice for Secrets that the user can get back with the rebuild command.
-const RECOVER_SECRETS: &str =
-    "run your saved rebuild command with --secrets-only (docs/rebuild.md#rebuild-from-git)";
-
-/// Ends the advice to set a field that only this restore needs.
-const UNTIL_OWN_BACKUP: &str =
-    "in Git, and remove that once the new cluster has a backup of its own";
+use advice::{RECOVER_SECRETS, UNTIL_OWN_BACKUP};
 
 /// All that the decision depends on.
 pub(super) struct StartFacts<'a> {
@@ -50,7 +37,7 @@ pub(super) struct StartFacts<'a> {
     pub findings: &'a [Finding],
     /// The Secrets that the selected backup needs, and that do not exist.
     pub missing_secrets: Vec<&'a NeededSecret>,
-    /// The UID of a source that was seen running. [`track_running_source`] sets it.
+    /// The UID of a source that was seen running. `track_running_source` sets it.
     pub running_source: Option<String>,
 }
 
@@ -82,47 +69,6 @@ pub(super) enum StartDecision<'a> {
     AwaitSilence { left: Duration, why: String },
     /// The user must act.
     Blocked(String),
-}
-
-/// Updates the status's record of whether a source is still running.
-///
-/// `first_listed` is the time of the first survey that showed recent writes. A source that writes more than
-/// [`TERMINATION_GRACE`] after that becomes the `running_source`. Later silence does not clear that field, because
-/// the source may only be cut off from the store. Only the final backup of the source's deletion clears it.
-pub(super) fn track_running_source(
-    mut record: StartRecord,
-    survey: &Survey,
-    now: Timestamp,
-) -> StartRecord {
-    record.running_source.take_if(|uid| is_deleted(survey, uid));
-    let Some((silence, uid)) = last_writer(survey) else { return record };
-    match &record.first_listed {
-        None if silence < STOPPED_AFTER => record.first_listed = Some(Time(whole_seconds(now))),
-        None => {}
-        Some(Time(first_listed)) => {
-            let kept_writing_for = now.duration_since(*first_listed).saturating_sub(silence);
-            if kept_writing_for > TERMINATION_GRACE {
-                record.running_source.get_or_insert_with(|| uid.to_owned());
-            }
-        }
-    }
-    record
-}
-
-/// Returns the silence and the UID of the cluster that has written last. Every cluster of the name counts, since one
-/// that was rebuilt from the source has the same clients. A cluster has no silence if it has no change log, or if it
-/// ended with a final backup.
-fn last_writer(survey: &Survey) -> Option<(SignedDuration, &str)> {
-    let all = survey.clusters.iter();
-    all.filter_map(|cluster| {
-        Some((SignedDuration::from_secs(cluster.silent_seconds?), &*cluster.uid))
-    })
-    .min()
-}
-
-/// Whether the cluster with this UID has ended with the final backup of its deletion.
-fn is_deleted(survey: &Survey, uid: &str) -> bool {
-    survey.clusters.iter().any(|cluster| cluster.uid == uid && cluster.is_deleted)
 }
 
 impl<'a> StartFacts<'a> {
@@ -313,106 +259,6 @@ impl<'a> StartFacts<'a> {
         Some(format!("backup {}: {problem}", backup.id))
     }
 
-    /// Holds the restore back while Secrets are missing. What can be done depends on each Secret's [`SecretSource`]:
-    ///
-    /// - `User`: the spec names it, so a secret manager may still deliver it.
-    /// - `Backup`: the operator generated it, and the user must run the rebuild command. That command also brings
-    ///   back any other Secret with `is_saved`.
-    /// - `Nowhere`: it is root's generated password, which no backup includes.
-    fn wait_for_secrets(&self, backup: &StoredBackup) -> Option<StartDecision<'a>> {
-        let missing = &self.missing_secrets;
-        if missing.is_empty() {
-            return None;
-        }
-        let names: Vec<_> = missing.iter().map(|secret| secret.name.as_str()).collect();
-        let mut why = format!(
-            "backup {} needs Secrets that are missing ({}): create them as they were",
-            backup.id,
-            names.join(", ")
-        );
-        if missing.iter().any(|secret| secret.is_saved || secret.source == SecretSource::Backup) {
-            why = format!("{why}, or {RECOVER_SECRETS}");
-        }
-        if missing.iter().any(|secret| secret.source == SecretSource::Nowhere) {
-            why = format!(
-                "{why}; no backup includes root's password, so if it is lost, set spec.TLS to {{auto: {{}}}}{}: the \
-                 operator then logs in with a certificate, and sets new passwords",
-                self.how_to_add_tls()
-            );
-        }
-        let may_arrive = missing.iter().all(|secret| secret.source == SecretSource::User);
-        Some(if may_arrive {
-            StartDecision::AwaitSecrets(why)
-        } else {
-            StartDecision::Blocked(why)
-        })
-    }
-
-    /// Waits if the source's spec, which is saved with the backup, cannot be read and is needed. It is needed only to
-    /// tell whether the source required TLS, and only if the new cluster would serve plain clients without the user's
-    /// explicit consent.
-    fn wait_for_saved_spec(&self) -> Option<StartDecision<'a>> {
-        let error = self.survey.spec_error.as_ref()?;
-        let is_tls_unknown =
-            self.findings.iter().any(|finding| matches!(finding, Finding::TlsUnknown));
-        // `TlsUnknown` arises only if the spec does not require TLS. An explicit `plainClients` shows that this is
-        // meant.
-        let allows_plain_clients =
-            self.cluster.spec.tls.as_ref().is_some_and(|tls| tls.plain_clients.is_some())
-                || is_confirmed(self.cluster, ALLOW_PLAIN_CLIENTS);
-        (is_tls_unknown && !allows_plain_clients).then(|| {
-            StartDecision::AwaitStore(format!(
-                "cannot read whether the data was served only over TLS: {error}; to serve it without TLS anyway: {}",
-                self.annotate_command(ALLOW_PLAIN_CLIENTS, &self.uid())
-            ))
-        })
-    }
-
-    /// Returns an addition to the advice to set `spec.TLS`, if the CRD's validation would refuse that change. It treats
-    /// a Cluster with `status.nextMember` above 0 as having members, and an earlier cluster's volumes raise that field.
-    fn how_to_add_tls(&self) -> &'static str {
-        if self.cluster.status.as_ref().is_some_and(|status| status.next_member > 0) {
-            " (delete this Cluster first, which has no data yet)"
-        } else {
-            ""
-        }
-    }
-
-    /// Waits until `status.currentVersion` has the backup's etcd version. A cluster without `spec.version` runs that
-    /// version.
-    fn wait_for_version_record(&self) -> Option<StartDecision<'a>> {
-        let version = self.findings.iter().find_map(|finding| match finding {
-            Finding::VersionFromBackup(version) => Some(version.to_string()),
-            _ => None,
-        })?;
-        let recorded =
-            self.cluster.status.as_ref().and_then(|status| status.current_version.as_ref());
-        (recorded != Some(&version)).then_some(StartDecision::RecordVersion(version))
-    }
-
-    /// Holds the restore back while a source may be running, unless the user has confirmed that it is stopped.
-    fn wait_for_source_to_stop(&self) -> Option<StartDecision<'a>> {
-        if is_confirmed(self.cluster, SOURCE_STOPPED) {
-            return None;
-        }
-        let confirm = self.annotate_command(SOURCE_STOPPED, &self.uid());
-        if let Some(uid) = &self.running_source {
-            return Some(StartDecision::Blocked(format!(
-                "the cluster with UID {uid} kept writing to the store after this one was created, and two clusters \
-                 would split their clients: stop it, and confirm that with {confirm}"
-            )));
-        }
-        let (silence, uid) =
-            last_writer(self.survey).filter(|(silence, _)| *silence < STOPPED_AFTER)?;
-        // The message omits the time left, because a countdown would rewrite the status at each reconcile.
-        let why = format!(
-            "the cluster with UID {uid} may still be running, so the restore begins once its change log has been \
-             silent for three minutes; if you are sure that it is stopped: {confirm}"
-        );
-        let left = STOPPED_AFTER.saturating_sub(silence).unsigned_abs();
-        Some(StartDecision::AwaitSilence { left, why })
-    }
-
     fn are_stores_empty(&self) -> bool {
         self.survey.stores.iter().all(|store| *store == Holding::Nothing)
             && self.survey.selection == Selection::Nothing
@@ -420,30 +266,5 @@ impl<'a> StartFacts<'a> {
 
     fn has_choice(&self) -> bool {
         if_no_backup::choice(self.cluster).is_some()
-    }
-
-    fn uid(&self) -> String {
-        self.cluster.uid().unwrap_or_default()
-    }
-
-    /// Returns words such as `of shop/kv in s3://near or s3://far`, which follow "data" or "backup" in a message.
-    fn of_cluster_in_stores(&self) -> String {
-        let namespace = self.cluster.namespace().unwrap_or_default();
-        format!("of {namespace}/{} in {}", self.cluster.name_any(), self.stores.join(" or "))
-    }
-
-    fn how_to_start_empty(&self) -> String {
-        format!("to start without data: {}", self.annotate_command(START_EMPTY, &self.uid()))
-    }
-
-    /// Returns the command that chooses `source`, which is `SOURCE-UID` or `SOURCE-UID/BACKUP-ID`.
-    fn choose_command(&self, source: &str) -> String {
-        self.annotate_command(RESTORE_FROM, &format!("{}/{source}", self.uid()))
-    }
-
-    fn annotate_command(&self, key: &str, value: &str) -> String {
-        let namespace = self.cluster.namespace().unwrap_or_default();
-        let name = self.cluster.name_any();
-        format!("`kubectl -n {namespace} annotate --overwrite etcd/{name} {key}={value}`")
     }
 }

@@ -11,7 +11,8 @@ use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use serde_json::{Value, from_value, json};
 
-use super::decision::{LeftBehind, StartDecision, StartFacts, track_running_source};
+use super::decision::{LeftBehind, StartDecision, StartFacts};
+use super::running_source::track_running_source;
 use super::survey_error;
 use crate::apply::restore_source::differences;
 use crate::apply::restore_source::selection::SelectionError;

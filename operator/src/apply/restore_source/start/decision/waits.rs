@@ -1,0 +1,106 @@
+//! The reasons for which a restore does not begin although its backup is selected.
+//!
+//! The *source* is the earlier cluster of the same name, whose data is restored. The user *confirms* something by
+//! setting an annotation to this Cluster's UID.
+
+use api::annotations::{ALLOW_PLAIN_CLIENTS, SOURCE_STOPPED};
+use api::internal::rebuild::{Finding, SecretSource};
+use api::internal::survey::STOPPED_AFTER;
+use api::sidecar::StoredBackup;
+
+use super::advice::RECOVER_SECRETS;
+use super::{StartDecision, StartFacts};
+use crate::apply::restore_source::start::running_source::last_writer;
+use crate::spec::confirmation::is_confirmed;
+
+impl<'a> StartFacts<'a> {
+    /// Holds the restore back while Secrets are missing. What can be done depends on each Secret's [`SecretSource`]:
+    ///
+    /// - `User`: the spec names it, so a secret manager may still deliver it.
+    /// - `Backup`: the operator generated it, and the user must run the rebuild command. That command also brings
+    ///   back any other Secret with `is_saved`.
+    /// - `Nowhere`: it is root's generated password, which no backup includes.
+    pub(super) fn wait_for_secrets(&self, backup: &StoredBackup) -> Option<StartDecision<'a>> {
+        let missing = &self.missing_secrets;
+        if missing.is_empty() {
+            return None;
+        }
+        let names: Vec<_> = missing.iter().map(|secret| secret.name.as_str()).collect();
+        let mut why = format!(
+            "backup {} needs Secrets that are missing ({}): create them as they were",
+            backup.id,
+            names.join(", ")
+        );
+        if missing.iter().any(|secret| secret.is_saved || secret.source == SecretSource::Backup) {
+            why = format!("{why}, or {RECOVER_SECRETS}");
+        }
+        if missing.iter().any(|secret| secret.source == SecretSource::Nowhere) {
+            why = format!(
+                "{why}; no backup includes root's password, so if it is lost, set spec.TLS to {{auto: {{}}}}{}: the \
+                 operator then logs in with a certificate, and sets new passwords",
+                self.how_to_add_tls()
+            );
+        }
+        let may_arrive = missing.iter().all(|secret| secret.source == SecretSource::User);
+        Some(if may_arrive {
+            StartDecision::AwaitSecrets(why)
+        } else {
+            StartDecision::Blocked(why)
+        })
+    }
+
+    /// Waits if the source's spec, which is saved with the backup, cannot be read and is needed. It is needed only to
+    /// tell whether the source required TLS, and only if the new cluster would serve plain clients without the user's
+    /// explicit consent.
+    pub(super) fn wait_for_saved_spec(&self) -> Option<StartDecision<'a>> {
+        let error = self.survey.spec_error.as_ref()?;
+        let is_tls_unknown =
+            self.findings.iter().any(|finding| matches!(finding, Finding::TlsUnknown));
+        // `TlsUnknown` arises only if the spec does not require TLS. An explicit `plainClients` shows that this is
+        // meant.
+        let allows_plain_clients =
+            self.cluster.spec.tls.as_ref().is_some_and(|tls| tls.plain_clients.is_some())
+                || is_confirmed(self.cluster, ALLOW_PLAIN_CLIENTS);
+        (is_tls_unknown && !allows_plain_clients).then(|| {
+            StartDecision::AwaitStore(format!(
+                "cannot read whether the data was served only over TLS: {error}; to serve it without TLS anyway: {}",
+                self.annotate_command(ALLOW_PLAIN_CLIENTS, &self.uid())
+            ))
+        })
+    }
+
+    /// Waits until `status.currentVersion` has the backup's etcd version. A cluster without `spec.version` runs that
+    /// version.
+    pub(super) fn wait_for_version_record(&self) -> Option<StartDecision<'a>> {
+        let version = self.findings.iter().find_map(|finding| match finding {
+            Finding::VersionFromBackup(version) => Some(version.to_string()),
+            _ => None,
+        })?;
+        let recorded =
+            self.cluster.status.as_ref().and_then(|status| status.current_version.as_ref());
+        (recorded != Some(&version)).then_some(StartDecision::RecordVersion(version))
+    }
+
+    /// Holds the restore back while a source may be running, unless the user has confirmed that it is stopped.
+    pub(super) fn wait_for_source_to_stop(&self) -> Option<StartDecision<'a>> {
+        if is_confirmed(self.cluster, SOURCE_STOPPED) {
+            return None;
+        }
+        let confirm = self.annotate_command(SOURCE_STOPPED, &self.uid());
+        if let Some(uid) = &self.running_source {
+            return Some(StartDecision::Blocked(format!(
+                "the cluster with UID {uid} kept writing to the store after this one was created, and two clusters \
+                 would split their clients: stop it, and confirm that with {confirm}"
+            )));
+        }
+        let (silence, uid) =
+            last_writer(self.survey).filter(|(silence, _)| *silence < STOPPED_AFTER)?;
+        // The message omits the time left, because a countdown would rewrite the status at each reconcile.
+        let why = format!(
+            "the cluster with UID {uid} may still be running, so the restore begins once its change log has been \
+             silent for three minutes; if you are sure that it is stopped: {confirm}"
+        );
+        let left = STOPPED_AFTER.saturating_sub(silence).unsigned_abs();
+        Some(StartDecision::AwaitSilence { left, why })
+    }
+}
