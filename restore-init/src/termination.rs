@@ -8,7 +8,7 @@ use archive_reader::Code;
 use serde::Serialize;
 
 use crate::data_dir::marker::AlarmRemarks;
-use crate::guard::Verdict;
+use crate::guard::GuardDecision;
 use crate::output::print;
 use crate::restore::{Outcome, Waits};
 
@@ -33,17 +33,17 @@ struct Restore<'a> {
 }
 
 /// Reports the decision of the guard, and gives the exit code from `guard --help`.
-pub(crate) fn report_guard(outcome: anyhow::Result<Verdict>, log: &Path) -> ExitCode {
+pub(crate) fn report_guard(outcome: anyhow::Result<GuardDecision>, log: &Path) -> ExitCode {
     match outcome {
-        Ok(Verdict::Start(why)) => {
+        Ok(GuardDecision::Start(why)) => {
             eprintln!("etcd may start: {why}");
             ExitCode::SUCCESS
         }
-        Ok(Verdict::DataLost(message)) => {
+        Ok(GuardDecision::DataLost(message)) => {
             write_message(log, "DataLost", &message);
             ExitCode::from(3)
         }
-        Ok(Verdict::Ended(signal)) => {
+        Ok(GuardDecision::Ended(signal)) => {
             eprintln!("terminated by a signal before etcd could start");
             ExitCode::from(128 + signal)
         }

@@ -12,7 +12,7 @@ use futures::future::join_all;
 use k8s_openapi::api::core::v1::Pod;
 use planner::names::ClusterName;
 use planner::{DataPosition, Members, Membership};
-use tokio_util::sync::CancellationToken;
+use tokio::sync::SetOnce;
 
 use crate::certificates::connections::{Answer, EtcdConnections};
 use crate::clock;
@@ -66,11 +66,11 @@ impl EtcdState {
         let asked = pods.iter().filter_map(|(&number, pod)| Some((number, target(pod)?)));
         let asked: BTreeMap<u32, (String, Duration)> = asked.collect();
         access.retain(|address| asked.values().any(|(one, _)| one == address));
-        let has_quorum = &CancellationToken::new();
+        let quorum_answered = &SetOnce::new();
         let ask = async |(number, (address, timeout)): (u32, (String, Duration))| {
             let host = name.host_by(number, &access.reach);
             let is_late = async {
-                has_quorum.cancelled().await;
+                quorum_answered.wait().await;
                 tokio::time::sleep(AFTER_QUORUM).await;
                 etcd::Error::Timeout(format!(
                     "{address} does not answer, and neither does its node"
@@ -91,14 +91,14 @@ impl EtcdState {
             let list = read_list(&answers, pods, known).await;
             let is_known = |list: &MemberList| known.is_none_or(|known| list.cluster_id == known);
             if list.as_ref().is_some_and(|(list, _)| is_known(list)) {
-                has_quorum.cancel();
+                quorum_answered.set(()).ok();
             }
             (answers, list)
         };
         let ((mut answers, mut list), on_away_nodes) = tokio::join!(first, join_all(on_away_nodes));
         let has_more = on_away_nodes.iter().any(|(_, answer)| answer.status.is_ok());
         answers.extend(on_away_nodes);
-        if has_more && !has_quorum.is_cancelled() {
+        if has_more && !quorum_answered.initialized() {
             list = read_list(&answers, pods, known).await;
         }
         let wrong = match &list {

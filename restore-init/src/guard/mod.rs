@@ -31,7 +31,7 @@ use config::Config;
 
 /// The decision of the guard.
 #[derive(Debug)]
-pub(crate) enum Verdict {
+pub(crate) enum GuardDecision {
     /// etcd may start; with the reason.
     Start(String),
     /// etcd must not start; with the message for users.
@@ -42,13 +42,13 @@ pub(crate) enum Verdict {
 
 /// Returns at once after a signal. The handlers are needed because the kernel ignores signals without a handler for
 /// process 1 of a container.
-pub(crate) async fn run(config: Config) -> anyhow::Result<Verdict> {
+pub(crate) async fn run(config: Config) -> anyhow::Result<GuardDecision> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     tokio::select! {
         biased;
-        () = received(&mut terminate) => Ok(Verdict::Ended(15)),
-        () = received(&mut interrupt) => Ok(Verdict::Ended(2)),
+        () = received(&mut terminate) => Ok(GuardDecision::Ended(15)),
+        () = received(&mut interrupt) => Ok(GuardDecision::Ended(2)),
         verdict = decide(&config) => verdict,
     }
 }
@@ -57,24 +57,27 @@ async fn received(signal: &mut Signal) {
     signal.recv().await;
 }
 
-async fn decide(config: &Config) -> anyhow::Result<Verdict> {
+async fn decide(config: &Config) -> anyhow::Result<GuardDecision> {
     if crate::data_dir::wal::has_wal(&config.data_dir)? {
-        return Ok(Verdict::Start(format!("{} has a write-ahead log", config.data_dir.display())));
+        return Ok(GuardDecision::Start(format!(
+            "{} has a write-ahead log",
+            config.data_dir.display()
+        )));
     }
     if annotations::has_served(&config.annotations)? {
-        return Ok(Verdict::DataLost(lost_since_served(&config.name, &config.data_dir)));
+        return Ok(GuardDecision::DataLost(lost_since_served(&config.name, &config.data_dir)));
     }
     let Some(joining) = &config.joining else {
-        return Ok(Verdict::Start(
+        return Ok(GuardDecision::Start(
             "the first member has not served yet, so there is no data to lose".into(),
         ));
     };
     let listed = wait_for_member_list::wait(joining).await;
     if listed.own.has_started() {
-        return Ok(Verdict::DataLost(lost_since_started(&config.name, &config.data_dir)));
+        return Ok(GuardDecision::DataLost(lost_since_started(&config.name, &config.data_dir)));
     }
     wait_for_member_list::wait_by_name(joining, &listed.others).await;
-    Ok(Verdict::Start(format!("the members list {}", joining.peer_url)))
+    Ok(GuardDecision::Start(format!("the members list {}", joining.peer_url)))
 }
 
 fn lost_since_served(name: &str, data_dir: &Path) -> String {

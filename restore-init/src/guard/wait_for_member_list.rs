@@ -45,7 +45,7 @@ pub(crate) struct Listed {
 
 /// The result of one poll.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Found {
+enum PollResult {
     /// A list contains this member.
     Listed(Listed),
     /// No list contains this member. With the peer URLs in the last list.
@@ -66,9 +66,9 @@ pub(crate) async fn wait(joining: &Joining) -> Listed {
             Ok(tls) => {
                 ask_all(&joining.ask, tls.as_ref().filter(|_| is_secure), &joining.peer_url).await
             }
-            Err(error) => (Found::NoAnswer, vec![format!("the certificates: {error}")]),
+            Err(error) => (PollResult::NoAnswer, vec![format!("the certificates: {error}")]),
         };
-        if let (Found::NoAnswer, Ok(tls)) = (&found, &tls)
+        if let (PollResult::NoAnswer, Ok(tls)) = (&found, &tls)
             && !joining.others.is_empty()
         {
             let (answer, more) =
@@ -76,7 +76,7 @@ pub(crate) async fn wait(joining: &Joining) -> Listed {
             found = answer;
             failures.extend(more);
         }
-        if let (Found::NoAnswer, Ok(tls)) = (&found, &tls)
+        if let (PollResult::NoAnswer, Ok(tls)) = (&found, &tls)
             && service.is_lookup_due()
         {
             let addresses = service.look_up(&mut failures).await;
@@ -85,7 +85,7 @@ pub(crate) async fn wait(joining: &Joining) -> Listed {
             found = answer;
             failures.extend(more);
         }
-        if let Found::Listed(listed) = found {
+        if let PollResult::Listed(listed) = found {
             return listed;
         }
         progress.print(found, &failures, &joining.peer_url);
@@ -110,7 +110,7 @@ pub(crate) async fn wait_by_name(joining: &Joining, urls: &[String]) {
     let asking = async {
         loop {
             let (found, failures) = ask_by_name(&members, tls.as_ref(), &joining.peer_url).await;
-            if matches!(found, Found::Listed(_)) {
+            if matches!(found, PollResult::Listed(_)) {
                 return;
             }
             progress.print(found, &failures, &joining.peer_url);
@@ -133,18 +133,18 @@ async fn ask_all(
     peers: &[SocketAddr],
     tls: Option<&Connector>,
     peer_url: &str,
-) -> (Found, Vec<String>) {
+) -> (PollResult, Vec<String>) {
     let question = async |peer: &SocketAddr| (*peer, peers::members(*peer, tls).await);
     let mut questions: FuturesUnordered<_> = peers.iter().map(question).collect();
-    let (mut found, mut failures) = (Found::NoAnswer, Vec::new());
+    let (mut found, mut failures) = (PollResult::NoAnswer, Vec::new());
     while let Some((peer, answer)) = questions.next().await {
         match answer {
             Ok(members) => match members.iter().find(|it| it.has_url(peer_url)).cloned() {
                 Some(own) => {
                     let others = urls(members.into_iter().filter(Member::has_started));
-                    return (Found::Listed(Listed { own, others }), failures);
+                    return (PollResult::Listed(Listed { own, others }), failures);
                 }
-                None => found = Found::NotListed(urls(members)),
+                None => found = PollResult::NotListed(urls(members)),
             },
             Err(error) => failures.push(format!("{peer}: {error}")),
         }
@@ -157,7 +157,7 @@ async fn ask_by_name(
     members: &[OtherMember],
     tls: Option<&Connector>,
     peer_url: &str,
-) -> (Found, Vec<String>) {
+) -> (PollResult, Vec<String>) {
     let mut failures = Vec::new();
     for OtherMember { address, server_name } in members {
         let found = match timeout(LOOKUP, lookup_host(address)).await {
@@ -175,11 +175,11 @@ async fn ask_by_name(
         let tls = tls.map(|(tls, server_name)| Connector { server_name, ..tls.clone() });
         let (answer, more) = ask_all(&found, tls.as_ref(), peer_url).await;
         failures.extend(more);
-        if answer != Found::NoAnswer {
+        if answer != PollResult::NoAnswer {
             return (answer, failures);
         }
     }
-    (Found::NoAnswer, failures)
+    (PollResult::NoAnswer, failures)
 }
 
 fn urls(members: impl IntoIterator<Item = Member>) -> Vec<String> {
@@ -215,11 +215,11 @@ impl Service<'_> {
 /// Prints on standard error what the guard waits for: after each change, and every [`REPEAT_INTERVAL`].
 #[derive(Default)]
 struct Progress {
-    last: Option<(Found, Instant)>,
+    last: Option<(PollResult, Instant)>,
 }
 
 impl Progress {
-    fn print(&mut self, found: Found, failures: &[String], peer_url: &str) {
+    fn print(&mut self, found: PollResult, failures: &[String], peer_url: &str) {
         if self
             .last
             .as_ref()
@@ -229,12 +229,12 @@ impl Progress {
         }
         let failures = failures.join("; ");
         match &found {
-            Found::Listed(_) => {}
-            Found::NotListed(members) => {
+            PollResult::Listed(_) => {}
+            PollResult::NotListed(members) => {
                 let members = members.join(", ");
                 eprintln!("waiting until {peer_url} is a member; the members are {members}");
             }
-            Found::NoAnswer => {
+            PollResult::NoAnswer => {
                 eprintln!("waiting for the member list of an existing member: {failures}");
             }
         }

@@ -54,17 +54,17 @@ struct Role {
 impl<S: ReadAt> Database<S> {
     /// The users and roles in the database.
     pub fn accounts(&self) -> Result<Accounts> {
-        Ok(Walk::new(self, Found::default()).run()?.accounts)
+        Ok(Walk::new(self, AccountCollector::default()).run()?.accounts)
     }
 }
 
 #[derive(Default)]
-struct Found {
+struct AccountCollector {
     is_in_users: bool,
     accounts: Accounts,
 }
 
-impl Visit for Found {
+impl Visit for AccountCollector {
     type Error = crate::error::Error;
 
     fn bucket(&mut self, name: &[u8]) -> Result<()> {

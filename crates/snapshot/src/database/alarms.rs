@@ -34,7 +34,7 @@ impl<S: ReadAt> Database<S> {
     /// The patch that removes the alarms for which `is_over` is true; `None` if there are none, or if the alarms
     /// fill more than a page, which etcd's never do. Only bbolt's meta pages have checksums, and those stay valid.
     pub fn without_alarms(&self, is_over: impl Fn(&Alarm) -> bool) -> Result<Option<Patch>> {
-        let Found { pages, alarms, .. } = self.visit()?;
+        let AlarmCollector { pages, alarms, .. } = self.visit()?;
         let left: Vec<_> = alarms.iter().filter(|(alarm, _)| !is_over(alarm)).collect();
         let (&[offset], true) = (pages.as_slice(), left.len() < alarms.len()) else {
             return Ok(None);
@@ -44,19 +44,19 @@ impl<S: ReadAt> Database<S> {
         Ok(leaf(&header, &keys).map(|bytes| Patch { offset, bytes }))
     }
 
-    fn visit(&self) -> Result<Found> {
-        Walk::new(self, Found::default()).run()
+    fn visit(&self) -> Result<AlarmCollector> {
+        Walk::new(self, AlarmCollector::default()).run()
     }
 }
 
 #[derive(Default)]
-struct Found {
+struct AlarmCollector {
     /// The positions of the pages with alarms.
     pages: Vec<u64>,
     alarms: Vec<(Alarm, Vec<u8>)>,
 }
 
-impl Visit for Found {
+impl Visit for AlarmCollector {
     type Error = crate::error::Error;
 
     fn bucket(&mut self, _name: &[u8]) -> Result<()> {

@@ -56,7 +56,7 @@ pub(super) struct Walk<'a, S, V> {
 }
 
 #[derive(Clone, Copy)]
-struct Place {
+struct PagePosition {
     page: u64,
     parent: u64,
     depth: usize,
@@ -75,12 +75,12 @@ impl<'a, S: ReadAt, V: Visit> Walk<'a, S, V> {
 
     pub(super) fn run(mut self) -> Result<V, V::Error> {
         let page = u64::from(self.database.meta.root);
-        self.tree(Place { page, parent: 0, depth: 0, in_root: true }, &mut Vec::new())?;
+        self.tree(PagePosition { page, parent: 0, depth: 0, in_root: true }, &mut Vec::new())?;
         Ok(self.visitor)
     }
 
     /// `last` is the key before this page's, in the same bucket.
-    fn tree(&mut self, place: Place, last: &mut Vec<u8>) -> Result<(), V::Error> {
+    fn tree(&mut self, place: PagePosition, last: &mut Vec<u8>) -> Result<(), V::Error> {
         if (2..self.first).contains(&place.page) {
             return Ok(());
         }
@@ -105,8 +105,12 @@ impl<'a, S: ReadAt, V: Visit> Walk<'a, S, V> {
             }
             key.clone_into(last);
             if kind == Kind::Branch {
-                let below =
-                    Place { page: slot.child, parent: place.page, depth: place.depth + 1, ..place };
+                let below = PagePosition {
+                    page: slot.child,
+                    parent: place.page,
+                    depth: place.depth + 1,
+                    ..place
+                };
                 self.tree(below, last)?;
                 continue;
             }
@@ -143,7 +147,7 @@ impl<'a, S: ReadAt, V: Visit> Walk<'a, S, V> {
     /// `offset` is the position of the value in the file.
     fn bucket(
         &mut self,
-        place: Place,
+        place: PagePosition,
         index: u16,
         value: &[u8],
         offset: u64,
@@ -151,8 +155,12 @@ impl<'a, S: ReadAt, V: Visit> Walk<'a, S, V> {
         let flawed = || self.database.flawed(place.page, Flaw::Bucket(index));
         match Bucket::of(value).ok_or_else(flawed)? {
             Bucket::Tree(page) => {
-                let below =
-                    Place { page, parent: place.page, depth: place.depth + 1, in_root: false };
+                let below = PagePosition {
+                    page,
+                    parent: place.page,
+                    depth: place.depth + 1,
+                    in_root: false,
+                };
                 self.tree(below, &mut Vec::new())
             }
             Bucket::Inline(page) => {
@@ -171,8 +179,8 @@ impl<'a, S: ReadAt, V: Visit> Walk<'a, S, V> {
         }
     }
 
-    fn load(&mut self, place: Place) -> Result<(Header, Vec<u8>)> {
-        let Place { page, parent, depth, .. } = place;
+    fn load(&mut self, place: PagePosition) -> Result<(Header, Vec<u8>)> {
+        let PagePosition { page, parent, depth, .. } = place;
         if depth > MAX_DEPTH {
             return Err(Error::TooDeep { page });
         }

@@ -25,12 +25,12 @@ pub struct Step {
 pub fn path(runs: &[Run], after: u64, until: u64) -> Result<Vec<Step>> {
     let (mut furthest, mut last) = (after, until);
     for run in runs.iter().rev() {
-        let way = Way::find(lineage(runs, run), after, until);
-        if way.end >= until {
-            return Ok(way.steps);
+        let sequence = Sequence::find(lineage(runs, run), after, until);
+        if sequence.end >= until {
+            return Ok(sequence.steps);
         }
-        if way.end > furthest {
-            (furthest, last) = (way.end, way.next.map_or(until, |next| next.min(until)));
+        if sequence.end > furthest {
+            (furthest, last) = (sequence.end, sequence.next.map_or(until, |next| next.min(until)));
         }
     }
     let first = furthest.saturating_add(1);
@@ -42,7 +42,7 @@ pub fn tip(runs: &[Run]) -> Option<Step> {
     runs.iter().rev().find_map(|run| {
         let steps: Vec<_> = own(run).collect();
         let after = steps.iter().map(|step| step.piece.first).min()?.saturating_sub(1);
-        Way::find(steps, after, u64::MAX).steps.pop()
+        Sequence::find(steps, after, u64::MAX).steps.pop()
     })
 }
 
@@ -50,7 +50,7 @@ pub fn tip(runs: &[Run]) -> Option<Step> {
 pub(crate) fn reach(runs: &[Run], after: u64) -> (u64, Option<Timestamp>) {
     let ends = runs.iter().map(|run| {
         let steps = lineage(runs, run);
-        let end = Way::find(steps.clone(), after, u64::MAX).end;
+        let end = Sequence::find(steps.clone(), after, u64::MAX).end;
         let at_end = steps.iter().filter(|step| step.piece.last == end);
         (end, at_end.map(|step| step.piece.time).max())
     });
@@ -87,7 +87,7 @@ fn own(run: &Run) -> impl Iterator<Item = Step> {
 }
 
 /// A sequence of pieces without gaps.
-struct Way {
+struct Sequence {
     steps: Vec<Step>,
     /// The last revision that the pieces reach.
     end: u64,
@@ -95,7 +95,7 @@ struct Way {
     next: Option<u64>,
 }
 
-impl Way {
+impl Sequence {
     /// Where pieces overlap, the one that reaches furthest is taken.
     fn find(mut all: Vec<Step>, after: u64, until: u64) -> Self {
         all.sort_unstable();
