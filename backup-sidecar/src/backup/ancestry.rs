@@ -54,6 +54,7 @@ impl EarlierRecords {
     /// Without a previous record, `writer.record` begins with what the cluster's start implies. `writer.stored` sums up
     /// each UID's data in both stores, and is empty if they were not read.
     fn next(self, writer: AncestryWriter<'_>) -> Ancestry {
+        // If the first store has lost this cluster's backups, the copy may still have the record.
         let previous = self.complete.or_else(|| complete_record(writer.stored, writer.uid));
         let had_complete_record = match &writer.provenance.first_backup {
             // Assume that the cluster's first backup had one, unless that backup is known to be provisional.

@@ -89,6 +89,7 @@ pub(crate) async fn refuse_unencrypted(
     let Some(newest) = newest_of_name(store, archive).await? else { return Ok(()) };
     let is_encrypted = is_encrypted(&**store, &newest).await;
     if !store.keys().is_empty() {
+        // The new backup will be encrypted anyway, so an error only costs the warning.
         if matches!(is_encrypted, Ok(true)) {
             warn_of_other_keys(&**store, &newest).await;
         }
@@ -153,7 +154,8 @@ pub(super) fn is_unchanged(newest: &Manifest, members: &[ReachableMember]) -> bo
 }
 
 /// Whether the backup lists this member of its cluster, and the member still has the backup's revision and etcd
-/// version. Its Raft index may have grown, as it does with each login and each poll of the auth status.
+/// version. A new member or an upgrade calls for a new backup, although neither changes the revision. The Raft index
+/// may have grown, as it does with each login and each poll of the auth status.
 pub(crate) fn has_stayed_at(newest: &Manifest, member: &ReachableMember) -> bool {
     let status = &member.status;
     status.cluster_id.0 == newest.cluster.etcd_cluster_id.0
@@ -238,7 +240,8 @@ pub(super) async fn last_run(
     Ok(readable(log::list(store, archive).await)?.unwrap_or_default().pop())
 }
 
-/// Explains how etcd is behind the end of `run`. `None` if it is not, or if the run is from another cluster ID.
+/// Explains how etcd is behind the end of `run`. `None` if it is not, or if the run is from another cluster ID: a
+/// restore never applies such a run to this etcd's backups.
 pub(super) async fn why_behind_run(
     run: &log::Run,
     member: &ReachableMember,

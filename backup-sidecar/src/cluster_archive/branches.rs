@@ -37,7 +37,8 @@ pub(crate) async fn other_data(stores: Stores<'_>) -> Result<Vec<Data>> {
     let (first, copy) = tokio::join!(Box::pin(stores.first.overview()), Box::pin(listing_copy));
     let (first, nothing) = (first?, Inventory::default());
     let in_copy = copy.as_ref().unwrap_or(&nothing);
-    // A rebuild orders the backups of both stores together, and a rehearsal may have written only to the copy.
+    // A rebuild sorts the backups of both stores together, so do the same. A cluster from a rehearsed rebuild may have
+    // written only to the copy.
     let catalog = merge_catalogs(first.catalog.clone(), Ok(in_copy.catalog.clone()))?;
     let branches = Branch::all(&catalog.backups, &[&first, in_copy]);
     let this_cluster = branches.iter().find(|branch| branch.uid == stores.first.path().uid());
@@ -69,6 +70,7 @@ pub(super) fn candidates(
         // The newest branch has no ancestry, so no backup can be ruled out.
         BranchChoice::Unrecorded => {}
         BranchChoice::Complete(chosen) => {
+            // A branch may supersede itself, so `chosen` is exempt.
             for other in
                 branches.iter().filter(|branch| *branch != chosen && chosen.supersedes(branch))
             {

@@ -19,7 +19,8 @@ impl ClusterArchive {
             .await
     }
 
-    /// Streams one piece. It is decrypted, but still compressed.
+    /// Streams one piece. It is decrypted, but still compressed. This needs no overall timeout, because a `Reading`
+    /// fails if no bytes arrive for too long.
     pub(crate) async fn log_piece(
         &self,
         run: RunId,

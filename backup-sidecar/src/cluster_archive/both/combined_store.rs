@@ -103,6 +103,7 @@ impl CombinedStore {
         let (first, copied) =
             tokio::join!(self.first.list(&folder).try_collect::<Vec<_>>(), self.list_copy(&folder));
         let mut entries = empty_if_gone(first)?;
+        // A paused copy supplies nothing, so the first store's entries stay, even the damaged ones.
         if !self.is_copy_paused() {
             self.remove_substituted(&mut entries, &copied);
         }
@@ -144,7 +145,7 @@ impl CombinedStore {
         let is_intact = |stored| async move {
             match self.decoder.decode(key, stored).await {
                 Ok(plain) => is_whole(step, plain).await,
-                // A missing key is no damage, and the copy's piece needs the same key.
+                // A missing encryption key is not damage, and the copy's piece needs the same key.
                 Err(error) => !matches!(error, Error::Damaged { .. }),
             }
         };
@@ -239,6 +240,7 @@ impl Store for CombinedStore {
     }
 
     async fn get(&self, key: &Key, span: Span) -> Result<Reading> {
+        // A piece can be checked for damage only as a whole, so a partial read is treated like any other object.
         if let Some(step) =
             piece_stored_at(key).filter(|_| span == Span::ALL && !self.is_copy_paused())
         {

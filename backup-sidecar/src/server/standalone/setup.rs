@@ -49,7 +49,8 @@ pub(super) async fn watch(options: &Options, shared: &SharedState) -> Infallible
     tokio::join!(copy_and_v2, key_file::watch(options.key_file.as_deref(), &options.keys, shared)).0
 }
 
-/// Whether etcd has v2 keys. Asks the configured endpoints, and then all members. `None` if no member tells.
+/// Whether etcd has v2 keys. Any member can tell, so if the configured endpoints do not, this searches for other
+/// members and asks them. `None` if no member tells.
 async fn has_v2_keys(options: &Options) -> Option<bool> {
     if let Some(answer) = options.members.has_v2_keys().await {
         return Some(answer);

@@ -72,7 +72,8 @@ impl Inventory {
         let history = |timeline: Timeline| {
             let ids: BTreeSet<_> = timeline.snapshots.iter().map(|snapshot| snapshot.id).collect();
             let backups = self.backups_of(archive).filter(|backup| ids.contains(&backup.id));
-            // Pins only protect a backup from deletion, and do not change what can be restored.
+            // A client *pins* a backup while it reads it. That only prevents deletion, and does not change what can be
+            // restored.
             let bases = backups.map(|backup| backup.base_ignoring_pins()).collect();
             History { runs: timeline.logs.into_iter().flat_map(|log| log.runs).collect(), bases }
         };

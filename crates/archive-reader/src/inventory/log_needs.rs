@@ -158,8 +158,9 @@ impl Inventory {
 
     /// The objects of an archive's change log that are older than `keep` and no longer needed.
     ///
-    /// Unsigned runs never expire here. Nor does anything in an archive with an unreadable folder, which may hold the
-    /// backup that the oldest pieces continue.
+    /// Unsigned runs never expire here, because the sidecar deletes them separately once a usable backup has their last
+    /// revision. Nothing expires in an archive with an unreadable folder, which may hold the backup that the oldest
+    /// pieces continue.
     pub fn expired(
         &self,
         archive: &ArchivePath,
@@ -201,6 +202,7 @@ pub(super) fn is_unread_but_may_be_intact(backup: &Backup) -> bool {
 fn bases_within(mut bases: Vec<Base>, store_time: Timestamp, keep: SignedDuration) -> Vec<Base> {
     let border = store_time.checked_sub(keep).unwrap_or(Timestamp::MIN);
     if let Some(first) = log::first(&bases, border) {
+        // Neither order is enough alone: a clock may go back, and a restore of etcd may lower the revision.
         bases.retain(|base| base.revision > first.revision || base.start >= first.start);
     }
     bases

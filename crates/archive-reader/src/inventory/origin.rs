@@ -26,6 +26,7 @@ pub fn verdict_by_origin(
     comparisons: &BTreeMap<usize, Likeness>,
     lacking_data: &BTreeSet<usize>,
 ) -> Verdict {
+    // Without a comparison nothing shows that this history was restored, so its warning stays.
     let Some(comparison) = comparisons.get(&index) else { return Verdict::Unrelated };
     if comparison.verdict != Verdict::Restored {
         return comparison.verdict;

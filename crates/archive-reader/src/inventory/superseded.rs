@@ -50,7 +50,8 @@ impl Inventory {
     /// The newest backup and the highest revision of `archive`, as its successor's last usable manifest records them.
     ///
     /// The successor is the cluster with the newest usable backup of all archives. There is none if that backup is in
-    /// `archive` itself, or if the cluster of `archive` ran at the same time as another one.
+    /// `archive` itself, or if the cluster of `archive` ran at the same time as another one: a newer backup elsewhere
+    /// then does not mean that it was replaced.
     fn seen_by_successor(&self, archive: &ArchivePath) -> Option<Seen> {
         let newest = self.catalog.backups.iter().find(|backup| backup.is_good())?;
         if newest.archive == *archive || self.concurrent().contains(archive) {

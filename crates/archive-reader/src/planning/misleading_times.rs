@@ -46,7 +46,8 @@ pub(super) fn drop_backups_of_replacement(
     chosen: &Backup,
     revision: u64,
 ) {
-    // A lineage names the first backup of its etcd (`began`), and the etcds that came before it (`earlier`).
+    // A lineage names the first backup of its etcd (`began`), and the etcds that came before it (`earlier`). A late
+    // `began` alone proves nothing: the same etcd starts a new lineage, without `earlier`, if a store fails to answer.
     let is_replacement = |lineage: &Lineage| {
         !lineage.earlier.is_empty() && lineage.began.start() > chosen.id.start()
     };

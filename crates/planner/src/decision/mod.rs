@@ -33,7 +33,8 @@ pub fn plan_with(
         return Plan::wait(Phase::Failed, Requeue::AtRest, why);
     }
     let inputs = Inputs::new(desired, observed, circumstances, now);
-    // `blocked` is what the user must fix before a new cluster can start.
+    // `blocked` is what the user must fix before a new cluster can start. A cluster that has served is still repaired,
+    // and a paused one reports the pause.
     let mut plan = match &circumstances.blocked {
         Some(why) if !observed.has_served() && !desired.paused => {
             Plan::wait(Phase::Failed, Requeue::AtRest, why)
@@ -41,7 +42,8 @@ pub fn plan_with(
         _ => plan_unblocked(inputs),
     };
     // If etcd refuses the operator's password, say so. The message from `members::authentication` would ask the user to
-    // set one, because the plan was made without knowing that there is one.
+    // set one, because the plan was made without knowing that there is one. If the cluster is `blocked`, the failure
+    // may be that one, whose message must stay.
     if let Some(message) = &circumstances.refused_login
         && plan.phase == Phase::Failed
         && circumstances.blocked.is_none()
@@ -112,7 +114,8 @@ fn plan_members(inputs: Inputs<'_>) -> Plan {
         (_, false) if matches!(observed.source, RestoreSource::ToFreeze(_)) => {
             restore::begin(observed)
         }
-        // `running` is the etcd to take over. If that is impossible, `adoption` reports why.
+        // `running` is the etcd to join or to copy, or why that is impossible. `adopts` is set only for joining, but
+        // `adoption` reports the error in both cases.
         (_, false) if desired.adopts.is_some() || matches!(observed.running, Some(Err(_))) => {
             adoption::begin(observed)
         }

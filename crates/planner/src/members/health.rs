@@ -18,15 +18,15 @@ const CORRUPT: &str = "etcd reports that its data differs from the other members
 const DISPUTED: &str = "etcd reports that its data differs from the other members' (CORRUPT alarm), and no majority \
                         agrees";
 
-/// Clients with a user reach the member, and the operator does not.
+/// etcd's authentication is enabled, and the operator cannot log in. Clients that can are still served.
 pub(crate) const AUTH_REQUIRED: &str = "its etcd requires a user and a password";
 
 /// A user changed the labels by which services find the pod.
 pub(crate) const UNLABELLED: &str = "its pod's labels app, etcd_cluster or etcd.coreos.com/cluster-uid were changed, \
                                      so Services do not select it: revert them, or delete the pod to have it replaced";
 
-/// Time until a failed pod without data is recreated. Each new member gets a new number, so without it a node that
-/// refuses every pod would use up one number a second.
+/// Time until a failed pod is recreated. Without this delay, a node that refuses every pod would cause a new pod every
+/// second, and each pod of a new member would use up a member number.
 pub(crate) const FAILED_POD_DELAY: SignedDuration = SignedDuration::from_secs(10);
 
 /// A pod waits for a volume that only one node has.
@@ -55,7 +55,6 @@ impl ClusterView<'_> {
     pub(crate) fn health(&self, member: &Member) -> MemberHealth {
         let Some(number) = member.number else { return MemberHealth::Unmanaged };
         if self.is_corrupt(member) {
-            // No majority holds the same data, so this member's may be the right one.
             if self.observed.space.is_disputed {
                 return MemberHealth::Waiting(DISPUTED.into());
             }
@@ -161,6 +160,7 @@ impl ClusterView<'_> {
     /// Judges a member by its node, which the message calls `subject`. `None` if the node has no known problem.
     fn health_by_node(&self, node: &NodeState, subject: &str) -> Option<MemberHealth> {
         match node {
+            // `Unknown`: the operator has no permission to read nodes, so the pod's state must decide.
             NodeState::Ready | NodeState::Unknown => None,
             NodeState::Gone => Some(MemberHealth::Replace("its node is gone".into())),
             NodeState::Away(since) => {
@@ -174,6 +174,7 @@ impl ClusterView<'_> {
             _ if pod.terminating || pod.shutting_down => {
                 MemberHealth::Waiting("its pod is being deleted".into())
             }
+            // `RestoreRefused`: the pod could not restore its backup, so it never had data.
             PodState::DataLost | PodState::RestoreRefused(_) => {
                 MemberHealth::Replace("its data is gone".into())
             }
@@ -200,6 +201,7 @@ impl ClusterView<'_> {
             PodState::Gated => MemberHealth::Waiting("its pod is starting".into()),
             PodState::AuthRequired { .. } => MemberHealth::Waiting(AUTH_REQUIRED.into()),
             PodState::Unlabelled => MemberHealth::Waiting(UNLABELLED.into()),
+            // A pod never has this state while the data is disputed, so replacing the member is safe.
             PodState::Corrupt => MemberHealth::Replace(CORRUPT.into()),
             PodState::Running { .. } if member.healthy => MemberHealth::Healthy,
             // A new learner does not answer before it has the leader's snapshot, and often for seven seconds more,

@@ -11,7 +11,8 @@ use crate::running::shutdown::wanted_members;
 use crate::values::observed::Member;
 use crate::values::plan::Decision;
 
-/// The order in which members are removed, the least useful first.
+/// The order in which members are removed, the least useful first. A learner goes before a voter in the same state,
+/// because it does not count toward the quorum.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum RemovalRank {
     DownForGood,

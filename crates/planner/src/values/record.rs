@@ -131,7 +131,8 @@ pub struct Restore {
 pub enum RestoreCause {
     /// A new cluster gets it (`spec.restore`).
     Manual,
-    /// The quorum is lost for good. The number of the recovery counts from 1.
+    /// The quorum is lost for good, or stopped members return from a backup after a hibernation or for a restore in
+    /// place. The number of the recovery counts from 1.
     Recovery(u32),
 }
 
@@ -166,6 +167,7 @@ impl Record {
     /// lost, but a restored cluster has another etcd cluster ID.
     pub fn order_id(&self) -> Option<String> {
         let Some(restore) = &self.restore else {
+            // With `ending`, the data is already safe, so no backup is awaited.
             if let Some(hibernation) =
                 self.hibernation.as_ref().filter(|hibernation| !hibernation.ending)
             {

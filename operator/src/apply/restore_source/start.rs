@@ -115,6 +115,8 @@ pub(super) async fn select(
     let selected = match facts.decide() {
         StartDecision::Restore(selected) => Ok(selected.clone()),
         StartDecision::Blocked(why) => Err(NoData::NeedsUser(why)),
+        // A cluster without `spec.version` runs the version in its status, so that must be the backup's before the
+        // first member starts.
         StartDecision::RecordVersion(version) => {
             check.version = Some(version);
             Err(NoData::Waiting("recording the etcd version of the backup".into()))
@@ -156,6 +158,7 @@ async fn missing_secrets<'a>(
 ) -> Result<Vec<&'a NeededSecret>, NoData> {
     let mut missing = Vec::new();
     for secret in findings.iter().filter_map(Finding::secret) {
+        // `kind` says which of the Secrets that can be saved with a backup this is. The encryption key is none of them.
         let is_encryption_key = secret.kind.is_none();
         let is_present = if is_encryption_key {
             // `without_missing_parts` has dropped the key from the query if its Secret was missing. A Secret that has
@@ -175,6 +178,7 @@ async fn missing_secrets<'a>(
 
 /// Names the first store and, if there is one, the second store (`spec.backup.copy`), for messages.
 fn store_names(query: &BackupQuery) -> Vec<String> {
+    // For a volume, `place.store` is only the path at which it is mounted, so name the PVC.
     let claim = query.claim.as_ref().map(|claim| format!("PersistentVolumeClaim {claim}"));
     let first = claim.unwrap_or_else(|| query.place.store.clone());
     std::iter::once(first).chain(query.place.copy.as_ref().map(|copy| copy.store.clone())).collect()

@@ -143,6 +143,7 @@ impl<'a> History<'a> {
 
     /// Chooses a later backup in which `revision` is not yet compacted. The restore leaves out the higher revisions.
     fn rewind_later_backup(&self, revision: u64) -> Option<Choice<'a>> {
+        // The range excludes the backup's own revision, for which `newest_backup_until` finds the backup.
         let has_revision = |backup: &&Snapshot| {
             (backup.first_revision()..backup.id.revision()).contains(&revision)
         };
@@ -166,6 +167,7 @@ impl<'a> History<'a> {
             later.id > chosen.id
                 && later.users_changed.is_some_and(|change| revisions.contains(&change.revision))
         };
+        // Without pieces, the chosen backup was taken at the wanted revision, so its users are right for that revision.
         !choice.pieces.is_empty() && self.snapshots.iter().any(records_change)
     }
 

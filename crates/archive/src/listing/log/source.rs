@@ -25,7 +25,7 @@ use crate::{
 pub trait Source: Send + Sync {
     /// All its runs, oldest first.
     async fn runs(&self) -> Result<Vec<Run>>;
-    /// The bytes of a piece as they are stored. The stream must fail if no bytes arrive for too long, as a store's
+    /// The bytes of a piece, still compressed. The stream must fail if no bytes arrive for too long, as a store's
     /// `Reading` does.
     async fn piece(&self, step: &Step) -> Result<BoxStream<'static, Result<Bytes>>>;
 }

@@ -32,6 +32,7 @@ pub(crate) fn plan(inputs: Inputs<'_>, restore: &Restore, saving: SurvivorOrder)
     let Inputs { desired, observed, now, .. } = inputs;
     // Members numbered below `restore.first` are those from before this recovery.
     let loss = QuorumLoss::of(desired, observed, restore.first);
+    // Enough old voters may be left for a quorum after all. The caller cancels the recovery once they have one.
     if !loss.is_lost() {
         return wait_for_quorum(
             desired,
