@@ -58,6 +58,7 @@ impl Review<'_> {
             return None;
         }
         let listed = earlier::reader(self.store, self.archive).inventory_of_backups().await;
+        // A failed listing is only logged: while a history is unsettled, the next backup starts another review.
         let listed = listed
             .inspect_err(|error| tracing::info!("cannot look for earlier histories: {error}"));
         Box::pin(self.run(&mut listed.ok()?)).await
@@ -71,6 +72,7 @@ impl Review<'_> {
         let is_accepted = self.accepted == Some(name.as_str());
         let failure = Box::pin(self.record_verdicts(inventory, &newcomer, is_accepted)).await.err();
         // Report the oldest unsettled history, which has the real data. The later ones lack that data too.
+        // If none is left, a failed comparison no longer matters.
         let oldest = inventory.unsettled(&newcomer).pop()?;
         let failure = failure.map(|error| format!(" (comparing them has failed: {error:#})"));
         let message = format!(
@@ -114,6 +116,7 @@ impl Review<'_> {
             }
             // `last_of` finds the last stored backup of the earlier history.
             let verdict = match inventory.last_of(newcomer, &earlier.uid, earlier.backup) {
+                // The user's acceptance needs no comparison, and overrides an earlier verdict such as `Unrelated`.
                 _ if is_accepted => Ok(Verdict::Accepted),
                 Some(_) if earlier.verdict.is_none() => {
                     Box::pin(comparisons.verdict(&lineage, index)).await

@@ -29,6 +29,7 @@ impl ClusterArchive {
         let this_cluster = None;
         // `committed` reads the backup's manifest.
         let manifest_digest = self.committed(id, this_cluster).await?.digest;
+        // The operator runs the drill, and reports the outcome without any times.
         let start_and_end = [now, now];
         let record =
             Verification::new(id, manifest_digest, Depth::Restored, start_and_end, problem)

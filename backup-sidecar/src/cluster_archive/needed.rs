@@ -48,7 +48,8 @@ fn smaller_than_expected(
 }
 
 /// Finds truncated pieces, and marks them as damaged in `inventory`, but not in the store. A piece that is smaller than
-/// expected is read, and counts as intact if it decodes to its end.
+/// expected is read, and counts as intact if it decodes to its end. `expected` has the sizes that this process
+/// remembers from its uploads and from earlier listings.
 pub(crate) async fn note_truncated(
     store: &dyn Store,
     inventory: &mut Inventory,
@@ -70,8 +71,8 @@ pub(crate) async fn note_truncated(
     Ok(())
 }
 
-/// Returns the revision that a recovery from this inventory reaches, and the pieces that it reads. `None` without a
-/// usable backup.
+/// Returns the revision that a recovery from this inventory reaches, and the pieces that it reads. `None` if there
+/// is no backup to restore, or its manifest cannot be read.
 pub(crate) fn latest(inventory: &Inventory) -> Option<(u64, Sizes)> {
     let backup = inventory.catalog.latest()?;
     let (revision, steps) = inventory.latest_from(backup)?;
@@ -119,6 +120,7 @@ impl ClusterArchive {
             }
             self.read_first_byte(&self.data_key(backup)?).await
         };
+        // An error also gives `false`, because only a successful read proves that the backup can be restored.
         size.await.is_ok_and(|size| size == backup.stored.stored_size)
     }
 

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 use crate::clock::Clock;
 
 /// How often the pin's object, which has the time of the read in its name, is renewed while clients read the backup.
+/// That is well within the pin's 24 hours, so a failed renewal can wait for the next one.
 const RECORD_INTERVAL: Duration = Duration::from_hours(6);
 
 /// The pins that this process has set, by archive (the folder of one cluster UID) and backup.
@@ -36,7 +37,8 @@ impl Pins {
         Self { clock, pins: Mutex::default() }
     }
 
-    /// Pins the backup from now on. An error of the store is only logged.
+    /// Pins the backup from now on. An error of the store is only logged, because the client can still read the backup,
+    /// and the pin in memory protects it from this process.
     pub(super) async fn add(&self, store: &dyn Store, archive: &ArchivePath, id: BackupId) {
         let needs_record = self.renew(archive, id);
         if !needs_record {

@@ -80,10 +80,11 @@ pub(super) async fn choose(args: &ExportArgs, url: &StoreUrl) -> anyhow::Result<
     let store = name.keyed(keys.clone());
     let reader = Reader::new(name.source(store.clone(), Some(archive.uid())));
     let mut plan = reader.plan(target).await?;
+    // Without keys, planning accepts any manifest, even if the backup's data cannot be decrypted.
     if keys.is_empty() && plan.extensions.is_encrypted() {
         bail!("backup {} is encrypted; pass --escrow-key or --key-file", plan.manifest.id);
     }
-    // The output includes a Cluster unless the user has asked only for Secrets or the key.
+    // Only a printed Cluster restores data. If the user wants only Secrets or the key, the moment need not be exact.
     if args.wants_cluster() {
         // This refuses a plan that ends before the requested moment, unless that is allowed.
         exactness.check(&plan)?;
@@ -208,6 +209,7 @@ impl NameInStore<'_> {
         let Some(highest_readable) = readable.iter().map(|backup| backup.id.revision()).max()
         else {
             // No archive is readable. Return the likeliest, so that reading it tells the user which key is missing.
+            // That is the one with the highest revision: a restore raises the revision, and an empty cluster's is low.
             let likeliest = listing.backups.iter().max_by_key(|backup| backup.id.revision());
             return Ok(likeliest.context("the store has no backup")?.archive.clone());
         };

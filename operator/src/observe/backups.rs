@@ -65,6 +65,7 @@ fn may_have_lost_quorum(current: &ClusterState) -> bool {
 /// and may change its choice until the restore is finished.
 fn may_choose_a_backup(current: &ClusterState) -> bool {
     let is_restoring = current.observed.record.restore.is_some();
+    // A cluster that has not served yet is restored from another cluster's backup, and not from one of these.
     may_have_lost_quorum(current) || (current.observed.has_served() && is_restoring)
 }
 
@@ -98,6 +99,7 @@ fn needs_fresh_list(
     }
     // A reconcile bypasses its caches just before it changes something.
     let is_about_to_act = from == ReadFrom::Fresh;
+    // During a restore, the planner may switch to another backup.
     let is_restoring = record.restore.is_some();
     // Without a usable backup a recovery cannot begin, and the user may copy one into the store at any time.
     let awaits_a_backup = reported.as_ref().is_ok_and(|backups| backups.usable.is_empty());
@@ -114,6 +116,7 @@ async fn fetch_order_and_list(
         Some(id) => sidecar.request(id).await?,
         None => None,
     };
+    // A sidecar that restarts may forget an order. With `OrderState::None`, the planner sends it again.
     let order = request.as_ref().map_or(OrderState::None, order_state);
     Ok((order, sidecar.backups().await?))
 }
@@ -185,7 +188,7 @@ pub fn order_state(request: &BackupRequest) -> OrderState {
         (RequestState::Uploading | RequestState::Stored, _) => OrderState::Uploading,
         (RequestState::Failed, _) => OrderState::Failed {
             why: message.unwrap_or_else(|| "the backup sidecar gave no reason".into()),
-            // A failure without a time counts as long past.
+            // A failure without a time counts as long past, so that a retry is not delayed.
             at: request.failed.unwrap_or(Timestamp::MIN),
         },
     }

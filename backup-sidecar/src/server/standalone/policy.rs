@@ -144,7 +144,8 @@ fn empty_field(fields: &Value) -> Option<String> {
     })
 }
 
-/// The path of a field that has a value in `written`, and is missing in `understood`.
+/// The path of a field that has a value in `written`, and is missing in `understood`. A null, which JSON may have,
+/// is skipped, because `understood` may omit known fields that are unset.
 fn unknown_field(written: &Value, understood: &Value) -> Option<String> {
     let mut fields = written.as_object()?.iter().filter(|(_, value)| !value.is_null());
     fields.find_map(|(name, value)| match understood.get(name) {

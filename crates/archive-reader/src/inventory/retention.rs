@@ -149,6 +149,8 @@ impl Inventory {
                     && !superseded.contains(&backup.id);
                 // This includes `Fate::Later`: no rule keeps the backup, but the store still locks it.
                 let is_unwanted = verdict.fate != Fate::Keep;
+                // The first and the last reason are listed even if the policy keeps the backup too. The others require
+                // `is_unwanted`, so that they, and their warnings, appear only if they prevent a deletion.
                 if need == Some(Need::Start) {
                     keep(verdict, "the change log begins with it");
                 } else if is_unwanted && awaiting_choice.contains(&backup.id) {

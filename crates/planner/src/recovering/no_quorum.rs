@@ -51,6 +51,7 @@ pub(crate) fn plan(inputs: Inputs<'_>, why: &str) -> Plan {
 fn record_served(observed: &Observed) -> Option<Plan> {
     let record = &observed.record;
     let is_unrecorded = record.cluster_id.is_none() && record.restore.is_none();
+    // While a pod exists, its etcd may still answer with the ID.
     if !is_unrecorded || !observed.pods.is_empty() || observed.volumes.len() != 1 {
         return None;
     }

@@ -35,6 +35,7 @@ pub(crate) fn begin(inputs: Inputs<'_>, loss: &QuorumLoss) -> Plan {
     let message = loss.message(desired);
     let wait =
         |why: String| Plan::wait(Phase::QuorumLost, Requeue::Later, format!("{message}; {why}"));
+    // `loss` is inferred from the status, the pods and the volumes. A quorum that answers overrules it.
     if observed.trusted_membership().is_ok() {
         return wait("but a quorum still answers, so nothing is done".into());
     }
@@ -156,6 +157,7 @@ fn why_stage_must_wait(observed: &Observed, stage: &RestoreStage) -> Option<Stri
         RestoreStage::Restoring { backup, .. } => {
             unusable_backups::why_must_wait(&observed.archive, Some(backup))
         }
+        // This stage only backs up a survivor, and has chosen no backup to restore yet.
         RestoreStage::Saving { .. } => None,
     }
 }

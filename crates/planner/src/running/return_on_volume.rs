@@ -57,6 +57,7 @@ fn belongs_to_cluster(observed: &Observed, number: u32, volume: &MemberVolume) -
     let record = &observed.record;
     match volume.holds {
         Some(_) => volume.holds == record.cluster_id,
+        // The ID is noted only after the member has started, so its volume may have data without it.
         None => record.members.contains_key(&number),
     }
 }

@@ -71,14 +71,15 @@ fn parallel_joiners(view: &ClusterView<'_>) -> BTreeSet<u32> {
         }
         _ => false,
     };
+    // A learner that has not started cannot be promoted, so it has no promotion to delay.
     let mut started = view.learners().filter(|learner| learner.started).peekable();
     let are_learners_new = started.peek().is_some() && started.all(is_new);
     let is_odd = view.voters().count() % 2 == 1;
     if are_learners_new && is_odd && may_grow(view) { waiting(view) } else { BTreeSet::new() }
 }
 
-/// Whether a member is missing, and none was added by hand. The old members of an etcd that is being adopted are no
-/// obstacle.
+/// Whether a member is missing, and none was added by hand. A new pod's `--initial-cluster` cannot name such a member,
+/// and etcd refuses to start with an incomplete list. It does name the old members of an etcd that is being adopted.
 fn may_grow(view: &ClusterView<'_>) -> bool {
     view.count() < wanted_members(view)
         && view.all().all(|member| member.number.is_some() || view.is_old(member))
@@ -143,6 +144,7 @@ pub(crate) fn waiting(view: &ClusterView<'_>) -> BTreeSet<u32> {
     let members = expected.clone();
     let mut waiting = BTreeSet::new();
     for (number, pod) in &view.observed.pods {
+        // Recreating an outdated pod is cheap now, but needs a rollout once its member has joined.
         let is_outdated = differs_from_new_pods(view, *number);
         if members.contains(number)
             || waiting.len() >= wanted
@@ -178,6 +180,7 @@ fn can_join(view: &ClusterView<'_>, pod: &MemberPod) -> bool {
         | PodState::Corrupt
         | PodState::Running { .. } => false,
     };
+    // `Unknown` means that the operator may not read nodes, which must not keep the cluster from growing.
     let node = matches!(pod.node, NodeState::Ready | NodeState::Unknown);
     node && waits && !pod.terminating && !pod.marked
 }

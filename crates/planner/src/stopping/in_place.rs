@@ -118,6 +118,7 @@ fn obstacle(inputs: Inputs<'_>) -> Option<String> {
 /// returns.
 fn unstoppable_member(inputs: Inputs<'_>) -> Option<String> {
     let Inputs { desired, observed, now, .. } = inputs;
+    // The recorded members count too, because an etcd may still run on such a node after its pod was deleted.
     let pods = observed.pods.iter().map(|(number, pod)| (number, &pod.node));
     let mut all =
         pods.chain(observed.record.members.iter().map(|(number, member)| (number, &member.node)));
@@ -249,7 +250,7 @@ fn why_target_failed(
     let mut new_pods = observed.pods.range(restore.first..).filter(|(_, pod)| pod.role == role);
     new_pods.find_map(|(number, pod)| match &pod.state {
         PodState::RestoreRefused(why) => Some(format!("the backup was refused: {why}")),
-        // etcd passes its readiness probe, but refuses the operator.
+        // The readiness probe needs no login. So this etcd serves the restored data, and refuses the operator.
         PodState::AuthRequired { ready: true } => Some(
             "the restored data needs a login, and the operator's credentials are not valid in it"
                 .into(),
@@ -268,6 +269,7 @@ fn why_target_failed(
 
 /// Restores the data from before instead of the target.
 fn restore_previous_data(restore: &Restore, saved: &BackupRef) -> Plan {
+    // `backup` is what is restored. `saved` allows the old members to be deleted, because it has their data.
     let stage = RestoreStage::Restoring { backup: saved.clone(), saved: Some(saved.clone()) };
     let step = Step::SaveRecord(RecordChange::Restore(Restore { stage, ..restore.clone() }));
     let why = format!("returning to backup {}, which has all data from before", saved.id);

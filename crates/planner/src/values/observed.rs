@@ -258,7 +258,8 @@ fn why_untrusted(observed: &Observed, members: &Members) -> Option<String> {
 
 /// Whether this member list may be this cluster's, when no cluster ID is recorded. One listed member must have a pod of
 /// the cluster that is not terminating. If Kubernetes objects or backups show that the cluster has served, that pod
-/// must be marked, or its volume must hold data of the etcd cluster that answers.
+/// must be marked, or its volume must hold data of the etcd cluster that answers. Otherwise it may be an empty
+/// first member that a second operator has created.
 fn is_ours(observed: &Observed, members: &Members) -> bool {
     let numbers = members.numbers();
     // These are the signs of `has_served` outside the status. `record.served` alone does not require a mark.

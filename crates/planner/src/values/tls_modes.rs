@@ -62,6 +62,7 @@ impl TlsModes {
         let most_secure = present.last().copied().unwrap_or(wanted);
         let would_meet = least_secure.min(wanted) == TlsMode::Plain
             && most_secure.max(wanted) == TlsMode::Secure;
+        // The first record only describes what exists. `next` then begins any change toward `wanted`.
         let new = wanted.clamp(least_secure, most_secure);
         (!would_meet).then_some(Self { least_secure, most_secure, new })
     }
@@ -79,6 +80,7 @@ impl TlsModes {
         let range = present.modes.first().zip(present.modes.last()).filter(|_| present.is_complete);
         let (&least_secure, &most_secure) =
             range.unwrap_or((&self.least_secure, &self.most_secure));
+        // The recorded mode counts too, so that a leftover pod of a less secure mode cannot open the cluster again.
         let has_become_secure = least_secure.max(self.least_secure) == TlsMode::Secure;
         if has_become_secure && self.new == TlsMode::Secure && !may_open {
             return Self::all(TlsMode::Secure);

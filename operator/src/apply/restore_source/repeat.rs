@@ -28,9 +28,11 @@ pub(super) async fn select(
     // Several clusters may have had the name. The backup's path contains the UID of the right one.
     let query = BackupQuery { uid: uid_in(&original.location), ..query.clone() };
     if needs_change_log {
+        // No backup is named, because any backup of that UID from which the log reaches `up_to` gives the same data.
         let query =
             BackupQuery { id: None, target: BackupTarget::Revision(up_to), ..query.clone() };
         match selection::select(server, &query, Purpose::NewCluster).await {
+            // For `Purpose::NewCluster`, the sidecar selects earlier data if the log lacks the revision.
             Ok(selected) if selection::last_revision(&query, &selected) == Some(up_to) => {
                 let message = selection::message(&query, &selected);
                 return Ok(DataToRestore { selected, last_revision: Some(up_to), message });

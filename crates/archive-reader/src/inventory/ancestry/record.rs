@@ -70,6 +70,7 @@ impl AncestryWriter<'_> {
     fn at_start(&self) -> Ancestry {
         let mut ancestry = Ancestry::default();
         match &self.provenance.start {
+            // Without a `first_revision`, readers assume that clients have written to the cluster.
             Start::Unknown => {}
             Start::Empty => ancestry.first_revision = Some(NEVER_WRITTEN),
             Start::Restored { source, first_revision, is_rollback } => {
@@ -109,7 +110,7 @@ impl AncestryWriter<'_> {
             Others::Undecided => false,
             Others::Declined => !is_source,
             // A spec may stay in Git and be applied again. It must not decline the writes of a cluster that the same
-            // spec has created before.
+            // spec has created before. The operator sets this value only for a restore, so there is a `source`.
             Others::DeclinedBySpec => {
                 !is_source && source.is_some_and(|source| !self.may_have_begun_with(branch, source))
             }

@@ -41,8 +41,9 @@ pub(crate) fn image_to_pull(view: &ClusterView<'_>) -> Option<ImageToPull> {
     Some(ImageToPull { number, image: rollout.to.clone() })
 }
 
-/// The next member that gets the image. The leader comes last. A member is skipped while its etcd does not report the
-/// version of its present image, because the upgrade was checked only from that version.
+/// The next member that gets the image. The leader comes last, so that leadership has to move only once. A member is
+/// skipped while its etcd does not report the version of its present image, because the upgrade was checked only from
+/// that version.
 fn next_to_upgrade<'a>(view: &ClusterView<'a>, rollout: &Rollout) -> Option<&'a Member> {
     let pending = view.managed().filter(|member| has_other_image(view, member, &rollout.to));
     let pending = pending.filter(|member| runs_its_image(view, member));
@@ -130,13 +131,13 @@ fn back_up_and_start(view: &ClusterView<'_>, rollout: &Rollout) -> Decision {
     match OrderStep::next(Some(order), &retry, view.now) {
         OrderStep::Order => {
             // With `member: None`, the sidecar chooses the member. `order_id` is `Some` while a backup is wanted.
-            let order = |id| {
+            let to_step = |id| {
                 (
                     Step::OrderBackup { id, member: None },
                     "storing a backup before the upgrade".into(),
                 )
             };
-            Ok(view.observed.record.order_id().map(order))
+            Ok(view.observed.record.order_id().map(to_step))
         }
         OrderStep::Done(stored) => {
             start_rolling(Rollout { backup: Some(stored.id.clone()), ..rollout.clone() })

@@ -50,9 +50,11 @@ pub(super) fn target(desired: &Desired, observed: &Observed) -> Target {
         let to = refusal.is_none().then(|| wanted.clone());
         return Target { to, message: refusal };
     };
+    // This image was checked when it was recorded as the rollout's `to`.
     if rollout.to == *wanted {
         return Target { to: Some(wanted.clone()), message: None };
     }
+    // `base` is where the rollout began, so `refusal` misses a downgrade from the version that the members run by now.
     let no_way_back = || {
         has_left_minor(observed, &wanted.version).then(|| {
             format!("no member runs {} any more, so there is no way back to it", wanted.version)
@@ -60,7 +62,7 @@ pub(super) fn target(desired: &Desired, observed: &Observed) -> Target {
     };
     match refusal.or_else(no_way_back) {
         None => Target { to: Some(wanted.clone()), message: None },
-        // A rollout that changes no image, or has failed, is not an upgrade that could finish first.
+        // A rollout that changes only the pods, or has failed, is not an upgrade that could finish first.
         Some(why) if rollout.from == rollout.to || rollout.stopped.is_some() => {
             Target { to: Some(rollout.to.clone()), message: Some(why) }
         }
@@ -72,7 +74,8 @@ pub(super) fn target(desired: &Desired, observed: &Observed) -> Target {
     }
 }
 
-/// Why the members do not get the spec's version, or not yet. Always `None` before the cluster has served.
+/// Why the members do not get the spec's version, or not yet. Always `None` before the cluster has served, because
+/// until then the recorded version follows the spec.
 pub fn version_refusal(desired: &Desired, observed: &Observed) -> Option<String> {
     target(desired, observed).message.filter(|_| observed.has_served())
 }

@@ -56,7 +56,8 @@ impl Purpose {
     }
 }
 
-/// Whether the data of all voters is on volumes. Fails while only some have one.
+/// Whether the data of all voters is on volumes. Fails while only some have one, because all voters must come back in
+/// the same way: on their volumes, or from a backup.
 pub(super) fn is_on_volumes(view: &ClusterView<'_>) -> Result<bool, String> {
     let is_on_volume =
         |voter: &Member| voter.number.is_some_and(|number| has_volume(view.observed, number));

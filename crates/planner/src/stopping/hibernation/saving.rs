@@ -45,6 +45,7 @@ pub(super) fn begin(
     purpose: Purpose,
     preflight: &Preflight,
 ) -> Result<Plan, String> {
+    // Do not begin if Kubernetes would refuse to create the members again.
     if let Some(why) = obstacle(view).or_else(|| preflight.why_no_new_member()) {
         return Err(why);
     }
@@ -160,6 +161,7 @@ pub(super) fn save_again(
     why: &str,
 ) -> Plan {
     let order = hibernation.order.saturating_add(1);
+    // The start is kept, so that `BACKUP_TIMEOUT` limits all attempts together.
     let began = hibernation.began;
     // If etcd did not report its `auth_revision`, keep the earlier one: at worst one more backup is ordered.
     let auth_revision = observed.space.auth_revision.or(hibernation.auth_revision);
