@@ -189,6 +189,7 @@ fn warnings(
                 later.revision,
                 later.archive.uid()
             )),
+            // Only `--reason scheduled` skips an unchanged etcd, so `once` without that flag stores a new backup.
             None if matches!(later.kind, LaterKind::Backup(_)) => {
                 warnings.push(format!(
                     "this etcd is unchanged, and is not the latest: {later}. To make this etcd the latest, run `once` \

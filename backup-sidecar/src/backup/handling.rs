@@ -32,13 +32,15 @@ impl Handling {
         let urgent = Self { is_rate_limited: false, is_read_back: true, ..regular };
         match reason {
             Reason::Scheduled | Reason::OnDemand | Reason::Other => regular,
+            // Clients still write during this backup, so the rate limit stays.
             Reason::BeforeUpgrade => Self { is_read_back: true, ..regular },
             Reason::BeforeHibernation | Reason::BeforeRestore => urgent,
             // The quorum is lost, and the named member may have the last copy of the data.
             Reason::BeforeRecovery => {
                 Self { any_member: Purpose::QuorumLost, named_member: Purpose::LastCopy, ..urgent }
             }
-            // The Cluster is being deleted, and may have no quorum.
+            // The Cluster is being deleted, and may have no quorum. Unlike `LastCopy`, `QuorumLost` refuses a learner,
+            // which does not know how far it lags behind.
             Reason::Final => Self {
                 any_member: Purpose::QuorumLost,
                 named_member: Purpose::QuorumLost,

@@ -1,4 +1,4 @@
-//! Moments whose backup is in an archive tier of the first store.
+//! Tests restores whose backup is in an archive tier of the first store, such as S3 Glacier, and cannot be read there.
 
 use std::sync::Arc;
 
@@ -32,6 +32,7 @@ async fn the_copy_serves_an_archived_backup_but_no_older_one_in_its_place() {
     copy.archive.set(open(far.clone(), "s3://far")).unwrap();
     let stores = Stores { first: &first, copy: Some(&copy) };
 
+    // The copy has only the older backup, which would silently restore less data.
     let refused = Box::pin(stores.plan(Target::default(), None)).await.unwrap_err();
     assert_eq!(refused.reason(), "Inaccessible", "{refused}");
 

@@ -1,8 +1,9 @@
 //! Limits how fast a snapshot is read from etcd.
 //!
 //! While etcd sends as fast as it can, clients wait several times as long for their writes. With a small HTTP/2 window
-//! ([`etcd::Window::Small`]) etcd sends little ahead of what is read, so reading slowly makes etcd work slowly. While etcd sent a
-//! snapshot and had no other load, the 99th percentile of puts was 31 ms without a limit, and 9 to 13 ms at 50 to 200 MB/s.
+//! ([`etcd::Window::Small`]) etcd sends little ahead of what is read, so reading slowly makes etcd work slowly. During
+//! a snapshot of an otherwise idle etcd, the 99th percentile of puts was 31 ms without a limit, and 9 to 13 ms at 50 to
+//! 200 MB/s.
 
 use std::num::NonZeroU64;
 use std::time::Duration;

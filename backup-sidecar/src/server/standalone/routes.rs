@@ -28,6 +28,7 @@ async fn readyz(State(reporter): State<Reporter>) -> (StatusCode, String) {
     if status.ready {
         return (StatusCode::OK, "ok\n".to_owned());
     }
+    // Once ready, the process stays ready. So if it has no problem to report here, it is still starting.
     let reason = status.problems.first().map_or("Starting", |problem| problem.reason.as_str());
     (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n"))
 }

@@ -39,8 +39,9 @@ impl Default for Thresholds {
 pub struct Sample {
     /// How many keys exist at its last revision.
     pub keys: u64,
-    /// Whether its revision shows that it began with a restore: it is above the Raft index, which a restore resets, or
-    /// above the jump that a restore may add.
+    /// Whether its revision shows that it began with a restore. Each revision takes an entry of the Raft log, so only a
+    /// restore puts the revision above the Raft index. A restore that raises both shows as a revision above the default
+    /// jump of one billion.
     pub was_restored: bool,
     /// How many of its keys have a lease.
     pub(crate) leased_keys: u64,
@@ -164,7 +165,7 @@ pub struct Likeness {
     pub verdict: Verdict,
     /// Whether the new etcd has, or once had, at least half of that history's last values.
     pub has_values: bool,
-    /// The number of revisions at which both made the same change.
+    /// The number of revisions at which both made the same change. The history with the most is the likeliest origin.
     pub(super) shared_revisions: usize,
 }
 
@@ -197,6 +198,7 @@ impl Thresholds {
         // A restore may leave out the keys with leases, because their clients register again.
         let dispensable_keys = if newcomer.was_restored { earlier.leased_keys } else { 0 };
         let has_keys_to_lose = earlier.keys > dispensable_keys;
+        // An etcd without keys has nothing to lose, so it needs no warning even if it still runs.
         let verdict = if is_still_served && earlier.keys > 0 {
             Verdict::Concurrent
         } else if has_same_origin {

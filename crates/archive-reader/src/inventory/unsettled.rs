@@ -77,6 +77,7 @@ impl Inventory {
         let lineage = self.lineage(backup);
         let mut unsettled: Vec<_> =
             lineage.unsettled().filter_map(|earlier| self.find_stored(backup, earlier)).collect();
+        // An older, settled history is reported only as a substitute, if no unsettled one is stored.
         if unsettled.is_empty() {
             unsettled.extend(self.predecessor_of_unsettled(backup, &lineage));
         }
@@ -92,8 +93,8 @@ impl Inventory {
         unsettled
     }
 
-    /// Looks up an unsettled history from the lineage of `backup`. `None` if there is nothing to warn of, normally because
-    /// its backups were deleted.
+    /// Looks up an unsettled history from the lineage of `backup`. `None` if there is nothing to warn of, normally
+    /// because its backups were deleted.
     fn find_stored(&self, backup: &Backup, earlier: &Earlier) -> Option<Unsettled> {
         let Some(last) = self.last_of(backup, &earlier.uid, earlier.backup) else {
             let in_copy = Unsettled {
@@ -104,8 +105,8 @@ impl Inventory {
             };
             return earlier.is_in_copy.then_some(in_copy);
         };
-        // An unreadable backup in the same archive most likely means that the encryption key was replaced, and not etcd.
-        // The two histories are compared if the old key comes back.
+        // An unreadable backup in the same archive most likely means that the encryption key was replaced, and not
+        // etcd. The two histories are compared if the old key comes back.
         if last.archive == backup.archive && !last.has_manifest() {
             return None;
         }
@@ -151,7 +152,8 @@ impl Inventory {
         earlier.max_by_key(|candidate| candidate.id.start())
     }
 
-    /// The last stored backup of an earlier history, preferring good backups. `None` if all are deleted.
+    /// The last stored backup of an earlier history. Good backups are preferred, because warnings suggest restoring it.
+    /// `None` if all are deleted.
     ///
     /// `uid` and `recorded_last` are from that history's entry in the lineage of `later`. `recorded_last` was its last
     /// backup when the next history began. It may have been deleted since, and an etcd that still runs has newer ones.

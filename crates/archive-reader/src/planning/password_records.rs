@@ -12,8 +12,9 @@ use jiff::{SignedDuration, Timestamp};
 const LOCKOUT_NOTICED_WITHIN: SignedDuration = SignedDuration::from_secs(2);
 
 /// Returns the pieces whose record of authentication may apply to `choice`. For `latest`, those are all pieces since
-/// the chosen backup. Otherwise they are the pieces that end at the chosen revision: enabling authentication takes no
-/// revision, so a later piece may record it at the same one. The restore itself checks the pieces that it applies.
+/// the chosen backup, because the end of the log decides even if a gap keeps the restore from reaching it. Otherwise
+/// they are the pieces that end at the chosen revision: enabling authentication takes no revision, so a later piece may
+/// record it at the same one. The restore itself checks the pieces that it applies.
 ///
 /// The log's writer notices authentication only after it was enabled, and then requests a backup, which restores
 /// prefer. If etcd now refuses the writer for lack of a password, there is no such backup, and its last pieces are the

@@ -19,9 +19,8 @@ impl Reader {
         let reasons =
             plan.coded_warnings.iter().filter(|warning| warning.is_doubt()).filter(is_in_scope);
         let reasons: Vec<_> = reasons.map(|warning| warning.text.as_str()).collect();
-        // `--backup` without `--at` would leave out the change log that this plan applies.
-        // No backup is named here, so `is_latest` means that `--at` is absent or `latest`. Any other `--at` is already
-        // in the user's command.
+        // The suggested `--backup` would leave out the change log unless the command has `--at`. A revision or a time
+        // is already in the user's command, but `latest` may only be the default.
         let needs_log = plan.target.is_latest() && plan.revision > plan.manifest.revision;
         let at_flag = if needs_log { " together with --at latest" } else { "" };
         (!reasons.is_empty()).then(|| {

@@ -19,7 +19,7 @@ use crate::{
     listing::log::{infer, source::Source},
 };
 
-/// How often the search for a mark starts over because the writer has merged pieces meanwhile.
+/// The most attempts to find a mark. The search starts over if the writer has merged pieces meanwhile.
 const MAX_SEARCHES: usize = 5;
 
 impl Log {
@@ -34,8 +34,8 @@ impl Log {
                 Err(error @ Error::NotFound(_)) => error,
                 mark => return Ok(Self { uid, runs, mark: mark? }),
             };
-            // The missing piece may be part of a merged one by now. Callers would conclude from the error that the log
-            // does not cover the time, and restore an older state.
+            // The missing piece may be part of a merged one by now, so search again if the listing has changed. Callers
+            // would conclude from the error that the log does not cover the time, and restore an older state.
             let listed_again = list_runs(source, &uid).await?;
             if listed_again == runs {
                 return Err(not_found);

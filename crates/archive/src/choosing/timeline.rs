@@ -46,7 +46,7 @@ impl Timeline {
     fn latest(&self) -> Result<Choice<'_>, Refusal> {
         let newest = self.sound_backups().next().ok_or(Refusal::Nothing)?;
         let runs = newest.continuing_runs(&self.runs(newest));
-        // No log reaches `u64::MAX`, so the error names the first revision that the log lacks.
+        // No log reaches `u64::MAX`, so `path` fails, and its error names the first revision that the log lacks.
         let end = match log::path(&runs, newest.id.revision(), u64::MAX) {
             Err(log::Error::Gap { first, .. }) => first.saturating_sub(1),
             _ => newest.id.revision(),
@@ -80,7 +80,8 @@ impl Timeline {
 
     /// Lists the ways to restore the last revision of `to` from older backups, oldest first: the last backup with a
     /// lower revision plus the change log, and each older backup of the same revision. `Reader::settle_backup` takes
-    /// the first usable one, so that members that are restored separately use the same backup.
+    /// the first usable one. A backup that arrives later does not change that choice, so members that are restored
+    /// separately use the same backup.
     pub fn earlier_ways(&self, to: &Snapshot) -> Vec<Choice<'_>> {
         let revision = to.id.revision();
         let history_id = self.history_of(to);

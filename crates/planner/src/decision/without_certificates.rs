@@ -18,6 +18,7 @@ pub(crate) fn limit(
     is_stopping: bool,
     observed: &Observed,
 ) -> Plan {
+    // A paused plan has no step to drop, and keeps its message.
     if plan.phase == Phase::Paused {
         return plan;
     }

@@ -36,7 +36,8 @@ pub(crate) fn wait_for_quorum(
         loss.voters,
         describe_awaited_voters(desired, observed, loss)
     );
-    // `old_members` are those that an existing etcd had when the operator adopted it, until they are removed.
+    // `old_members` are those that an existing etcd had when the operator adopted it, until they are removed. They are
+    // unmanaged too, but get their own advice, because this Cluster may hold the only copy of the data.
     if !observed.record.old_members.is_empty() {
         let names = observed.record.old_members.values().cloned().collect::<Vec<_>>().join(", ");
         message = format!(

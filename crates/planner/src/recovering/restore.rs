@@ -70,7 +70,7 @@ pub(crate) fn begin(observed: &Observed) -> Plan {
 }
 
 /// Continues a recorded restore. During a recovery, old members still restart on their volumes, and cancel it if they
-/// regain their quorum.
+/// regain their quorum. `spec.restore` creates a new cluster, which has no old members.
 pub(crate) fn plan(inputs: Inputs<'_>, restore: &Restore) -> Plan {
     let Inputs { desired, observed, .. } = inputs;
     if restore.cause != RestoreCause::Manual && quorum_is_back(observed, restore) {
@@ -210,8 +210,8 @@ impl<'a> RestoreContext<'a> {
         Some(Plan::act(self.phase(), step, why))
     }
 
-    /// The number and the pod of this restore's first member. Of several, it prefers a marked one, then one that
-    /// answers, then the oldest.
+    /// The number and the pod of this restore's first member. Of several, it prefers the one that has come furthest,
+    /// because the others are deleted: a marked one, then one that answers, then the oldest.
     fn first_member(self) -> Option<(u32, &'a MemberPod)> {
         let is_from_backup =
             |pod: &MemberPod| pod.role == PodRole::Restored(self.backup.id.clone());
@@ -246,8 +246,8 @@ impl<'a> RestoreContext<'a> {
         Plan::act(self.phase(), Step::FinishRestore { cluster_id, number }, why)
     }
 
-    /// Creates the first member from the backup. `Creating` is replaced by this restore's phase, which is `Recovering` in
-    /// a recovery. The phase `Failed`, when no member number is left, stays.
+    /// Creates the first member from the backup. `Creating` is replaced by this restore's phase, which is `Recovering`
+    /// in a recovery. The phase `Failed` stays, which means that no member number is left.
     fn create(self) -> Plan {
         let backup = PodData::Backup(self.backup.clone());
         let plan = create::create(self.inputs.desired, self.inputs.observed, backup);

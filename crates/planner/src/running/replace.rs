@@ -16,7 +16,8 @@ const OUTDATED: &str = "it was created from an earlier spec";
 pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
     view.managed().find_map(|member| {
         let MemberHealth::Replace(why) = view.health(member) else { return None };
-        // A voter that still answers also needs the cluster to have its full size, with every voter healthy.
+        // A voter that still answers also needs the cluster to have its full size, with every voter healthy. Otherwise
+        // an outage of the kubelets, during which etcd runs on, would cost one voter after another.
         if !view.can_replace(member) {
             return None;
         }
@@ -74,8 +75,8 @@ fn reason(pod: &MemberPod) -> &'static str {
         (_, _, NodeState::Away(_) | NodeState::Gone) => {
             "its node is unreachable and it has not joined"
         }
-        // A joiner's `--initial-cluster` must match the membership. `Gated` means that an init container still holds
-        // etcd back.
+        // Such a pod would normally be waiting to join, unless its `--initial-cluster` no longer matches the
+        // membership. `Gated` means that an init container still holds etcd back.
         (PodRole::Joiner(_), PodState::Pending(_) | PodState::Gated, _) => {
             "the membership that it was created for is out of date"
         }

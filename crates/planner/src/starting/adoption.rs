@@ -76,8 +76,8 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     Ok(Some((Step::RemoveOldMember { id: member.id }, why)))
 }
 
-/// Warns if the new members have no quorum without the old ones. The Helm chart of the old etcd may delete the old
-/// members when the user moves the clients.
+/// Warns if the new members have no quorum without the old ones. If the old etcd is a Helm subchart, the upgrade that
+/// moves the clients also deletes the old members.
 fn quorum_warning(view: &ClusterView<'_>, old: &[&Member]) -> Option<String> {
     let voters = view.voters().count();
     let new = view.managed().filter(|member| !member.learner && view.is_healthy(member)).count();
@@ -106,6 +106,7 @@ fn advice_while_old_members_stay(view: &ClusterView<'_>, old: &[&Member]) -> Str
     let removal =
         format!("set spec.adopt.removeOldMembers to true to remove the old ones{way_back}");
     match quorum_warning(view, old) {
+        // With more new voters than old ones, the new members are a quorum by themselves.
         Some(warning) => {
             format!("{warning}, or first raise spec.size above {old_voters}; {voting}: {removal}")
         }
@@ -128,7 +129,8 @@ pub(crate) fn old_members_may_stop(view: &ClusterView<'_>) -> bool {
 /// Returns advice, as the end of a message, for a learner that is slow to start during an adoption.
 ///
 /// The old leader sends its snapshot to the learner's host name, and may be unable to reach it. etcd has no call to
-/// test that in advance. The attempt is harmless, because a learner does not count for the quorum.
+/// test that in advance. The attempt is harmless, because a learner does not count for the quorum. The mode `Copy`
+/// needs no connection between old and new members.
 pub(crate) fn advice_for_learner(view: &ClusterView<'_>, learner: &Member) -> Option<String> {
     let PodState::Running { since, .. } = view.pod(learner)?.state else { return None };
     let host = view.desired.cluster.host(learner.number?);
@@ -142,8 +144,8 @@ pub(crate) fn advice_for_learner(view: &ClusterView<'_>, learner: &Member) -> Op
 
 /// Whether all new members vote and have caught up, so that the old ones can be removed.
 ///
-/// No pod may still be waiting to join, because its etcd starts only with the membership that it was created for. A pod
-/// that is `marked` as having held data has joined already.
+/// No pod may still be waiting to join, because its etcd starts only with the membership that it was created for, and a
+/// removal changes that. A pod that is `marked` as having held data has joined already.
 fn are_new_members_ready(view: &ClusterView<'_>) -> bool {
     let numbers = view.numbers();
     view.managed().count() >= view.desired.size

@@ -115,6 +115,7 @@ pub async fn check(
     let uid = &stored.cluster_uid;
     let version = cluster.status.as_ref().and_then(|status| status.current_version.as_deref());
     let version = version.unwrap_or(&ctx.cluster.version);
+    // `spec.auth.enabled: false` is the same consent that `spec.restore` and recoveries accept.
     let accepts_no_passwords = request.spec.without_passwords
         || cluster.spec.auth.as_ref().is_some_and(|auth| auth.enabled == Some(false));
     let checked = match server
@@ -174,7 +175,7 @@ async fn restore_server(
 }
 
 /// Refuses a target time that is later than the creation of the request. That is usually a local time written as UTC.
-/// The user's clock may be ahead by [`CLOCK_SKEW`].
+/// The user's clock may be ahead by [`CLOCK_SKEW`]. Comparing with the creation gives the same answer at each retry.
 fn refuse_future(request: &EtcdRestore, target: BackupTarget) -> Result<(), CheckError> {
     match (target, request.creation_timestamp()) {
         (BackupTarget::Time(time), Some(created))

@@ -22,7 +22,7 @@ pub(super) enum FreezeChange {
 }
 
 /// Returns the change that brings the source in line with the spec, if one is needed and possible. Once the new cluster
-/// has served clients, the copy is over and there is no change.
+/// has served clients, the copy is over and there is no change: a frozen source stays frozen on purpose.
 pub(super) fn freeze_change(current: &ClusterState) -> Option<FreezeChange> {
     if current.observed.has_served() {
         return None;
@@ -34,12 +34,14 @@ pub(super) fn freeze_change(current: &ClusterState) -> Option<FreezeChange> {
         // The spec no longer asks for the freeze that the status has recorded.
         return Some(FreezeChange::Unfreeze);
     }
-    // `running` describes the source, or says why the new cluster cannot take it over.
+    // `running` describes the source, or says why the new cluster cannot take it over. A freeze would then only block
+    // the source's clients.
     let can_be_copied = matches!(current.observed.running, Some(Ok(_)));
     (wanted.is_some() && !is_frozen(current) && can_be_copied).then_some(FreezeChange::Freeze)
 }
 
-/// Whether the status records a freeze and the source confirms it. A person may have cleared the alarm.
+/// Whether the status records a freeze and the source confirms it. The alarm alone does not say since when writes are
+/// refused, and the record alone is wrong if a person has cleared the alarm.
 fn is_frozen(current: &ClusterState) -> bool {
     let refuses_writes = matches!(&current.copied, Some(Ok(source)) if source.is_frozen);
     refuses_writes && frozen(&current.cluster).is_some()

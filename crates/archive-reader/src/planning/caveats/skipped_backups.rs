@@ -16,6 +16,7 @@ use crate::planning::warning::{Code, Warning};
 /// inexact, so further ones become warnings.
 pub(crate) fn note_damaged(plan: &mut RestorePlan, catalog: &Catalog, chosen: &Arc<Backup>) {
     for newer in catalog.backups.iter().take_while(|backup| !Arc::ptr_eq(backup, chosen)) {
+        // Another archive belongs to another cluster, whose revisions cannot be compared with the plan's.
         let is_covered = newer.archive == plan.archive && newer.id.revision() <= plan.revision;
         if is_covered || plan.inexact.is_some() {
             plan.warn(Code::SkippedBackup, passed_over(newer));
@@ -25,7 +26,7 @@ pub(crate) fn note_damaged(plan: &mut RestorePlan, catalog: &Catalog, chosen: &A
     }
 }
 
-/// For a revision or a time: warns of the first backup after `chosen` that may be intact but cannot be read now. A
+/// For a revision or a time: warns of the oldest backup after `chosen` that may be intact but cannot be read now. A
 /// backup also holds the earlier revisions back to etcd's last compaction, so it may have been the better choice.
 pub(crate) fn note_unread(plan: &mut RestorePlan, catalog: &Catalog, chosen: &Arc<Backup>) {
     let newer = catalog.backups.iter().take_while(|backup| !Arc::ptr_eq(backup, chosen));

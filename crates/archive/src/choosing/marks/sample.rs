@@ -37,7 +37,8 @@ pub(super) struct SampledMark {
 }
 
 impl SampledMark {
-    /// Whether the writer's clock was ahead of the store's.
+    /// Whether the writer's clock was ahead of the store's. A mark is answered before it is stored, so an earlier time
+    /// is normal, and does not show a clock that was behind.
     pub(super) fn is_ahead_of_store(&self) -> bool {
         self.mark.answered.duration_since(self.stored) > CLOCK_TOLERANCE
     }
@@ -92,7 +93,8 @@ impl<'a> Sample<'a> {
         self.pieces.values().flatten()
     }
 
-    /// The last mark that was answered by the requested time.
+    /// The last mark that was answered by the requested time. Only the answer proves that etcd had the revision by
+    /// then.
     pub(super) fn last_until_time(&self) -> Option<SampledMark> {
         let before = self.all().filter(|sampled| sampled.mark.answered <= self.time);
         before.max_by_key(|sampled| (sampled.mark.answered, sampled.mark.revision)).copied()

@@ -16,8 +16,9 @@
 //!
 //! A member's *revision* is its image and its pod template. Its `change` describes a change of the image that is not
 //! confirmed yet: `from` is the image before, `started` says that the container has restarted since, and `back` that
-//! the change is a rollback. A failure has `ended` if etcd started and then exited. A pod *is interrupted* if it is
-//! being deleted or its node is not ready.
+//! the change is a rollback. A recreated pod has a `change` even if its image stays, and `from` is then that same
+//! image. A failure has `ended` if etcd started and then exited. A pod *is interrupted* if it is being deleted or its
+//! node is not ready.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -85,7 +86,7 @@ impl<'a> ChangedMember<'a> {
         };
         // The version that the member's etcd reports. `is_of` says whether a version fits an image's tag.
         let reports = revision.reports.as_ref();
-        // An answer with the old version may come from the container before.
+        // An answer before the restart, or with the old version, may come from the previous container.
         let is_other = |version: &&Version| {
             change.started
                 && !version.is_of(&revision.image.version)
@@ -165,8 +166,8 @@ fn may_be_image_failure(revision: &MemberRevision, pod: &MemberPod) -> bool {
     change.is_some_and(|change| !change.back || !change.started)
 }
 
-/// The numbers and revisions of the pods that have the spec's template, and need not be recreated for outdated flags or
-/// CAs (`must_recreate`).
+/// The numbers and revisions of the pods that have the spec's template. A pod with outdated flags or CAs
+/// (`must_recreate`) is left out, because it is one of the old pods that the rollout has yet to replace.
 pub(super) fn with_desired_template<'a>(
     desired: &'a Desired,
     observed: &'a Observed,
@@ -207,6 +208,7 @@ pub(super) fn blocked_by(
             || matches!(state, PodState::CrashLooping(_)).then(|| "it is crash-looping".into());
         unschedulable.or_else(failure).or_else(crashes)
     };
+    // The new pod may belong to a replacement with another number than `recreating`, so all new pods are checked.
     with_desired_template(desired, observed)
         .find_map(|(number, revision)| Some((number, why(number, revision)?)))
 }

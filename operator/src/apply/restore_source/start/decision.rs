@@ -74,6 +74,7 @@ pub(super) enum StartDecision<'a> {
 impl<'a> StartFacts<'a> {
     /// Makes the decision. The first rule that matches applies.
     pub(super) fn decide(&self) -> StartDecision<'a> {
+        // A store that is missing from the survey may hold the only data, so nothing can be decided.
         if self.survey.stores.len() != self.stores.len() {
             let why = "the restore server has not listed every store: check that its image is of the operator's release";
             return StartDecision::Blocked(why.into());
@@ -87,6 +88,7 @@ impl<'a> StartFacts<'a> {
         if let Some(why) = self.left_behind_problem() {
             return StartDecision::Blocked(why);
         }
+        // A user who has chosen data expects a restore, so `ifNoBackup` must not start the cluster empty.
         if self.are_stores_empty() && !self.has_choice() {
             return self.without_data();
         }
