@@ -142,8 +142,8 @@ impl Comparison<'_> {
         if !Box::pin(attachments::are_stored(store, newest, attached, files, needs_spec)).await {
             return false;
         }
-        // Of the spec, only the TLS and volume settings are compared. A failed read of the stored spec counts as a
-        // change.
+        // Of the spec, only the TLS and volume settings are compared. A Cluster that is rebuilt from an outdated spec
+        // could not simply correct those. A failed read of the stored spec counts as a change.
         if let Some(settings) = spec.map(MemberSettings::of)
             && Box::pin(settings.differ_from(store, newest)).await.unwrap_or(true)
         {
@@ -161,6 +161,7 @@ impl Comparison<'_> {
         if has_derived_uid {
             return compare::has_same_keys(newest, members).await;
         }
+        // The keys are read at the backup's revision, which only the most advanced member is sure to have reached.
         let Some(member) = members.iter().max_by_key(|member| member.status.raft_applied_index)
         else {
             return false;

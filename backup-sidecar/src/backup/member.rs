@@ -32,10 +32,13 @@ pub(super) async fn choose(
 ) -> Result<(Vec<ReachableMember>, ReachableMember), BackupError> {
     let mut members = cluster_info.with_announced_endpoints(members);
     if let Some(url) = &job.member {
+        // The other members are still discovered through this one. They may report that it is corrupt or isolated.
         members.endpoints = vec![url.clone()];
-        // Check the member's certificate against the host in its URL.
+        // `server_name` is for the configured endpoints, which may lead to any member. This URL names one member, so
+        // its certificate is checked against the host in the URL.
         members.server_name = None;
     }
+    // The command `once` can also name a member before a recovery, but it sets no cluster ID.
     let is_chosen_by_operator =
         job.reason == Reason::BeforeRecovery && job.member.is_some() && job.cluster.is_some();
     let discovery_timeout = is_chosen_by_operator.then_some(DISCOVERY_BEFORE_RECOVERY);
@@ -81,7 +84,8 @@ async fn up_to_date<'a>(
     fallbacks: &'a [ReachableMember],
     purpose: Purpose,
 ) -> Result<&'a ReachableMember, SourceError> {
-    // Without a leader no member can confirm that it has all writes. Only a regular backup fails for that.
+    // Without a leader no member can confirm that it has all writes. Only a regular backup fails for that, because the
+    // other purposes must also work without a quorum.
     if purpose != Purpose::Regular && chosen.status.leader.is_none() {
         return Ok(chosen);
     }

@@ -152,6 +152,7 @@ impl EtcdBackup {
                               keep its backups separate from the existing ones. If it has lost its data, restore it instead";
                 return Err(BackupError::permanent("OtherCluster", format!("{why}: {advice}")));
             }
+            // etcd is known to belong to this archive, or its data must be stored before a recovery.
             History::Behind(why) => {
                 tracing::warn!("etcd is behind its own backups: {why}");
                 false
@@ -167,7 +168,9 @@ impl EtcdBackup {
             }
             return Ok(BackupOutcome::Unchanged);
         }
-        // The operator's restores change the cluster ID, and a log that orders a backup has already begun a new run.
+        // If etcd has gone back, a boundary in the change log keeps a restore from applying the old changes to this
+        // backup. An operator needs none, because its restores change the cluster ID. Nor does a log that requests a
+        // backup, because it has already begun a new run.
         if !continues_log && !self.has_operator() && !job.is_for_log() {
             Box::pin(log_boundary::store_if_etcd_is_behind(&*store, &archive, &chosen, self.lock))
                 .await?;

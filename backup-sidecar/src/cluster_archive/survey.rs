@@ -92,6 +92,7 @@ pub(crate) async fn survey(
     let catalog = stores.catalog().await?;
     let mut selection = Box::pin(select(stores, listed, &catalog, target, uid)).await?;
     // Add the client settings from the spec that is stored with the backup, for comparison with the new cluster's.
+    // A failure is only reported, because the operator can often decide without them.
     let spec_error = stored_spec::add_client_settings(stores, &mut selection).await.err();
     let selected = match &selection {
         Selection::Found(found) => {

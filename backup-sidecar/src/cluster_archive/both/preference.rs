@@ -23,7 +23,8 @@ pub(super) struct Supplied {
 /// Whether the copy's version of a backup takes the place of the first store's version.
 pub(crate) fn is_better(copied: &Backup, first: &Backup) -> bool {
     match (copied.state(), first.state()) {
-        // A manifest never changes. If the two differ, somebody has overwritten the first store.
+        // A manifest never changes, and the copy is not updated when the first store's version differs. So if the two
+        // differ, the copy counts as the original, and the first store as overwritten.
         (State::Good, State::Good) => copied.stored.manifest_digest != first.stored.manifest_digest,
         // `Unread` means that the backup cannot be read now, as when its key is missing. It may still be intact.
         (State::Good, _) | (State::Unread, State::Damaged(_)) => true,
@@ -48,7 +49,7 @@ pub(super) fn merge_backups(first: Catalog, copied: Result<Catalog>) -> Result<V
             chosen.insert(key(&backup), Supplied { holder: Holder::Copy, backup });
         }
     }
-    // An archive holds the backups of one cluster UID. Within it, the IDs sort by revision.
+    // An archive holds the backups of one cluster UID. Its IDs sort by revision, so a single archive needs no sorting.
     let mut rows: Vec<_> = chosen.into_values().rev().collect();
     let has_several_archives =
         rows.first().map(|row| &row.backup.archive) != rows.last().map(|row| &row.backup.archive);
@@ -80,7 +81,7 @@ pub(super) fn is_absent(error: &Error) -> bool {
     matches!(error, Error::NotFound(_) | Error::NoBucket(_))
 }
 
-/// Treats a bucket that no longer exists as an empty bucket.
+/// Treats a bucket that no longer exists as an empty bucket, so that the other store can still be read.
 pub(crate) fn empty_if_gone<T: Default>(listed: Result<T>) -> Result<T> {
     match listed {
         Err(Error::NoBucket(_)) => Ok(T::default()),

@@ -24,7 +24,7 @@ use crate::error::BackupError;
 use crate::members::source::ReachableMember;
 use crate::server::settings::opener;
 
-/// The name by which `--log` filters select this module.
+/// The name by which `--log` filters select this module. It is the module's earlier name, so existing filters work.
 const LOG_TARGET: &str = "etcd_backup_sidecar::server::standalone::place";
 /// The pauses between attempts.
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
@@ -93,10 +93,12 @@ async fn choose(
     let of_copy = Box::pin(choose_in_copy(options, &*store, member, in_use)).await;
     let begun = of_copy.as_ref().or(in_use);
     let destination = Destination::read(&owner, &*store, cluster, begun).await?;
+    // Read etcd after the listing. Otherwise a backup that is stored in between would make etcd seem to have gone back.
     let present = etcd_watch::read(member).await?;
     let mut archive = destination.archive(&owner, &present)?;
-    // If etcd is behind a stored log, a restore would wrongly apply that log to new backups. A running change log would
-    // record the restore in this archive. Without one, only another archive keeps them apart.
+    // If etcd has gone back behind the end of a stored log, a restore would wrongly apply that log to new backups. A
+    // running change log prevents that by recording a new history in this archive. Without a change log, the new
+    // backups need another archive.
     if options.policy.change_log.is_none()
         && Box::pin(compare::why_behind_log(&*store, &archive, member)).await?.is_some()
     {

@@ -39,7 +39,8 @@ pub(super) async fn watch(shared: &SharedState, clock: Clock) -> Infallible {
         // Each field says since when the newest backup has lacked such a change. The older change counts.
         let changed = evidence.users_changed.into_iter().chain(evidence.files_changed).min();
         let newest = shared.newest_good().map(|backup| backup.id.start());
-        // Attempts count from the change or from the newest backup, whichever is later.
+        // Attempts count from the change or from the newest backup, whichever is later. The list of attempts also has
+        // the finished backups, which must not count as crashes.
         let unsaved_since = changed
             .map(|changed| newest.map_or(changed, |newest| changed.max(newest)))
             .filter(|time| *time < watch_start);
@@ -91,6 +92,7 @@ fn detect_crash_loop(
     watch_start: Timestamp,
     now: Timestamp,
 ) -> Option<BackupError> {
+    // Folder names have whole seconds. An attempt in the second of `watch_start` may be this process's own.
     let earlier = attempts.iter().filter(|start| {
         **start > unsaved_since
             && start.as_second() < watch_start.as_second()

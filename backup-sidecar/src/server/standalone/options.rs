@@ -26,7 +26,8 @@ pub(crate) struct Options {
     pub members: EtcdConnection,
     /// The keys that encrypt the backups. Empty without encryption.
     pub keys: Keys,
-    /// Where `keys` are from, unless that is a pipe, which cannot be read again.
+    /// Where `keys` are from, so that a later change of the file can be reported. `None` for a pipe, which cannot be
+    /// read again.
     pub key_file: Option<PathBuf>,
     /// Whether the user has their own copy of the keys with which Kubernetes encrypts values.
     pub are_keys_kept_elsewhere: bool,

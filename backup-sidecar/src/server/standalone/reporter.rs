@@ -27,7 +27,7 @@ use crate::metrics::{self, Metrics};
 use crate::scheduler::SharedState;
 use crate::server::health::Health;
 
-/// The name by which `--log` filters select this module.
+/// The name by which `--log` filters select this module. It is the module's earlier name, so existing filters work.
 const LOG_TARGET: &str = "etcd_backup_sidecar::server::standalone::board";
 
 /// The handle through which tasks report, and routes read. Clones share their content.
@@ -64,7 +64,8 @@ impl Retries {
 struct Session {
     uid: String,
     shared: SharedState,
-    /// Whether the other archives of the cluster's name were checked. Readiness waits for that.
+    /// Whether the other archives of the cluster's name were checked. Readiness waits for that, because one of them may
+    /// need a missing key.
     is_surveyed: bool,
 }
 
@@ -121,7 +122,8 @@ impl Reporter {
         content.session = Some(Session { uid, shared, is_surveyed: false });
     }
 
-    /// Drops the session's state and metrics, because the backups in its archive must no longer count as protection.
+    /// Drops the session's state and metrics. The next session may use another archive, as after a restore of etcd, so
+    /// the backups in this one must no longer count as protection.
     pub(super) fn end_session(&self) {
         // Computing the status records the readiness, which must not depend on whether a probe came during the session.
         self.status();
@@ -207,7 +209,8 @@ impl Reporter {
 }
 
 impl Content {
-    /// Computes the status, and that of the change log. Once the process has been ready, it stays ready.
+    /// Computes the status, and that of the change log. Once the process has been ready, it stays ready: readiness only
+    /// confirms the setup, as for `helm install --wait`, and later failures show in `problems`.
     fn status(&mut self) -> (StandaloneStatus, Option<LogStatus>) {
         let mut status = self.status.clone();
         let mut checks = self.checks.current();

@@ -163,6 +163,7 @@ impl Backup {
             // `Self::snapshot` replaces this with the present state.
             is_sound: true,
         };
+        // An unread row was made without the manifest, so most of these facts are placeholders.
         let snapshot = Some(snapshot).filter(|_| !stored.is_unread);
         // The row does not say why the backup cannot be read, so a missing key stands for every reason.
         let unreadable = stored.is_unread.then_some(Usability::Unreadable(Obstacle::KeyMissing));

@@ -93,8 +93,8 @@ fn by_archive_oldest_first(
     }
     let is_name_shared = archives.len() > 1;
     for items in archives.values_mut() {
-        // The correction for a clock that went back serves the merge, which needs the latest record at the end of each
-        // archive. A single archive keeps the plain order of its IDs.
+        // The merge compares only the last backup of each archive. That must be the one with the latest record, even if
+        // the clock went back. A single archive is compared with nothing, and keeps the plain order of its IDs.
         if is_name_shared {
             items.sort_by_key(OrderedBackup::sort_key);
         } else {

@@ -29,7 +29,8 @@ pub(crate) struct QuorumLoss {
     pub(crate) gone: Vec<u32>,
     /// The numbers of the managed voters that may still have their data.
     pub(crate) left: Vec<u32>,
-    /// At least one voter is only presumed gone: its pod is deleted, but the operator may not read its node.
+    /// At least one voter is only presumed gone: its pod is deleted, but the operator may not read its node. It counts
+    /// among the `gone`, but a recovery then needs a person's approval.
     pub(crate) is_presumed: bool,
     /// The managed members that may hold data.
     pub(crate) survivors: Vec<Survivor>,
@@ -92,7 +93,7 @@ impl QuorumLoss {
                     if state == DataState::MayExist { &mut loss.left } else { &mut loss.gone };
                 list.push(number);
             }
-            // A voter has always run. A learner's pod may never have started etcd.
+            // A voter has always run. A learner may never have started etcd, but only its pod can show that.
             let has_run = recorded.voter || pod.is_none_or(|pod| may_hold_data(pod, volume));
             if state == DataState::MayExist && has_run {
                 loss.add_survivor(observed, number, recorded.voter);
@@ -129,7 +130,8 @@ impl QuorumLoss {
         self.survivors.push(Survivor { number, position, is_voter });
     }
 
-    /// Whether too few voters are left for a quorum. False if the record names no managed voter.
+    /// Whether too few voters are left for a quorum. False if the record names no managed voter, because an unknown
+    /// membership is no evidence of a loss.
     pub(crate) fn is_lost(&self) -> bool {
         let left = self.left.len() + self.unmanaged.voters_left();
         self.knows_voters() && left < quorum(self.voters)

@@ -27,6 +27,7 @@ pub(crate) fn plan(inputs: Inputs<'_>) -> Plan {
         return delete_unused_volume(desired, observed)
             .unwrap_or_else(|| create(desired, observed, PodData::Empty));
     };
+    // Two first members would be two clusters, so only the one with the lowest number stays.
     if let Some((&other, _)) = alive.next() {
         return delete_pod(desired, other, "there is an earlier first member");
     }

@@ -58,6 +58,7 @@ pub(super) fn query_for_restore_server(
     if !is_needed {
         return None;
     }
+    // The check of a new request meets the same error, and reports it.
     let query = query(cluster, request, ctx).ok()?;
     in_place::is_external(cluster, request, &query).then_some(query)
 }

@@ -36,7 +36,8 @@ pub(super) fn later_backup(compared: &ComparedArchive<'_>) -> Option<Later> {
     Some(Later { flaw: damage, ..compared.finding(kind, newest.id.revision()) })
 }
 
-/// The archive's last backup without a manifest, if it began after the held data. Only its start is known.
+/// The archive's last backup without a manifest, if it began after the held data. Such a backup is unfinished, but may
+/// show that etcd has had later writes. Only its start is known.
 pub(super) fn later_incomplete_backup(compared: &ComparedArchive<'_>) -> Option<Later> {
     let contents = compared.inventory.archives.get(compared.archive)?;
     let start = *contents.incomplete.iter().max()?;

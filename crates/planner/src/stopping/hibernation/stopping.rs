@@ -39,6 +39,7 @@ pub(super) fn stop_members(
         // `holds_all` checks that the backup has every write, and the present users and roles.
         let is_complete =
             |view: &ClusterView<'_>| !accepts_writes(view) && holds_all(view, hibernation, backup);
+        // Without a `view`, the backup cannot be compared with etcd, so only the two checks below apply.
         if view.is_some_and(|view| is_gone || !is_complete(view)) {
             return save_again(
                 observed,
