@@ -179,7 +179,8 @@ impl ClusterArchive {
     }
 
     /// Like [`Self::inventory_of_name`], but cheaper: it includes only the newest backup of each archive, unless older
-    /// ones matter, as when the newest is unusable. A bucket that no longer exists counts as empty.
+    /// ones matter, as when the newest is unusable. A bucket that no longer exists counts as empty, because callers
+    /// look for the data of other clusters, and it has none.
     pub(crate) async fn overview(&self) -> Result<Inventory> {
         let listing = Box::pin(self.reader.overview());
         match with_timeout(OVERVIEW_TIMEOUT, "listing the archives", listing).await {
@@ -345,8 +346,8 @@ impl ClusterArchive {
 
 /// Whether the store has the backup's manifest but refuses to return it, as in S3 Glacier or without permission.
 ///
-/// A manifest that needs an unknown encryption key or has an unknown format does not count. Somebody may have
-/// overwritten it, so a good version in the copy may replace it, which never happens to a withheld one.
+/// A withheld manifest is not known to be bad, so it is never replaced from the copy. One with an unknown encryption
+/// key or format does not count as withheld, because somebody may have overwritten it.
 pub(crate) fn is_withheld(backup: &Backup) -> bool {
     matches!(backup.usability(), Usability::Unreadable(Obstacle::Inaccessible | Obstacle::Denied))
 }

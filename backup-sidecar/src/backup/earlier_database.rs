@@ -39,8 +39,9 @@ impl<'a> DatabaseLookup<'a> {
     }
 
     /// Whether the backup lacks one of etcd's `keys`, or has it in a conflicting state. All `keys` must have been
-    /// created up to the backup's revision. False if the backup cannot be read, so that it does not hold up all later
-    /// ones. Fails if the next backup can try again: the store is unavailable, or the process is stopping.
+    /// created up to the backup's revision. False if the backup cannot be read within `TIMEOUT`, so that it does not
+    /// hold up all later backups. Fails if the next backup can try again: the store is unavailable, or the process is
+    /// stopping.
     pub(super) async fn contradicts(
         &self,
         store: &Arc<dyn Store>,
@@ -78,9 +79,10 @@ impl<'a> DatabaseLookup<'a> {
             .context("cannot create a temporary folder; set TMPDIR to a writable folder")?;
         // Show the scheduler that the backup is not stuck.
         let on_progress = |_, _| self.progress.next_stage();
+        // Either value works, because no change log is replayed.
         let keep_revisions = true;
         let mut destination = Destination::new(folder.path(), keep_revisions, &on_progress);
-        // A pin would keep retention from deleting the backup for a day.
+        // A pin would keep the backup from retention for a day, while this check needs it for minutes at most.
         destination.pins = false;
         let file = Box::pin(reader.write_database(&mut plan, &destination)).await?;
         let revision = plan.revision;

@@ -36,7 +36,8 @@ pub(super) async fn run(
         Ok(streamed) => {
             // Tests can inject a crash here.
             fault::point("before-data");
-            // Another writer may have reserved or removed the folder meanwhile.
+            // Another writer may have reserved or removed the folder meanwhile. Returning drops the upload, which tries
+            // to remove what it has stored.
             if !attempt.is_ours().await? {
                 let folder_is_taken = attempt.taken();
                 return Err(folder_is_taken.into());

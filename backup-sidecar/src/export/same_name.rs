@@ -11,6 +11,7 @@ pub(super) const NEVER_WRITTEN: u64 = 1;
 
 pub(super) struct SameNameClusters {
     /// The chosen cluster and all that the user's encryption keys may open, such as one that was rebuilt from it.
+    /// `export` checks whether one of them is still running.
     pub related: Vec<ArchivePath>,
     /// The clusters with another key that took a backup after all related clusters, oldest first.
     newer: Vec<NewerCluster>,

@@ -31,10 +31,12 @@ pub(super) async fn is_still_served(
         return Ok(false);
     }
     let cluster = earlier.cluster.etcd_cluster_id;
+    // A member that also belongs to the new etcd answers for that one, so it does not show that the earlier etcd runs.
     let has_stayed = |id: u64| {
         cluster == newcomer.cluster.etcd_cluster_id
             && newcomer.members.iter().any(|it| it.id.0 == id)
     };
+    // Without a leader a member accepts no writes, and below the backup's revision it lacks the earlier data.
     let serves = |ReachableMember { status, .. }: &ReachableMember| {
         status.leader.is_some()
             && !has_stayed(status.member_id.0)

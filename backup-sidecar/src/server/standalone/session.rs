@@ -44,10 +44,7 @@ const LIST_INTERVAL: Duration = Duration::from_secs(45);
 /// Runs until the process stops, the log fails, or the archive must be chosen again ([`Ending::Moved`]). Returns after
 /// the last write to the archive.
 ///
-/// `present` and `term` are etcd's state and Raft term when the archive was chosen. `first_success` is done once a job
-/// has stored a backup or found etcd unchanged. The survey sets `needs_retry` if a backup could not be related to the
-/// earlier ones, because etcd or a store did not answer. `review_due` wakes the survey after a backup of an etcd that
-/// may lack the data of an earlier one.
+/// `present` and `term` are etcd's state and Raft term when the archive was chosen.
 pub(super) async fn run(
     options: &Options,
     reporter: &Reporter,
@@ -71,7 +68,9 @@ pub(super) async fn run(
         copy_lock: protection.copy_lock(),
         keep_log: settings.change_log.map(|log| log.keep),
         last_write_at_start: None,
+        // Wakes the survey after a backup of an etcd that may lack the data of an earlier one.
         review_due: Arc::default(),
+        // Set if a backup could not be related to the earlier ones, because etcd or a store did not answer.
         needs_retry: false,
     };
     let (mut registry, metrics) = new_metrics();
@@ -87,6 +86,7 @@ pub(super) async fn run(
     let mut log_writing = Box::pin(or_never(log_writing)).fuse();
     reporter.begin_session(archive.uid(), shared.clone(), registry, metrics.clone());
 
+    // Done once a job has stored a backup or found etcd unchanged.
     let first_success = Latch::default();
     let runner = Arc::new(Runner {
         backup,
@@ -115,6 +115,7 @@ pub(super) async fn run(
     });
 
     let surveying = async {
+        // The survey compares this archive's last backup with the earlier ones, so that backup must be of this etcd.
         first_success.wait().await;
         survey.run().await;
     };
@@ -141,6 +142,7 @@ pub(super) async fn run(
         never = Box::pin(setup::watch(options, &shared)) => match never {},
         never = Box::pin(files::watch(options, reporter, &shared, &first_success, send)) => match never {},
     };
+    // With `needs_retry`, `Moved` may only be the survey's request for a new session.
     if matches!(ending, Ending::Moved(..)) && !survey.needs_retry {
         tracing::warn!(archive = %runner.archive, "etcd was restored or replaced");
     }
@@ -151,7 +153,8 @@ pub(super) async fn run(
         _ = &mut log_writing => {}
     }
     if matches!(ending, Ending::Stopped) && first_success.is_done() {
-        // Takes a last backup if a file from `--attach` has changed.
+        // Takes a last backup if a file from `--attach` has changed. Until the first success, such changes are left to
+        // the first job, which the next start repeats.
         files::store_changes(&runner.backup, runner.cluster, &shared).await;
     }
     // This copies once more, so it comes after the last backup and the last changes are stored.
@@ -167,6 +170,7 @@ fn etcd_backup(
 ) -> anyhow::Result<EtcdBackup> {
     Ok(EtcdBackup {
         members: options.members.clone(),
+        // The session has already chosen the archive, so a backup must not derive it from etcd's cluster ID again.
         owner: Owner::Known(settings.archive.clone()),
         cluster_info: ClusterInfoSource::None,
         copy: protection.copy_archive(),

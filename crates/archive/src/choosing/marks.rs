@@ -57,13 +57,14 @@ pub(super) async fn at_time(
             read_around(&mut sample, stretch, time).await?;
         }
     }
+    // These pieces only serve to check the clock, so an unreadable one must not fail the restore.
     for (run, listed) in pieces_that_may_hide_jump(&stretches, time) {
         sample.add_if_readable(run, listed).await?;
     }
     let Some(last) = sample.last_until_time() else { return Ok(None) };
-    // If the clock jumped ahead over `time` and later back, a mark from while it was ahead is dated after `time`, but
-    // may have been written before `last`. So the next mark then counts only if it is within `LONGEST_PAUSE` of `last`,
-    // as consecutive marks of an active log are.
+    // The clock may have jumped ahead over `time`, and later back. Marks from in between are dated after `time`, but
+    // may have been written before `last`. So after such a jump, the next mark counts only if it is within
+    // `LONGEST_PAUSE` of `last`, as consecutive marks of an active log are.
     let follows_last = |next: &SampledMark| {
         !sample.clock_skipped_time(&last)
             || next.mark.answered.duration_since(last.mark.answered) < LONGEST_PAUSE
@@ -87,6 +88,7 @@ fn is_idle(last: &SampledMark, next: &SampledMark, time: Timestamp) -> bool {
     // record a jump during a restart of the writer, and earlier releases record none, so only the store's clock shows
     // it.
     let has_jumped = next.is_ahead_of_store() && !last.is_ahead_of_store();
+    // A read may return the revision of any moment since it was asked, so `next` must not be asked before `time`.
     (next.cluster, next.mark.revision) == (last.cluster, last.mark.revision)
         && next.mark.asked >= time
         && !has_jumped

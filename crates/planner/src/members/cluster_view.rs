@@ -109,8 +109,8 @@ impl<'a> ClusterView<'a> {
 
     /// Whether the quorum survives the removal of this member.
     ///
-    /// The remaining voters must hold a healthy quorum of the new membership. A member that is down is removed only
-    /// while the others hold a quorum of the current one.
+    /// The remaining voters must hold a healthy quorum of the new membership. The removal itself needs a quorum of the
+    /// current one. A healthy member votes on its own removal, but for one that is down the others must be that quorum.
     pub(crate) fn keeps_quorum_without(&self, member: &Member) -> bool {
         if member.learner {
             return true;
@@ -171,14 +171,16 @@ pub(crate) fn differs_from_new_pods(view: &ClusterView<'_>, number: u32) -> bool
     must_recreate(view, number) || has_other_template(view, number)
 }
 
-/// Whether a rollout must change this pod's template. After the spec's template has failed, running pods keep theirs.
+/// Whether a rollout must change this pod's template. After the spec's template has failed, running pods keep theirs,
+/// because the last good template is only a fallback for new pods.
 fn needs_new_template(view: &ClusterView<'_>, number: u32) -> bool {
     let has_failed = template_for_new_pods(view.desired, view.observed) != view.desired.template;
     !has_failed && has_other_template(view, number)
 }
 
 fn has_other_template(view: &ClusterView<'_>, number: u32) -> bool {
-    // A member's `revision` is its pod's image and template, not etcd's counter. An unknown template is up to date.
+    // A member's `revision` is its pod's image and template, not etcd's counter. The template comes from an annotation
+    // of the pod. Without one there is nothing to compare, so the member counts as up to date.
     let revision = view.observed.revisions.get(&number);
     let template = revision.and_then(|revision| revision.template.as_ref());
     template.is_some_and(|template| template != template_for_new_pods(view.desired, view.observed))

@@ -128,7 +128,7 @@ fn promote(view: &ClusterView<'_>) -> Option<PlannedStep> {
 }
 
 /// The phase by size and health alone. `reached_size` is the last size at which all members were healthy, or 0 if they
-/// never were.
+/// never were. Surplus members mean `Scaling` even if `spec.size` equals it, as when a scale-up was reverted midway.
 fn phase(view: &ClusterView<'_>) -> Phase {
     let reached = view.observed.record.reached_size;
     let has_full_size = view.voters().count() == view.desired.size && view.learners().count() == 0;
@@ -194,6 +194,7 @@ fn problems(view: &ClusterView<'_>) -> Vec<String> {
 fn problem(view: &ClusterView<'_>, member: &Member, name: &str) -> Option<String> {
     match view.health(member) {
         MemberHealth::Healthy => None,
+        // A member does not answer while it is being defragmented, so that is expected.
         MemberHealth::Waiting(_) if maintenance::is_defragmenting(view, member) => None,
         MemberHealth::Waiting(_) if member.learner && !member.started => {
             let advice = adoption::advice_for_learner(view, member).unwrap_or_default();

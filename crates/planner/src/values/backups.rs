@@ -205,7 +205,7 @@ impl Archive {
 
     /// Whether this backup is stored.
     pub(crate) fn holds(&self, backup: &BackupRef) -> bool {
-        // `applied` is left out of the comparison, because backups of earlier releases do not record it.
+        // `applied` is left out of the comparison, because a status or a list from an earlier release lacks it.
         let is_same =
             |listed: &BackupRef| BackupRef { applied: backup.applied, ..listed.clone() } == *backup;
         self.backups().iter().any(is_same)
@@ -222,7 +222,8 @@ impl Archive {
     /// That member may have lagged, so a backup of the same etcd cluster with more data wins. On a tie `saved` wins.
     /// The result never holds less than `saved`, and is not among the `refused` IDs. It is `None` if that leaves none.
     ///
-    /// `cluster_id` is that of the etcd cluster that lost its quorum. If it is unknown, only `saved` qualifies.
+    /// `cluster_id` is that of the etcd cluster that lost its quorum. If it is unknown, only `saved` qualifies,
+    /// because the positions of different etcd clusters cannot be compared.
     pub(crate) fn with_most_data<'a>(
         &'a self,
         saved: &'a BackupRef,

@@ -20,8 +20,8 @@ pub enum NodeState {
 }
 
 impl NodeState {
-    /// Whether the node has been away for at least [`UNUSUAL_WAIT`]. A short time means little: after a pod is deleted,
-    /// the operator counts even a healthy node as away until the node has reported again.
+    /// Whether the node has been away for at least [`UNUSUAL_WAIT`]. A short time means little: a pod that was deleted
+    /// by force may still run, so the operator counts even a healthy node as away until the node has reported again.
     pub(crate) fn is_long_away(&self, now: Timestamp) -> bool {
         matches!(self, Self::Away(since) if now.duration_since(*since) >= UNUSUAL_WAIT)
     }

@@ -13,7 +13,8 @@
 //! ```
 //!
 //! The planner then *records* the backup in `status.restore`, and later reconciles keep to that backup. It is
-//! *pinned* meanwhile, which keeps retention from deleting it. The result of `renew_pin` tells the planner to keep it.
+//! *pinned* meanwhile, which keeps retention from deleting it. `renew_pin` renews the pin of a backup that the spec has
+//! selected, and `needed_backup::pin` that of one of the cluster's own backups.
 
 pub mod check;
 mod copy;
@@ -89,9 +90,9 @@ async fn for_new_cluster(
     ctx: &BackupContext<'_>,
     history: &mut History,
 ) -> (RestoreSource, Option<SelectedBackup>) {
-    // The recorded backup can be replaced only until clients reach the cluster. An etcd that still has to be frozen
-    // (made to refuse writes) may have changed since it was copied. A copy is lost when the restore server's pod,
-    // which alone holds it, is replaced.
+    // The recorded backup can be replaced only until clients reach the cluster. A copy must be taken again if its
+    // source still has to be frozen (made to refuse writes), because the source may have changed since. It must also be
+    // taken again if the restore server's pod was replaced, because only that pod held it.
     let must_select_again = !current.observed.has_served()
         && (spec_asks_for_other_data(&current.cluster, &ctx.memory.defaults)
             || copy::freeze_change(current) == Some(FreezeChange::Freeze)

@@ -77,6 +77,7 @@ pub(super) async fn renew_pin(
         match pin_recorded(backup, ctx).await {
             Ok(previous_id) => pin_state.pinned(&backup.id, previous_id, now),
             Err(why) => {
+                // The restore goes on: the backup was pinned when it was selected, and the renewal is retried soon.
                 tracing::debug!(target: LOG_TARGET, namespace = current.name.namespace, name = current.name.name, why);
                 pin_state.failed(&backup.id, now);
             }

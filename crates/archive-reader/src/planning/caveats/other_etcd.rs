@@ -55,8 +55,8 @@ impl Reader {
             inventory.lineage(later).earlier.iter().rfind(may_be_planned_etcd)?.verdict
         };
         let last_verdict = inventory.catalog.backups.iter().find_map(|later| verdict_of(later));
-        // `Concurrent`: the planned etcd was still running beside the new one. `Accepted`: the user has accepted the
-        // new etcd without the earlier data.
+        // With these verdicts, the new etcd does not continue the planned one: it lacks the data, ran beside it, or was
+        // accepted by the user without the data. `Accepted` settles the loss, but the revisions are still unrelated.
         if matches!(
             last_verdict,
             Some(Verdict::Unrelated | Verdict::Concurrent | Verdict::Accepted)
@@ -93,7 +93,8 @@ impl Reader {
         let text =
             format!("cannot check whether this etcd has the data of the earlier one: {error}");
         plan.warn(Code::Unchecked, text);
-        // The stored verdicts cannot be read, so whatever the manifest lists as unsettled still counts.
+        // The stored verdicts cannot be read, so whatever the manifest lists as unsettled still counts. The oldest etcd
+        // has the data from before the first loss.
         if let Some(oldest) = lineage.unsettled().last() {
             let text = format!(
                 "the selected data is from an etcd that may lack the data of the earlier etcd of this name; select the \

@@ -33,8 +33,8 @@ const MAX_MARK_AGE: SignedDuration = SignedDuration::from_mins(2);
 /// that ID a second ahead each time.
 const ID_TOLERANCE: SignedDuration = SignedDuration::from_mins(1);
 
-/// Makes a plan for a time inexact if the stored dates contradict each other. If the plan is already inexact, adds a
-/// warning.
+/// Makes a plan for a time inexact if the stored dates contradict each other. A plan has only one reason for being
+/// inexact, so if it already has one, the contradiction becomes a warning.
 pub(crate) fn note(plan: &mut RestorePlan, catalog: &Catalog, timeline: &Timeline) {
     match contradiction(catalog, timeline, plan) {
         Some(why) if plan.inexact.is_some() => plan.warn(Code::WrongClock, why),
@@ -80,7 +80,8 @@ fn contradiction(catalog: &Catalog, timeline: &Timeline, plan: &RestorePlan) -> 
         }
         earliest_newer_start = earliest_newer_start.min(backup.id.start());
     }
-    // If a clock went back from the wanted time or later, the dates around that time cannot be trusted.
+    // If a clock went back from the wanted time or later, the dates around that time cannot be trusted. The message
+    // names the closest of the jumps found.
     let runs = timeline.logs.iter().flat_map(|log| &log.runs);
     let in_logs = runs.filter_map(jump_back_in_run);
     let in_backups = catalog.backups.iter().filter_map(|backup| jump_back_before_backup(backup));
@@ -97,12 +98,11 @@ fn contradiction(catalog: &Catalog, timeline: &Timeline, plan: &RestorePlan) -> 
 fn backdated(newest_first: &[Arc<Backup>], wanted: Timestamp) -> Option<String> {
     let (chosen, older) = newest_first.split_first()?;
     let older = older.iter().find(|backup| backup.is_good() && seconds(backup.taken_by()) > wanted);
-    // The catalog sorts backups of one revision by time, so for those only the manifest's record shows which came
-    // first.
-    // `last_started` is the backup with the latest date among those that the record names.
+    // The catalog sorts backups of one revision by time, so `older` misses those. Only the manifest's record shows
+    // which came first. `last_started` is the backup with the latest date among those that the record names.
     let recorded = chosen.follows.as_ref().and_then(Follows::last_started);
-    // That backup's date matters only if it is after `wanted`, and shows a wrong clock only if it is also after the end
-    // of `chosen`. Up to `CLOCK_TOLERANCE`, two seconds, no clock counts as wrong.
+    // That backup's date matters only if it is after `wanted`. It shows a wrong clock only if it is also after the end
+    // of `chosen`, because that backup was already stored by then.
     let bound = wanted.max(chosen.stored.finish_time);
     let recorded = recorded.filter(|id| id.start().duration_since(bound) > CLOCK_TOLERANCE);
     let older = older.map(|backup| backup.id).or(recorded)?;
@@ -128,7 +128,9 @@ fn is_other_etcd(later: &Backup, earlier: &Manifest) -> bool {
 }
 
 /// Whether the log was running at the wanted time, and shows the plan's revision for it.
-/// The mark must have been answered at most `CLOCK_TOLERANCE` before that time.
+///
+/// An older mark says nothing about that time, so the mark must be within `CLOCK_TOLERANCE` of it. That holds for an
+/// idle etcd too: if the next mark shows that nothing changed, the timeline sets `answered` to the wanted time.
 fn is_logged(timeline: &Timeline, plan: &RestorePlan, wanted: Timestamp) -> bool {
     let log = timeline.logs.iter().find(|log| log.uid == plan.archive.uid());
     log.and_then(|log| log.mark).is_some_and(|(_etcd_cluster, mark)| {

@@ -45,7 +45,8 @@ pub(super) fn wake(
             let why = "ending the freeze: etcd accepts writes again";
             return Some(Plan::act(purpose.phase(), Step::SetFrozen(false), why));
         }
-        // Clear the record only once a quorum has answered, because a silent member may still be frozen.
+        // The member list in `view` comes from a single member. Clear the record only once a quorum has answered the
+        // operator directly, because a silent member may still be frozen.
         let why = format!("{}: recording that the members are back", purpose.returning());
         return has_answered(view).then(|| purpose.record(None, &why));
     }
@@ -72,7 +73,8 @@ pub(super) fn wake(
 }
 
 /// Records a recovery that restores `backup` into a new first member. `saved` is the backup with all data of the
-/// stopped members; the two differ only for a restore in place. `None` if the member numbers are used up.
+/// stopped members. A restore in place passes its target as `backup`, while a return from hibernation restores `saved`
+/// itself. `None` if the member numbers are used up.
 pub(crate) fn record_restore(
     observed: &Observed,
     backup: &BackupRef,

@@ -14,8 +14,8 @@ pub(super) const UNTIL_OWN_BACKUP: &str =
     "in Git, and remove that once the new cluster has a backup of its own";
 
 impl StartFacts<'_> {
-    /// Returns an addition to the advice to set `spec.TLS`, if the CRD's validation would refuse that change. It treats
-    /// a Cluster with `status.nextMember` above 0 as having members, and an earlier cluster's volumes raise that field.
+    /// Returns an addition to the advice to set `spec.TLS`, if the CRD's validation would refuse that change. It does
+    /// once `status.nextMember` is above 0. An earlier cluster's volumes raise that field even before a member exists.
     pub(super) fn how_to_add_tls(&self) -> &'static str {
         if self.cluster.status.as_ref().is_some_and(|status| status.next_member > 0) {
             " (delete this Cluster first, which has no data yet)"
@@ -38,7 +38,8 @@ impl StartFacts<'_> {
         format!("to start without data: {}", self.annotate_command(START_EMPTY, &self.uid()))
     }
 
-    /// Returns the command that chooses `source`, which is `SOURCE-UID` or `SOURCE-UID/BACKUP-ID`.
+    /// Returns the command that chooses `source`, which is `SOURCE-UID` or `SOURCE-UID/BACKUP-ID`. The value begins
+    /// with this Cluster's UID, so that a copy of the annotation in Git does not apply to a later Cluster.
     pub(super) fn choose_command(&self, source: &str) -> String {
         self.annotate_command(RESTORE_FROM, &format!("{}/{source}", self.uid()))
     }
