@@ -151,8 +151,8 @@ fn build(
             notes.extend(fields_to_review(&spec));
         }
         manifests.add_cluster(spec);
-        // The user has asked for the latest data, so the operator should report it if it finds a later revision. That
-        // is so without `--at` and with `--at latest`, but not if `--at` names a backup.
+        // Without `--at` or with `--at latest`, the user wants the latest data, so the operator should report any later
+        // revision that it finds. A user who names a backup has chosen the data, even if the whole log follows it.
         if args.at.is_none_or(|at| at.is_latest() && at.backup.is_none()) {
             manifests.mark_as_latest(plan.revision);
         }

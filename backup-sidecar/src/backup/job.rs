@@ -42,7 +42,7 @@ pub struct BackupJob {
     pub request: Option<String>,
     /// Client URL of the member to take the snapshot from, even without quorum. Default: the runner chooses.
     pub member: Option<String>,
-    /// The ID that etcd has for the cluster, if the order names it.
+    /// The ID of the etcd cluster that the snapshot must come from, if the job requires one.
     pub cluster: Option<ClusterId>,
 }
 
@@ -103,7 +103,8 @@ impl Progress {
         self.received().saturating_add(self.read_back.load(Ordering::Relaxed))
     }
 
-    /// Announces how many more bytes will come from etcd.
+    /// Announces how many more bytes will come from etcd. Some may have come already, because an attempt starts over
+    /// with another member if the first one fails.
     pub fn expect_bytes(&self, bytes: u64) {
         self.expected.store(self.received().saturating_add(bytes), Ordering::Relaxed);
     }

@@ -15,7 +15,7 @@ use archive_reader::{Finding, OnProgress, Reader};
 use crate::clock::now;
 
 /// Like [`check`], for callers that rely on the stored result. If the result cannot be stored, a good backup counts as
-/// [`Finding::Unknown`].
+/// [`Finding::Unknown`]. Damage is still reported, so that the caller does not trust the backup.
 pub(crate) async fn run(
     store: &Arc<dyn Store>,
     archive: &ArchivePath,
@@ -70,6 +70,7 @@ pub(crate) async fn check(
     let (problem, hash) = match &finding {
         Finding::Good { hash } => (None, *hash),
         Finding::Damaged(problem) => (Some(problem.clone()), None),
+        // The backup was deleted or could not be read completely, which says nothing about its bytes.
         _ => return (finding, None),
     };
     // The record names the manifest by its digest. A damaged manifest has none, but still needs a record, because

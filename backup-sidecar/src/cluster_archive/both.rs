@@ -9,7 +9,8 @@
 //! *pieces*. A [`Step`] names one piece of one run. A `uid` argument selects one of the clusters that have had this
 //! name. Unless a method says otherwise, `None` means this cluster.
 //!
-//! [`is_absent`] means that an object or its bucket does not exist. [`empty_if_gone`] treats a missing bucket as empty.
+//! [`is_absent`] means that an object or its bucket does not exist. [`empty_if_gone`] treats a missing bucket as empty,
+//! so that the other store can still answer.
 
 pub(crate) mod combined_store;
 mod copy_archive;
@@ -78,14 +79,16 @@ impl<'a> Stores<'a> {
         let wanted = backups.iter().find(|supplied| supplied.backup.id == id);
         match wanted.map(|supplied| supplied.holder) {
             Some(Holder::First) => Ok(self.first),
-            // The copy's list may be stale or missing, so only the copy can still have an unlisted backup.
+            // A backup in neither list can only be in the copy, whose list may be stale or missing.
             Some(Holder::Copy) | None => copy.open(),
         }
     }
 
     /// Selects the backup and the pieces that restore `target`. Without a UID, all clusters of the name count.
     ///
-    /// The copy is asked only if the first store has no plan, or an *inexact* plan, which ends before the target.
+    /// The copy is asked only if the first store has no plan, or an *inexact* plan, which ends before the target. If
+    /// the copy then fails, that is an error even with an inexact plan at hand, because the copy may have the missing
+    /// data.
     pub(crate) async fn plan(self, target: Target, uid: Option<&str>) -> Result<RestorePlan> {
         self.plan_with_store(target, uid).await.map(|(plan, _)| plan)
     }

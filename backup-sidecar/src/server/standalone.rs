@@ -79,9 +79,10 @@ async fn protect(
         in_use = Some(match ending {
             Ending::Stopped => return Ok(()),
             Ending::Crashed => bail!("the change log ended unexpectedly"),
-            // Usually etcd was restored. The session may name its own archive, and leave the move to the next choice.
+            // etcd was restored or replaced, or a store is back after an outage. Only the change log names a new
+            // archive here. Otherwise this is the session's own, and the next choice decides whether to leave it.
             Ending::Moved(next_archive, _cluster_id) => next_archive,
-            // etcd has refused the change log's first login.
+            // etcd has refused the change log's first login. The log itself retries a login that has worked before.
             Ending::Failed(problem) => {
                 reporter.report(Subject::Login, Some(problem));
                 stop.run_until_cancelled(sleep(LOGIN_PAUSE)).await;

@@ -41,7 +41,7 @@ const LONGEST_PAUSE: Duration = Duration::from_mins(5);
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
 /// The limit for one round, which may copy a backup.
 const TIMEOUT: Duration = Duration::from_hours(1);
-/// How long another cluster is reported after its last write.
+/// How long another cluster is reported after its last write. This outlasts the pause between daily backups.
 const SHARED_FOR: SignedDuration = SignedDuration::from_hours(25);
 
 pub(super) struct Survey<'a> {
@@ -60,7 +60,7 @@ pub(super) struct Survey<'a> {
     pub(super) last_write_at_start: Option<Timestamp>,
     /// Notified when a new backup has an unsettled history before it.
     pub(super) review_due: Arc<Notify>,
-    /// Set once a backup of this session was provisional.
+    /// Set once a backup of this session was provisional. Only a new session clears it.
     pub(super) needs_retry: bool,
 }
 
@@ -147,6 +147,7 @@ impl Survey<'_> {
         if retired.is_empty() || self.needs_retry {
             return Ok(());
         }
+        // An error is returned only at the end, so that the copy is maintained anyway.
         let expired =
             retired.expire(&self.first, &inventory, Rules::new(self.retention, now())).await;
         // The session reports a copy that cannot be opened.
@@ -178,7 +179,8 @@ impl Survey<'_> {
         let is_only_in_copy = present.is_some_and(|backup| {
             inventory.unsettled(backup).iter().any(|earlier| earlier.is_elsewhere)
         });
-        // The copy may have an earlier history that the first store has lost.
+        // Review the copy too if it may have an earlier history that the first store has lost: the history is known to
+        // be there, or the lineage has an unsettled one that the first store's review did not report.
         if let Some(copy) = copy.filter(|_| is_only_in_copy || is_unsettled && problem.is_none()) {
             let Ok(mut copied) = copy.inventory_of_name().await else {
                 // Do not report success: that would clear a problem that only the copy can show.
@@ -235,7 +237,7 @@ impl Survey<'_> {
             to: side(copy, self.copy_lock),
             archive: archive.clone(),
             retention: Some(self.copy_retention),
-            // This copier deletes nothing of the change log.
+            // `RetiredArchives::expire` deletes the change log of a retired archive, so this copier does not.
             keep_log: None,
             // These two remember what the copier has already checked, and start empty.
             locks: Locks::default(),
@@ -245,7 +247,8 @@ impl Survey<'_> {
     }
 
     /// Returns a problem if another archive was written since this session began, and within [`SHARED_FOR`] of the last
-    /// write under the name.
+    /// write under the name. Writes from before the session do not count, because they may be this service's own, from
+    /// before a restore.
     fn other_cluster(&self, inventory: &Inventory) -> Option<BackupError> {
         let recently = inventory.last_write()?.checked_sub(SHARED_FOR).ok();
         // `None` sorts before any time, so this is the later of the known times, and an empty archive never matches.

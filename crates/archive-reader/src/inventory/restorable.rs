@@ -72,7 +72,8 @@ impl Inventory {
         // A pin only keeps retention from deleting a backup, which does not matter here.
         let bases: Vec<_> =
             self.backups_of(archive).map(|backup| backup.base_ignoring_pins()).collect();
-        // This ignores the histories. It is the result if no run is usable, and otherwise only supplies holes.
+        // This compares revisions across restores, so it is only a fallback: for an archive without a usable run, and
+        // for the holes that the current history cannot show.
         let whole_archive = log::holes(&self.log_of(archive, Pieces::Usable), &bases);
         let newest_run =
             self.runs_of(archive).iter().rfind(|stored| stored.usability == Usability::Usable);
@@ -101,7 +102,8 @@ impl History {
         let reach = log::holes(&self.runs, &self.bases);
         let to_the_end = reach.stretches.iter().filter(|stretch| stretch.last >= end);
         // A backup begins no stretch until the log has stored something after it. So if no stretch reaches the end, the
-        // newest backup at or after the end is that point.
+        // newest backup at or after the end is that point. An earlier one would promise the revisions between the
+        // backups, which the log lacks.
         let at_or_after_end = self.bases.iter().filter(|base| base.revision >= end);
         let start = to_the_end
             .map(|stretch| (stretch.first, stretch.from))
@@ -113,8 +115,8 @@ impl History {
     }
 }
 
-/// The last revision that the run's writer has stored, whether or not that piece is intact. A run without pieces ends
-/// at the revision at which it began.
+/// The last revision that the run's writer has stored, whether or not that piece is intact: a log with a damaged end
+/// must not count as restorable to its end. A run without pieces ends at the revision at which it began.
 fn end_of(run: &Run) -> u64 {
     let before_first_change = run.info.as_ref().and_then(|info| info.after);
     run.pieces

@@ -60,7 +60,8 @@ pub struct Listed {
     pub(crate) is_disproven: bool,
     /// All objects in its folder except manifests.
     pub(crate) others: Vec<Key>,
-    /// Whether its folder has another manifest. That happens only if a person has copied a backup there.
+    /// Whether its folder has another manifest. That happens only if a person has copied a backup there. Deleting this
+    /// backup then deletes only its manifest, because the other backup may need the rest.
     pub(crate) shares_its_folder: bool,
 }
 
@@ -83,7 +84,7 @@ impl Listed {
     }
 
     /// Whether the backup has failed a restore drill although its bytes may be intact. A failure is stored only once a
-    /// newer backup has passed the drill.
+    /// newer backup has passed the drill, because until then the cause may be the image or the drill itself.
     pub fn is_disproven(&self) -> bool {
         self.is_disproven
     }
@@ -198,7 +199,8 @@ pub(crate) fn sort_key(listed: &Listed) -> (Timestamp, Timestamp, u64) {
     (listed.id.start().min(committed), listed.committed, listed.id.revision())
 }
 
-/// Lists the archives below `folder`, or in the whole store. Includes those that only have unfinished uploads.
+/// Lists the archives below `folder`, or in the whole store. Includes those that only have unfinished uploads, so that
+/// `prune` can remove these.
 pub async fn archives(store: &dyn Store, folder: Option<&Key>) -> Result<BTreeSet<ArchivePath>> {
     let all = VERSION.parse()?;
     let folder = folder.unwrap_or(&all);

@@ -33,7 +33,8 @@ impl UnmanagedMembers {
         Self(record.unmanaged.iter().map(member).collect())
     }
 
-    /// The recorded unmanaged members, as if a person had declared all of them lost.
+    /// The recorded unmanaged members, as if a person had declared all of them lost. This serves only to decide whether
+    /// to look for a backup. The recovery itself still waits for the declaration.
     pub(crate) fn all_declared_lost(record: &Record) -> Self {
         let member = |(&id, &is_voter)| UnmanagedMember { id, is_voter, is_lost: true };
         Self(record.unmanaged.iter().map(member).collect())
@@ -52,7 +53,7 @@ impl UnmanagedMembers {
         self.left().filter(|member| member.is_voter).count()
     }
 
-    /// The voters that a person has declared lost.
+    /// The voters that a person has declared lost, for the message that says how many voters are gone.
     pub(crate) fn lost(&self) -> impl Iterator<Item = String> {
         self.0.iter().filter(|member| member.is_lost && member.is_voter).map(UnmanagedMember::name)
     }
@@ -73,6 +74,7 @@ impl UnmanagedMembers {
         let name = &desired.cluster.name;
         let namespace = &desired.cluster.namespace;
         let gone = gone.iter().map(|number| desired.cluster.member(*number));
+        // The command overwrites the annotation, so it must repeat the members that are already declared lost.
         let value: Vec<String> = gone.chain(self.0.iter().map(UnmanagedMember::name)).collect();
         Some(format!(
             "{} was not added by the operator, which cannot check its data: bring it back, or, if etcd still has a \
@@ -93,7 +95,8 @@ impl UnmanagedMember {
 
 /// The parsed annotation [`APPROVAL`], a list of lost members such as `kv-0001,kv-0002,foreign-8e9e05c5`.
 pub(crate) struct Approval {
-    /// The names of the managed members in it, joined by commas. `None` without the annotation.
+    /// The names of the managed members in it, joined by commas. `None` without the annotation, because an empty list
+    /// approves a recovery in which only unmanaged voters are lost.
     pub(crate) managed: Option<String>,
     /// The unmanaged members that it declares lost.
     unmanaged: BTreeSet<u64>,

@@ -75,6 +75,7 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     };
     let why =
         |_, database: &Database| format!("{} % of its database is free", free_percent(database));
+    // Unlike with a full database, the wait harms no client, so the obstacle is not reported.
     let step = if obstacle.is_none() { defragment(view, is_due, why) } else { None };
     if step.is_none()
         && let Some(warning) = unsafe_version_warning(view)
@@ -91,7 +92,7 @@ fn may_be_defragmented(view: &ClusterView<'_>) -> bool {
     // member.
     let is_upgrading =
         view.observed.record.rollout.as_ref().is_some_and(|rollout| rollout.stopped.is_none());
-    // Clients need a quorum of the other members meanwhile.
+    // Clients need a quorum of the other members meanwhile, which a cluster of one or two never has.
     !is_upgrading && view.healthy_voters() > quorum(view.voters().count())
 }
 

@@ -39,8 +39,8 @@ pub(crate) fn restore_beside(inputs: Inputs<'_>, restore: &Restore, saved: &Back
     let creates = plan.step.as_ref().is_some_and(Step::creates_member);
     // `no_room_since` is set while the quota has no room for the new PVC. The time restarts whenever a PVC is gone.
     let Some(since) = preflight.no_room_since.filter(|_| creates) else { return plan };
-    // The quota's count is current if the restore has created and deleted nothing yet, or if it has had time to catch
-    // up.
+    // A quota that still counts a deleted PVC would cost another volume needlessly. Its count is current if the restore
+    // has created and deleted nothing yet, or if it has had time to catch up.
     let is_untouched = observed.next_number() == Some(restore.first)
         && observed.record.members.keys().all(|number| has_volume(observed, *number));
     let is_quota_current = is_untouched || now.duration_since(since) >= RECOUNTED_AFTER;
@@ -92,6 +92,7 @@ pub(crate) fn go_back(desired: &Desired, observed: &Observed) -> Option<Plan> {
         Some(Plan::act(Phase::Recovering, step, format!("giving up the restore in place: {what}")))
     };
     let Some(restore) = &observed.record.restore else {
+        // With a backup in the record, waking would restore that backup instead of using the volumes.
         let on_volumes = Hibernation { backup: None, ..stopped.clone() };
         let step = Step::SaveRecord(RecordChange::Hibernation(Some(on_volumes)));
         return act(step, "the members return on their volumes");

@@ -32,7 +32,8 @@ pub struct Desired {
     pub quorum_loss: QuorumLossPolicy,
     /// The value of the annotation [`APPROVAL`].
     pub approved: Option<String>,
-    /// The image of the members; none to keep the current ones.
+    /// The image of the members. `None` if neither the spec nor the running cluster gives a valid version. Members then
+    /// keep their images.
     pub image: Option<Image>,
     /// Which old revisions etcd deletes by itself.
     pub auto_compaction: AutoCompaction,

@@ -85,9 +85,9 @@ pub struct Unschedulable {
 /// A change of a member's image.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ImageChange {
-    /// The image before.
+    /// The image before. It equals the present one if the pod was only recreated.
     pub from: Image,
-    /// When the image was changed, or since when the node has been ready if that was later.
+    /// Since when the member has had time to start: since the change, or since its node became ready if that was later.
     pub since: Timestamp,
     /// The member was rolled back before and is tried once more.
     pub again: bool,
@@ -144,7 +144,7 @@ pub struct Refusal {
 pub struct Rollout {
     /// The image when the rollout began.
     pub from: Image,
-    /// The new image.
+    /// The new image. It equals `from` if only the pods change.
     pub to: Image,
     /// The hash of the new template. None in records of earlier releases.
     pub template: Option<String>,
@@ -195,7 +195,7 @@ impl Rollout {
     }
 
     /// Whether a backup must still be stored before the first member is changed. Only a change of etcd's version needs
-    /// one.
+    /// one. A cluster without a backup policy begins `rolling` without it.
     pub(crate) fn wants_backup(&self) -> bool {
         self.from.version != self.to.version && self.backup.is_none() && !self.rolling
     }

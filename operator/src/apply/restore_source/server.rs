@@ -78,7 +78,8 @@ pub(super) async fn client_for(
     client(ctx).await
 }
 
-/// Returns a client of the restore server, whichever query it is configured for.
+/// Returns a client of the restore server, whichever query it is configured for. A restore that has begun needs this,
+/// because the user may have removed the source of its query since.
 pub(super) async fn client(ctx: &BackupContext<'_>) -> Result<Arc<SidecarClient>, String> {
     let client = ctx.restore_server().await.map_err(|error| error.message())?;
     client.ok_or_else(|| "the restore server is being created".into())

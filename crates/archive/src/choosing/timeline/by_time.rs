@@ -36,13 +36,14 @@ impl Timeline {
             return Ok(self.by_mark(before, time)?.unwrap_or_else(|| before.alone()));
         }
         // All backups are later than `time`. A backup also holds earlier revisions, so a mark may still lead to data.
+        // The oldest backup is the closest to `time`, so its archive is searched.
         let too_early = Refusal::Time { wanted: time, first: oldest.id.start() };
         self.by_mark(oldest, time).ok().flatten().ok_or(too_early)
     }
 
-    /// Chooses the revision of the mark for `time` in the archive of `snapshot`. Returns `None` if there is no mark, or
-    /// if the mark is stale and no newer than `snapshot`. Otherwise refuses if the log had stopped long before `time`,
-    /// or if the mark's revision cannot be restored.
+    /// Chooses the revision of the mark for `time` in the archive of `snapshot`. Returns `None` if the log knows no
+    /// more than `snapshot`: there is no mark, or it is stale and no newer than the backup. Otherwise refuses if the
+    /// log had stopped long before `time`, or if the mark's revision cannot be restored.
     fn by_mark(&self, snapshot: &Snapshot, time: Timestamp) -> Result<Option<Choice<'_>>, Refusal> {
         let Some(log) = self.logs.iter().find(|log| log.uid == snapshot.uid) else {
             return Ok(None);
@@ -78,7 +79,8 @@ impl Timeline {
             Some(run.id) == mark_run && steps(run).all(|step| step.piece.last <= mark.revision)
         };
         let mark_age = time.duration_since(mark.answered);
-        // Even with a fresh mark, the log counts as stopped if the mark's run stored no later change.
+        // Even with a fresh mark, the log counts as stopped if the mark's run stored no later change. A mark from
+        // exactly `time` cannot be outdated.
         let has_stopped = mark_age >= MAX_FRESH_MARK_AGE
             || mark_age.is_positive() && log.runs.iter().any(ends_at_mark);
         let start = snapshot.id.start();

@@ -46,8 +46,9 @@ pub(super) fn data_loss_bug<'a>(
     Some((version, version.defragmentation_fix()?))
 }
 
-/// Defragments the next member for which `is_due` holds. The leader comes last, and hands over leadership first. `why`
-/// gives the reason for the status. Both closures get a member's number and database.
+/// Defragments the next member for which `is_due` holds. A member does not answer meanwhile, so the leader hands over
+/// leadership first. It comes last, so that leadership moves only once. `why` gives the reason for the status. Both
+/// closures get a member's number and database.
 ///
 /// `None` if no member is due, no leader is known, or the leader is next and none of the other voters can take over.
 pub(super) fn defragment(

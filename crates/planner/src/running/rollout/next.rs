@@ -1,4 +1,4 @@
-//! Changes one member after the other: followers first, the leader last.
+//! Changes one member after the other: followers first and the leader last, so that leadership moves only once.
 //!
 //! | what differs | how the member is changed |
 //! |---|---|
@@ -55,7 +55,8 @@ pub(super) fn next(view: &ClusterView<'_>, rollout: &Rollout) -> Decision {
     }
     // Do nothing without a leader, or while a member's change of image is still unconfirmed.
     let Some(leader) = view.members.leader.filter(|_| !is_changing(view)) else { return Ok(None) };
-    // While a new pod does not start, no further pod is recreated, but members still get the new image in place.
+    // While a new pod does not start, no further pod is recreated, because it would get the same template. Members
+    // still get the new image in place, which needs no new pod.
     let is_blocked = blocked_by(view.desired, view.observed, view.now).is_some();
     let is_recreated = |member: &Member| !is_blocked && needs_new_pod(view, member);
     // `runs_its_image`: the member's etcd reports the version of the image that its pod has now. Other members are
@@ -134,8 +135,8 @@ fn needs_new_pod(view: &ClusterView<'_>, member: &Member) -> bool {
     member.number.is_some_and(|number| is_outdated(view, number))
 }
 
-/// Records that this member gets a new pod, and on the next call deletes the old pod. If the member needs a successor,
-/// there is no second step: `scale_up` sees the record and adds one.
+/// Records that this member gets a new pod, so that other rules know why it is down, and on the next call deletes the
+/// old pod. If the member needs a successor, there is no second step: `scale_up` sees the record and adds one.
 fn recreate(view: &ClusterView<'_>, member: &Member, rollout: &Rollout) -> Option<PlannedStep> {
     let number = member.number?;
     let why = progress(view, member, rollout);
@@ -151,7 +152,7 @@ fn recreate(view: &ClusterView<'_>, member: &Member, rollout: &Rollout) -> Optio
 pub(crate) fn being_replaced<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
     let rollout = view.observed.record.rollout.as_ref();
     let rollout = rollout.filter(|rollout| rollout.rolling && rollout.stopped.is_none())?;
-    // No successor is wanted while the API server refuses new pods.
+    // No successor can be created while the API server refuses new pods. A refusal expires after a minute.
     let number = rollout.recreating.filter(|_| view.observed.pod_refusal.is_none())?;
     // A missing member is replaced first.
     let has_full_size = view.voters().count() >= view.desired.size;
