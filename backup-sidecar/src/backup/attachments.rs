@@ -165,7 +165,8 @@ pub(super) async fn are_stored(
     if files.names().next().is_none() && !needs_spec {
         return true;
     }
-    // `missing` lists the files that could not be attached.
+    // `missing` lists the files that could not be attached. It counts too, or a spec that can never be attached would
+    // cause a new backup every time.
     let has_spec = |it: &Attached| it.files.contains_key(SPEC) || it.missing.contains_key(SPEC);
     let lacks_spec = needs_spec && !attached.is_some_and(has_spec);
     if lacks_spec || files.differ_from(attached, &store.keys()) {

@@ -104,8 +104,8 @@ impl NewBackup<'_> {
             if self.is_managed() || self.manifest.revision >= previous.revision {
                 return Ok(false);
             }
-            // Only a quorum can tell a member that lags from an emptied etcd. The error makes this backup's lineage
-            // provisional, so that the next backup checks again.
+            // Only a quorum can tell a member that lags from an emptied etcd, and a learner refuses the linearizable
+            // read below. The error makes this backup's lineage provisional, so that the next backup checks again.
             let status = &self.source.status;
             ensure!(
                 status.leader.is_some() && !status.is_learner,

@@ -5,7 +5,8 @@
 //! does not answer, the record is *provisional*, and the next backup asks again.
 //!
 //! A cluster's name has one *archive* (folder of backups) for each UID. For a *managed* etcd, which belongs to the
-//! operator, only its own archive counts. The *copy* is the optional second store.
+//! operator, only its own archive in the first store counts, because the operator tracks its restores and reports the
+//! data of other UIDs. The *copy* is the optional second store.
 
 use std::time::Duration;
 
@@ -152,6 +153,7 @@ impl NewBackup<'_> {
         let undecryptable = stored.catalog.backups.first().filter(|newest| {
             !self.is_managed() && newest.usability() == Usability::Unreadable(Obstacle::KeyMissing)
         });
+        // The new history follows the newest one. `latest_elsewhere` is set only if it is newer than `last_here`.
         Ok(match latest_elsewhere.or(last_here).or(undecryptable) {
             Some(last) => stored.lineage(last).next(last.archive.uid(), last.id, self.manifest.id),
             None => Lineage::first(self.manifest.id),

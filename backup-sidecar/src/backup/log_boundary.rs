@@ -20,7 +20,8 @@ use crate::error::BackupError;
 use crate::members::source::ReachableMember;
 
 /// Stores a boundary if etcd is behind the end of the archive's change log. The manifest of the next backup then names
-/// that run. `lock` is the time for which the store locks each backup.
+/// that run. `lock` is the time for which the store locks each backup. The boundary is locked as long, because a
+/// restore of that backup needs it.
 ///
 /// A failed check only gets a warning, because it needs a quorum, which a backup before a recovery lacks.
 pub(super) async fn store_if_etcd_is_behind(
@@ -31,6 +32,7 @@ pub(super) async fn store_if_etcd_is_behind(
 ) -> Result<(), Error> {
     let checked = compare::retried(|| run_ahead_of(store, archive, member)).await;
     let Some(Some(last_run)) = checked else { return Ok(()) };
+    // The ID sorts after `last_run` even if a clock is wrong, because the order of runs tells the histories apart.
     let (id, status) = (new_id(now(), Some(last_run)), &member.status);
     let mut boundary = RunInfo {
         raft_index: status.raft_index,

@@ -19,7 +19,7 @@ impl MemberSettings {
         Self(json!([spec.get("TLS"), volume]))
     }
 
-    /// Whether the backup has a spec with other settings.
+    /// Whether the backup has a spec with other settings. A backup without a spec cannot bring back old ones.
     pub(crate) async fn differ_from(
         &self,
         store: &dyn Store,

@@ -20,9 +20,10 @@ use archive::{
 use bytes::Bytes;
 
 /// Removes the parts from a run, judging by names alone. Returns the remaining run, and the names of the parts sorted
-/// by their first revisions. Empty pieces stay.
+/// by their first revisions. Empty pieces stay, because names do not show whether a merged piece has their times.
 pub(crate) fn without_merged(mut run: Run) -> (Run, Vec<PieceName>) {
-    // This order puts a merged piece before its parts. Of two pieces with the same revisions, the later stays.
+    // This order puts a merged piece before its parts. Of two pieces with the same revisions, the later stays: it was
+    // merged from the other one and the empty pieces after it.
     run.pieces.sort_unstable_by_key(|piece| {
         (piece.name.first, Reverse((piece.name.last, piece.name.time)))
     });

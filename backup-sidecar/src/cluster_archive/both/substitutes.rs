@@ -62,7 +62,8 @@ impl Substitutes {
         self.by_key.get(&key.folder()?)
     }
 
-    /// Whether this object of the first store records the damage of a piece that the copy supplies.
+    /// Whether this object of the first store records the damage of a piece that the copy supplies. Listings hide such
+    /// a record, because readers would otherwise avoid the good piece too.
     pub(super) fn is_damage_record(&self, key: &Key) -> bool {
         damage_recorded_at(key).is_some_and(|piece| self.pieces.contains(&piece))
     }

@@ -118,8 +118,8 @@ pub(super) async fn until_replaced(
             };
             let revision = present.revision.cast_signed();
             let is_behind = |earlier| present.progress().gone_back_from(earlier).is_some();
-            // If etcd is behind the last read but not behind the backup, its next backup will still sort last. A change
-            // log then records the restore, and the archive can stay.
+            // Backups sort by revision. So if etcd is behind the last read but not behind the backup, its next backup
+            // will still sort last. The archive can then stay, but only if a change log records the restore.
             let has_gone_back =
                 is_behind(Progress::at(backup_revision)) || !has_log && is_behind(last.progress());
             if present.cluster != last.cluster || has_gone_back {

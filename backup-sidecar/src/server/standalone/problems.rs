@@ -52,6 +52,7 @@ pub(super) fn add(
     let verdict = judge(case, now);
     status.pending = verdict.pending.into_iter().map(|gap| gap.problem.message).collect();
     for Gap { problem, .. } in verdict.problems {
+        // Several checks may report the same problem.
         if !status.problems.contains(&problem) {
             status.problems.push(problem);
         }
@@ -83,8 +84,8 @@ fn deadline(
     let both = status.etcd.as_ref().zip(status.sidecar.recent_backup.as_ref());
     let is_current = both.is_some_and(|(etcd, backup)| etcd.revision == backup.revision);
     let since = if is_current { last.max(began) } else { last };
-    // The policy gives an age limit or a cron schedule, or else there is no deadline. A session adds no delay to
-    // scheduled runs, so the deadline allows for none.
+    // The policy gives an age limit or a cron schedule, or else there is no deadline. `--standalone` excludes
+    // `--spread`, which delays scheduled runs, so the deadline allows for no delay.
     let schedule_delay = SignedDuration::ZERO;
     schedule::internal::deadline(policy, since, schedule_delay)?.checked_add(BACKUP_GRACE).ok()
 }

@@ -28,6 +28,7 @@ impl Catalog {
     ) -> Result<Selection> {
         let id = target.backup.map(|id| id.to_string());
         let wanted = match (&id, target.moment) {
+            // Only the named backup may be used, so the moment plays no part in finding the cluster.
             (Some(id), _) => Wanted::Backup(id),
             (None, None | Some(Moment::Latest)) => Wanted::Latest,
             (None, Some(Moment::Revision(revision))) => {
@@ -45,6 +46,7 @@ impl Catalog {
     /// Builds a selector for these backups, and tells it which are *unsigned*: not encrypted although keys are in use,
     /// so that anybody could have written them. The selector does not let such a backup block a restore.
     fn selector(&self) -> Selector<'_> {
+        // All these backups have the same cluster name.
         let cluster = self.backups.first().map_or("", |backup| backup.archive.cluster());
         let mut selector = Selector::new(cluster, self.backups.iter().map(|backup| &backup.stored));
         let unsigned =

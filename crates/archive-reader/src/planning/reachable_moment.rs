@@ -31,7 +31,8 @@ pub(super) enum Fit {
 /// Chooses the data for `moment`, or for a fallback if that cannot be restored.
 ///
 /// A time in the future always falls back to the latest state. A revision or a time that the stored data lacks falls
-/// back to the last one before it, but only with [`Target::or_earlier`].
+/// back to the last one before it, but only with [`Target::or_earlier`]. Any fallback marks the plan as inexact, so the
+/// caller can still refuse it.
 pub(super) fn reach(
     timeline: &Timeline,
     target: Target,

@@ -55,6 +55,7 @@ fn wait_reason(observed: &Observed, number: u32) -> WaitReason<'_> {
         (_, PodState::Pending(_)) if !pod.terminating && is_volume_unreachable => {
             WaitReason::VolumeUnreachable
         }
+        // As long as its volume exists, the member is assumed to hold data, so the user must declare it lost.
         (_, PodState::DataLost) if volume.is_some() => WaitReason::EmptyVolume,
         (NodeState::Away(_), _) => {
             WaitReason::Text("its node is not ready", "their nodes are not ready")

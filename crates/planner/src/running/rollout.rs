@@ -92,7 +92,8 @@ fn until_all_are_healthy(what: &str) -> String {
     format!("{what} is waiting until every member is healthy")
 }
 
-/// Whether the member is restarting with the new image, or is due for a new pod that it does not have yet.
+/// Whether the member is restarting with the new image, or is due for a new pod that it does not have yet. It has no
+/// revision while it has no pod.
 fn is_being_changed(view: &ClusterView<'_>, member: &Member, rollout: &Rollout) -> bool {
     let revision = revision(view, member);
     let has_new_image =
@@ -182,6 +183,7 @@ fn begin(view: &ClusterView<'_>, is_healthy: bool) -> Decision {
 fn current_image(view: &ClusterView<'_>) -> Option<Image> {
     let version = view.observed.record.version.clone()?;
     let images = view.managed().filter_map(|member| Some(&revision(view, member)?.image));
+    // `false` sorts first, so an image of the recorded version wins.
     let reference = images.min_by_key(|image| image.version != version)?.reference.clone();
     Some(Image { reference, version })
 }

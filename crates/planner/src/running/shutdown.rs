@@ -38,6 +38,7 @@ pub(crate) fn waits_for_successor<'a>(view: &ClusterView<'a>) -> Option<&'a Memb
     // `pod_refusal` is set if the API server has recently refused a pod, so that no successor can be created.
     let is_possible = has_full_size && view.observed.pod_refusal.is_none();
     let leaving = leaving_voters(view, DataLocation::Pod).first().copied().filter(|_| is_possible);
+    // A leaving member comes first, because only it has a deadline: the end of its pod's grace period.
     leaving.or_else(|| rollout::being_replaced(view)).or_else(|| spread::being_replaced(view))
 }
 
@@ -47,8 +48,8 @@ pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
 }
 
 /// Removes a leaving member without a volume from etcd, once its successor votes or cannot be created. Without a
-/// successor, only a cluster that has its full size and at least three voters gives up a member, so that at least two
-/// voters remain.
+/// successor, only a cluster that has its full size and at least three voters gives up a member. Three is the smallest
+/// number of voters that has a quorum without one of them.
 ///
 /// The others need only be a quorum of the membership after the removal. The pod ends anyway, and a dead member that
 /// stays listed would only raise the quorum: two healthy voters are a quorum of three, but not of four.
@@ -116,7 +117,8 @@ fn is_successor_unschedulable(view: &ClusterView<'_>) -> bool {
     })
 }
 
-/// The leaving voters that keep their data in this `location`. The leader comes last.
+/// The leaving voters that keep their data in this `location`. The leader comes last, so that leadership does not pass
+/// to a member that is about to leave too.
 fn leaving_voters<'a>(view: &ClusterView<'a>, location: DataLocation) -> Vec<&'a Member> {
     let on_volume = location == DataLocation::Volume;
     let is_selected = |member: &&Member| {
@@ -130,9 +132,11 @@ fn leaving_voters<'a>(view: &ClusterView<'a>, location: DataLocation) -> Vec<&'a
 
 /// Returns the numbers of the leaving members that their `preStop` hook must keep running for now.
 ///
-/// With a quorum, all voters stay but the one whose turn it is. Without a quorum, members without a volume stay,
-/// because they may hold the only copy of some data. In a recovery, old members stay until their data is stored, and
-/// the restored member (from `restore.first` on) always stays. A hibernation that is stopping the members keeps none.
+/// With a quorum, all voters stay to preserve it, except the one whose turn it is. Without a quorum, only members
+/// without a volume stay, because they may hold the only copy of some data.
+///
+/// In a recovery, old members stay until their data is stored. The restored member (from `restore.first` on) always
+/// stays, because the new cluster starts from it. A hibernation that is `ending` keeps none: the data is safe by then.
 pub fn must_keep_running(desired: &Desired, observed: &Observed, now: Timestamp) -> BTreeSet<u32> {
     let pods = observed.pods.iter().filter(|(_, pod)| pod.shutting_down && !pod.terminating);
     let leaving = pods.map(|(number, _)| *number);

@@ -30,8 +30,8 @@ pub(crate) fn why_give_up(inputs: Inputs<'_>, recorded: &InPlaceRestore) -> Opti
     // The members are stopped by a hibernation, so that record has the last backup.
     let saved =
         observed.record.hibernation.as_ref().and_then(|hibernation| hibernation.backup.as_ref());
-    // Once the healthy voters that are not shutting down are no quorum, giving up gains nothing: going back needs the
-    // certificates and the sidecar too.
+    // Members are stopped only after `saved` is recorded. Once those that stay are no quorum, giving up gains nothing,
+    // because going back needs the certificates and the sidecar too.
     if saved.is_some() && !has_staying_quorum(&ClusterView::new(desired, observed, members, now)) {
         return None;
     }

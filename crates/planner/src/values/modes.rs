@@ -26,7 +26,7 @@ pub struct Mode {
 /// The modes that members have and should get. The default changes no member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Modes {
-    /// The present modes by member number. Both the pod and the PVC record a mode, and the pod's takes precedence.
+    /// The present modes by member number. The pod shows the mode. The PVC records it for the time without a pod.
     pub members: BTreeMap<u32, Mode>,
     /// `None` leaves each member its TLS mode.
     pub wanted_tls: Option<TlsMode>,

@@ -58,7 +58,7 @@ fn in_order(run: &Run) -> Vec<&Listed> {
         covered_until = covered_until.max(listed.name.last);
         !is_covered
     });
-    // An empty piece is covered if one piece has both its revision and a later one.
+    // An empty piece is covered if one piece has both its revision and a later one, which takes a merge across it.
     empty.retain(|listed| {
         let revision = listed.name.last;
         let next = pieces.get(pieces.partition_point(|piece| piece.name.last <= revision));

@@ -27,7 +27,8 @@ pub fn rollout_problem(desired: &Desired, observed: &Observed, now: Timestamp) -
 /// because it is about to start over.
 pub fn rollout_needs_user(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
     // `target(..).to` is the image that the members should run now. It is `None` if the wanted version is unknown,
-    // which leaves all images as they are. Like a rollout that records no template, that counts as an unchanged spec.
+    // which leaves all images as they are, and so counts as an unchanged spec. So does a rollout without a template,
+    // which an earlier release has recorded.
     let has_stopped = observed.record.rollout.as_ref().is_some_and(|rollout| {
         rollout.stopped.is_some()
             && target(desired, observed).to.is_none_or(|to| to == rollout.to)
@@ -75,6 +76,7 @@ pub(super) fn problem(desired: &Desired, observed: &Observed, now: Timestamp) ->
 /// What a person can do when the new pod with this number does not start.
 fn advice(desired: &Desired, observed: &Observed, number: u32, why: &str) -> String {
     let new = desired.cluster.member(number);
+    // After a refusal there is no new pod, and `number` is the member whose turn it is.
     if let Some(refusal) = &observed.pod_refusal {
         return format!("{new} keeps its current pod ({why}): {}", Refused::of(refusal).remedy());
     }
@@ -86,7 +88,8 @@ fn advice(desired: &Desired, observed: &Observed, number: u32, why: &str) -> Str
         return format!("{new} is down ({why}) and no other member is changed: correct spec.pod");
     };
     // `revisions` describes each member's pod, not etcd's revisions. `kept_apart_from` counts the nodes that only
-    // anti-affinity rules out.
+    // anti-affinity rules out. That advice is only for members with volumes: without one, `remove_replaced` can free
+    // the old member's node by removing that member first.
     let unschedulable =
         observed.revisions.get(&number).and_then(|revision| revision.unschedulable.as_ref());
     let remedy = if !has_volume(observed, number) {
