@@ -13,7 +13,8 @@ use archive::attachments::{Files, Name};
 const ATTEMPTS: usize = 5;
 
 /// Reads all files from one version of the volume, and starts again if the version changes meanwhile. Missing files are
-/// skipped. A missing folder counts as empty, because the kubelet creates it with the first Secret.
+/// skipped, because a cluster need not have every Secret. A missing folder counts as empty, because the kubelet creates
+/// it with the first Secret.
 pub(super) fn read(
     folder: &Path,
     read_file: impl Fn(&Path) -> io::Result<Vec<u8>>,
@@ -40,7 +41,7 @@ fn current_version(folder: &Path) -> io::Result<Option<PathBuf>> {
 }
 
 /// Reads each Secret entry that backups save. Its name in the backup is [`SECRETS`] followed by its path in `version`.
-/// A file that cannot be read is recorded with the reason.
+/// A file that cannot be read is recorded with the reason, so that the backup is still stored without it.
 fn read_version(
     version: &Path,
     read_file: impl Fn(&Path) -> io::Result<Vec<u8>>,

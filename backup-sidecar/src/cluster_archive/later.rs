@@ -78,6 +78,7 @@ pub(crate) async fn compare(stores: Stores<'_>, origin: &Origin) -> Result<Compa
         Box::pin(candidate.pin()).await;
     }
     comparison.later = to_report(candidates);
+    // The operator warns of an earlier cluster's kept volumes only if that cluster has no backups to compare.
     let backups = overviews.iter().flat_map(|overview| &overview.inventory.catalog.backups);
     let uids: BTreeSet<_> = backups.map(|backup| backup.archive.uid().to_owned()).collect();
     comparison.backed_up = uids.into_iter().collect();
@@ -87,7 +88,8 @@ pub(crate) async fn compare(stores: Stores<'_>, origin: &Origin) -> Result<Compa
 /// Describes the data with which this cluster has started: its archive, backup, time and revision. Without a source UID
 /// in `origin`, the cluster has started empty.
 ///
-/// A source with another name is treated as an archive of this name that the stores do not have.
+/// The source is looked up under this cluster's name. If it had another name, none of its backups is found, and
+/// `origin` alone describes the data.
 fn starting_data(
     first_store: &ClusterArchive,
     origin: &Origin,
@@ -110,8 +112,8 @@ fn starting_data(
     Ok(held)
 }
 
-/// Whether the `spec.restore` of one of these clusters was `chosen`. Also true if that cannot be checked, because the
-/// backup's manifest is unreadable, or omits the spec since the backup is encrypted.
+/// Whether the `spec.restore` of one of these clusters was `chosen`. If in doubt the user is warned, so this is also
+/// true if the backup's manifest is unreadable, or omits the spec since the backup is encrypted.
 async fn may_have_had_same_restore(
     candidates: &[Candidate<'_>],
     chosen: &RestorePolicy,
@@ -132,7 +134,7 @@ async fn may_have_had_same_restore(
 
 /// Reports each archive once, newest first, from the store that can restore the most of it.
 fn to_report(mut candidates: Vec<Candidate<'_>>) -> Vec<LaterArchive> {
-    // Both sorts are stable, so the first store wins a tie.
+    // This sort only decides which store's entry stays for each archive. It is stable, so the first store wins a tie.
     candidates.sort_by_cached_key(|candidate| {
         Reverse((candidate.base_backup().is_some(), candidate.revision()))
     });

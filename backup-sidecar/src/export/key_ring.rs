@@ -134,9 +134,11 @@ impl KeyRing {
                 let of_archive =
                     backups.iter().map(Arc::as_ref).filter(|backup| backup.archive == *archive);
                 let ids = of_archive.map(|backup| backup.id).take(ATTEMPTS).collect();
+                // The noted key may belong to another UID, so an archive without it is no error.
                 let old = recover_first(escrow, store, archive, ids).await?.ok();
                 let Some(old) = old.filter(|file| file.keys.contains(*id)) else { continue };
                 match recovered {
+                    // The current keys come last, so that the removed key does not encrypt new backups.
                     Ok(current) => current.keys = joined([&old.keys, &current.keys])?,
                     // No newer key file of this archive was accepted, so the old one is used alone.
                     Err(_) => *recovered = Ok(old),
@@ -225,5 +227,6 @@ fn mismatch(keys: &Keys, noted: &[KeyId]) -> Option<String> {
 /// Concatenates key files. The order matters, because the last key of a file encrypts new backups.
 fn joined<'a>(files: impl IntoIterator<Item = &'a Keys>) -> Result<Keys, KeyError> {
     let text: String = files.into_iter().map(Keys::to_key_file).collect();
+    // `parse` refuses a file without keys.
     if text.is_empty() { Ok(Keys::default()) } else { Keys::parse("the key file", text.as_bytes()) }
 }

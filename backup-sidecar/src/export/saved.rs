@@ -55,7 +55,8 @@ impl SavedConfig {
         let restored = read_attachments(chosen, &restored_manifest).await?;
         let Some(mut spec) = spec_of(&restored_manifest, &restored)? else { return Ok(None) };
         let mut newest = Files::new();
-        // `is_latest` is false if `--at` names a revision, a time or a backup.
+        // `is_latest` is false if `--at` names a revision, a time or a backup. Otherwise the restored backup also
+        // serves as the newest.
         if args.files_from.is_none() && !chosen.plan.target.is_latest() {
             let newest_manifest = newest_authentic(chosen).await?;
             newest = read_attachments(chosen, &newest_manifest).await?;
@@ -123,8 +124,8 @@ impl SavedConfig {
                 "the backup has no password of root, which the operator needs; create the Secret {name} with the old one"
             ));
         }
-        // Only with `auth.enabled` does the operator create a user for clients. Otherwise they bring their users, as
-        // after a migration.
+        // The operator creates a user for clients only with `auth.enabled`. Otherwise clients log in as users that the
+        // operator does not manage, as after a migration.
         let has_client_user =
             self.typed.auth.as_ref().is_some_and(|auth| auth.enabled == Some(true));
         if has_auth

@@ -41,6 +41,7 @@ fn run(
             return Ok(());
         }
     }
+    // `plain` also closes if an earlier stage has failed. That stage's error then keeps the upload from being finished.
     drop(stored.blocking_send(encryptor.finish()?.into()));
     Ok(())
 }

@@ -12,7 +12,8 @@ pub(super) struct Piece {
     pub replaces_damaged: bool,
 }
 
-/// Returns the first store's piece if it is intact. If it is missing, damaged or unreadable, returns the copy's.
+/// Returns the first store's piece if it is intact. If it is missing, damaged or unreadable, returns the copy's, which
+/// was checked when it was copied.
 pub(super) async fn read<Check: Future<Output = bool>>(
     from_first: impl Future<Output = Result<Bytes>>,
     is_intact: impl FnOnce(Bytes) -> Check,
@@ -21,7 +22,8 @@ pub(super) async fn read<Check: Future<Output = bool>>(
     let of_first_store = |bytes| Piece { bytes, replaces_damaged: false };
     let first = match from_first.await {
         Ok(bytes) if is_intact(bytes.clone()).await => return Ok(of_first_store(bytes)),
-        // An error without a `Usability` says nothing about this object: the whole store fails.
+        // An error without a `Usability` means that the whole store fails. The copy does not stand in then, because the
+        // first store may hold newer data.
         Err(error) if !is_absent(&error) && Usability::of(&error).is_none() => return Err(error),
         first => first,
     };

@@ -120,8 +120,9 @@ impl RetiredArchives {
         self.retired_at.get(archive).is_some_and(|retired| now.duration_since(*retired) > age)
     }
 
-    /// Deletes what has expired in one store, provided that the `current` archive has a good backup there. Retention
-    /// keeps the backups that a log in `inventory` needs, so those of an expired log are deleted only by the next call.
+    /// Deletes what has expired in one store, provided that the `current` archive has a good backup there. Until then,
+    /// the retired archives are all that this store can restore. Retention keeps the backups that a log in `inventory`
+    /// needs, so those of an expired log are deleted only by the next call.
     pub(super) async fn expire(
         &self,
         current: &ClusterArchive,
@@ -187,6 +188,7 @@ impl RetiredArchives {
         inventory
             .backups_of(archive)
             .find(|backup| backup.is_good() && backup.id.revision() == kept)?;
+        // A piece that ends at `kept` stays, because it may be from after the backup and have no changes.
         log.pieces.retain(|step| step.piece.last < kept);
         // Delete no run as a whole, because the later pieces stay.
         log.runs.clear();
@@ -194,8 +196,8 @@ impl RetiredArchives {
     }
 }
 
-/// Returns the archive's whole log for deletion. `None` if there is no log, if a restore has recently read one of the
-/// backups, or if a part of the archive is unreadable.
+/// Returns the archive's whole log for deletion. `None` if there is no log, or if it may still be needed: a restore
+/// that has recently read one of the backups may go on to the log, and an unreadable part cannot be judged.
 fn whole_log(inventory: &Inventory, archive: &ArchivePath, now: Timestamp) -> Option<Expired> {
     let is_unreadable = |usability| matches!(usability, Usability::Unreadable(_));
     let is_needed = inventory.backups_of(archive).any(|backup| {

@@ -74,6 +74,7 @@ pub(super) async fn watch(
 /// Takes a backup at shutdown if a file has changed. Otherwise a restore would combine the latest data, from the change
 /// log, with the old file.
 pub(super) async fn store_changes(backup: &EtcdBackup, cluster: ClusterId, shared: &SharedState) {
+    // Without a good backup, there is no old file that a restore could use.
     let Some((newest, archive)) = shared.newest_good().zip(shared.archive.get()) else { return };
     let files = backup.attachments.read().await;
     if !files.differ_from(newest.attachments.as_ref(), &archive.store().keys()) {
@@ -113,7 +114,7 @@ pub(super) async fn check_encryption_at_rest(options: &Options, reporter: &Repor
 }
 
 /// Returns the keys in the attached encryption configurations, or `None` if no file looks like one. An invalid
-/// configuration adds no keys.
+/// configuration adds no keys, so it is reported as not decrypting the Secrets, instead of as not attached.
 fn attached_keys(files: &Files) -> Option<AtRest> {
     let mut keys: Option<AtRest> = None;
     for (name, content) in files.contents() {
@@ -146,6 +147,7 @@ async fn first_secrets(options: &Options) -> Option<Vec<KeyValue>> {
     let any_cluster_id = None;
     // `Window` is the HTTP/2 flow-control window of the connections.
     let members = options.members.find(any_cluster_id, Window::default()).await.ok()?;
+    // `pages` makes linearizable reads, which a learner refuses.
     let member = members.iter().find(|member| !member.status.is_learner)?;
     // Revision 0 is the current one, and the range has no end other than that of the prefix.
     let mut pages = member.client.pages(SECRETS, 0).between(SECRETS, None, SAMPLED_SECRETS);

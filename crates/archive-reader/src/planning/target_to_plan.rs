@@ -55,7 +55,7 @@ impl Reader {
         // Boxing keeps this function's future small.
         Box::pin(self.warn_if_unrelated_to_earlier_etcd(&mut plan)).await;
         Box::pin(self.warn_if_revision_is_of_replaced_etcd(&mut plan, &candidates.catalog)).await;
-        // Only a plan for `latest` has an overview of the store.
+        // Only a plan for `latest` has an overview of the store. Any other target is expected to lack later data.
         if let Some(overview) = &candidates.overview {
             self.note_later_data(&mut plan, overview, &candidates.catalog);
             Box::pin(self.note_later_data_of_other_uids(&mut plan)).await;
@@ -94,8 +94,9 @@ impl Reader {
                 self.starting_backup(&timeline, target, moment, &candidates.catalog).await?
             }
         };
-        // Refresh the starting backup from its manifest, which names its position in the log. A sidecar's list of
-        // backups does not. This also marks it as undamaged, so that a damaged backup can be tried.
+        // Describe the starting backup by its manifest, because a sidecar's list lacks the backup's position in the
+        // log. This also marks it as undamaged, so that it is tried even if the user named a damaged one, or all are
+        // damaged.
         let from_manifest = Snapshot::from(&committed.manifest);
         for snapshot in &mut timeline.snapshots {
             if (snapshot.id, &*snapshot.uid) == (backup.id, backup.archive.uid()) {
@@ -127,6 +128,7 @@ impl Reader {
         plan.lacks_only_log = matches!(reached, Moment::Time(_))
             && why_inexact.is_some()
             && log.is_some_and(|log| log.runs.is_empty());
+        // A plan holds only one reason for being inexact.
         plan.inexact = match (fit, log_damage) {
             (Fit::Fallback { why }, _) => Some(why),
             (Fit::AsRequested, Some(damage)) => Some(missing_after(plan.revision, &damage)),
@@ -135,8 +137,8 @@ impl Reader {
         // A run is what the log's writer stored after one start. Folders that could not be listed may hide data.
         let runs = log.map_or(&[][..], |log| &log.runs);
         unreadable_folders::note(&mut plan, reached, runs, &self.source.skipped_folders());
-        // This includes a named backup with the moment `latest`. The other branch is for a revision or a time whose
-        // backup the user did not choose.
+        // `is_latest` includes a named backup with the moment `latest`. A named backup with a revision or a time gets
+        // none of these notes, because the user has chosen where to start.
         if target.is_latest() {
             skipped_backups::note_damaged(&mut plan, &candidates.catalog, &backup);
             // Warn if the log shows that etcd was restored or replaced after the backup. An inexact plan gets no such

@@ -35,8 +35,8 @@ impl<'a> ClusterView<'a> {
     }
 
     /// Removes the member. A leader hands over leadership first, so that no write waits for an election. `None` for a
-    /// voter while the leader is unknown, for a leader without a successor, and for an unmanaged member that does not
-    /// lead.
+    /// leader without a successor, and for any voter while the leader is unknown, since that voter may lead. Also
+    /// `None` for an unmanaged member that does not lead, because `RemoveMember` needs a number.
     pub(crate) fn remove(&self, member: &Member, why: &str) -> Option<PlannedStep> {
         let name = self.name(member);
         let leader = self.members.leader;

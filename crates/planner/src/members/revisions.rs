@@ -76,6 +76,7 @@ pub(crate) fn runs_its_image(view: &ClusterView<'_>, member: &Member) -> bool {
     let reports = |revision: &MemberRevision| {
         let expected = &revision.image.version;
         let minor = |version: &Version| (version.major, version.minor);
+        // During a change the patch version matters, because the previous image may have the same minor version.
         let is_expected = |version: &Version| {
             version.is_of(expected)
                 || revision.change.is_none() && minor(version) == minor(expected)

@@ -8,7 +8,8 @@
 //! `stop_members` deletes the pods, and `wake` brings the cluster back.
 //!
 //! A restore in place stops the members in the same way, but with a freeze and a backup even if they have volumes.
-//! [`Purpose`] says which of the two is planned.
+//! [`Purpose`] says which of the two is planned. For a restore, `desired.hibernated` is not the spec's value: it is
+//! true while the restore is under way, and false once that has failed.
 
 mod freeze;
 mod purpose;
@@ -84,6 +85,7 @@ pub(crate) fn plan(
             let who =
                 if purpose == Purpose::Restore { "an EtcdRestore" } else { "spec.hibernated" };
             let message = format!("{}; {who} is waiting: {why}", plan.message);
+            // The message of a step is logged as its reason, so only a plan that waits mentions the obstacle.
             if plan.step.is_some() { plan } else { Plan { message, ..plan } }
         }
     }

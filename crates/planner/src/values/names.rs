@@ -39,6 +39,7 @@ impl ClusterName {
     /// The number in a member's name; none for other names.
     pub fn number(&self, member: &str) -> Option<u32> {
         let number = member.strip_prefix(&self.name)?.strip_prefix('-')?.parse().ok()?;
+        // `parse` also accepts spellings that `member` never writes, such as `1` and `+0001`.
         (self.member(number) == member).then_some(number)
     }
 
@@ -65,7 +66,7 @@ impl ClusterName {
     }
 
     /// The number of the member with this peer URL; none if it is not one of this cluster. The scheme and the cluster
-    /// domain do not matter.
+    /// domain do not matter, because a member keeps its peer URL when these settings change.
     pub fn number_of_peer_url(&self, url: &str) -> Option<u32> {
         let (scheme, rest) = url.split_once("://")?;
         let (host, port) = rest.split_once(':')?;

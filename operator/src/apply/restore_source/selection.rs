@@ -68,7 +68,8 @@ async fn select_from_list(
     let moment = &moment(query);
     // The selector calls this to find the restore point of the target in the cluster with this UID.
     let resolve = |uid: String| async move {
-        // Only a new cluster accepts inexact data. If the sidecar finds no point, the selector chooses from the list.
+        // `restore_point` finds only an exact point. Without one, the selector takes the last backup before the target
+        // from the list, which only a new cluster accepts.
         if purpose.accepts_inexact() {
             return server.restore_point(moment, &uid).await;
         }

@@ -78,7 +78,8 @@ impl Branch {
     /// Chooses the branch that lacks nothing of the others. `branches` is newest first. If several qualify, the newest
     /// wins, because it has the latest etcd users and Cluster spec.
     pub fn choose(branches: &[Self]) -> BranchChoice<'_> {
-        // A cluster of an earlier release may take its final backup after another one has replaced or declined it.
+        // A cluster of an earlier release records no ancestry. Its final backup can make it the newest branch after
+        // another one has replaced or declined it, and `Unrecorded` would then bring its data back.
         let is_replaced = |branch: &&Self| {
             branch.ancestry.is_none()
                 && branches.iter().any(|other| other.uid != branch.uid && other.supersedes(branch))
@@ -105,10 +106,11 @@ impl Branch {
     pub fn rivals<'a>(&self, branches: &'a [Self]) -> Vec<&'a Self> {
         let choice = Self::choose(branches);
         let is_rival = |other: &&Self| {
-            // `other` can win without having more data, as the unwritten cluster of a rehearsed rebuild does. Restoring
-            // it would bring back its own etcd version and users.
+            // `other` can win without having more data: a rehearsed rebuild that no client wrote to lacks nothing
+            // either, and is newer. Restoring it would bring back its own etcd version and users.
             let is_chosen = choice == BranchChoice::Complete(other);
-            // If `other` has no ancestry, a rebuild compares the revisions.
+            // This covers what `lacks` cannot know because `other` has no ancestry. A rebuild then compares the
+            // revisions.
             let is_ahead = other.revision > self.revision && !self.supersedes(other);
             other.uid != self.uid && (self.lacks(other) || is_chosen || is_ahead)
         };
@@ -126,6 +128,7 @@ impl Branch {
 
     /// Whether choosing this branch over `other` loses nothing that the user still wants.
     pub fn supersedes(&self, other: &Self) -> bool {
+        // The user has given up `other` as a whole, including its users and its own choices, so this comes first.
         if self.declines(other) {
             return true;
         }

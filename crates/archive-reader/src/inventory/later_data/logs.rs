@@ -61,10 +61,12 @@ fn is_later(compared: &ComparedArchive<'_>, piece: PieceName) -> bool {
             is_higher || is_dated_later
         };
     };
+    // The archive had already reached this revision when the held backup began.
     if piece.last <= seen.revision {
         return false;
     }
     if compared.is_held_archive() {
+        // The log has grown since the backup began, but the held data may include those changes.
         return is_higher;
     }
     if seen.is_log_unknown {

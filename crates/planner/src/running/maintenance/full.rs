@@ -33,12 +33,14 @@ fn alarm(view: &ClusterView<'_>) -> Option<Alarm> {
     alarms.find(|alarm| alarm.kind == AlarmKind::NoSpace).copied()
 }
 
-/// Compacts, then defragments, then clears the alarm.
+/// Compacts, then defragments, then clears the alarm. The compaction goes no further than auto-compaction would, so it
+/// discards no history that the spec asks to keep.
 pub(super) fn next(view: &ClusterView<'_>) -> Decision {
     if let Some(revision) = revision_to_compact(view) {
         let why = format!("compacting up to revision {revision}, as auto-compaction would");
         return Ok(Some((Step::Compact { revision }, why)));
     }
+    // One such database keeps the alarm active, so defragmenting the others would not help either.
     if let Some((number, database)) = full_of_live_data(view) {
         return Err(format!(
             "{} % of the quota of {} is in use, so defragmentation will not help: delete keys{}, or raise \
@@ -48,6 +50,7 @@ pub(super) fn next(view: &ClusterView<'_>) -> Decision {
             when_freed(view.desired.auto_compaction)
         ));
     }
+    // The message advises a quarter more quota, which brings a full database below `MAX_SIZE_PERCENT`.
     let mut shrinkable =
         view.observed.space.databases.iter().filter(|(_, database)| may_shrink(view, database));
     if let Some((version, fix)) = shrinkable.find_map(|(&number, _)| data_loss_bug(view, number)) {
@@ -65,7 +68,7 @@ pub(super) fn next(view: &ClusterView<'_>) -> Decision {
         .or_else(|| clear_alarm(view)))
 }
 
-/// Clears the NOSPACE alarm once every member's database has room.
+/// Clears the NOSPACE alarm once every member's database has room. One that was not observed may still be full.
 fn clear_alarm(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let databases = &view.observed.space.databases;
     let has_room = |number| databases.get(&number).is_some_and(Database::has_room);
@@ -139,7 +142,8 @@ fn revision_to_compact(view: &ClusterView<'_>) -> Option<i64> {
         AutoCompaction::Revision(kept) => space.revision.checked_sub(kept.max(0)),
     };
     let revision = revision.filter(|revision| *revision > 0 && *revision <= space.revision)?;
-    // `compacted` is the revision and the time of the operator's last compaction.
+    // `compacted` is the revision and the time of the operator's last compaction. Without `abs`, a clock that was set
+    // far back would postpone the next one for as long.
     let is_due = space.compacted.is_none_or(|(last, at)| {
         revision > last && view.now.duration_since(at).abs() >= COMPACT_AGAIN_AFTER
     });

@@ -51,7 +51,7 @@ pub(crate) fn roll_back(view: &ClusterView<'_>) -> Option<PlannedStep> {
     })
 }
 
-/// Rolls back a failed image while no quorum answers, unless the quorum is lost for good.
+/// Rolls back a failed image while no quorum answers. A quorum that is lost for good needs a recovery instead.
 ///
 /// If nothing has failed, and the cluster has one or two voters, the restart of one explains the missing quorum. The
 /// plan then waits in the phase `Upgrading`.
@@ -99,6 +99,7 @@ fn restarting_member(observed: &Observed, modes: &Modes) -> Option<u32> {
     let crashes = |pod: &MemberPod| matches!(pod.state, PodState::CrashLooping(_));
     let may_be_removed =
         modes.needs_new_member(number) && observed.pods.get(&number).is_some_and(crashes);
+    // A member without a volume never restarts: a rollout replaces it with a new member.
     (has_volume(observed, number) && is_down && !may_be_removed).then_some(number)
 }
 
@@ -155,8 +156,8 @@ fn is_from_3_6_to_3_7(rollout: &Rollout) -> bool {
 /// after the spec was changed, so this does not depend on a rollout.
 pub(crate) fn fail_template(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let has_full_size = view.voters_toward_size() >= view.desired.size;
-    // An additional pod whose etcd exits counts too. No member is missing then, but the pod would be created again and
-    // again.
+    // A pod beyond the full size, which has no member in etcd, counts as missing if its etcd exits. Otherwise it would
+    // be created again and again.
     let has_ended = |number| {
         let revision = view.observed.revisions.get(&number);
         revision.and_then(|revision| revision.failure.as_ref()).is_some_and(|failure| failure.ended)
