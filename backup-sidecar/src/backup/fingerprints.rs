@@ -238,6 +238,7 @@ async fn read_key(
     revision: u64,
     with_value: bool,
 ) -> Result<Option<LiveKey>, Error> {
+    // The member answers from its own data, so this also works for a backup without a quorum.
     let found = read_locally(client, name, revision.cast_signed(), with_value).await?;
     Ok(found.map(|found| LiveKey {
         value: with_value.then(|| Digest::of(&found.value)),

@@ -149,7 +149,7 @@ impl NewBackup<'_> {
             }
         }
         // A backup whose encryption key is missing also counts as an earlier history, so that whoever has the key
-        // learns that this etcd may lack its data.
+        // learns that this etcd may lack its data. A managed etcd is exempt, because the operator tracks its members.
         let undecryptable = stored.catalog.backups.first().filter(|newest| {
             !self.is_managed() && newest.usability() == Usability::Unreadable(Obstacle::KeyMissing)
         });

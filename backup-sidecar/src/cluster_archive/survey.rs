@@ -131,6 +131,7 @@ async fn select(
 ) -> Result<Selection> {
     let plan = |uid: String| async move { stores.plan(target, Some(&uid)).await };
     let inventories: Vec<_> = listed.iter().map(|store| &store.inventory).collect();
+    // Only `latest` promises all data. A UID, a time, a revision or a backup is already the user's choice.
     let candidates = if uid.is_none() && target.is_latest() {
         match branches::candidates(catalog, &inventories) {
             Ok(candidates) => candidates,

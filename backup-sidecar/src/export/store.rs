@@ -50,7 +50,7 @@ pub(super) fn location(
     policy: Option<&BackupPolicy>,
 ) -> (RestoreLocation, Option<String>) {
     let from_flag = from_url(url, cluster);
-    // `pv` is set if the URL names a local folder.
+    // `pv` is set if the URL names a local folder. A path on this machine cannot be matched with the policy's stores.
     if let Some(claim) = &from_flag.pv {
         let caveat = format!(
             "the restore reads the PersistentVolumeClaim {}; create it with the content of this folder",

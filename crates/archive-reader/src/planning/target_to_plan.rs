@@ -72,7 +72,8 @@ impl Reader {
         moment: Moment,
         candidates: &Candidates,
     ) -> Result<RestorePlan> {
-        // If the log is damaged, `latest` goes on with the backups alone, and becomes inexact.
+        // If the log is damaged, `latest` goes on with the backups alone, and becomes inexact. A revision or a time
+        // fails instead, because without the log it could get other data than was asked for.
         let mut log_damage = None;
         let mut timeline =
             match self.timeline(&candidates.catalog, &candidates.archives, moment).await {

@@ -188,6 +188,7 @@ impl ClusterView<'_> {
             PodState::CrashLooping(since) => {
                 self.replace_after_timeout(*since, "it is crash-looping".into())
             }
+            // No deadline applies: the pod of a replacement would lack the same node, image or volume.
             PodState::Pending(why) => MemberHealth::Waiting(format!("its pod is pending: {why}")),
             // `Outdated`: etcd does not run, and the pod has an old template. `started`: the member's etcd has run
             // before. One that never ran has no data, so replacing it loses nothing.

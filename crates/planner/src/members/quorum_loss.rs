@@ -147,8 +147,9 @@ impl QuorumLoss {
         self.survivors.is_empty() && !self.unmanaged.are_left()
     }
 
-    /// The survivor with the most data; of equal ones a voter, then the lowest number. Any survivor that answers ranks
-    /// above those that do not, so the choice is certain only after all have answered.
+    /// The survivor with the most data; of equal ones a voter, because a learner serves fewer requests. The lowest
+    /// number only makes the choice repeatable. Any survivor that answers ranks above those that do not, so the choice
+    /// is certain only after all have answered.
     pub(crate) fn with_most_data(&self) -> Option<&Survivor> {
         self.survivors
             .iter()

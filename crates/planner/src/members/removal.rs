@@ -53,7 +53,7 @@ impl<'a> ClusterView<'a> {
     }
 
     /// Chooses the next leader, and returns it with its number: a healthy voter that the operator added, if possible
-    /// without any problem.
+    /// without any problem. The lowest number breaks a tie, so that the choice is repeatable.
     pub(crate) fn next_leader(&self, leader: &Member) -> Option<(&'a Member, u32)> {
         let candidates =
             self.voters().filter(|voter| voter.id != leader.id && self.is_healthy(voter));

@@ -52,6 +52,7 @@ pub(crate) fn step(view: &ClusterView<'_>, is_healthy: bool) -> Option<PlannedSt
 }
 
 /// The member that moves. It moves only at full size, while all voters are healthy and no rollout is under way.
+/// A move is optional and disturbs a member, so it must not add to another disturbance.
 fn moving<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
     let number = view.observed.sharing.moves?;
     // `health` judges the data, volume, node and pod. `is_healthy` says that etcd answers and the pod is not

@@ -36,8 +36,9 @@ pub(super) fn find(compared: &ComparedArchive<'_>) -> Option<Later> {
 fn in_held_archive(compared: &ComparedArchive<'_>, contents: &Contents) -> Option<u64> {
     let backup = contents.last_started?;
     let is_lower = compared.held.backup.is_some_and(|held| backup < held);
-    // Without a record of what the writer has seen, nothing is reported. `last` is the backup or change with the latest
-    // date in that record, if it names one. A backup dated after that was stored since the held one began.
+    // Without a record of what the writer has seen, nothing is reported, because a wrong clock would look the same.
+    // `last` is the backup or change with the latest date in that record, if it names one. A backup dated after that
+    // was stored since the held one began.
     let last_seen = compared.seen_by_held()?.last;
     let is_unseen = last_seen.is_none_or(|last_seen| Dated::from(backup) > last_seen);
     (is_lower && is_unseen).then_some(backup.revision())

@@ -52,6 +52,7 @@ fn contradiction(catalog: &Catalog, timeline: &Timeline, plan: &RestorePlan) -> 
     let (newer, rest) = catalog.backups.split_at(newest_before.unwrap_or(catalog.backups.len()));
     // Drop the fraction, because IDs have whole seconds.
     let wanted = seconds(wanted);
+    // This comes before the log's evidence, because the dates of the backups have decided which log is read.
     if let Some(why) = backdated(rest, wanted) {
         return Some(why);
     }

@@ -15,7 +15,8 @@ use crate::values::version::Version;
 
 /// The size in bytes below which a database is not worth defragmenting.
 const MIN_SIZE: u64 = 100_000_000;
-/// A database with more free space than this, in percent, is defragmented.
+/// A database with more free space than this, in percent, is defragmented. The value is a trade-off:
+/// defragmenting blocks the member, so it must free a large part of the file.
 const MAX_FREE_PERCENT: u64 = 45;
 /// The shortest time between two defragmentations of a member for free space alone.
 pub(super) const DEFRAGMENT_INTERVAL: SignedDuration = SignedDuration::from_hours(1);
