@@ -6,6 +6,9 @@
 //!
 //! A backup consists of its data and its *manifest*, a JSON description that is written last. To *pin* a backup
 //! protects it from retention while a client reads it, see [`pins`].
+//!
+//! Within an archive, *newest* means the highest revision, and then the latest start. Between archives, the order that
+//! the manifests record decides, and otherwise the time.
 
 pub(crate) mod activity;
 pub(crate) mod both;
@@ -89,7 +92,7 @@ pub(crate) struct Listing {
 impl Listing {
     /// Returns this cluster's newest backup that is neither damaged nor unreadable.
     pub(crate) fn newest_good(&self) -> Option<&Arc<Backup>> {
-        // `damaged` also holds the reason why a backup is unreadable.
+        // This is the same test as `is_good`, because `damaged` also holds the reason why a backup is unreadable.
         self.own.iter().find(|backup| backup.stored.damaged.is_none())
     }
 

@@ -8,6 +8,8 @@
 //! stores etcd's writes between backups, in uninterrupted *runs* that consist of *pieces*. A store's `keys()` are its
 //! encryption keys. [`Progress`] is how far an etcd has come: a revision and a raft index, or with `Progress::at` a
 //! revision alone.
+//!
+//! The *newest* backup of an archive has the highest revision, and the start time only breaks a tie.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -70,8 +72,8 @@ pub(super) async fn newest_in(
     Ok(newest.map(|newest| newest.committed.manifest))
 }
 
-/// The newest backup of all clusters with this archive's name, whether or not it can be used. The result is its entry
-/// in the store's listing.
+/// The newest backup of all clusters with this archive's name, whether or not it can be used. Between archives, the
+/// order that the manifests record decides, and otherwise the time. The result is its entry in the store's listing.
 pub(crate) async fn newest_of_name(
     store: &Arc<dyn Store>,
     archive: &ArchivePath,

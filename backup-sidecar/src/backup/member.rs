@@ -98,7 +98,8 @@ async fn up_to_date<'a>(
     };
     match choice::first(&choice::by_preference(chosen, fallbacks), is_up_to_date).await {
         Some(member) => Ok(member),
-        // Both purposes rescue data when the quorum may be lost, so unconfirmed data is better than none.
+        // `QuorumLost` and `LastCopy` rescue data before a recovery or the Cluster's deletion. The quorum may be lost
+        // then, so unconfirmed data is better than none.
         None if matches!(purpose, Purpose::QuorumLost | Purpose::LastCopy) => Ok(chosen),
         None => Err(source::why_unconfirmed(chosen).await),
     }

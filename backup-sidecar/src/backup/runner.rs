@@ -124,14 +124,16 @@ impl EtcdBackup {
             is_etcd_identified: self.has_operator() || job.member.is_some(),
             has_derived_uid: matches!(self.owner, Owner::ByEtcd { .. }),
         };
+        // `Continues` means that etcd is not behind the archive. `Unknown` means that the comparison was not needed or
+        // not possible.
         let history = Box::pin(comparison.history()).await?;
         // The comparison leaves out the change log for a job that names its member.
         let continues_log = matches!(history, History::Continues { .. }) && job.member.is_none();
         let is_unchanged = match history {
             History::Continues { newest } if job.reason == Reason::Scheduled => {
                 let info = self.cluster_info.read().await;
-                // The user's choices about other clusters' data are stored in manifests, so a new choice needs a
-                // backup.
+                // Manifests record the user's choices about other clusters' data, such as giving it up. So a backup is
+                // needed unless the newest one has a complete record of those in `provenance`.
                 super::ancestry::has_choices(&newest, info.provenance.as_deref())
                     && Box::pin(comparison.is_unchanged(
                         &newest,
@@ -142,11 +144,13 @@ impl EtcdBackup {
                     .await
             }
             History::Continues { .. } | History::Unknown => false,
+            // etcd is behind the backups of a UID that the user has chosen.
             History::LowerRevision(why) => {
                 let advice = "was it restored from an earlier backup? Pass a new --uid NAME, so that its backups count \
                               as the newer ones";
                 return Err(BackupError::permanent("OtherCluster", format!("{why}: {advice}")));
             }
+            // etcd is behind the archive of a UID that is derived from the cluster ID.
             History::MaybeOtherCluster(why) => {
                 let advice = "is this another etcd with the same cluster ID, or a restored one? Pass --uid NAME to \
                               keep its backups separate from the existing ones. If it has lost its data, restore it instead";
@@ -183,6 +187,7 @@ impl EtcdBackup {
                 Err(error) => error,
             };
             // Another member has the same data only if there is a leader that it can catch up with.
+            // `is_member_fault` covers a damaged snapshot, and any error of etcd except missing permissions.
             if !error.is_member_fault() || job.member.is_some() || chosen.status.leader.is_none() {
                 return Err(error.into());
             }

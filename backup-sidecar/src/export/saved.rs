@@ -149,7 +149,7 @@ async fn read_manifest(chosen: &ChosenData, id: BackupId) -> archive::Result<Man
 /// Returns the newest manifest of the chosen cluster that can be read and authenticated, or else that of the restored
 /// backup.
 async fn newest_authentic(chosen: &ChosenData) -> archive::Result<Manifest> {
-    // The listing has the newest backup first.
+    // The listing has the backups of all UIDs of the name. Within one archive, the highest revision comes first.
     for backup in
         chosen.listing.backups.iter().filter(|backup| backup.archive == chosen.plan.archive)
     {
@@ -202,7 +202,7 @@ async fn read_attachments(chosen: &ChosenData, manifest: &Manifest) -> anyhow::R
             && backup.attachments.as_ref().is_some_and(|attached| attached.missing.is_empty())
             && backup.listed.as_ref().is_some_and(Listed::has_attachments)
     };
-    // The catalog only improves the advice, so a failure to read it is ignored.
+    // The catalog has the backups of the chosen UID. It only improves the advice, so a failure to read it is ignored.
     let catalog = chosen.reader.catalog().await.unwrap_or_default();
     let other = catalog.backups.iter().find(|backup| is_alternative(backup));
     let other =

@@ -56,7 +56,7 @@ async fn read_archive(
     Ok(Archive::Known { backups: usable, unusable, order }.after(last_undone_revision))
 }
 
-/// Whether the cluster may hold data, and no trusted member list was read. Reading that list needs a quorum.
+/// Whether the cluster may hold data (`has_served`), and no trusted member list was read. Reading one needs a quorum.
 fn may_have_lost_quorum(current: &ClusterState) -> bool {
     current.observed.has_served() && current.members().is_none()
 }

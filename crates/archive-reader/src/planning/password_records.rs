@@ -25,8 +25,10 @@ pub(super) fn pieces_with_auth_state(
     choice: &Choice<'_>,
     moment: Moment,
 ) -> Vec<Step> {
+    // The pieces of the backup's history that were written since it started, or that have later changes.
     let mut steps = timeline.since(choice.snapshot);
     if moment != Moment::Latest {
+        // Backup IDs sort by revision, then by start time.
         let is_newest = timeline.snapshots.iter().all(|backup| backup.id <= choice.snapshot.id);
         let choice_end = choice.pieces.last().filter(|_| is_newest).map(|step| step.piece.time);
         let is_within_notice_time = |time: Timestamp| {

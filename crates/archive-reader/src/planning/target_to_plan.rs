@@ -58,6 +58,7 @@ impl Reader {
         // Only a plan for `latest` has an overview of the store. Any other target is expected to lack later data.
         if let Some(overview) = &candidates.overview {
             self.note_later_data(&mut plan, overview, &candidates.catalog);
+            // Only for a sidecar that is read with one UID: this asks it for the backups of the other UIDs.
             Box::pin(self.note_later_data_of_other_uids(&mut plan)).await;
         }
         // Users see the other UIDs of this cluster name, so that they notice a wrong choice.
@@ -89,6 +90,7 @@ impl Reader {
             // then can make the mark outdated.
             drop_outdated_marks(&mut timeline, &candidates.catalog, time);
         }
+        // `Newest` is for `latest` without a named backup. `ByMoment` is for a revision or a time without one.
         let StartingBackup { backup, committed } = match &candidates.start {
             Start::Named(start) | Start::Newest(start) => start.clone(),
             Start::ByMoment => {
@@ -129,7 +131,7 @@ impl Reader {
         plan.lacks_only_log = matches!(reached, Moment::Time(_))
             && why_inexact.is_some()
             && log.is_some_and(|log| log.runs.is_empty());
-        // A plan holds only one reason for being inexact.
+        // A plan holds only one reason for being inexact. `Fallback` means that `reached` is not the requested moment.
         plan.inexact = match (fit, log_damage) {
             (Fit::Fallback { why }, _) => Some(why),
             (Fit::AsRequested, Some(damage)) => Some(missing_after(plan.revision, &damage)),

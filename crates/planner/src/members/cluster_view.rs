@@ -92,7 +92,7 @@ impl<'a> ClusterView<'a> {
         self.observed.pods.get(&member.number?)
     }
 
-    /// Whether the member answers and its pod, if it has one, is not terminating.
+    /// Whether the member answers and follows the leader (`healthy`), and its pod, if it has one, is not terminating.
     pub(crate) fn is_healthy(&self, member: &Member) -> bool {
         let stays = self.pod(member).is_none_or(|pod| !pod.terminating);
         member.healthy && stays

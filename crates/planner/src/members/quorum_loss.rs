@@ -34,7 +34,7 @@ pub(crate) struct QuorumLoss {
     pub(crate) is_presumed: bool,
     /// The managed members that may hold data.
     pub(crate) survivors: Vec<Survivor>,
-    /// The unmanaged members.
+    /// The unmanaged members. Each counts as *left*, and so may hold data, until a person declares it lost.
     pub(crate) unmanaged: UnmanagedMembers,
 }
 
@@ -42,7 +42,7 @@ pub(crate) struct QuorumLoss {
 #[derive(Clone, Copy)]
 pub(crate) struct Survivor {
     pub(crate) number: u32,
-    /// How far its data goes; `None` if it does not answer, or still sees a leader.
+    /// How far its data goes, by revision and then by Raft index. `None` if it does not answer, or still sees a leader.
     pub(crate) position: Option<DataPosition>,
     /// It was a voter.
     is_voter: bool,

@@ -115,6 +115,8 @@ fn with_warning(plan: Plan) -> Plan {
 /// member.
 fn quorum_is_back(observed: &Observed, restore: &Restore) -> bool {
     let is_old = |members: &Members| members.numbers().iter().any(|number| *number < restore.first);
+    // There is a trusted membership only while a quorum answers. Unlike `observed.membership`, it excludes an answer
+    // with another etcd cluster ID than the recorded one.
     observed.trusted_membership().is_ok_and(is_old)
 }
 
@@ -182,14 +184,15 @@ impl<'a> RestoreContext<'a> {
         Some(Plan::act(self.phase(), Step::DeletePod { number }, why))
     }
 
-    /// Switches a recovery to a newer backup than the recorded one, if one has appeared. With `saved` it never
-    /// switches: the recorded backup then holds all data of the old members, or is the target of a restore in place.
+    /// Switches a recovery to a newer backup than the recorded one, if one has appeared. Newer means a higher revision,
+    /// or the same one and a later finish. With `saved` it never switches: the recorded backup then holds all data of
+    /// the old members, or is the target of a restore in place.
     fn switch_to_newer_backup(self) -> Option<Plan> {
         let archive = &self.inputs.observed.archive;
         let may_switch = self.restore.cause != RestoreCause::Manual && self.saved.is_none();
         let newest = archive.newest(&self.restore.refused)?;
-        // `holds`: only one cluster's backups can be compared, and the recorded one may be that of another cluster,
-        // from which `spec.restore` created this one.
+        // Only one cluster's backups can be compared, so the recorded one must be in this cluster's list (`holds`). It
+        // may be that of another cluster, from which `spec.restore` created this one.
         let is_newer = archive.holds(self.backup) && newest.is_newer(self.backup);
         // `why_must_wait` objects if an even newer backup may be intact, but cannot be read.
         if !may_switch

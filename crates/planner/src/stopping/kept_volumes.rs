@@ -41,6 +41,7 @@ pub(crate) fn restore_beside(inputs: Inputs<'_>, restore: &Restore, saved: &Back
     let Some(since) = preflight.no_room_since.filter(|_| creates) else { return plan };
     // A quota that still counts a deleted PVC would cost another volume needlessly. Its count is current if the restore
     // has created and deleted nothing yet, or if it has had time to catch up.
+    // `next_number` rises with each member that is created, and `has_volume` is false once a PVC is being deleted.
     let is_untouched = observed.next_number() == Some(restore.first)
         && observed.record.members.keys().all(|number| has_volume(observed, *number));
     let is_quota_current = is_untouched || now.duration_since(since) >= RECOUNTED_AFTER;

@@ -55,7 +55,8 @@ pub struct InPlace {
     pub requested: Option<InPlaceRestore>,
     /// The restore that the status records as under way. One that was given up stays until the cluster is back.
     pub recorded: Option<InPlaceRestore>,
-    /// Why the first member has failed to restore its data several times.
+    /// Why the first member has failed to restore its data several times. In contrast, `recorded.failure` says why the
+    /// restore was given up.
     pub failing: Option<String>,
 }
 

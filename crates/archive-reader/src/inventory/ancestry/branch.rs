@@ -3,9 +3,10 @@
 //! Each cluster UID has an *archive* with its backups and its change log, which a [`Branch`] sums up. The backups
 //! record the cluster's ancestry.
 //!
-//! An [`Ancestry`] has two lists of cluster UIDs, each UID with a revision. The cluster has the writes of its
+//! An [`Ancestry`] has three lists of cluster UIDs, each UID with a revision. The cluster has the writes of its
 //! *ancestors* up to that revision, and the user has given up the writes of the *declined* clusters up to that
-//! revision. `settled_up_to` returns the higher of a UID's revisions in the two lists, or `None` if it is in neither.
+//! revision. `settled_up_to` returns the higher of a UID's revisions in these two lists, or `None` if it is in neither.
+//! The third list, `auth_revisions`, has the revision of an ancestor's users and roles, not of its keys.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -43,8 +44,9 @@ impl Branch {
         Self { uid: uid.to_owned(), revision, auth_revision: 0, ancestry }
     }
 
-    /// One branch for each archive in `backups`. Both the backups and the result are newest first. `stores` supplies
-    /// the change logs.
+    /// One branch for each archive in `backups`. Both the backups and the result are newest first: within an archive by
+    /// revision, and between archives by the order that the manifests record, or else by time. `stores` supplies the
+    /// change logs.
     ///
     /// Unsigned data, which is unencrypted although keys are in use, does not count: anybody could have written it.
     pub fn all<'a>(
@@ -58,6 +60,8 @@ impl Branch {
         let branch_of = |archive: &ArchivePath| {
             let of_archive = || trusted.iter().filter(|backup| backup.archive == *archive);
             let backed_up = of_archive().map(|backup| backup.id.revision());
+            // A piece is a stored object of the change log. This takes each store's last one that has changes and is
+            // not unsigned.
             let pieces =
                 stores.iter().filter_map(|store| last_trusted_piece(store.runs_of(archive)));
             let records = of_archive().filter_map(|backup| backup.ancestry.as_ref());

@@ -38,6 +38,7 @@ const UNSCHEDULABLE_AFTER: SignedDuration = SignedDuration::from_secs(10);
 pub(super) fn confirm_image(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let is_done = |member: &&Member| {
         let is_changed = revision(view, member).is_some_and(|revision| revision.change.is_some());
+        // Besides a small lag, `has_caught_up` requires a healthy member in a ready pod that runs the pod's image.
         is_changed && has_caught_up(view, member)
     };
     let member = view.managed().find(is_done)?;
@@ -114,8 +115,9 @@ fn wait_for_lagging_member(view: &ClusterView<'_>) -> Option<String> {
     Some(format!("waiting until {} has caught up", view.name(member)))
 }
 
-/// Returns a message if an upgrade to the next minor version must wait for a member's storage version. etcd 3.7 needs a
-/// snapshot that was written after the storage version had become 3.6.
+/// Returns a message if an upgrade to the next minor version must wait for a member's storage version. That is the
+/// version of its data format, which etcd reports from 3.6 on. etcd 3.7 needs a snapshot that was written after the
+/// storage version had become 3.6.
 fn wait_for_storage_version(view: &ClusterView<'_>, rollout: &Rollout) -> Option<String> {
     let from = &rollout.from.version;
     let to = &rollout.to.version;
@@ -158,7 +160,7 @@ pub(crate) fn being_replaced<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
     let has_full_size = view.voters().count() >= view.desired.size;
     let old = view.managed().find(|member| member.number == Some(number) && !member.learner)?;
     // A member that restarts on its volume returns before its successor joins. With more members than the size, the
-    // successor has joined already.
+    // successor has joined already. `count` includes learners, but not the old members of an adopted etcd.
     let is_restarting = has_volume(view.observed, number) && !view.is_healthy(old);
     let has_to_wait = !has_full_size || is_restarting && view.count() <= view.desired.size;
     (!has_to_wait && needs_successor(view, number) && is_outdated(view, number)).then_some(old)

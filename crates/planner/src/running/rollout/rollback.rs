@@ -62,8 +62,8 @@ pub(crate) fn roll_back_without_quorum(inputs: Inputs<'_>, loss: &QuorumLoss) ->
     let changed = all
         .filter_map(|(&number, revision)| ChangedMember::of(desired, observed, number, revision));
     let changed: Vec<ChangedMember<'_>> = changed.collect();
-    // With three voters or more, other members must be down too. A member that reports its new version may only be
-    // waiting for them, so it gets no timeout.
+    // With three voters or more, other members must be down too. A member that reports its new version (`answers`) may
+    // only be waiting for them, so it gets no timeout.
     let failure = |changed: &ChangedMember<'_>| match loss.voters {
         3.. if changed.answers => changed.change.failure.clone(),
         _ => changed.failure(desired, now),
@@ -155,6 +155,8 @@ fn is_from_3_6_to_3_7(rollout: &Rollout) -> bool {
 /// Records that the spec's template has failed, if a member is missing because of it. A member may have lost its pod
 /// after the spec was changed, so this does not depend on a rollout.
 pub(crate) fn fail_template(view: &ClusterView<'_>) -> Option<PlannedStep> {
+    // `voters_toward_size` leaves out the old members of an etcd that the Cluster is adopting (`spec.adopt`). They
+    // vote, but do not count toward `spec.size`.
     let has_full_size = view.voters_toward_size() >= view.desired.size;
     // A pod beyond the full size, which has no member in etcd, counts as missing if its etcd exits. Otherwise it would
     // be created again and again.
@@ -185,8 +187,9 @@ pub(crate) fn fail_template_without_quorum(inputs: Inputs<'_>, phase: Phase) -> 
     Some(Plan::act(phase, step, why))
 }
 
-/// Whether the member has no pod, or one that has ended for good.
+/// Whether the member has no pod, or has a volume and a pod that has ended for good.
 fn needs_pod(observed: &Observed, number: u32, now: Timestamp) -> bool {
+    // If the pod exists, the only `return_step` is to delete it, so that the member can return on its volume.
     !observed.pods.contains_key(&number) || return_step(observed, number, now).is_some()
 }
 
