@@ -105,6 +105,7 @@ impl<'a> DatabaseLookup<'a> {
 /// Whether the store has failed in a way that says nothing about this backup.
 fn is_temporary(error: &anyhow::Error) -> bool {
     let Some(archive_reader::Error::Store(error)) = error.downcast_ref() else { return false };
+    // `is_retryable` covers an unavailable store and a timeout. It omits throttling, as that call was already retried.
     error.is_retryable() || matches!(error, archive::Error::Throttled(_))
 }
 

@@ -31,6 +31,7 @@ impl Handling {
         };
         let urgent = Self { is_rate_limited: false, is_read_back: true, ..regular };
         match reason {
+            // `Other` is a reason that only a later release knows.
             Reason::Scheduled | Reason::OnDemand | Reason::Other => regular,
             // Clients still write during this backup, so the rate limit stays.
             Reason::BeforeUpgrade => Self { is_read_back: true, ..regular },

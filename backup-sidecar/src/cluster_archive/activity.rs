@@ -46,6 +46,7 @@ impl Activity {
         let mut has_outlived_backup = false;
         for store in stores {
             for piece in store.contents.runs.iter().flat_map(|stored| &stored.run.pieces) {
+                // `modified` is when the piece was written, by the same clock as `store.now`.
                 ages.push(store.now.duration_since(piece.modified).max(SignedDuration::ZERO));
                 // The log goes on for up to `SHUTDOWN` while the members stop, so only a later piece shows that the
                 // cluster ran on. The time in the piece's name and `finished` are both from the sidecar's clock.

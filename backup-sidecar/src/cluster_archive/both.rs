@@ -7,7 +7,8 @@
 //!
 //! The change log consists of *runs* (unbroken recordings of etcd's changes), which are stored as objects called
 //! *pieces*. A [`Step`] names one piece of one run. A `uid` argument selects one of the clusters that have had this
-//! name. Unless a method says otherwise, `None` means this cluster.
+//! name. Unless a method says otherwise, `None` means this cluster. *Newest first* means by revision within one
+//! cluster. Between clusters it means by time, unless their manifests record another order.
 //!
 //! [`is_absent`] means that an object or its bucket does not exist. [`empty_if_gone`] treats a missing bucket as empty,
 //! so that the other store can still answer.
@@ -43,7 +44,7 @@ pub(crate) struct Stores<'a> {
 }
 
 impl<'a> Stores<'a> {
-    /// The backups of all clusters with this name, newest first.
+    /// The backups of all clusters with this name, newest first. While the copy fails, its last list is used.
     pub(crate) async fn catalog(self) -> Result<Catalog> {
         let Some(copy) = self.copy else { return self.first.catalog().await };
         let (first, copied) = tokio::join!(self.first.catalog(), copy.catalog());
@@ -162,7 +163,7 @@ impl<'a> Stores<'a> {
         let copied = if is_copy_needed {
             listing.await?
         } else if copy.has_failed() {
-            // The copy's most recent listing has failed, so do not wait for another one.
+            // The most recent listing of the copy's backups has failed, so do not wait for that of its log.
             Vec::new()
         } else {
             with_timeout(LIST_TIMEOUT, "listing the copy", listing).await.unwrap_or_default()

@@ -49,7 +49,8 @@ impl StoreListing {
         let now = now.map(|now| now.unwrap_or_else(clock::now));
         let every_archive = |_: &ArchivePath| true;
         let listing = inventory::list_names(store, &folder, &every_archive).await?;
-        // The second listing finds stray objects that belong to no archive.
+        // The second listing finds stray objects that belong to no archive. Unlike `list`, `list_stored` also shows
+        // the unencrypted runs that a store with encryption keys hides.
         let has_objects =
             !listing.archives.is_empty() || store.list_stored(&folder).try_next().await?.is_some();
         let holding = if has_objects {
@@ -131,7 +132,7 @@ async fn select(
 ) -> Result<Selection> {
     let plan = |uid: String| async move { stores.plan(target, Some(&uid)).await };
     let inventories: Vec<_> = listed.iter().map(|store| &store.inventory).collect();
-    // Only `latest` promises all data. A UID, a time, a revision or a backup is already the user's choice.
+    // Only `latest` promises all data. A UID, a time, a revision or a backup without its log is the user's own choice.
     let candidates = if uid.is_none() && target.is_latest() {
         match branches::candidates(catalog, &inventories) {
             Ok(candidates) => candidates,
@@ -161,6 +162,7 @@ fn describe_cluster(
         Some(InStore { contents: store.inventory.archives.get(archive)?, now: store.now })
     });
     let stores: Vec<_> = stores.collect();
+    // Within one archive, the catalog has the highest revision first. It includes damaged backups.
     let newest = catalog.backups.iter().find(|backup| backup.archive == *archive);
     let newest = newest.map(|backup| &backup.stored);
     let last_backup =

@@ -60,9 +60,11 @@ impl Silence {
         let pieces = contents.runs.iter().flat_map(|stored| &stored.run.pieces);
         let backups: Vec<_> =
             listing.backups.iter().filter(|backup| backup.archive == *archive).collect();
+        // `committed` and `modified` are when the manifest and the piece were written, by the clock of the store.
         let backup_times = backups.iter().map(|backup| backup.committed);
         let last_write = backup_times.chain(pieces.map(|piece| piece.modified)).max()?;
-        // The listing is newest first. The newest manifest shows whether the cluster was deleted or hibernated.
+        // The backup with the highest revision comes first. Its manifest shows whether the cluster was deleted or
+        // hibernated.
         let manifest = match backups.first() {
             None => None,
             // The plan has already read this manifest.

@@ -144,6 +144,7 @@ impl CombinedStore {
         let from_copy = async { self.copy.get(key, Span::ALL).await?.bytes(MAX_PIECE_SIZE).await };
         let is_intact = |stored| async move {
             match self.decoder.decode(key, stored).await {
+                // `is_whole` parses the decrypted piece to its end.
                 Ok(plain) => is_whole(step, plain).await,
                 // A missing encryption key is not damage, and the copy's piece needs the same key.
                 Err(error) => !matches!(error, Error::Damaged { .. }),
@@ -181,6 +182,7 @@ impl CombinedStore {
                 self.warn_of_substitute(&substitute.key, &substitute.damage);
             });
             return match from_copy.await {
+                // `is_absent`: the store has answered that the object or its bucket does not exist.
                 Err(error) if is_absent(&error) => from_first.await,
                 answer => answer,
             };

@@ -110,13 +110,15 @@ pub(super) async fn until_replaced(
         }
         for _ in 0..READS {
             // Read this before etcd's state, or a backup that finishes in between would make etcd seem to have gone
-            // back. Without a backup the revision is 0, which etcd cannot be behind.
+            // back. `recent_backup` is the archive's newest backup that is neither damaged nor unreadable. Without one
+            // the revision is 0, which etcd cannot be behind.
             let backup_revision = shared.status.current().recent_backup.map_or(0, |it| it.revision);
             let Ok(present) = read(&member).await else {
                 outages.is_backup_due = true;
                 break;
             };
             let revision = present.revision.cast_signed();
+            // etcd is behind if its revision or its Raft index is lower. `Progress::at` has only a revision.
             let is_behind = |earlier| present.progress().gone_back_from(earlier).is_some();
             // Backups sort by revision. So if etcd is behind the last read but not behind the backup, its next backup
             // will still sort last. The archive can then stay, but only if a change log records the restore.

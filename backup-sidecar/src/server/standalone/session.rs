@@ -67,6 +67,7 @@ pub(super) async fn run(
         lock: backup.lock,
         copy_lock: protection.copy_lock(),
         keep_log: settings.change_log.map(|log| log.keep),
+        // The survey's first round sets this to the last write to any archive of the name.
         last_write_at_start: None,
         // Wakes the survey after a backup of an etcd that may lack the data of an earlier one.
         review_due: Arc::default(),

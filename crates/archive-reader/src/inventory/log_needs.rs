@@ -8,6 +8,9 @@
 //! - A *history* is one etcd for as long as its revisions simply continue. A restore starts another history.
 //! - *Unsigned* data is unencrypted although encryption keys are in use. No restore with a key trusts it.
 //!
+//! A backup is *usable* (`is_good`), and as a base *sound*, unless it is damaged, unreadable or unsigned. `store_time`
+//! is the present time by the clock of the store.
+//!
 //! What cannot be read now may become readable with its key, so it is kept. It may also be forged or broken, so it
 //! never takes the place of something usable.
 
@@ -137,8 +140,8 @@ impl Inventory {
         unknown_history
     }
 
-    /// The backups of an archive as starting points of its change log. Only usable ones are *sound*, that is, fit to
-    /// start from. `store_time` tells which of them a client has pinned so recently that it may still be reading.
+    /// The backups of an archive as starting points of its change log. `store_time` tells which of them a client has
+    /// pinned so recently that it may still be reading.
     pub fn bases(&self, archive: &ArchivePath, store_time: Timestamp) -> Vec<Base> {
         self.backups_of(archive).map(|backup| backup.base(Some(store_time))).collect()
     }
@@ -147,10 +150,13 @@ impl Inventory {
     /// one. Runs before the returned one keep all their pieces. It is the run with which the present history began, or
     /// the last run if no run records such a beginning. `None` if no choice is pending, so that every run may expire.
     fn first_run_that_may_expire(&self, archive: &ArchivePath) -> Option<log::RunId> {
+        // A choice is pending if the present history may lack the data of an earlier one in this archive, and neither a
+        // restore nor the user has settled that.
         if !super::unsettled::awaits_choice(self, archive) {
             return None;
         }
         let newest_first = || self.runs_of(archive).iter().rev().map(|stored| &stored.run);
+        // `is_other_history`: etcd was restored before this run, and kept its cluster ID.
         let first = newest_first()
             .find(|run| run.info.as_ref().is_some_and(log::RunInfo::is_other_history));
         first.or(newest_first().next()).map(|run| run.id)

@@ -6,6 +6,9 @@
 //! - A *base* is a backup from which the log can be replayed.
 //! - [`log::holes`] divides a log into *stretches*, in which every revision can be restored, and the *holes* between
 //!   them. A [`Range`] is a stretch together with its archive.
+//!
+//! Data is *usable* if it is readable, not known to be damaged, and encrypted if keys are in use. `Pieces::Usable`
+//! leaves out the damaged pieces, and all pieces of a run that is not usable.
 
 use std::cmp::Reverse;
 
@@ -40,13 +43,13 @@ impl Inventory {
         Some((choice.revision, choice.pieces))
     }
 
-    /// The restorable ranges of all histories of one archive, newest first.
+    /// The restorable ranges of all histories of one archive, the one with the latest start time first.
     fn ranges(&self, archive: &ArchivePath) -> Vec<Range> {
         let histories = self.histories(archive, Pieces::Usable).into_iter();
         let stretches =
             histories.flat_map(|history| log::holes(&history.runs, &history.bases).stretches);
         let mut ranges: Vec<_> = stretches
-            // `first` and `last` are revisions, `from` and `to` their times, and `begins` has the bases.
+            // `first` and `last` are revisions, `from` and `to` their times, and `begins` has the bases that it needs.
             .map(|stretch| Range {
                 archive: archive.clone(),
                 first: stretch.first,

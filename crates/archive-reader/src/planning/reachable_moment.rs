@@ -70,6 +70,7 @@ impl Reader {
     /// Unix time.
     pub(super) fn refusal_error(&self, refusal: &Refusal) -> Error {
         let hint = match refusal {
+            // `after` is the nearest later revision that can be restored.
             Refusal::Revision { wanted, after: None, .. } if UNIX_TIMES.contains(wanted) => {
                 format!(" (for a Unix time, write @{wanted})")
             }

@@ -12,7 +12,8 @@ impl Reader {
         if plan.target.backup.is_some() {
             return None;
         }
-        // Later data of another cluster UID does not count if the user has excluded that UID with `--uid`.
+        // `later` is set if the warning is about stored data that is newer than the plan's. Such data does not count if
+        // the user has excluded its cluster UID with `--uid`.
         let is_in_scope = |warning: &&Warning| {
             warning.later.as_ref().is_none_or(|later| self.source.selects(&later.archive))
         };

@@ -50,6 +50,7 @@ pub(crate) fn list(names: &[String]) -> String {
 fn wait_reason(observed: &Observed, number: u32) -> WaitReason<'_> {
     let volume = observed.volumes.get(&number);
     let Some(pod) = observed.pods.get(&number) else { return without_pod(observed, number) };
+    // `node_away` is set if every node that can use the volume is not ready or is gone.
     let is_volume_unreachable = volume.is_some_and(|volume| volume.node_away.is_some());
     match (&pod.node, &pod.state) {
         (_, PodState::Pending(_)) if !pod.terminating && is_volume_unreachable => {
@@ -78,6 +79,7 @@ fn wait_reason(observed: &Observed, number: u32) -> WaitReason<'_> {
             "their pods failed and will not restart: delete them to declare their data lost",
         ),
         (_, PodState::DataLost) => WaitReason::Text("its data is gone", "their data is gone"),
+        // The pod was to start from a backup, which it could not restore.
         (_, PodState::RestoreRefused(_)) => {
             WaitReason::Text("it never had any data", "they never had any data")
         }

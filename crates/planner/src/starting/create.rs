@@ -117,6 +117,7 @@ pub(crate) fn why_cannot_start(
     // Only a `Seed` starts empty. A restored member reads its data first, which may take long.
     let is_empty = pod.role == PodRole::Seed;
     let hangs_after = if is_empty { HANGS_AFTER } else { desired.replace_after };
+    // A node is `Gone` if it was deleted or has the out-of-service taint, and `Away` if it is only not ready.
     match (&pod.node, &pod.state) {
         (NodeState::Gone, _) => Some("its node is gone"),
         (NodeState::Away(since), _) if has_lasted(*since, desired.replace_after) => {
@@ -133,6 +134,7 @@ pub(crate) fn why_cannot_start(
         {
             Some("it was killed during its first start and cannot start again")
         }
+        // A `Joiner` starts etcd as a further member of an existing cluster, so it cannot be the first.
         (..) if matches!(pod.role, PodRole::Joiner(_)) => {
             Some("it is waiting for a cluster that never existed")
         }

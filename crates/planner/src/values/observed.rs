@@ -66,6 +66,7 @@ impl Observed {
     /// [`Self::has_traces`] still show that.
     pub fn has_served(&self) -> bool {
         let recorded = self.record.served || self.record.cluster_id.is_some();
+        // `backups()` has only this cluster's usable backups, and is empty while the sidecar does not answer.
         let is_stored = !self.archive.backups().is_empty();
         let is_on_a_volume = self.volumes.values().any(|volume| volume.holds.is_some());
         recorded
@@ -112,7 +113,7 @@ pub struct MemberVolume {
     pub terminating: bool,
     /// The ID of the etcd cluster whose data it holds, if any.
     pub holds: Option<u64>,
-    /// Since when the only node that can use the volume is away, if a pod waits for it.
+    /// Since when every node that can use the volume has been not ready or gone, if a pod waits for it.
     pub node_away: Option<Timestamp>,
     /// The volume's node is cordoned, or became ready so recently that the scheduler may not have retried the pod.
     pub is_closed: bool,

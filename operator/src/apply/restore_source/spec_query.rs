@@ -27,6 +27,7 @@ pub(super) fn query(
     let backup_object = backup_name.and_then(|name| in_place::cached_backup(ctx, name));
     // `restore::read` looks up only the `Backup` object that the spec names.
     let find_backup = |_name: &str| backup_object.as_ref();
+    // `defaults` has the operator's flags about backups, such as the bucket for a spec with `s3: {}`.
     let query = restore::read(&current.cluster, &ctx.memory.defaults, find_backup)?;
     // A target time in the future is usually a local time that was written as UTC.
     restore::refuse_future(&current.cluster, query.target, clock::now())?;

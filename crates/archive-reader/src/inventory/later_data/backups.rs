@@ -3,7 +3,7 @@
 //! The *held* data is what is about to be restored or served. It is compared with an *archive*: the backups and the
 //! change log of one cluster UID with the same cluster name. A backup's manifest records how far each archive went when
 //! the backup began, which is what its writer has *seen*. Manifests of earlier releases lack that record. Backup IDs
-//! sort by revision, then by start time.
+//! sort by revision, then by start time, and an archive's *newest* backup is normally the one with the highest ID.
 
 use archive::{
     layout::{ArchivePath, BackupId},
@@ -27,6 +27,7 @@ pub(super) fn later_backup(compared: &ComparedArchive<'_>) -> Option<Later> {
     let newest = compared.newest_backup()?;
     let kind = if compared.is_held_archive() {
         // The held data is from this archive, so revisions can be compared.
+        // `held.revision` is its last one, so it includes any change log that is replayed on `held.backup`.
         let is_higher = newest.id.revision() > compared.held.revision;
         is_higher.then_some(LaterKind::Backup(newest.id))?
     } else {
@@ -41,6 +42,7 @@ pub(super) fn later_backup(compared: &ComparedArchive<'_>) -> Option<Later> {
 pub(super) fn later_incomplete_backup(compared: &ComparedArchive<'_>) -> Option<Later> {
     let contents = compared.inventory.archives.get(compared.archive)?;
     let start = *contents.incomplete.iter().max()?;
+    // This compares with the time at which the held data was last known to be etcd's state, and is true without one.
     let is_dated_later = compared.held.is_dated_before(start);
     is_dated_later.then(|| compared.finding(LaterKind::Incomplete(start), UNKNOWN_REVISION))
 }
@@ -63,7 +65,8 @@ fn in_other_archive(compared: &ComparedArchive<'_>, other: &Backup) -> Option<La
         return is_concurrent.then_some(LaterKind::Concurrent(other.id));
     }
     let is_recorded_later = seen_by_other.is_some_and(|seen| seen >= held_backup);
-    // The start in a backup ID has only whole seconds.
+    // `taken_by` is the start in the ID, unless the store received the manifest earlier. The store's time then counts,
+    // so that a writer whose clock was ahead does not look later. The start in an ID has only whole seconds.
     let is_dated_later = other.taken_by().as_second() > held_backup.start().as_second();
     if is_recorded_later || is_dated_later {
         return Some(LaterKind::Backup(other.id));

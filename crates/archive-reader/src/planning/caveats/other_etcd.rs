@@ -4,7 +4,8 @@
 //! *lineage* identifies its etcd by that etcd's first backup (`began`), and lists the [`Earlier`] etcds, newest first,
 //! each with its last backup. A [`Verdict`] says whether the etcd has an earlier one's data. It is stored after the
 //! backup, so the [`Inventory`] of the store may know verdicts that a manifest lacks. An earlier etcd is *unsettled*
-//! until it is known to have been empty, a restore has replaced it, or the user has accepted its loss.
+//! until it is known to have been empty, a restore has replaced it, or the user has accepted its loss. A lineage is
+//! *provisional* if etcd or a store did not answer during the backup, and it then never counts as settled.
 
 use archive::layout::OUTSIDE_KUBERNETES;
 use archive::lineage::{Earlier, Verdict};
@@ -50,7 +51,7 @@ impl Reader {
             }
         };
         // Of the etcds that ended at or after the planned backup, the oldest took that backup. The newest backup with a
-        // verdict on that etcd decides.
+        // verdict on that etcd decides. `inventory.lineage` is the manifest's lineage plus the verdicts stored since.
         let verdict_of = |later: &Backup| {
             inventory.lineage(later).earlier.iter().rfind(may_be_planned_etcd)?.verdict
         };
@@ -119,6 +120,8 @@ fn warn_of_unsettled(plan: &mut RestorePlan, inventory: &Inventory) {
     else {
         return;
     };
+    // Unlike `Lineage::unsettled`, this returns only etcds whose backups are still stored. If none of those is
+    // unsettled, it may return an older, settled one as the best data left.
     let unsettled = inventory.unsettled(newest);
     let Some((oldest, between)) = unsettled.split_last() else { return };
     let others =

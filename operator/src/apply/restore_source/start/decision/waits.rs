@@ -41,6 +41,7 @@ impl<'a> StartFacts<'a> {
                 self.how_to_add_tls()
             );
         }
+        // `AwaitSecrets` means that waiting may be enough, and `Blocked` that the user must act.
         let may_arrive = missing.iter().all(|secret| secret.source == SecretSource::User);
         Some(if may_arrive {
             StartDecision::AwaitSecrets(why)
@@ -87,12 +88,16 @@ impl<'a> StartFacts<'a> {
             return None;
         }
         let confirm = self.annotate_command(SOURCE_STOPPED, &self.uid());
+        // `running_source` comes from the status, and stays set when that source falls silent, because it may only be
+        // cut off from the store.
         if let Some(uid) = &self.running_source {
             return Some(StartDecision::Blocked(format!(
                 "the cluster with UID {uid} kept writing to the store after this one was created, and two clusters \
                  would split their clients: stop it, and confirm that with {confirm}"
             )));
         }
+        // `last_writer` is the cluster of this name whose change log was written last, and `silence` the time since.
+        // It ignores clusters that have no change log, or that stopped after a backup for deletion or hibernation.
         let (silence, uid) =
             last_writer(self.survey).filter(|(silence, _)| *silence < STOPPED_AFTER)?;
         // The message omits the time left, because a countdown would rewrite the status at each reconcile.
