@@ -3,7 +3,8 @@
 //! The single checks are in [`compare`]. This module chooses the ones that a job needs.
 //!
 //! An *archive* is the folder with the backups of one UID. The UID is that of a Cluster, is chosen by the user, or is
-//! *derived* from etcd's cluster ID. The *change log* stores etcd's writes between backups.
+//! *derived* from etcd's cluster ID. The *change log* stores etcd's writes between backups. The *newest* backup is the
+//! undamaged one with the highest revision, and of several such the one that started last.
 
 use archive::{
     attachments::Files,
@@ -80,8 +81,8 @@ impl Comparison<'_> {
         if let Some(why) = compare::why_other_cluster(&newest, members) {
             return Ok(self.behind(why));
         }
-        // The change log's writer compares its end with etcd itself. It has done so before it requests a backup, and a
-        // Cluster's sidecar leaves the comparison to it.
+        // The change log's writer compares its end with etcd itself. It has done so before it requests a backup
+        // (`is_for_log`), and a Cluster's sidecar leaves the comparison to it.
         if !is_etcd_identified
             && !job.is_for_log()
             && let Some(member) = members.first()
@@ -108,6 +109,7 @@ impl Comparison<'_> {
     /// Whether etcd has no [`Changes::OfData`] since the `newest` backup, and the change log can check its users.
     async fn has_same_data(&self, newest: &Manifest) -> bool {
         let Some(first) = self.members.first() else { return false };
+        // `has_stayed_at` requires that the backup lists the member, and has its revision and etcd version.
         self.members.len() == newest.members.len()
             && self.members.iter().all(|member| compare::has_stayed_at(newest, member))
             && compare::can_compare_users(newest, first).await

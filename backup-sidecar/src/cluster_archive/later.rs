@@ -132,7 +132,8 @@ async fn may_have_had_same_restore(
     Ok(false)
 }
 
-/// Reports each archive once, newest first, from the store that can restore the most of it.
+/// Reports each archive once, from the store that can restore the most of it. The archive whose base backup started
+/// last comes first.
 fn to_report(mut candidates: Vec<Candidate<'_>>) -> Vec<LaterArchive> {
     // This sort only decides which store's entry stays for each archive. It is stable, so the first store wins a tie.
     candidates.sort_by_cached_key(|candidate| {
@@ -164,7 +165,8 @@ impl<'a> StoreOverview<'a> {
 }
 
 impl Candidate<'_> {
-    /// Returns the backup from which a restore would start: the newest that is not known to be damaged.
+    /// Returns the backup from which a restore would start: of those that are not known to be damaged, the one with the
+    /// highest revision.
     fn base_backup(&self) -> Option<&Arc<Backup>> {
         let mut backups = self.overview.inventory.backups_of(&self.archive);
         backups.find(|backup| !matches!(backup.state(), State::Damaged(_)))

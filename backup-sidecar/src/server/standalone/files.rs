@@ -74,9 +74,10 @@ pub(super) async fn watch(
 /// Takes a backup at shutdown if a file has changed. Otherwise a restore would combine the latest data, from the change
 /// log, with the old file.
 pub(super) async fn store_changes(backup: &EtcdBackup, cluster: ClusterId, shared: &SharedState) {
-    // Without a good backup, there is no old file that a restore could use.
+    // Without a good backup, one that is neither damaged nor unreadable, there is no old file that a restore could use.
     let Some((newest, archive)) = shared.newest_good().zip(shared.archive.get()) else { return };
     let files = backup.attachments.read().await;
+    // A change of the encryption key counts as a difference too, but a file that only the backup has does not.
     if !files.differ_from(newest.attachments.as_ref(), &archive.store().keys()) {
         return;
     }

@@ -7,6 +7,9 @@
 //! An *archive* holds the backups and the change log of one cluster UID. A cluster name has several archives after a
 //! restore into a new cluster, or if clusters of that name are *concurrent*, which means that they run at the same
 //! time. A backup is *pinned* if the user has marked it to keep, or a client has read it in the last day.
+//!
+//! The catalog lists backups *newest* first: within an archive by revision and then by start, and between archives in
+//! the order in which they were taken.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -122,7 +125,7 @@ impl Inventory {
         let separate = if is_complete { concurrent.clone() } else { self.catalog.archives() };
         let mut verdicts = self.by_policy(rules, &separate);
         // There is at most one warning about backups, and one about the change log. The policy keeps the newest backup
-        // anyway, but users must learn if it cannot be read.
+        // anyway, but users must learn if it cannot be read. `latest` skips only damaged backups.
         let newest = self.catalog.latest().filter(|backup| is_unread_but_may_be_intact(backup));
         let mut backup_warning = newest.map(|backup| unread_backup_warning(backup));
         let mut log_warning = None;
@@ -137,6 +140,7 @@ impl Inventory {
             let awaiting_choice = self.awaiting_choice(&archive);
             let mut unreadable = self.unreadable_folders_of(&archive).iter();
             let has_unreadable_log_folder = unreadable.any(|folder| is_of_log(folder, &archive));
+            // A good backup is neither damaged nor unreadable.
             let usable = self.backups_of(&archive).filter(|backup| backup.is_good());
             // IDs sort by revision first.
             let newest_usable = usable.map(|backup| backup.id).max();

@@ -51,6 +51,7 @@ pub(super) fn drop_backups_of_replacement(
     let is_replacement = |lineage: &Lineage| {
         !lineage.earlier.is_empty() && lineage.began.start() > chosen.id.start()
     };
+    // IDs sort by revision, and then by start.
     for later in catalog
         .backups
         .iter()

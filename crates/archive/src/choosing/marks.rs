@@ -86,7 +86,7 @@ pub(super) async fn at_time(
 fn is_idle(last: &SampledMark, next: &SampledMark, time: Timestamp) -> bool {
     // If the writer's clock jumped ahead between the marks, `next` may really be from before `time`. The log does not
     // record a jump during a restart of the writer, and earlier releases record none, so only the store's clock shows
-    // it.
+    // it. A mark is ahead of the store if it is dated clearly later than the store dates its piece.
     let has_jumped = next.is_ahead_of_store() && !last.is_ahead_of_store();
     // A read may return the revision of any moment since it was asked, so `next` must not be asked before `time`.
     (next.cluster, next.mark.revision) == (last.cluster, last.mark.revision)

@@ -22,6 +22,7 @@ pub(crate) fn limit(
     if plan.phase == Phase::Paused {
         return plan;
     }
+    // `Known` takes a linearizable read, so a member that answers without a quorum does not count.
     let etcd_answers = matches!(observed.membership, Membership::Known(_));
     let is_safe = |step: &Step| match certificates {
         UnusableCertificates::OfMembers(_) => etcd_answers && resumes_writes(step, is_stopping),

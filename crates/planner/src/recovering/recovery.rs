@@ -4,12 +4,14 @@
 //! is restored. A cluster without a backup of its own is restored from the one that it began with. If there is none,
 //! nothing is changed. The recovery is recorded, and `restore` goes on from there.
 //!
-//! A *survivor* is a member that may still hold data, and its `position` is its revision, if it answers. An *unmanaged*
+//! A *survivor* is a member that the operator added and that may still hold data. Its `position` is its revision and
+//! Raft index. It has none, and counts as `unreachable`, if it does not answer or still sees a leader. An *unmanaged*
 //! member was not added by the operator, and may hold data until the user declares it lost.
 //!
-//! `observed.archive` has the cluster's own backups, and `observed.source` is the result of looking for the backup that
-//! it began with. The functions of `unusable_backups` look at the unusable backups that are newer than a chosen one,
-//! or with `None` at all of them.
+//! `observed.archive` has the cluster's own backups. Its `backups()` are only the usable ones, and the *newest* has the
+//! highest revision. `observed.source` is the result of looking for the backup that the cluster began with. The
+//! functions of `unusable_backups` look at the unusable backups that are newer than a chosen one, or with `None` at all
+//! of them.
 
 use std::collections::BTreeSet;
 
@@ -35,7 +37,8 @@ pub(crate) fn begin(inputs: Inputs<'_>, loss: &QuorumLoss) -> Plan {
     let message = loss.message(desired);
     let wait =
         |why: String| Plan::wait(Phase::QuorumLost, Requeue::Later, format!("{message}; {why}"));
-    // `loss` is inferred from the status, the pods and the volumes. A quorum that answers overrules it.
+    // `loss` is inferred from the status, the pods and the volumes. A quorum that answers overrules it, if it is
+    // known to be this cluster's: another cluster's pod may have taken over a member's IP address.
     if observed.trusted_membership().is_ok() {
         return wait("but a quorum still answers, so nothing is done".into());
     }

@@ -2,7 +2,10 @@
 //!
 //! The old members are voters without a pod. They count for the quorum and not for the size, so the usual rules add the
 //! new members beside them. The operator otherwise never removes a member that it did not add, but `spec.adopt` permits
-//! it for these.
+//! it for these. The new members are the `managed` ones, and during an adoption every other member counts as old.
+//!
+//! A member is `healthy` if it answers and follows the leader. `view.is_healthy` also requires that its pod, if it has
+//! one, is not terminating.
 //!
 //! A rule's [`Decision`] is a step with its message, `Ok(None)` if there is nothing to do, or `Err` with what it waits
 //! for.
@@ -58,6 +61,7 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     // An old member that does not answer is removed first, because that costs no healthy vote.
     old.sort_by_key(|member| (member.healthy, member.id));
     let (Some(member), Some(leader)) = (old.first(), view.members.leader) else { return Ok(None) };
+    // `Stay` holds until the user sets `spec.adopt.removeOldMembers`.
     if view.desired.adopts == Some(OldMembers::Stay) {
         return Err(advice_while_old_members_stay(view, &old));
     }
@@ -142,7 +146,8 @@ pub(crate) fn advice_for_learner(view: &ClusterView<'_>, learner: &Member) -> Op
     })
 }
 
-/// Whether all new members vote and have caught up, so that the old ones can be removed.
+/// Whether all new members vote and have caught up, so that the old ones can be removed. `has_caught_up` also requires
+/// that the member is ready, runs its pod's image and has no known problem.
 ///
 /// No pod may still be waiting to join, because its etcd starts only with the membership that it was created for, and a
 /// removal changes that. A pod that is `marked` as having held data has joined already.

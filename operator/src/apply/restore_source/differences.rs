@@ -41,7 +41,9 @@ pub(super) fn warnings(cluster: &Cluster, selected: &Selected, intent: Intent) -
     let is_warning = |finding: &&Finding| match finding {
         // Data that was served only over TLS would be served without it.
         Finding::WithoutTls | Finding::AllowsPlainClients => true,
-        // These matter only if the cluster should be the same as before.
+        // These matter only if the cluster should be the same as before. `TooSmall` means that the database would
+        // nearly fill the quota or the volume. `NoUsers` means that only the spec has authentication enabled, and
+        // `NoClientPassword` that the clients' Secret had a password and would get none.
         Finding::TlsUnknown
         | Finding::TooSmall { .. }
         | Finding::OtherVersion { .. }
@@ -74,6 +76,7 @@ pub(super) fn kept_volumes_warning(
     selected: &Selected,
     caches: &Caches,
 ) -> Option<String> {
+    // If several clusters have left some, `find` returns only the one whose PVC or pod was created last.
     let earlier = EarlierCluster::find(caches, cluster)?;
     (earlier.uid == selected.backup.cluster_uid)
         .then(|| format!("{} may hold later writes, which are not restored", earlier.names()))

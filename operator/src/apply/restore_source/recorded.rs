@@ -29,7 +29,7 @@ pub(super) fn spec_asks_for_other_data(cluster: &Cluster, defaults: &BackupDefau
     let recorded = cluster.status.as_ref().and_then(|status| status.restore.as_ref());
     // `Manual` is the restore of a new cluster. A recovery does not follow changes of the spec.
     let recorded = recorded.filter(|restore| restore.cause == RestoreCause::Manual);
-    // `asked` is a hash of the settings that select the data.
+    // `asked` is a hash of the settings that select the data. `restore::asked` returns `None` if the spec has none.
     let Some(recorded_hash) = recorded.and_then(|restore| restore.asked.as_ref()) else {
         return false;
     };
@@ -91,6 +91,7 @@ async fn pin_recorded(
     backup: &BackupRef,
     ctx: &BackupContext<'_>,
 ) -> Result<Option<String>, String> {
+    // Unlike `client_for`, this does not need the server to match the spec, from which the source may be gone by now.
     let server = client(ctx).await?;
     pins::pin(&server, backup).await?;
     let all = server.all_backups().await.map_err(|error| error.to_string())?;

@@ -82,6 +82,7 @@ async fn select_from_list(
             server.check(moment, &uid, any_version, allow_inexact, without_passwords).await?;
         Ok(Some(checked.point))
     };
+    // This lists the backups of every cluster that has had the name.
     let listed = server.all_backups().await?;
     let selector = Selector::new(&query.cluster, &listed.backups);
     let selection = selector.select(wanted, query.uid.as_deref(), purpose, resolve).await?;

@@ -1,8 +1,10 @@
 //! Computes the ancestry that a new backup records. A later restore uses it to choose among the clusters of one name.
 //!
-//! An [`Ancestry`] has two lists of cluster UIDs, each UID with a revision. The cluster has the writes of its
+//! An [`Ancestry`] has three lists of cluster UIDs, each UID with a revision. The cluster has the writes of its
 //! *ancestors* up to that revision, and the user has given up the writes of the *declined* clusters up to that
-//! revision. `raise` adds a cluster to a list, or raises its revision there.
+//! revision. `auth_revisions` has each source's counter of changes to users and roles, which etcd keeps apart from the
+//! revision of the keys. If a source later stores a higher count, this cluster lacks those changes. `raise` adds a
+//! cluster to a list, or raises its revision there.
 //!
 //! The inputs are the [`Provenance`], in which the operator tells how the Cluster got its data and what the user has
 //! chosen, and a [`Branch`] for each cluster of the name, which sums up its stored data.
@@ -24,7 +26,8 @@ pub struct AncestryWriter<'a> {
     pub revision: u64,
     /// How the Cluster got its data, and which data the user has given up.
     pub provenance: &'a Provenance,
-    /// What the stores hold under the name, newest first.
+    /// What the stores hold under the name. The cluster that was backed up last comes first, whatever its revision.
+    /// Clusters that only the copy has follow those of the first store.
     pub stored: &'a [Branch],
 }
 
@@ -135,7 +138,8 @@ impl AncestryWriter<'_> {
         }
         let Some(branch) = branch else { return };
         if let Some(theirs) = &branch.ancestry {
-            // etcd counts changes of users and roles apart from those of keys, so they have a list of their own.
+            // `auth_revision` is from the source's newest readable manifest, and 0 if there is none. A source with an
+            // ancestry has such a manifest. Any other source gets no entry, so its users are never compared.
             ancestry.auth_revisions.raise(&branch.uid, branch.auth_revision);
             ancestry.auth_revisions.merge(&theirs.auth_revisions);
             ancestry.ancestors.merge(&theirs.ancestors);
@@ -153,8 +157,8 @@ impl AncestryWriter<'_> {
         }
     }
 
-    /// Declines what the other clusters that match have stored so far. It skips those of which this Cluster already has
-    /// or has declined everything.
+    /// Declines what the other clusters that match have stored so far. It skips those that this Cluster `supersedes`:
+    /// choosing it over them already loses nothing that the user wants.
     fn decline(&self, ancestry: &mut Ancestry, matches: impl Fn(&Branch) -> bool) {
         let this_cluster = Branch::new(self.uid, self.revision, Some(ancestry.clone()));
         for branch in self.stored {

@@ -15,6 +15,7 @@ use crate::inventory::ancestry::branch::Branch;
 /// Reports the archive if it has writes that the held cluster has neither inherited nor declined.
 pub(super) fn missing_writes(compared: &ComparedArchive<'_>) -> Option<Later> {
     let (held, other) = held_and_other(compared)?;
+    // `lacks` is false if it cannot tell: the other cluster records no ancestry, and the held one's does not name it.
     held.lacks(&other).then(|| compared.finding(LaterKind::OtherBranch, other.revision))
 }
 

@@ -23,7 +23,8 @@ const START_PRECISION: SignedDuration = SignedDuration::from_secs(1);
 
 impl Timeline {
     /// Chooses the data for `time`. The newest sound backup that started by then decides which archive is used.
-    /// `sound_backups` is newest first, and `alone` chooses a backup without any of the change log.
+    /// `sound_backups` is newest first, which within an archive means by revision and then by start. `alone` chooses a
+    /// backup without any of the change log.
     pub(super) fn at_time(&self, time: Timestamp) -> Result<Choice<'_>, Refusal> {
         let oldest =
             self.sound_backups().min_by_key(|backup| backup.id.start()).ok_or(Refusal::Nothing)?;
@@ -56,6 +57,7 @@ impl Timeline {
         if mark_age >= stale_age && mark.answered <= backup_start {
             return Ok(None);
         }
+        // `cluster` is etcd's cluster ID. A restore may keep it, so the run that wrote the mark is needed too.
         let run = log.run_with_mark(cluster, &mark);
         let history_id = self.history(&snapshot.uid, Some(cluster), run, mark.answered);
         match self.histories().into_iter().find(|(id, _)| *id == history_id) {
@@ -75,6 +77,7 @@ impl Timeline {
         let Some(log) = self.logs.iter().find(|log| log.uid == snapshot.uid) else { return false };
         let Some((cluster, mark)) = log.mark else { return false };
         let mark_run = log.run_with_mark(cluster, &mark);
+        // `steps` lists the run's stored objects, its *pieces*, and `last` is a piece's last revision.
         let ends_at_mark = |run: &Run| {
             Some(run.id) == mark_run && steps(run).all(|step| step.piece.last <= mark.revision)
         };

@@ -1,7 +1,8 @@
 //! Checks that no write is missing from the last backup before all members stop.
 //!
 //! A *freeze* is an alarm by which the operator makes etcd refuse writes. It travels through the Raft log, so a member
-//! that has applied it has all earlier writes. A member is `healthy` if it answers.
+//! that has applied it has all earlier writes. A member is `healthy` if it answers and follows the leader.
+//! `view.is_healthy` also requires that its pod is not terminating.
 
 use crate::members::cluster_view::ClusterView;
 use crate::values::backups::BackupRef;
@@ -42,12 +43,14 @@ pub(super) fn holds_all(
         .auth_revision
         .zip(databases.auth_revision)
         .is_none_or(|(recorded, current)| recorded >= current);
+    // `databases.revision` is the highest revision that any member reports.
     is_same_cluster && backup.revision >= databases.revision && has_current_users
 }
 
 /// Whether the healthy voters whose pods are not shutting down are a quorum. Only then may writes resume, because a
 /// write could be lost with the members that are about to stop.
 pub(crate) fn has_staying_quorum(view: &ClusterView<'_>) -> bool {
+    // A pod that is `shutting_down` does not count as terminating yet, because a `preStop` hook keeps its etcd running.
     let stays = |voter: &&Member| {
         view.is_healthy(voter) && view.pod(voter).is_some_and(|pod| !pod.shutting_down)
     };
