@@ -48,6 +48,7 @@ pub(crate) async fn run(args: ExportArgs) -> anyhow::Result<()> {
     let silence = Silence::of(&chosen).await?;
     // Only a printed Cluster starts a second etcd. `--secrets-only`, `--key-only` and `--check` print none.
     if args.wants_cluster() && !args.check && !args.allow_running_source {
+        // This fails only if the change log was written recently. Without a log, it cannot tell and passes.
         silence.ensure_stopped()?;
     }
     let mut notes = vec![summary(plan, &silence)];

@@ -40,7 +40,7 @@ pub(super) async fn run(
     // The check streams the backup, and needs no temporary file.
     let spool = None;
     match verification::run(store, archive, id, spool, &on_progress).await {
-        // Take the time from the listing, so that later listings show the same time.
+        // `verified` is when a check last found the backup good. Use it, so that later listings show the same time.
         Finding::Good { .. } => find().await?.and_then(|it| it.verified).ok_or_else(gone),
         Finding::Damaged(problem) => Err(BackupError::new(
             "Damaged",

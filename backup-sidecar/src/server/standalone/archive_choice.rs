@@ -96,9 +96,9 @@ async fn choose(
     // Read etcd after the listing. Otherwise a backup that is stored in between would make etcd seem to have gone back.
     let present = etcd_watch::read(member).await?;
     let mut archive = destination.archive(&owner, &present)?;
-    // If etcd has gone back behind the end of a stored log, a restore would wrongly apply that log to new backups. A
-    // running change log prevents that by recording a new history in this archive. Without a change log, the new
-    // backups need another archive.
+    // If etcd's revision is below the end of a stored log with its cluster ID (`why_behind_log`), a restore would
+    // wrongly apply that log to new backups. A running change log prevents that by recording a new history in this
+    // archive. Without a change log, the new backups need another archive.
     if options.policy.change_log.is_none()
         && Box::pin(compare::why_behind_log(&*store, &archive, member)).await?.is_some()
     {

@@ -71,8 +71,9 @@ impl BackupRunner for Runner {
         } else {
             self.backup.run(store.clone(), job.clone(), progress.clone()).await?
         };
-        // If another archive has a newer backup, as after a restore that was reverted, this etcd must become the latest
-        // again. An on-demand backup is stored even if nothing has changed.
+        // `is_superseded` says that the newest backup of this cluster name is in another archive, as after a restore
+        // that was reverted. This etcd must then become the latest again. An on-demand backup is stored even if nothing
+        // has changed.
         if outcome == BackupOutcome::Unchanged
             && Box::pin(is_superseded(Some(&self.owner), &store, &self.archive)).await?
         {

@@ -116,9 +116,11 @@ impl Backup {
 
     /// A backup whose manifest cannot be read.
     pub(crate) fn unreadable(store_url: &str, listed: Listed, error: &Error) -> Self {
+        // `of` classifies the error, for example as damage or a missing key. It is `None` if the whole store failed.
         let unreadable = Usability::of(error);
         let stored = StoredBackup {
             stored_size: listed.stored_size.unwrap_or_default(),
+            // `committed` is when the store received the manifest, by the store's clock.
             finish_time: listed.committed,
             verified: listed.verified,
             damaged: Some(error.to_string()),

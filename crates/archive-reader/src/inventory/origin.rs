@@ -2,7 +2,7 @@
 //!
 //! A *history* is one etcd for as long as its revisions simply continue. A new history is compared with each earlier
 //! one. The verdict `Restored` *settles* the earlier history and those after it: users are no longer warned that their
-//! data was left behind.
+//! data was left behind. `Unrelated` says that the new history lacks the earlier one's data, and settles nothing.
 //!
 //! Comparing pairs is not enough. Suppose that etcd A loses its disk and starts empty as B, and that the application
 //! repeats its first writes. A restore of B then resembles A too, but lacks A's data and must not settle A.
@@ -47,8 +47,8 @@ pub fn verdict_by_origin(
     if has_its_data && !hides_data { Verdict::Restored } else { Verdict::Unrelated }
 }
 
-/// The index of the history with which the new etcd shares the most revisions. In a tie, a history that lacks data wins,
-/// because that keeps the warning. After that the newest wins.
+/// The index of the history that made the same change as the new etcd at the most revisions (`shared_revisions`). In a
+/// tie, a history that lacks data wins, because that keeps the warning. After that the newest wins.
 fn likeliest_origin(
     comparisons: &BTreeMap<usize, Likeness>,
     lacking_data: &BTreeSet<usize>,

@@ -103,6 +103,7 @@ impl Inventory {
                 verdict: earlier.verdict,
                 is_elsewhere: true,
             };
+            // `is_in_copy` says that only the copy had this history, so its absence here is not a deletion.
             return earlier.is_in_copy.then_some(in_copy);
         };
         // An unreadable backup in the same archive most likely means that the encryption key was replaced, and not
@@ -120,6 +121,7 @@ impl Inventory {
     /// whose data `backup` does not have.
     fn predecessor_of_unsettled(&self, backup: &Backup, lineage: &Lineage) -> Option<Unsettled> {
         let older = lineage.earlier.iter().skip_while(|earlier| earlier.is_settled);
+        // `Unrelated` means that the later etcd does not have this history's data.
         let mut unrelated = older
             .filter(|earlier| earlier.is_settled && earlier.verdict == Some(Verdict::Unrelated));
         let last =
@@ -228,8 +230,8 @@ pub fn last_taken<'a>(
     let readable: Vec<_> =
         backups.into_iter().filter(|candidate| candidate.has_manifest()).collect();
     let highest = *readable.iter().max_by_key(|candidate| candidate.id)?;
-    // The highest ID is normally the last. A lower ID is later only if its manifest records that the highest one
-    // already existed, because clocks alone may be wrong.
+    // The highest ID is normally the last. A lower ID is later only if its manifest records that the highest ID, or one
+    // above it, already existed, because clocks alone may be wrong.
     let has_seen_highest = |candidate: &Backup| {
         candidate
             .follows

@@ -1,8 +1,8 @@
 //! Chooses the backup from which a revision or a time is restored.
 //!
-//! The [`Timeline`] chooses among the readable backups. The [`Catalog`] lists all backups, newest first, including
-//! those that may be intact but cannot be read now ([`State::Unread`]), for example without their key. An older backup
-//! must not silently take the place of such a backup.
+//! The [`Timeline`] chooses among the readable backups. The [`Catalog`] lists all backups, including those that may be
+//! intact but cannot be read now ([`State::Unread`]), for example without their key. An older backup must not silently
+//! take the place of such a backup.
 
 use std::sync::Arc;
 
@@ -62,6 +62,7 @@ impl Reader {
             Moment::Time(time) => backup.id.start() <= time,
             Moment::Latest => true,
         };
+        // The catalog is newest first. Within one cluster UID that means by revision, and then by start time.
         let backups = || catalog.backups.iter();
         let best = backups().find(|backup| {
             is_chosen(backup) || is_unreadable(backup) && is_at_or_before_moment(backup)

@@ -54,6 +54,7 @@ pub(crate) fn has_caught_up(view: &ClusterView<'_>, member: &Member) -> bool {
 /// `is_of` compares two versions, but accepts a suffix that only the image's tag has, as in `3.6.16-r1`.
 pub(crate) fn serves_with_image(view: &ClusterView<'_>, member: &Member) -> bool {
     revision(view, member).is_some_and(|revision| {
+        // Unlike `health`, `is_healthy` says only that etcd answers and that its pod is not terminating.
         revision.change.as_ref().is_none_or(|change| change.started)
             && view.is_healthy(member)
             && revision

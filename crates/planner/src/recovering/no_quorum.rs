@@ -64,6 +64,7 @@ fn record_served(observed: &Observed) -> Option<Plan> {
 /// data is the cause, and that data may be newer than any backup, so a person decides.
 fn damaged_data_advice(inputs: Inputs<'_>, loss: &QuorumLoss) -> Option<String> {
     let Inputs { desired, observed, now, .. } = inputs;
+    // `voters` counts the voters of the last confirmed membership, including those that are gone.
     if loss.voters != 1 {
         return None;
     }
@@ -74,6 +75,7 @@ fn damaged_data_advice(inputs: Inputs<'_>, loss: &QuorumLoss) -> Option<String> 
     if now.duration_since(since) < UNUSUAL_WAIT {
         return None;
     }
+    // `newest` is the usable backup with the highest revision.
     let no_refused_backups = BTreeSet::new();
     let backup = observed.archive.newest(&no_refused_backups)?;
     let name = desired.cluster.member(*number);

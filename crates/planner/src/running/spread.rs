@@ -24,8 +24,9 @@ pub(crate) fn step(view: &ClusterView<'_>, is_healthy: bool) -> Option<PlannedSt
     let member = moving(view)?;
     let voters = view.voters().count();
     if !is_on_volume(view, member) {
-        // One voter more than `spec.size` means that the replacement has joined.
+        // `has_caught_up` requires a healthy, ready member that is at most `MAX_LAG` Raft entries behind the leader.
         let has_data = |other: &Member| other.id == member.id || has_caught_up(view, other);
+        // One voter more than `spec.size` means that the replacement has joined.
         let is_replaced = voters > view.desired.size && view.keeps_quorum_without(member);
         let why = "a new member on another node has taken its place";
         return (is_replaced && view.voters().all(has_data)).then(|| view.remove(member, why))?;
@@ -65,6 +66,7 @@ fn moving<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
     view.voters().find(|member| may_move && member.number == Some(number))
 }
 
+/// Whether the member has a volume that is not being deleted, so that its data outlives its pod.
 fn is_on_volume(view: &ClusterView<'_>, member: &Member) -> bool {
     member.number.is_some_and(|number| has_volume(view.observed, number))
 }

@@ -40,6 +40,7 @@ pub(crate) fn plan(
 ) -> Plan {
     // `preflight` has the known obstacles to bringing the cluster back, such as a pod that Kubernetes would refuse.
     let Inputs { desired, observed, preflight, now, .. } = inputs;
+    // This is `None` without a quorum, and also if the answer may come from another etcd cluster.
     let members = observed.trusted_membership().ok();
     let view = members.map(|members| ClusterView::new(desired, observed, members, now));
     // `view` exists only with a quorum. `Ok(None)` leaves the cluster to the ordinary plan, and `Err` says why the
@@ -49,7 +50,7 @@ pub(crate) fn plan(
         (None, Some(view)) if desired.hibernated && observed.record.served => {
             begin(view, purpose, preflight).map(Some)
         }
-        // etcd is frozen without a record: the status was lost while the last backup was being stored.
+        // At least one member is frozen without a record: the status was lost while the last backup was being stored.
         (None, Some(_)) if !desired.hibernated && !observed.space.frozen.is_empty() => {
             let why = "ending the freeze of a hibernation that was not recorded";
             Ok(Some(Plan::act(Phase::Scaling, Step::SetFrozen(false), why)))

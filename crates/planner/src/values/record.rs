@@ -23,7 +23,7 @@ pub struct Record {
     pub cluster_id: Option<u64>,
     /// The last size at which all members were healthy; 0 before the first time.
     pub reached_size: usize,
-    /// The members of the last confirmed membership, by their number.
+    /// The members that the operator added, by their number, from the last member list that a quorum confirmed.
     pub members: BTreeMap<u32, RecordedMember>,
     /// The etcd member IDs of unmanaged members, and whether they vote.
     pub unmanaged: BTreeMap<u64, bool>,

@@ -92,7 +92,8 @@ async fn select_and_pin(
     let details = SelectedBackup {
         // If the backup was taken of a running etcd for `spec.adopt`, the message names that etcd instead.
         message: copy::message(current, &backup).unwrap_or(message),
-        // The restored cluster continues above this revision, so that clients never see one twice.
+        // The highest revision in any backup under the source cluster's name, not only in the selected one. The
+        // restored cluster continues above it, so that clients never see a revision twice.
         highest: selected.highest_revision,
         // A hash of the request, by which later reconciles notice a changed spec.
         asked: restore::asked(&current.cluster, &ctx.memory.defaults),
@@ -116,6 +117,7 @@ async fn select_first_data(
         message = selection::message_with_source(query, &selected);
         warnings = differences::warnings(cluster, &selected, Intent::Rebuild);
     } else {
+        // For `Purpose::NewCluster`, the server selects earlier data if the change log lacks the requested revision.
         let answer = selection::select(server, query, Purpose::NewCluster).await;
         selected = answer.map_err(|error| no_data(error, ctx))?;
         message = selection::message(query, &selected);

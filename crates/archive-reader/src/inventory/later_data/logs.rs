@@ -17,6 +17,7 @@ use crate::inventory::items::{last_trusted_piece, last_unsigned_piece};
 
 /// Later changes in the runs that a restore would accept.
 pub(super) fn later_trusted_changes(compared: &ComparedArchive<'_>) -> Option<Later> {
+    // The *last* piece and the *newest* backup have the highest revision. Pieces without changes do not count.
     let piece = last_trusted_piece(compared.runs()).filter(|piece| is_later(compared, *piece))?;
     let is_unrecorded = !compared.is_held_archive() && compared.seen_by_held().is_none();
     let is_dated_earlier = !compared.held.is_dated_before(piece.time);
@@ -49,6 +50,7 @@ pub(super) fn later_unsigned_changes(compared: &ComparedArchive<'_>) -> Option<L
 /// Whether this piece of the compared archive may have changes that were made after the held data.
 fn is_later(compared: &ComparedArchive<'_>, piece: PieceName) -> bool {
     let is_higher = piece.last > compared.held.revision;
+    // This compares with when the held data was last known to be etcd's state. It is true if that time is unknown.
     let is_dated_later = compared.held.is_dated_before(piece.time);
     let Some(seen) = compared.seen_by_held() else {
         // The held backup records nothing about this archive, which leaves two signs: the revision and the date.

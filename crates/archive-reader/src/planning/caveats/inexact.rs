@@ -42,6 +42,7 @@ pub(crate) fn latest(
     time: Timestamp,
     follows: Option<&Follows>,
 ) -> Option<String> {
+    // `behind_hole` is the last revision in the log of the backup's history, if that is above the chosen one.
     let problem = match timeline.behind_hole(choice) {
         Some(last) => format!("the change log has a gap there, and continues up to {last}"),
         None => later_unusable_run(timeline, choice.snapshot, time, follows)?,
@@ -97,7 +98,8 @@ pub(crate) fn later_history_warning(timeline: &Timeline, chosen: &Snapshot) -> O
     let log = timeline.logs.iter().find(|log| log.uid == chosen.uid)?;
     // A run without `info` (its `run.json`) names no etcd, so its history is unknown.
     let last = log.runs.iter().filter(|run| run.info.is_some()).map(|run| run.id).max()?;
-    // Run IDs sort in the order in which the runs began. Only a backup that names no run is compared by time.
+    // Run IDs sort in the order in which the runs began. `chosen.run` is the run that was being written during the
+    // backup. Only a backup that names no run is compared by time.
     let is_later =
         chosen.run.map_or(last.start() >= chosen.id.start(), |backup_run| last > backup_run);
     let is_same_history = timeline.runs(chosen).iter().any(|run| run.id == last);
@@ -226,7 +228,8 @@ pub(crate) fn reused_revision(timeline: &Timeline, choice: &Choice<'_>) -> Optio
     let restored = first_run.id.start();
     let has_passed = since_restore.any(|(run, info)| {
         // `info.after` is etcd's revision before the run's first change. A restore may bump the revision far ahead, and
-        // the numbers in between are then never used.
+        // the numbers in between are then never used. `has_jumped` takes a distance of more than half the default bump
+        // as proof of that.
         let has_skipped_it = info.after.is_some_and(|after| has_jumped(wanted, after));
         let has_logged_it = run.pieces.iter().any(|listed| listed.name.last >= wanted);
         !has_skipped_it && (info.after.is_some_and(|after| after >= wanted) || has_logged_it)

@@ -1,9 +1,9 @@
 //! Deletes old pods and volumes during a restore, one at a time.
 //!
-//! A *survivor* is an old member that may still hold data, and its `position` is its revision, if it answers. It is
-//! deleted only while the backup `saved` holds all of that data. The cause `Manual` means `spec.restore` of a new
-//! cluster, which has no survivors. Members numbered from `restore.first` on were created by the restore. A pod is
-//! *marked* once its member has held data.
+//! A *survivor* is an old member that may still hold data. It is deleted only while the backup `saved` holds all of
+//! that data. Its `position` is its revision and Raft index, or `None` if it does not answer or still sees a leader.
+//! The cause `Manual` means `spec.restore` of a new cluster, which has no survivors. Members numbered from
+//! `restore.first` on were created by the restore. A pod is *marked* once its member has held data.
 
 use crate::members::descriptions::describe_members;
 use crate::members::quorum_loss::{QuorumLoss, Survivor};
@@ -56,10 +56,11 @@ pub(crate) fn remove_old_members(restoring: RestoreContext<'_>) -> Option<Plan> 
         let why = "the recovery is waiting, because it may come back";
         return Some(wait_for_quorum(desired, observed, &loss, why));
     }
+    // Unlike an empty `loss.survivors`, this also requires that no member that was added by hand may hold data.
     if loss.has_no_survivor() {
         return finish_cleanup(restoring);
     }
-    // Only survivors that answer are compared. `delete_survivor` waits for the others.
+    // Only survivors with a `position` are compared. `delete_survivor` waits for the others.
     let holds_more = |saved: &&BackupRef, survivor: &Survivor| {
         survivor.position.is_some_and(|held| !saved.contains(held))
     };
@@ -99,7 +100,7 @@ fn is_to_be_saved_again(observed: &Observed, loss: &QuorumLoss, saved: &BackupRe
 }
 
 /// Deletes the pod and the volume of one survivor, or waits until that is safe. `saved` holds all data of the survivors
-/// that answer.
+/// that have a `position`.
 fn delete_survivor(restoring: RestoreContext<'_>, loss: &QuorumLoss, saved: &BackupRef) -> Plan {
     let inputs = restoring.inputs;
     let Inputs { desired, observed, .. } = inputs;
@@ -160,6 +161,7 @@ fn is_being_deleted(observed: &Observed, number: u32) -> bool {
 /// Deletes a volume without data that no pod uses, also that of an earlier first member.
 fn delete_empty_volume(restoring: RestoreContext<'_>) -> Option<Plan> {
     let Inputs { desired, observed, .. } = restoring.inputs;
+    // `holds` is the ID of the etcd cluster whose data is on the volume, if any.
     let (&number, _) = observed.volumes.iter().find(|(number, volume)| {
         !volume.terminating && volume.holds.is_none() && !observed.pods.contains_key(number)
     })?;

@@ -2,6 +2,8 @@
 //!
 //! A recovery falls back to the next older backup. But if the surviving members were backed up (`saved`), only a backup
 //! with all of that data will do. `spec.restore` (the cause `Manual`) never falls back, since the user chose the data.
+//!
+//! `Archive::backups` has only the usable backups. The *newest* has the highest revision, and time only breaks a tie.
 
 use std::collections::BTreeSet;
 

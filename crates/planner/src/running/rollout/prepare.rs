@@ -45,6 +45,7 @@ pub(crate) fn image_to_pull(view: &ClusterView<'_>) -> Option<ImageToPull> {
 /// skipped while its etcd does not report the version of its present image, because the upgrade was checked only from
 /// that version.
 fn next_to_upgrade<'a>(view: &ClusterView<'a>, rollout: &Rollout) -> Option<&'a Member> {
+    // `managed` has the voters and learners that the operator added.
     let pending = view.managed().filter(|member| has_other_image(view, member, &rollout.to));
     let pending = pending.filter(|member| runs_its_image(view, member));
     pending.min_by_key(|member| (Some(member.id) == view.members.leader, member.number))
@@ -115,6 +116,7 @@ fn back_up_and_start(view: &ClusterView<'_>, rollout: &Rollout) -> Decision {
             why,
         )))
     };
+    // `wants_backup` is false if the version stays, the backup is recorded, or the rollout is already `rolling`.
     if !rollout.wants_backup() {
         return start_rolling(rollout.clone());
     }

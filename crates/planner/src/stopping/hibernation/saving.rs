@@ -28,6 +28,7 @@ pub(crate) fn obstacle(view: &ClusterView<'_>) -> Option<String> {
     if view.is_adopting() {
         return Some("the adopted etcd still has old members".into());
     }
+    // `count` is the number of all voters and learners, and `managed` has those that the operator added.
     if view.managed().count() < view.count() {
         return Some(
             "a member was added by hand, and the operator cannot stop it: remove it".into(),
@@ -111,6 +112,7 @@ pub(super) fn save(
             return plan;
         }
     } else if !is_on_volumes && answer.is_some() && !is_frozen(view) {
+        // `is_frozen` requires that a quorum answers, and that every voter that answers has applied the freeze.
         let why = "freezing etcd: it now refuses writes, so that the last backup holds everything";
         return Plan::act(purpose.phase(), Step::SetFrozen(true), why);
     }
@@ -123,6 +125,7 @@ pub(super) fn save(
         OrderStep::Done(_) if !is_on_volumes && is_auth_revision_unknown => {
             wait(AUTH_REVISION_UNKNOWN)
         }
+        // `holds_all` checks that the backup has etcd's present revision, and that no user or role has changed since.
         OrderStep::Done(backup) if is_on_volumes || holds_all(view, hibernation, backup) => {
             allow_stopping(Some(backup), "the last backup is stored: stopping the members")
         }
@@ -146,6 +149,7 @@ pub(super) fn save(
 /// Ends the freeze while the last backup has to wait. `None` if there is no freeze, or if the healthy voters that are
 /// not shutting down are no quorum, because new writes could then be lost.
 fn unfreeze(view: &ClusterView<'_>, purpose: Purpose, why: &str) -> Option<Plan> {
+    // `frozen` has the members that have applied the freeze. Unlike for `is_frozen`, one is enough here.
     if view.observed.space.frozen.is_empty() || !has_staying_quorum(view) {
         return None;
     }
