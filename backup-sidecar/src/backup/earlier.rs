@@ -4,6 +4,9 @@
 //! all. To order archives without clocks, each manifest records in [`Follows`] what was stored before it. This module
 //! builds that record, and warns if `latest` may not mean what the user expects.
 //!
+//! Within an archive, the *newest* backup has the highest ID, and IDs sort by revision, then by time.
+//! `catalog.latest()` is what `latest` selects: the newest backup of all archives that is not known to be damaged.
+//!
 //! The *copy* is the optional second store. The *change log* stores etcd's writes between backups, in *runs*.
 //! *Attached files* are small files, such as Secrets, that are stored beside a backup's snapshot.
 
@@ -170,7 +173,8 @@ fn warnings(
         before.runs_of(archive).iter().any(|it| it.usability == Usability::Unsigned);
     // That log may still be written unless an encrypted backup exists and the log has nothing later.
     let mut is_plain_log_live = previous.is_none_or(|it| it.usability() == Usability::Unsigned);
-    // Go through all that was stored after this archive's previous backup.
+    // Go through what is, or may be, later than this archive's previous backup. Each archive has at most one finding of
+    // each kind, whose `revision` is the last one of that data.
     for later in archive_reader::later(&archive_data, slice::from_ref(before)) {
         if later.archive == *archive {
             is_plain_log_live |= matches!(later.kind, LaterKind::UnsignedLog(_));
@@ -227,8 +231,8 @@ fn dropped_files(previous: &Backup, new_backup: &Manifest) -> Option<String> {
 })
 }
 
-/// Returns a warning if the new backup sorts before the `previous` backup of its archive. IDs sort by revision, then by
-/// time. That is harmless if both have the same revision and `latest` already selects this archive.
+/// Returns a warning if the new backup sorts before the `previous` backup of its archive. That is harmless if both have
+/// the same revision and `latest` already selects this archive.
 fn why_not_latest(before: &Inventory, previous: &Backup, new_backup: &Manifest) -> Option<String> {
     let newest = before.catalog.latest()?;
     let is_same_data =

@@ -47,7 +47,8 @@ pub(crate) async fn add_client_settings(
     let id = selected.backup.id.parse()?;
     let uid = Some(selected.backup.cluster_uid.as_str());
     let reading = async {
-        // Ask the store that supplies the backup. If that fails, try the copy, which is the optional second store.
+        // `holder` is the store that supplies the backup: the first store, or the copy, which is the optional second
+        // store. If reading from it fails, try the copy.
         let preferred = read_from(stores.holder(id, uid).await?, id, uid).await;
         let Some(copy) = stores.copy.filter(|_| preferred.is_err()) else { return preferred };
         match read_from(copy.open()?, id, uid).await {

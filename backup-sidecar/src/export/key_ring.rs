@@ -4,7 +4,8 @@
 //! file, encrypted for the escrow key. Anybody who can write to the store could forge such a file, so it must contain a
 //! *noted* key: a key whose ID the user has written down earlier, and passes with `--key-id`.
 //!
-//! An *archive* is the folder with the backups and the change log of one cluster UID.
+//! An *archive* is the folder with the backups and the change log of one cluster UID. Its backups are listed *newest*
+//! first, which means by revision and then by start time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -76,7 +77,6 @@ impl KeySource {
 
 impl KeyRing {
     /// With an escrow key, recovers the newest key file of each UID, and checks that it has one of the `noted` keys.
-    /// `listing` has the backups newest first.
     pub(super) async fn new(
         source: &KeySource,
         noted: &[KeyId],

@@ -5,6 +5,7 @@
 //! usable backup. After that they are *superseded*, and expire by the retention policy.
 //!
 //! An *archive* holds the backups and the change log of one cluster UID. Backup IDs sort by revision, then by time.
+//! A backup is *usable* (`is_good`) if it is not unsigned, can be read, and has no known damage.
 
 use std::collections::BTreeSet;
 
@@ -53,6 +54,7 @@ impl Inventory {
     /// `archive` itself, or if the cluster of `archive` ran at the same time as another one: a newer backup elsewhere
     /// then does not mean that it was replaced.
     fn seen_by_successor(&self, archive: &ArchivePath) -> Option<Seen> {
+        // The catalog is newest first. Between archives it goes by what each manifest `follows`, and otherwise by time.
         let newest = self.catalog.backups.iter().find(|backup| backup.is_good())?;
         if newest.archive == *archive || self.concurrent().contains(archive) {
             return None;

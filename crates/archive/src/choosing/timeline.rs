@@ -19,6 +19,9 @@
 //! A [`Snapshot`] describes a backup. Its `run` is the run that was being written during the backup, if the manifest
 //! names one. Its `continuing_runs` leave out the runs of other origins that had ended before that run's origin began,
 //! because a restore may have undone their changes. A *hole* is a gap in the log's revisions.
+//!
+//! Backup IDs sort by revision, then by start time. Within one cluster UID, *newest* and *older* refer to that order.
+//! `self.runs(backup)` has all runs of the backup's history.
 
 use super::{moment::Moment, refusal::Refusal};
 use crate::formats::log::{self, Step};

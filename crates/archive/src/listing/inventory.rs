@@ -40,7 +40,7 @@ const CONCURRENT_ARCHIVES: usize = 4;
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Listing {
-    /// The backups that have a manifest, in the order of [`catalogue::list_of_name`].
+    /// The backups that have a manifest, newest first: by revision within an archive, and by time between archives.
     pub backups: Vec<Listed>,
     /// Every archive that has an object, even if it has no backup.
     pub archives: BTreeMap<ArchivePath, Contents>,
@@ -123,6 +123,7 @@ impl Follows {
             if revision.is_some() || (log.is_some() && has_backup) {
                 let revision = revision.unwrap_or_default();
                 let last = contents.last_dated();
+                // `add` keeps the higher value of each field, so this does not lower what the backups have recorded.
                 follows.add(archive, Seen { revision, last, log, ..Seen::default() });
             }
         }

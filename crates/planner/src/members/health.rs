@@ -3,6 +3,10 @@
 //! A member whose volume outlives its pod *returns*: it gets a new pod and keeps its identity. A member that is
 //! *replaced* is removed from etcd, and a new one joins. A node is *away* while it is not Ready, so its pods may still
 //! run. A *rollout* gives the members a new image or pod template, one at a time.
+//!
+//! `member.healthy` only means that its etcd answers and follows the leader. A pod is `shutting_down` if its node shuts
+//! down or someone other than the operator has deleted it, while its `preStop` hook still keeps etcd running. It is
+//! `terminating` once it may end at any moment.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -62,7 +66,7 @@ impl ClusterView<'_> {
             return MemberHealth::Replace(CORRUPT.into());
         }
         let Some(pod) = self.pod(member) else { return self.health_without_pod(member, number) };
-        // The pod is shutting down, but its preStop hook keeps etcd answering until the operator releases it.
+        // The pod is `shutting_down`, and its etcd still answers. It keeps running until the operator releases it.
         if is_leaving(self, member) {
             return MemberHealth::Waiting(shutdown_message(self, member));
         }
@@ -126,6 +130,7 @@ impl ClusterView<'_> {
             return Some(MemberHealth::Waiting(why.into()));
         }
         let waits = matches!(pod.state, PodState::Pending(_)) && !pod.terminating;
+        // `node_away` is the time since which no node that can use the volume has been ready.
         let since = volume.node_away.filter(|_| waits)?;
         // A volume's node has as much time to return as a pod's node.
         Some(self.replace_after_timeout(since, VOLUME_UNREACHABLE.into()))
@@ -162,6 +167,7 @@ impl ClusterView<'_> {
         match node {
             // `Unknown`: the operator has no permission to read nodes, so the pod's state must decide.
             NodeState::Ready | NodeState::Unknown => None,
+            // The Node was deleted or has the out-of-service taint, so nothing runs there.
             NodeState::Gone => Some(MemberHealth::Replace("its node is gone".into())),
             NodeState::Away(since) => {
                 Some(self.replace_after_timeout(*since, format!("{subject} is not ready")))
@@ -202,7 +208,8 @@ impl ClusterView<'_> {
             PodState::Gated => MemberHealth::Waiting("its pod is starting".into()),
             PodState::AuthRequired { .. } => MemberHealth::Waiting(AUTH_REQUIRED.into()),
             PodState::Unlabelled => MemberHealth::Waiting(UNLABELLED.into()),
-            // A pod never has this state while the data is disputed, so replacing the member is safe.
+            // A running pod gets this state from a CORRUPT alarm, but never while the data is disputed. So replacing
+            // the member is safe.
             PodState::Corrupt => MemberHealth::Replace(CORRUPT.into()),
             PodState::Running { .. } if member.healthy => MemberHealth::Healthy,
             // A new learner does not answer before it has the leader's snapshot, and often for seven seconds more,

@@ -9,6 +9,8 @@
 //!
 //! [`wanted_members`] is the spec's size, plus one while a member waits for the *successor* that takes its place. Only
 //! members that the operator has added have a `number`. A member has `started` once its etcd has run.
+//! `view.all()` has every voter and learner. `view.count()` leaves out the *old* members, which an etcd that is being
+//! adopted had before.
 
 use std::collections::BTreeSet;
 
@@ -107,6 +109,7 @@ fn add_learner(view: &ClusterView<'_>, waiting: &BTreeSet<u32>) -> Option<Planne
 fn etcd_accepts_learner(view: &ClusterView<'_>) -> bool {
     let voters = view.voters().count();
     // A single voter is exempt, or the cluster could never grow.
+    // `healthy_voters` counts those that answer, unless their pod is terminating.
     voters == 1 || view.healthy_voters() >= quorum(voters + 1)
 }
 
@@ -127,6 +130,7 @@ fn create_pod(view: &ClusterView<'_>, waiting: BTreeSet<u32>) -> Option<PlannedS
     initial.insert(number);
     // Only a pod beyond the spec's size is a successor. The others fill gaps.
     let is_one_more = initial.len() > view.desired.size;
+    // A member needs a successor if its pod is shutting down, for a rollout, or to move to another node.
     let replaced = waits_for_successor(view).filter(|_| is_one_more);
     let instead_of = replaced.and_then(|member| member.number);
     let mut why = format!("creating pod {}", view.desired.cluster.member(number));

@@ -94,7 +94,8 @@ pub async fn check(
     let sidecar =
         sidecar.ok_or_else(|| CheckError::Waiting("waiting for the backup sidecar".into()))?;
     let cluster_backups = sidecar.backups().await?;
-    // The list is newest first. A backup that the sidecar cannot read does not show whether authentication was on.
+    // The list has only this cluster's UID, highest revision first. A backup that needs another key or release
+    // (`is_unread`) does not show whether authentication was on.
     let newest_readable = cluster_backups.iter().find(|backup| !backup.is_unread);
     let has_passwords = newest_readable.is_some_and(|backup| backup.auth_enabled)
         || cluster.spec.auth.as_ref().is_some_and(|auth| auth.enabled == Some(true));
@@ -108,11 +109,13 @@ pub async fn check(
         drop(sidecar.flush_log().await);
         sidecar
     };
+    // `InPlace` leaves it to the check below to accept or refuse data that ends before the target.
     let selected = selection::select(&server, &query, Purpose::InPlace).await?;
     let stored = &selected.backup;
     // The target as the sidecar's URLs spell it: a backup ID, a revision, a time or `latest`.
     let moment = selection::moment(&query);
     let uid = &stored.cluster_uid;
+    // During an upgrade, `current_version` is the old version. `ctx.cluster.version` is that of new members.
     let version = cluster.status.as_ref().and_then(|status| status.current_version.as_deref());
     let version = version.unwrap_or(&ctx.cluster.version);
     // `spec.auth.enabled: false` is the same consent that `spec.restore` and recoveries accept.
@@ -149,7 +152,7 @@ pub async fn check(
     let backup_for_status = pinned(&backup);
     let mut data = SelectedData::new(backup_for_status, checked.point.revision, message);
     // The restored cluster continues above every revision in the backups of its source, so that clients never see one
-    // revision for two changes.
+    // revision for two changes. `selected.highest_revision` covers all UIDs that have had the source's name.
     data.highest_revision = if external {
         data.revision.max(selected.highest_revision)
     } else {

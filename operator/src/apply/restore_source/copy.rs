@@ -34,8 +34,8 @@ pub(super) fn freeze_change(current: &ClusterState) -> Option<FreezeChange> {
         // The spec no longer asks for the freeze that the status has recorded.
         return Some(FreezeChange::Unfreeze);
     }
-    // `running` describes the source, or says why the new cluster cannot take it over. A freeze would then only block
-    // the source's clients.
+    // `running` is `current.copied` after the checks that the new cluster can take the source over, such as having room
+    // for its data. If one fails, a freeze would only block the source's clients.
     let can_be_copied = matches!(current.observed.running, Some(Ok(_)));
     (wanted.is_some() && !is_frozen(current) && can_be_copied).then_some(FreezeChange::Freeze)
 }

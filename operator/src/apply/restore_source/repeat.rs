@@ -32,7 +32,8 @@ pub(super) async fn select(
         let query =
             BackupQuery { id: None, target: BackupTarget::Revision(up_to), ..query.clone() };
         match selection::select(server, &query, Purpose::NewCluster).await {
-            // For `Purpose::NewCluster`, the sidecar selects earlier data if the log lacks the revision.
+            // `last_revision` is where a restore of the selected data would end. For `Purpose::NewCluster`, the sidecar
+            // selects earlier data if the log lacks `up_to`.
             Ok(selected) if selection::last_revision(&query, &selected) == Some(up_to) => {
                 let message = selection::message(&query, &selected);
                 return Ok(DataToRestore { selected, last_revision: Some(up_to), message });

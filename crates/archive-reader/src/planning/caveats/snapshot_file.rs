@@ -17,6 +17,8 @@ pub(crate) fn note(plan: &mut RestorePlan, source: &dyn ArchiveSource) {
     let Some(file) = plan.extensions.file.valid() else { return };
     // The backup is dated by the import or by the file's modification, and the data may be much older.
     plan.time = None;
+    // `caveat` has what the manifest records, such as a CORRUPT alarm or a missing checksum. `source.warnings()` names
+    // what came with a file that is read in place, and is left out.
     for text in file.caveat().into_iter().chain(source.warnings()) {
         plan.warn(Code::SnapshotFile, text);
     }
@@ -28,6 +30,7 @@ pub(crate) fn note(plan: &mut RestorePlan, source: &dyn ArchiveSource) {
         plan.inexact =
             Some(format!("a snapshot file records no times, so the state at {wanted} is unknown"));
     }
+    // `source.inexact()` is set if a file that is read in place is damaged so that its last changes may be missing.
     let reasons = source.inexact().into_iter().chain(plan.inexact.take());
     plan.inexact = reasons.reduce(|all, next| format!("{all}; {next}"));
 }

@@ -22,7 +22,8 @@ use crate::{
 /// Runs whose `run.json` is read concurrently.
 const CONCURRENT_READS: usize = 16;
 
-/// All runs of an archive, oldest first.
+/// The runs of an archive, oldest first, each with its pieces sorted by first revision. A store that was opened with
+/// encryption keys hides unencrypted runs.
 pub async fn list(store: &dyn Store, archive: &ArchivePath) -> Result<Vec<Run>> {
     let folder = folder(archive)?;
     let mut runs: BTreeMap<RunId, Vec<Listed>> = BTreeMap::new();

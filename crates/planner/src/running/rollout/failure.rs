@@ -17,8 +17,11 @@
 //! A member's *revision* is its image and its pod template. Its `change` describes a change of the image that is not
 //! confirmed yet: `from` is the image before, `started` says that the container has restarted since, and `back` that
 //! the change is a rollback. A recreated pod has a `change` even if its image stays, and `from` is then that same
-//! image. A failure has `ended` if etcd started and then exited. A pod *is interrupted* if it is being deleted or its
-//! node is not ready.
+//! image. A pod *is interrupted* if it is being deleted or its node is not ready.
+//!
+//! `change.failure` says why the container does not run since the change of its image. `revision.failure` says why the
+//! pod has not started, whatever the cause. Either has `ended` if etcd started and then exited. The latter also has it
+//! if an init container has failed, or the node has forbidden the pod.
 
 use jiff::{SignedDuration, Timestamp};
 

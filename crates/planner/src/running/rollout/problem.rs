@@ -35,7 +35,7 @@ pub fn rollout_needs_user(desired: &Desired, observed: &Observed, now: Timestamp
             && rollout.template.as_ref().is_none_or(|template| *template == desired.template)
     });
     // `pod_refusal` is why the API server has recently refused a pod. `blocked_by` finds the member whose new pod holds
-    // up the rollout.
+    // up the rollout. `refusal_needs_user` is false for a cause that may pass, such as a full quota.
     let is_refused = observed.pod_refusal.as_deref().is_some_and(refusal_needs_user)
         && blocked_by(desired, observed, now).is_some();
     has_stopped || is_refused || failed_template(desired, observed).is_some()

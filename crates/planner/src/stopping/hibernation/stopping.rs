@@ -32,11 +32,13 @@ pub(super) fn stop_members(
     let running =
         || observed.pods.iter().filter(|(_, pod)| !pod.terminating).map(|(number, _)| number);
     if let Some(backup) = hibernation.backup.as_ref().filter(|_| running().next().is_some()) {
+        // `holds` looks only at usable backups, so a damaged one counts as missing.
         let is_stored = observed.archive.holds(backup);
         // `Known` means that the sidecar has listed the store. Without that list, the backup may still exist.
         let is_gone = matches!(observed.archive, Archive::Known { .. }) && !is_stored;
         // A person may have ended the freeze, so that clients have written since.
-        // `holds_all` checks that the backup has every write, and the present users and roles.
+        // `accepts_writes` looks for a voter that answers and is not frozen. `holds_all` checks that the backup has
+        // every write, and the present users and roles.
         let is_complete =
             |view: &ClusterView<'_>| !accepts_writes(view) && holds_all(view, hibernation, backup);
         // Without a `view`, the backup cannot be compared with etcd, so only the two checks below apply.
@@ -104,7 +106,8 @@ pub(super) fn stop_members(
     Plan::wait(Phase::Hibernated, Requeue::AtRest, message)
 }
 
-/// Whether enough voters still have pods to accept writes, even if none answers the operator.
+/// Whether enough voters of the last confirmed membership still have pods to accept writes, even if none answers the
+/// operator.
 fn may_have_quorum(observed: &Observed) -> bool {
     let voters = || observed.record.members.iter().filter(|(_, member)| member.voter);
     let stays = |number: &u32| observed.pods.get(number).is_some_and(|pod| !pod.terminating);
