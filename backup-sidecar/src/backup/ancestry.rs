@@ -59,7 +59,8 @@ impl EarlierRecords {
         let had_complete_record = match &writer.provenance.first_backup {
             // Assume that the cluster's first backup had one, unless that backup is known to be provisional.
             Some(first_backup) => !self.provisional.contains(first_backup),
-            // The operator reports no first backup, but an unreadable manifest may hold a complete record.
+            // The operator has seen no backup yet, or no choice declines whatever is stored. An unreadable manifest may
+            // still hold a complete record.
             None => self.has_unreadable,
         };
         let is_record_lost = previous.is_none() && had_complete_record;
@@ -115,13 +116,15 @@ impl NewBackup<'_> {
         };
         let records = self.earlier_records(&listing).await?;
         let previous = &records.complete;
-        // A cluster that started empty and has declined nothing has no relation to other UIDs.
+        // A cluster that started empty has no relation to other UIDs, unless `others` says that the user or the spec
+        // has declined their data.
         let began_alone =
             provenance.start == Start::Empty && provenance.others == Others::Undecided;
         let has_new_choices = !is_recorded(provenance, &previous.clone().unwrap_or_default());
         if (previous.is_some() || began_alone) && !has_new_choices {
             return Ok(records.next(writer));
         }
+        // An overview covers every archive, but of most it reads only the newest manifest.
         let first_store = reader.overview_of(listing).await?;
         let copy = match Box::pin(self.overview_of_copy()).await {
             Ok(copy) => copy,
@@ -136,7 +139,7 @@ impl NewBackup<'_> {
         Ok(records.next(AncestryWriter { stored: &stored, ..writer }))
     }
 
-    /// Reads this cluster's manifests, newest first, until one has a complete record.
+    /// Reads this cluster's manifests, highest revision first, until one has a complete record.
     async fn earlier_records(&self, listing: &Listing) -> Result<EarlierRecords> {
         let own = listing.backups.iter().filter(|listed| listed.archive == *self.archive);
         let mut records = EarlierRecords::default();

@@ -93,6 +93,7 @@ impl NewBackup<'_> {
     /// Whether etcd has a lower revision or Raft index than the `previous` backup.
     async fn is_behind(&self, previous: &Manifest) -> Result<bool> {
         let earlier = Progress::new(previous.revision, previous.raft_applied_index);
+        // Either counter suffices. `Progress::at`, below, has no Raft index, so only its revision is compared.
         let is_behind_previous = |now: Progress| now.gone_back_from(earlier).is_some();
         let of_snapshot = Progress::new(self.manifest.revision, self.manifest.raft_applied_index);
         if !is_behind_previous(of_snapshot) {
@@ -241,7 +242,8 @@ async fn sample(
     })
 }
 
-/// Turns a lasting refusal by etcd into `Ok(None)`, because the next backup would get the same. Temporary errors stay.
+/// Turns a lasting refusal by etcd into `Ok(None)`, because the next backup would get the same. Temporary errors stay,
+/// including those for which `is_wait` is true, such as a missing leader or a busy etcd.
 fn unless_refused<T>(read: Result<T, Error>) -> Result<Option<T>, Error> {
     match read {
         Err(error)

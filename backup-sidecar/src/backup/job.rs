@@ -143,7 +143,8 @@ impl Progress {
         self.stages.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Lifts the rate limit on reading from etcd for the rest of this attempt, because an urgent order waits behind it.
+    /// Lifts the rate limit on reading from etcd for the rest of this attempt, because an order that is exempt from the
+    /// limit waits behind it.
     pub(crate) fn hurry(&self) {
         self.is_hurried.store(true, Ordering::Relaxed);
     }

@@ -38,8 +38,8 @@ impl ClusterArchive {
                 left -= pruned.deleted.len().min(left);
                 on_progress(u64::try_from(left).unwrap_or(u64::MAX));
             }
-            // This deletes the rest, and fails with the reason if a backup could not be deleted. It bypasses the
-            // encryption layer, which hides unencrypted change logs.
+            // This deletes the rest, and fails with the reason if a backup could not be deleted. `inner` is the
+            // same store without the encryption layer, which hides unencrypted change logs.
             prune::delete_archive(&**self.keyed.inner(), &self.path).await
         })
         .await
@@ -54,6 +54,7 @@ impl ClusterArchive {
         now: Timestamp,
     ) -> Result<Pruned> {
         with_timeout(DELETE_TIMEOUT, "deleting old backups", async {
+            // This lists only the archive of this cluster's UID, so the backups of earlier clusters stay.
             let inventory = self.inventory().await?;
             let mut rules = Rules::new(*policy, now);
             // Both rules keep the backups from which the stored changes are replayed. `StoredAnd` also keeps those that
@@ -64,8 +65,7 @@ impl ClusterArchive {
             // The store dates its objects, so their ages need the store's clock.
             let rules = with_store_time(&*self.store, &inventory, rules).await?;
             let decision = inventory.decide(&rules);
-            // Deletes the unwanted backups, and writes markers for later prunes, such as which clusters of this name
-            // have run at the same time.
+            // Deletes the unwanted backups, and writes the markers that later prunes depend on.
             let pruned = carry_out(&*self.store, &inventory, &decision, rules.store_time).await?;
             // A change log that was turned off, or replaced by an encrypted log, has no writer that would prune it.
             let is_log_enabled = log_retention.is_some();

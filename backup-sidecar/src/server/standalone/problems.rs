@@ -78,6 +78,7 @@ fn deadline(
     policy: &BackupPolicy,
     began: Timestamp,
 ) -> Option<Timestamp> {
+    // `last_success` is the last backup, or the last attempt that found etcd unchanged and so stored nothing.
     let last = status.sidecar.last_success.filter(|_| status.sidecar.failing.is_none())?;
     // A new scheduler does not know of earlier attempts that found etcd unchanged. So if the backup still has etcd's
     // revision, its age counts from `began` at the earliest.

@@ -10,6 +10,9 @@ use archive::layout::{ArchivePath, BackupId};
 use crate::inventory::backup::{Backup, State};
 
 /// Backups, newest first.
+///
+/// Within an archive, *newest* means the highest revision, and the time only breaks ties. Between archives, the
+/// manifests record which backup came first. Clocks decide only where those records leave a choice.
 #[derive(Clone, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub struct Catalog {

@@ -32,7 +32,7 @@ pub struct Inventory {
 }
 
 impl Inventory {
-    /// The backups of one archive, newest first.
+    /// The backups of one archive, highest revision first.
     pub fn backups_of<'a>(
         &'a self,
         archive: &'a ArchivePath,
@@ -50,7 +50,7 @@ impl Inventory {
         self.archives.get(archive).map_or(&[], |contents| &contents.unreadable_folders)
     }
 
-    /// When the newest backup or piece was written. The store's clock shows at least this time.
+    /// The last time at which a backup or piece was written. The store's clock shows at least this time.
     pub fn last_write(&self) -> Option<Timestamp> {
         // `listed` has the facts from the store's listing, and `committed` is when the manifest was written.
         let backups = self.catalog.backups.iter().filter_map(|backup| backup.listed.as_ref());

@@ -10,7 +10,7 @@ use crate::inventory::later_data::{Later, LaterKind};
 pub enum Code {
     /// The data is not exactly that of the requested moment.
     Inexact,
-    /// The store has later data.
+    /// The store has data that is newer than the selected data.
     LaterData,
     /// The store has a part of later data, which cannot be restored.
     IncompleteData,

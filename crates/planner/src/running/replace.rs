@@ -1,7 +1,8 @@
 //! Replaces members that do not come back, and deletes pods and volumes that no member uses.
 //!
 //! Each rule returns a step with its message. A pod is *marked* once its member has held data. On a volume, `holds` is
-//! that mark.
+//! that mark. Only `managed` members, those that the operator added, are replaced. Each has a *number*, which is also
+//! that of its pod and its volume.
 
 use crate::members::cluster_view::{ClusterView, differs_from_new_pods};
 use crate::members::health::MemberHealth;
@@ -42,6 +43,7 @@ pub(crate) fn leftover_pod(view: &ClusterView<'_>) -> Option<PlannedStep> {
         let is_needed = members.contains(number) || waiting.contains(number) || may_be_last_copy;
         !pod.terminating && !is_needed
     })?;
+    // This compares the pod with one that would be created now, whatever `PodState` it is in.
     let is_outdated = !pod.marked && differs_from_new_pods(view, *number);
     let reason = if is_outdated { OUTDATED } else { reason(pod) };
     let why = format!("deleting pod {}: {reason}", view.desired.cluster.member(*number));

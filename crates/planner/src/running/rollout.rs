@@ -13,7 +13,8 @@
 //!
 //! The *record* is kept in the Cluster's status. A member's *revision* is its image and its pod template. A rollout
 //! whose images `from` and `to` are equal changes only the pods. A rule's [`Decision`] is a step with its message,
-//! `Ok(None)` if there is nothing to do, or `Err` with what it waits for.
+//! `Ok(None)` if there is nothing to do, or `Err` with what it waits for. A rollout changes only the `managed` members,
+//! which are those that the operator added.
 //!
 //! A revision's `change` is set from the change of the member's image until the member has caught up with the leader.
 //! [`Target::to`] is the image that the members should run. It is `None` if no image is to change, as when etcd cannot
@@ -130,6 +131,7 @@ pub(crate) fn phase(view: &ClusterView<'_>, phase: Phase) -> Phase {
     // `health` judges the member's data, volume, node and pod. `is_healthy` requires that its etcd answers.
     let is_healthy =
         |member: &Member| view.health(member) == MemberHealth::Healthy && view.is_healthy(member);
+    // `being_replaced` is the member that stays until a new one, which joins as a learner, has taken its place.
     let is_replaced = being_replaced(view).is_some();
     let is_joining = |member: &Member| is_replaced && member.learner;
     let has_full_size =
@@ -178,8 +180,8 @@ fn begin(view: &ClusterView<'_>, is_healthy: bool) -> Decision {
     Ok(Some((Step::SaveRecord(RecordChange::Rollout(rollout)), why)))
 }
 
-/// The image that the rollout starts from: the recorded version, with the reference of a member that runs it, or else
-/// of any member.
+/// The image that the rollout starts from. Its version is the one that the record has for all members. Its reference is
+/// that of a member that runs this version, or else of any member.
 fn current_image(view: &ClusterView<'_>) -> Option<Image> {
     let version = view.observed.record.version.clone()?;
     let images = view.managed().filter_map(|member| Some(&revision(view, member)?.image));

@@ -6,7 +6,10 @@
 //! pods that are deleted together end one after the other.
 //!
 //! Such a member is *leaving*, and its pod is `shutting_down`. The pod counts as `terminating` once it may end at any
-//! moment. The new member is the *successor*.
+//! moment. Until then, the member still counts as healthy. The new member is the *successor*.
+//!
+//! While a running etcd is being adopted, its original members vote too. `is_old` is true for those, and
+//! `voters_toward_size` counts all other voters.
 
 use std::collections::BTreeSet;
 
@@ -33,7 +36,7 @@ enum DataLocation {
 /// The member that stays until a successor has taken its place: because it is leaving, for a rollout, or to move to
 /// another node. Meanwhile the cluster has one extra member.
 pub(crate) fn waits_for_successor<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
-    // A missing member is replaced first. `voters_toward_size` leaves out the old members of an adopted etcd.
+    // A missing member is replaced first.
     let has_full_size = view.voters_toward_size() >= view.desired.size;
     // `pod_refusal` is set if the API server has recently refused a pod, so that no successor can be created.
     let is_possible = has_full_size && view.observed.pod_refusal.is_none();
@@ -67,7 +70,8 @@ fn remove_member_without_volume(view: &ClusterView<'_>) -> Option<PlannedStep> {
     } else {
         return None;
     };
-    // The healthy voters that stay must have caught up. The old members of an adopted etcd do not stay.
+    // The healthy voters that stay must be ready, and have caught up with the leader. The old members of an adopted
+    // etcd do not stay.
     let has_data = |other: &Member| {
         let is_exempt = view.is_old(other) || !view.is_healthy(other) || is_leaving(view, other);
         is_exempt || has_caught_up(view, other)
@@ -135,7 +139,7 @@ fn leaving_voters<'a>(view: &ClusterView<'a>, location: DataLocation) -> Vec<&'a
 /// With a quorum, all voters stay to preserve it, except the one whose turn it is. Without a quorum, only members
 /// without a volume stay, because they may hold the only copy of some data.
 ///
-/// In a recovery, old members stay until their data is stored. The restored member (from `restore.first` on) always
+/// In a recovery, survivors stay until their data is stored. The restored member (from `restore.first` on) always
 /// stays, because the new cluster starts from it. A hibernation that is `ending` keeps none: the data is safe by then.
 pub fn must_keep_running(desired: &Desired, observed: &Observed, now: Timestamp) -> BTreeSet<u32> {
     let pods = observed.pods.iter().filter(|(_, pod)| pod.shutting_down && !pod.terminating);
@@ -153,6 +157,7 @@ pub fn must_keep_running(desired: &Desired, observed: &Observed, now: Timestamp)
         return BTreeSet::new();
     }
     let is_on_volume = |number: &u32| has_volume(observed, *number);
+    // This fails if no quorum answers, or if the answer may be from another etcd cluster.
     let Ok(members) = observed.trusted_membership() else {
         return leaving.filter(|number| !is_on_volume(number)).collect();
     };

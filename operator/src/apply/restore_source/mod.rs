@@ -105,6 +105,7 @@ async fn for_new_cluster(
         return (RestoreSource::ToFreeze(change == FreezeChange::Freeze), None);
     }
     let spec = &current.cluster.spec;
+    // `copied` is `spec.adopt` if its mode is `Copy`.
     let names_data = spec.restore.is_some() || spec.copied().is_some();
     // `starts_empty`: the status records that `ifNoBackup` has decided on an empty start for this spec.
     if !names_data || if_no_backup::starts_empty(&current.cluster) {

@@ -6,7 +6,8 @@
 //!
 //! An archive can continue with lower revisions when its etcd is emptied or restored: the sidecar's command `serve`
 //! keeps its UID then, and so does `once` if etcd's cluster ID is the same. The other searches miss that data, because
-//! they look only at the highest revision. Backup IDs, and so the "newest" backup, also go by revision.
+//! they look only at the highest revision. Backup IDs, and so the "newest" backup, also go by revision. In contrast,
+//! `last_started` and [`Dated`] go by the writer's clock, and by revision only on a tie.
 
 use archive::{
     inventory::{Contents, Dated},
@@ -100,7 +101,8 @@ impl OtherArchive<'_> {
         (Dated::from(backup) > seen).then_some(backup.revision())
     }
 
-    /// The revision at which the log ends, if that end has moved since `seen`. This does not depend on a clock.
+    /// The revision at which the log ends, if that end has moved since `seen`: to a run that began later, or to a
+    /// higher revision in the same run. This does not depend on a clock.
     fn log_end_after(&self, seen: Seen) -> Option<u64> {
         let end = self
             .contents

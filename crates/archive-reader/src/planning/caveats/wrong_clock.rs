@@ -2,14 +2,14 @@
 //!
 //! A backup's ID has its start by the writer's clock. Three things can show that this clock was wrong:
 //!
-//! - The [`Catalog`] lists backups newest first, by revisions and records where it can.
+//! - The [`Catalog`] lists backups newest first: by revision within a UID, and by [`Follows`] between UIDs.
 //! - [`Backup::taken_by`] is the start, or the store's time of the manifest if that is earlier.
 //! - A manifest's [`Follows`] records what was already stored when the backup began.
 //!
 //! The change log consists of *runs*, one for each start of a writer, and a run consists of stored objects called
-//! *pieces*. A *mark* is an entry of the change log that records etcd's revision at the time `answered`. `Log::mark` is
-//! a log's last mark up to the requested time. A plan is *inexact* if it may not restore exactly what was requested,
-//! and then needs the user's consent.
+//! *pieces*. A *mark* is an entry of the change log with etcd's revision, from a read that began at `asked` and ended
+//! at `answered`. `Log::mark` is a log's last mark up to the requested time. A plan is *inexact* if it may not restore
+//! exactly what was requested, and then needs the user's consent.
 
 use std::sync::Arc;
 
@@ -46,6 +46,7 @@ pub(crate) fn note(plan: &mut RestorePlan, catalog: &Catalog, timeline: &Timelin
 /// Why the dates of the backups cannot show that this plan is the state at its time. `catalog` has all backups.
 fn contradiction(catalog: &Catalog, timeline: &Timeline, plan: &RestorePlan) -> Option<String> {
     let Some(Moment::Time(wanted)) = plan.target.moment else { return None };
+    // A good backup is readable, and not known to be damaged.
     let is_before = |backup: &Arc<Backup>| backup.is_good() && backup.id.start() <= wanted;
     let newest_before = catalog.backups.iter().position(is_before);
     // `rest` begins with the backup that the dates select for `wanted`.
@@ -117,6 +118,7 @@ fn backdated(newest_first: &[Arc<Backup>], wanted: Timestamp) -> Option<String> 
 /// Whether `later` has the same revision as `earlier`, but is from a restored or replaced etcd. In one etcd the Raft
 /// index never decreases, and one revision always has the same number of keys.
 fn is_other_etcd(later: &Backup, earlier: &Manifest) -> bool {
+    // IDs of the same revision sort by their start.
     if later.id <= earlier.id || later.id.revision() != earlier.revision {
         return false;
     }
@@ -145,6 +147,7 @@ fn is_logged(timeline: &Timeline, plan: &RestorePlan, wanted: Timestamp) -> bool
 /// its pieces would otherwise never decrease.
 fn jump_back_in_run(run: &Run) -> Option<Timestamp> {
     let mut names: Vec<_> = run.pieces.iter().map(|listed| listed.name).collect();
+    // A piece's name has its `last` revision, and the `time` of its last mark.
     names.sort_unstable_by_key(|name| (name.last, name.time));
     let mut highest_time = run.id.start();
     let mut jumped_from = None;

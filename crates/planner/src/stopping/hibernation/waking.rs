@@ -27,8 +27,8 @@ pub(super) fn wake(
 ) -> Option<Plan> {
     let observed = inputs.observed;
     if hibernation.backup.is_some() && view.is_some_and(has_staying_quorum) {
-        // A quorum is healthy and not shutting down. Drop the backup from the record before the freeze ends, so that
-        // the backup is never restored over newer writes.
+        // The healthy voters whose pods are not shutting down are a quorum. Drop the backup from the record before the
+        // freeze ends, so that the backup is never restored over newer writes.
         // `ending: false` withdraws the permission to stop the members.
         let staying = Hibernation { ending: false, backup: None, ..hibernation.clone() };
         let why = format!("{}: the members keep running", purpose.returning());

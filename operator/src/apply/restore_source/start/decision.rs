@@ -143,6 +143,7 @@ impl<'a> StartFacts<'a> {
     /// a backup anyway.
     fn left_behind_problem(&self) -> Option<String> {
         let LeftBehind { uid, names, can_be_taken_over, has_pods } = self.left_behind.as_ref()?;
+        // `is_deleted` says that the stored data of this UID ends with the final backup of a deletion.
         let ended_with_backup = is_deleted(self.survey, uid) && !has_pods;
         if ended_with_backup || self.has_choice() {
             return None;
@@ -201,6 +202,7 @@ impl<'a> StartFacts<'a> {
     /// Explains why the selected backup cannot be restored. `previous` is the ID of the last usable backup before it.
     fn unusable_message(&self, backup: &StoredBackup, previous: Option<&str>) -> String {
         let StoredBackup { id, cluster_uid: uid, .. } = backup;
+        // `damaged` also holds the reason why an intact backup cannot be read.
         let why = backup.damaged.as_deref().unwrap_or_default();
         if backup.is_unread {
             return format!(
