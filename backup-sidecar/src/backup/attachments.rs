@@ -162,6 +162,7 @@ pub(super) async fn are_stored(
     files: &Files,
     needs_spec: bool,
 ) -> bool {
+    // `names` and `differ_from` ignore files that were left out, so an unreadable file causes no new backup.
     if files.names().next().is_none() && !needs_spec {
         return true;
     }

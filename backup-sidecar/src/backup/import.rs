@@ -40,6 +40,7 @@ pub(crate) async fn run(
     let uploading =
         upload::run(&attempt, database, manifest.locked_until, progress, rate_limit, &never_stop);
     match Box::pin(uploading).await {
+        // Adds the size, the checksum and the encodings of the uploaded object.
         Ok(streamed) => streamed.record(&mut manifest),
         Err(error) => {
             // Removes the partial upload, unless the error shows that the folder may be another writer's.
@@ -54,6 +55,7 @@ pub(crate) async fn run(
         }
     }
     // Record what was already stored under this name, so that backups can be ordered without clocks.
+    // If the listing failed or timed out, `finish` warns and the import goes on without that record.
     let before = listing.finish().await;
     if let Some(before) = &before {
         let follows = Field::Valid(Follows::of(before));

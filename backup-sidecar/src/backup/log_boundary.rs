@@ -31,10 +31,12 @@ pub(super) async fn store_if_etcd_is_behind(
     lock: Option<SignedDuration>,
 ) -> Result<(), Error> {
     let checked = compare::retried(|| run_ahead_of(store, archive, member)).await;
+    // The outer `None` means that the check failed twice, and the inner one that no boundary is needed.
     let Some(Some(last_run)) = checked else { return Ok(()) };
     // The ID sorts after `last_run` even if a clock is wrong, because the order of runs tells the histories apart.
     let (id, status) = (new_id(now(), Some(last_run)), &member.status);
     let mut boundary = RunInfo {
+        // Where etcd is as the run starts. `after` is the revision before the run's first change.
         raft_index: status.raft_index,
         after: Some(status.revision.unsigned_abs()),
         ..RunInfo::new(id, archive, EtcdId(status.cluster_id.0))
@@ -44,7 +46,8 @@ pub(super) async fn store_if_etcd_is_behind(
     boundary.write_locked(store, archive, lock_until).await
 }
 
-/// The last run of the change log, if it has revisions that etcd has not reached.
+/// The last run of the change log, if it has revisions that etcd has not reached. A run of another etcd cluster ID does
+/// not count, because a restore never applies it to this etcd's backups.
 async fn run_ahead_of(
     store: &dyn Store,
     archive: &ArchivePath,

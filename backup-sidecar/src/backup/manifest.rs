@@ -69,8 +69,9 @@ pub(super) fn build(inputs: Inputs<'_>) -> Manifest {
     manifest
 }
 
-/// Finds the backup's revision in the change log, which stores etcd's writes between backups. `None` if the log lacks
-/// that revision or cannot be read in time. The backup is valid without a position.
+/// Finds the backup's revision in the change log, which stores etcd's writes between backups. The position names
+/// the run of the log that has the revision, with a digest of that run's changes up to it. `None` if the log lacks that
+/// revision or cannot be read in time. The backup is valid without a position.
 pub(super) async fn log_position(
     store: &dyn Store,
     archive: &ArchivePath,

@@ -58,6 +58,7 @@ pub(super) async fn choose(args: &ExportArgs, url: &StoreUrl) -> anyhow::Result<
     let target = exactness.lenient(args.at.unwrap_or_default())?;
     let name = NameInStore { args, url, store: url.open(config::store_timeouts()?).await? };
     let unkeyed = name.source(name.keyed(Keys::default()), args.uid.as_deref());
+    // `names` lists the objects of all UIDs of the name without reading any. `selects` then applies `--uid`.
     let listing = unkeyed.names().await?.unwrap_or_default();
     let archives = listing.backups.iter().map(|backup| &backup.archive);
     let archives: BTreeSet<_> = archives.filter(|archive| unkeyed.selects(archive)).collect();
@@ -102,6 +103,7 @@ pub(super) async fn choose(args: &ExportArgs, url: &StoreUrl) -> anyhow::Result<
     }
     let warnings =
         plan.coded_warnings.iter().filter_map(|warning| warning_text(&plan, &same_name, warning));
+    // `inexact` says why the plan is not exactly what was asked for. It is not among the `coded_warnings`.
     let warnings = warnings.chain(plan.inexact.clone()).chain(problem).collect();
     // For the latest data or a bare revision, the plan already has the backup that the operator will choose.
     let is_revision_only =
@@ -203,6 +205,7 @@ impl NameInStore<'_> {
         } else {
             reader.catalog().await?
         };
+        // `has_manifest` says that the manifest could be read. `ring.of` fails if an archive's keys were not recovered.
         let readable = catalog.backups.iter().filter(|backup| backup.has_manifest());
         let readable: Vec<_> =
             readable.filter(|backup| ring.of(&backup.archive).is_ok()).cloned().collect();
@@ -223,8 +226,8 @@ impl NameInStore<'_> {
         });
         let plan = |uid: String| {
             let reader = reader.narrowed(self.source(store, Some(&uid)));
-            // After `NotFound`, `select` decides from the list of backups alone. `choose` plans again and reports the
-            // error.
+            // After `NotFound`, `select` decides from the list of backups alone, because `Purpose::NewCluster` accepts
+            // an inexact result. `choose` plans again and reports the error.
             let as_not_found = |error| archive::Error::NotFound(format!("a plan: {error}"));
             async move { reader.plan(target).await.map_err(as_not_found) }
         };

@@ -66,6 +66,7 @@ fn run(mut arriving: mpsc::Receiver<Chunk>) -> Result<Streamed, snapshot::Error>
     let (database, details) = checker.finish_with_details()?;
     Ok(Streamed {
         checked: database,
+        // The revision of etcd's users and roles, which is counted apart from that of the keys.
         auth_revision: details.auth_revision,
         key_sample,
         stored_size,

@@ -34,8 +34,8 @@ pub(crate) fn is_better(copied: &Backup, first: &Backup) -> bool {
 
 /// Merges the lists of both stores. Returns each backup once, newest first.
 ///
-/// If the copy could not be listed, that is an error unless the first store's newest backup is good.
-/// Without such a backup, the copy may have the newest data that can be restored.
+/// If the copy could not be listed, that is an error unless the first store's newest backup is good, which means
+/// readable and not known to be damaged. Without such a backup, the copy may have the newest data that can be restored.
 pub(super) fn merge_backups(first: Catalog, copied: Result<Catalog>) -> Result<Vec<Supplied>> {
     let is_first_enough = first.backups.first().is_some_and(|newest| newest.is_good());
     let copied = if is_first_enough { copied.unwrap_or_default() } else { copied? };

@@ -38,6 +38,7 @@ pub(super) async fn watch(shared: &SharedState, clock: Clock) -> Infallible {
         let evidence = status.protection.and_then(|it| it.evidence).unwrap_or_default();
         // Each field says since when the newest backup has lacked such a change. The older change counts.
         let changed = evidence.users_changed.into_iter().chain(evidence.files_changed).min();
+        // The start of the backup with the highest revision, among those that are readable and not known to be damaged.
         let newest = shared.newest_good().map(|backup| backup.id.start());
         // Attempts count from the change or from the newest backup, whichever is later. The list of attempts also has
         // the finished backups, which must not count as crashes.

@@ -28,7 +28,8 @@ async fn readyz(State(reporter): State<Reporter>) -> (StatusCode, String) {
     if status.ready {
         return (StatusCode::OK, "ok\n".to_owned());
     }
-    // Once ready, the process stays ready. So if it has no problem to report here, it is still starting.
+    // The process becomes ready once it has a backup and its keys work, and then stays ready despite later problems.
+    // So if it has no problem to report here, it is still starting.
     let reason = status.problems.first().map_or("Starting", |problem| problem.reason.as_str());
     (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n"))
 }

@@ -3,6 +3,9 @@
 //! An *archive* holds the backups and the change log of one cluster UID. A cluster that was recreated under its name
 //! has several archives. A [`Row`] is a backup as a listing shows it, and a [`Catalog`] has backups with the details
 //! from their manifests. A `Committed` is a manifest with its digest.
+//!
+//! *Newest* means the highest revision within an archive. Between archives, rows are ordered by time, and a catalog
+//! corrects that with the order that the manifests record.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -99,8 +102,8 @@ impl Reader {
         Ok(Candidates { catalog, archives, start, rows, overview: Some(overview) })
     }
 
-    /// Makes backup `id` the only candidate. If the source has a single archive, the manifest is read without a
-    /// listing. Otherwise the backup is searched in the archive `within`, or in all archives.
+    /// Makes backup `id` the only candidate. If the source is limited to one archive, as by a UID, the manifest is read
+    /// without a listing. Otherwise the backup is searched in the archive `within`, or in all archives.
     async fn named_candidate(
         &self,
         within: Option<&ArchivePath>,

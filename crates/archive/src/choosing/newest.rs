@@ -56,7 +56,8 @@ pub fn newest(backups: &[Listed]) -> Option<&Listed> {
     newest_of(backups.iter())
 }
 
-/// Takes the highest ID of each archive (IDs sort by revision first), and of those backups the latest by time.
+/// Takes the highest ID of each archive (IDs sort by revision first), and of those backups the latest by time. That
+/// time is the backup's start, or when the store received its manifest if that is earlier.
 pub(crate) fn newest_of<'a>(backups: impl Iterator<Item = &'a Listed>) -> Option<&'a Listed> {
     let mut newest_by_archive: BTreeMap<&ArchivePath, &Listed> = BTreeMap::new();
     for listed in backups {

@@ -12,7 +12,8 @@ use crate::values::plan::{Phase, Plan, Requeue};
 const READY: PodState = PodState::AuthRequired { ready: true };
 
 /// Asks the user for credentials if the quorum only seems to be missing: a majority of the voters is ready, but refuses
-/// the operator. `loss.left` has the numbers of the voters that may still have their data.
+/// the operator. `loss.voters` counts all voters of the last confirmed membership, and `loss.left` has the numbers of
+/// those that the operator added and that may still have their data.
 pub(crate) fn wait_if_quorum_refuses(
     desired: &Desired,
     observed: &Observed,
@@ -74,6 +75,7 @@ pub(crate) fn advice(desired: &Desired, observed: &Observed, unreachable: &[u32]
     )
 }
 
+/// Whether the member's etcd runs, ready or not. One that refuses the operator is `AuthRequired` instead.
 fn is_running(observed: &Observed, number: u32) -> bool {
     let pod = observed.pods.get(&number).filter(|pod| !pod.terminating);
     pod.is_some_and(|pod| matches!(pod.state, PodState::Running { .. }))

@@ -11,16 +11,18 @@ use crate::values::plan::{PlannedStep, Step};
 impl<'a> ClusterView<'a> {
     /// Whether a member that needs replacing may be removed now.
     ///
-    /// A learner or an unhealthy voter may go if the quorum survives. A healthy voter goes only if the
-    /// cluster has its full size, every voter is healthy, and the others without any problem are a quorum. Otherwise
-    /// an outage of the kubelets, during which etcd runs on, would cost one voter after another.
+    /// A learner may always go, and an unhealthy voter if the healthy ones are a quorum of the present membership. A
+    /// healthy voter goes only if the cluster has its full size, every voter is healthy, and the others without any
+    /// problem are a quorum. Otherwise an outage of the kubelets, during which etcd runs on, would cost one voter after
+    /// another.
     pub(crate) fn can_replace(&self, member: &Member) -> bool {
         if member.learner || !self.is_healthy(member) {
             return self.keeps_quorum_without(member);
         }
         let voters = self.voters().count();
         let is_fine = |voter: &&Member| voter.id != member.id && self.has_no_problem(voter);
-        // `voters_toward_size` leaves out the old members of an etcd that the operator is taking over.
+        // `voters_toward_size` leaves out the old members of an etcd that the operator is taking over. The other counts
+        // include them, because they vote.
         self.voters_toward_size() >= self.desired.size
             && self.healthy_voters() == voters
             && self.voters().filter(is_fine).count() >= quorum(voters)

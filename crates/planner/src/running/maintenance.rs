@@ -42,6 +42,7 @@ pub(crate) fn clear_old_alarm(view: &ClusterView<'_>) -> Option<PlannedStep> {
     };
     // A freeze is a CORRUPT alarm that the operator raises to make etcd refuse writes. On etcd 3.5, clearing NOSPACE
     // lets writes through again although that alarm stays listed, so NOSPACE stays until the freeze is over.
+    // `frozen` has the members that have applied the freeze.
     let is_frozen = !view.observed.space.frozen.is_empty();
     let mut old = view.observed.space.alarms.iter().filter(is_of_removed_member);
     let alarm = *old.find(|alarm| !is_frozen || alarm.kind != AlarmKind::NoSpace)?;
@@ -57,6 +58,7 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
         return Err(format!("{} since {since}", describe_task(view, task.task)));
     }
     let obstacle = obstacle(view);
+    // Full means that a NOSPACE alarm is active, whatever the sizes are now.
     if full::is_full(view) {
         return match obstacle {
             None => full::next(view),
@@ -142,6 +144,7 @@ fn obstacle(view: &ClusterView<'_>) -> Option<String> {
     if view.learners().next().is_some() {
         return Some("a member is joining".into());
     }
+    // This asks whether a member's image is being changed right now, not whether a rollout is recorded.
     if is_changing(view) {
         return Some("a member is being upgraded".into());
     }

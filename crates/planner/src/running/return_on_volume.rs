@@ -21,6 +21,7 @@ pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let member = view.managed().find(is_to_return)?;
     let number = member.number?;
     let volume = view.observed.volumes.get(&number)?;
+    // The numbers of all voters and learners that the operator added.
     let mut initial = view.numbers();
     initial.insert(number);
     // `None` if the volume is being deleted, or the old pod may still run.
@@ -48,6 +49,7 @@ pub(crate) fn without_quorum(inputs: Inputs<'_>, first_restored: u32) -> Option<
     // A voter has had data, even if its volume does not record that yet.
     let marked = is_voter || volume.holds.is_some();
     let (step, why) = build_step(desired, observed, next_step, number, initial, marked);
+    // `record.restore` is set only while a restore is under way.
     let phase = if record.restore.is_some() { Phase::Recovering } else { Phase::NoQuorum };
     Some(Plan::act(phase, step, why))
 }

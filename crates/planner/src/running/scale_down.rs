@@ -20,7 +20,7 @@ enum RemovalRank {
     DownVoter,
     /// It still answers, but must be replaced anyway.
     DueForReplacement,
-    /// Its pod is shutting down, or it will be replaced unless it recovers.
+    /// Its pod is shutting down while a `preStop` hook keeps etcd running, or it will be replaced unless it recovers.
     MayLeaveSoon,
     Learner,
     Follower,
@@ -33,7 +33,8 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
         size => format!("spec.size is {size}"),
     };
     let candidates = candidates(view);
-    // If the quorum needs the first candidate, another one may go.
+    // A voter can only go if the healthy voters are a quorum both before and after its removal. If that rules out the
+    // first candidate, another one may go.
     let mut removable = candidates.iter().filter(|member| view.keeps_quorum_without(member));
     // `remove` only plans a step, which for a leader is to hand over leadership. It returns `None` if that is
     // impossible, or for a voter while the leader is unknown.

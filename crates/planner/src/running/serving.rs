@@ -14,8 +14,9 @@
 //!   that unless a database is full.
 //!
 //! A pod is *marked* with an annotation once its member holds data. The *guard*, an init container, then refuses to
-//! start etcd on an empty directory. An *old* member belongs to a running etcd that the Cluster adopts. Old
-//! members are left out of `view.count()` and `view.voters_toward_size()`.
+//! start etcd on an empty directory. A *managed* member was added by the operator. An *old* member belongs to a running
+//! etcd that the Cluster adopts. Old members are left out of `view.count()` and `view.voters_toward_size()`, but
+//! `view.all()`, `view.voters()` and `view.healthy_voters()` include them.
 
 use crate::members::cluster_view::ClusterView;
 use crate::members::descriptions::list;
@@ -100,7 +101,8 @@ fn record_served(view: &ClusterView<'_>) -> Option<PlannedStep> {
 /// Marks the pod and the volume of one member whose etcd has started, and so holds data.
 fn mark(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let is_unmarked = |member: &&Member| {
-        // A pod that is being deleted never restarts, so it needs no mark.
+        // A pod that is being deleted never restarts, so it needs no mark. It is `shutting_down` while its `preStop`
+        // hook keeps etcd running, and `terminating` once it may end at any moment.
         let pod = view.pod(member).filter(|pod| !pod.terminating && !pod.shutting_down);
         let volume = member.number.and_then(|number| view.observed.volumes.get(&number));
         let volume = volume.filter(|volume| !volume.terminating);
@@ -155,6 +157,7 @@ fn wait(view: &ClusterView<'_>, phase: Phase, waits: &[String]) -> Plan {
         // Warns if members share a node.
         let sharing = view.observed.sharing.message.iter().map(|message| format!("; {message}"));
         let message = format!("{all} healthy{}", sharing.collect::<String>());
+        // `AtRest` reconciles again in minutes, `Later` in seconds, and `Soon` in less than a second.
         return Plan::wait(phase, Requeue::AtRest, message);
     }
     let message = match waits {

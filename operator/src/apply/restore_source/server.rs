@@ -21,7 +21,9 @@ use crate::spec::restore::BackupQuery;
 /// Creates the restore server when the cluster needs it, and deletes it afterwards.
 pub async fn apply(current: &ClusterState, ctx: &BackupContext<'_>) -> Result<(), Error> {
     let server = RestoreServer { backups: ctx };
+    // `kind` describes the restore that is under way, or else the one that the cluster would begin now.
     let kind = RestoreKind::of(current);
+    // An `EtcdRestore` gives a query only while it needs data from its own `spec.location` or of another cluster UID.
     let query = if let Some(query) = in_place::query_for_restore_server(current, kind, ctx) {
         query
     } else if is_named_in_spec(current, kind) {
@@ -55,7 +57,8 @@ fn is_named_in_spec(current: &ClusterState, kind: RestoreKind<'_>) -> bool {
         RestoreKind::Requested | RestoreKind::Repeat(Origin::Requested(_)) => {
             current.cluster.spec.restore.is_some() && !if_no_backup::starts_empty(&current.cluster)
         }
-        // These get their data from an `EtcdRestore`, or from the cluster's own backups.
+        // These get their data from an `EtcdRestore`, or from the cluster's own backups. `GivenUp` returns to the data
+        // from before an abandoned restore in place, and `Waking` ends a hibernation.
         RestoreKind::InPlace(_)
         | RestoreKind::GivenUp(_)
         | RestoreKind::Waking

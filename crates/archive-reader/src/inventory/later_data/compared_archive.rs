@@ -38,6 +38,7 @@ impl ComparedArchive<'_> {
         self.inventory.runs_of(self.archive)
     }
 
+    /// The archive's backup with the highest revision, even if it is damaged or unreadable.
     pub(super) fn newest_backup(&self) -> Option<&Backup> {
         self.inventory.backups_of(self.archive).next().map(AsRef::as_ref)
     }

@@ -50,6 +50,7 @@ pub(super) struct Sample<'a> {
     runs: &'a [Run],
     /// The requested time.
     time: Timestamp,
+    /// The marks of each piece that was read. A `Step` identifies a piece by its name and its run.
     pieces: BTreeMap<Step, Vec<SampledMark>>,
 }
 

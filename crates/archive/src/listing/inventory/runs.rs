@@ -46,7 +46,7 @@ pub struct StoredRun {
 
 impl StoredRun {
     /// Wraps a run whose objects were not examined, such as one that a sidecar lists. It counts as usable if it has an
-    /// `info`.
+    /// `info`, and otherwise as `Incomplete`, which means that its `run.json` is missing.
     pub fn new(run: Run) -> Self {
         let usability = if run.info.is_some() { Usability::Usable } else { Usability::Incomplete };
         Self { run, usability, is_encrypted: false, key: None, info_state: usability }
@@ -80,6 +80,7 @@ impl RunCollector {
         let Some((folder, object)) = RunObject::parse(&entry.key) else { return };
         let name = folder.as_str().rsplit('/').next().unwrap_or_default();
         let Ok(id) = name.parse() else { return };
+        // An encrypted run has encrypted pieces, but its `run.json` is only signed.
         let is_encrypted =
             matches!(object, RunObject::SignedInfo(_) | RunObject::EncryptedPiece(_));
         let is_unsigned = !is_encrypted && !keys.is_empty();

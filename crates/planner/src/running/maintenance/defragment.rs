@@ -21,13 +21,14 @@ const MAX_FREE_PERCENT: u64 = 45;
 /// The shortest time between two defragmentations of a member for free space alone.
 pub(super) const DEFRAGMENT_INTERVAL: SignedDuration = SignedDuration::from_hours(1);
 
-/// Percent of the file that is free.
+/// Percent of the file that is free. `size` is that of the file, and `in_use` that of the data in it.
 pub(super) fn free_percent(database: &Database) -> u64 {
     let unused = database.size.saturating_sub(database.in_use);
     unused.saturating_mul(100).checked_div(database.size).unwrap_or_default()
 }
 
-/// Whether the database is large, has much free space, and was not defragmented recently.
+/// Whether the database is large, has much free space, and was not defragmented recently. The operator keeps the time
+/// of the last defragmentation only in memory, so the interval does not apply across its restart.
 pub(super) fn is_fragmented(database: &Database, now: Timestamp) -> bool {
     let is_long_ago = |at: Timestamp| now.duration_since(at) >= DEFRAGMENT_INTERVAL;
     database.size >= MIN_SIZE
