@@ -114,6 +114,8 @@ impl SampledKeys {
         let hash = |bytes: &[u8]| {
             hash_or_mac(&encryption_keys, encryption.valid().map(|it| it.key), bytes)
         };
+        // `contradict` finds a covered key that is old enough, but that the backup lacks, or that has another value
+        // although it was not changed since.
         if stored.contradict(revision, &read.live, hash) {
             return Ok(Evidence::Contradiction);
         }

@@ -7,6 +7,9 @@
 //! A cluster's name has one *archive* (folder of backups) for each UID. For a *managed* etcd, which belongs to the
 //! operator, only its own archive in the first store counts, because the operator tracks its restores and reports the
 //! data of other UIDs. The *copy* is the optional second store.
+//!
+//! A catalog lists backups newest first. Within an archive, *newest* means the highest revision. Between archives it
+//! means taken later, by what the manifests record, or else by the clocks.
 
 use std::time::Duration;
 
@@ -113,7 +116,8 @@ impl NewBackup<'_> {
         };
         listing.backups.retain(|backup| !self.is_managed() || backup.archive == *self.archive);
         let mut stored = reader.overview_of(listing.clone()).await?;
-        // After etcd has gone back, the last backup is not the one with the highest revision.
+        // After etcd has gone back to a lower revision, the backup with the latest start is not the newest. It is
+        // appended out of order, which is harmless: only `last_taken` needs it, and that ignores the order.
         let last_started =
             stored.archives.get(self.archive).and_then(|contents| contents.last_started);
         listing
@@ -127,8 +131,10 @@ impl NewBackup<'_> {
     /// such backup, a new history begins after the last stored one.
     async fn find(&self, stored: &Inventory) -> Result<Lineage> {
         let reader = earlier::reader(self.store, self.archive);
+        // `last_taken` is the readable backup with the highest revision, unless another one's manifest shows that it
+        // was taken after that one.
         let last_here = last_taken(stored.backups_of(self.archive));
-        // The catalog is newest first. "Here" is this backup's archive, and "elsewhere" is that of another UID.
+        // "Here" is this backup's archive, and "elsewhere" is that of another UID.
         let latest = stored.catalog.backups.iter().find(|backup| backup.has_manifest());
         let latest_elsewhere = latest.filter(|latest| latest.archive != *self.archive);
         // The same etcd may go on under a new UID. But a change log under the old UID may have writes that this etcd

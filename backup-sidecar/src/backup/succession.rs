@@ -64,8 +64,8 @@ impl Review<'_> {
         Box::pin(self.run(&mut listed.ok()?)).await
     }
 
-    /// Reviews the newcomer, and returns a problem if an earlier history stays unsettled. `inventory` has all archives
-    /// of the cluster's name, and gets the new verdicts.
+    /// Reviews the newcomer, and returns a problem if an earlier history stays unsettled and is still stored.
+    /// `inventory` has all archives of the cluster's name, and gets the new verdicts.
     pub(crate) async fn run(&self, inventory: &mut Inventory) -> Option<BackupError> {
         let newcomer = last_taken(inventory.backups_of(self.archive))?.clone();
         let name = self.name_to_accept(inventory, &newcomer);
@@ -125,6 +125,7 @@ impl Review<'_> {
                 _ => continue,
             };
             match verdict {
+                // `add` may settle the history. `Restored` also settles the newer ones, unless they still run.
                 Ok(verdict) => self.record(inventory, lineage.add(index, verdict)).await?,
                 Err(error) => outcome = outcome.and(Err(error)),
             }
@@ -227,6 +228,8 @@ impl<'a> Comparisons<'a> {
                 Err(_) => {}
             }
         }
+        // This turns `Restored` into `Unrelated` if the closest history is in `unrelated`, and `Restored` would hide a
+        // loss of data.
         Ok(verdict_by_origin(lineage, index, &all, &self.unrelated))
     }
 

@@ -28,6 +28,7 @@ pub(crate) fn of_stores(first: &Inventory, copy: &Inventory) -> Vec<Branch> {
 ///
 /// A copy that cannot be listed is an error only if nothing was found, because the copy might hold such a branch.
 pub(crate) async fn other_data(stores: Stores<'_>) -> Result<Vec<Data>> {
+    // An `overview` is a cheap inventory, which normally has only the newest backup of each UID.
     let listing_copy = async {
         match stores.copy {
             Some(copy) => copy.open()?.overview().await,
@@ -57,7 +58,8 @@ pub(crate) async fn other_data(stores: Stores<'_>) -> Result<Vec<Data>> {
 }
 
 /// Narrows `catalog` to the backups from which a new cluster of this name may be restored: it finds the branch that
-/// lacks nothing, and removes the branches that it supersedes. `stores` supply the change logs.
+/// lacks nothing, and removes the branches that it supersedes. If several lack nothing, the one that was backed up last
+/// wins. `stores` supply the change logs.
 ///
 /// If every branch lacks something, the user must choose, and the error is the message that says so.
 pub(super) fn candidates(
@@ -67,7 +69,7 @@ pub(super) fn candidates(
     let branches = Branch::all(&catalog.backups, stores);
     let mut candidates = catalog.clone();
     match Branch::choose(&branches) {
-        // The newest branch has no ancestry, so no backup can be ruled out.
+        // The branch that was backed up last has no ancestry, so no backup can be ruled out.
         BranchChoice::Unrecorded => {}
         BranchChoice::Complete(chosen) => {
             // A branch may supersede itself, so `chosen` is exempt.

@@ -1,9 +1,9 @@
 //! Checks that a store has the objects that a recovery needs, with the right sizes.
 //!
-//! A recovery restores the newest backup and replays the change log after it. The change log consists of *runs*
-//! (unbroken recordings of etcd's changes), which are stored as objects called *pieces*. A [`Step`] names a piece
-//! together with its run. An [`Inventory`] is the listing of one store. An *archive* is the folder with the backups and
-//! the change log of one cluster UID.
+//! A recovery restores the newest backup that is not known to be damaged (`catalog.latest()`), and replays the change
+//! log after it. The change log consists of *runs* (unbroken recordings of etcd's changes), which are stored as objects
+//! called *pieces*. A [`Step`] names a piece together with its run. An [`Inventory`] is the listing of one store. An
+//! *archive* is the folder with the backups and the change log of one cluster UID.
 
 use std::collections::{BTreeMap, BTreeSet};
 

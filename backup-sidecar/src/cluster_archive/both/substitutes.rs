@@ -91,7 +91,8 @@ impl Substitutes {
     fn add_pieces(&mut self, in_first: &Inventory, in_copy: &Inventory) {
         for (archive, original) in &in_first.archives {
             let Some(copied) = in_copy.archives.get(archive) else { continue };
-            // A step names a piece and its run, which is the folder that holds the piece.
+            // A step names a piece and its run, which is the folder that holds the piece. `stored_damage` is
+            // `damaged_pieces` without the pieces that were deleted since.
             for step in original.stored_damage() {
                 if copied.has(&step) && !copied.damaged_pieces.contains(&step) {
                     self.pieces.insert((archive.clone(), step));

@@ -96,6 +96,7 @@ impl RetiredArchives {
             others.map(|(_, time)| *time).filter(|time| *time >= last).min()
         };
         let earlier = marked.keys().filter(|it| **it != first.path() && !concurrent.contains(**it));
+        // `last_taken` is the readable backup that was taken last, even if etcd has gone back to a lower revision.
         let present = last_taken(inventory.backups_of(first.path()));
         let unsettled = present.map(|backup| inventory.unsettled(backup)).unwrap_or_default();
         let retired_at =
@@ -129,6 +130,7 @@ impl RetiredArchives {
         inventory: &Inventory,
         mut rules: Rules,
     ) -> Result<()> {
+        // A good backup is readable, and has no known damage.
         let has_current_backup =
             inventory.backups_of(current.path()).any(|backup| backup.is_good());
         // Reading the store's clock needs a write, so first check by the local clock whether anything has expired.

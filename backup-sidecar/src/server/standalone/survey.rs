@@ -113,6 +113,9 @@ impl Survey<'_> {
 
     /// Sets `needs_retry` if the last backup is provisional. That becomes a problem only if a retry has just failed to
     /// fix it. Until then the check is unknown, and other checks report the store that fails.
+    ///
+    /// This check, `Predecessor`, asks whether the earlier etcd is known. `Succession` asks whether this etcd has its
+    /// data.
     fn note_provisional(&mut self, inventory: &Inventory) {
         let last = last_taken(inventory.backups_of(self.first.path()));
         let is_provisional = last.is_some_and(|backup| backup.is_provisional());
@@ -208,6 +211,7 @@ impl Survey<'_> {
         inventory: &mut Inventory,
         other: Option<&Arc<ClusterArchive>>,
     ) -> Option<BackupError> {
+        // `store` and `keyed` return the same store with its encryption keys, and differ only in type.
         let (store, archive) = (reviewed.store(), reviewed.path());
         let before = inventory.markers_of(archive);
         // The UID of an etcd that the user accepts although it lacks the earlier data.
@@ -271,6 +275,7 @@ fn missing_key(inventory: &Inventory, archives: &[&ArchivePath]) -> Option<Backu
     let mut backups = archives.iter().flat_map(|archive| inventory.backups_of(archive));
     let backup =
         backups.find(|it| it.usability() == Usability::Unreadable(Obstacle::KeyMissing))?;
+    // `damaged` also holds the reason why a backup is unreadable.
     let why = backup.stored.damaged.as_deref().unwrap_or_default();
     let message = format!("the backups from before the restore cannot be read: {why}");
     Some(BackupError::new(KEY_MISSING, message))

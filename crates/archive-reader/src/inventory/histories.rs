@@ -77,6 +77,7 @@ impl Inventory {
             let bases = backups.map(|backup| backup.base_ignoring_pins()).collect();
             History { runs: timeline.logs.into_iter().flat_map(|log| log.runs).collect(), bases }
         };
+        // `by_history` leaves out the damaged and unreadable backups, and any history that has no others.
         Timeline { snapshots, logs }.by_history().into_iter().map(history).collect()
     }
 }

@@ -26,6 +26,8 @@ impl Reader {
     ) -> Option<String> {
         match moment {
             Moment::Latest => {
+                // All pieces that continue the backup, including empty ones and those after a gap, which `choice` may
+                // lack.
                 let pieces_since_backup = timeline.since(choice.snapshot);
                 // The end of the last piece at the chosen revision, or the backup's start if that is later.
                 let time = inexact::end_time(choice, &pieces_since_backup);

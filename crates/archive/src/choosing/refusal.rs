@@ -10,7 +10,7 @@ pub enum Refusal {
     /// There is nothing to choose from.
     #[error("there is no undamaged backup")]
     Nothing,
-    /// No backup has the revision.
+    /// Neither a backup nor the change log can restore the revision.
     #[error("revision {wanted} cannot be restored; {}", nearest(*before, *after))]
     Revision {
         /// The requested revision.
@@ -28,7 +28,8 @@ pub enum Refusal {
         /// When the first backup was taken.
         first: Timestamp,
     },
-    /// The change log has a hole at the requested time, or ended earlier.
+    /// The change log has a hole at the requested time, ended earlier, or has no undamaged backup to start from. A
+    /// *mark* is an entry of the log that records etcd's revision at a time.
     #[error("the change log does not reach {wanted}; the last time before it is {last}")]
     NoMark {
         /// The requested time.

@@ -1,8 +1,9 @@
 //! Lists backups, reads their manifests, and pins them against deletion.
 //!
-//! A backup exists if its manifest exists. The names of the objects contain the revision, the start and the results
-//! of verifications, so a few calls list thousands of backups. Manifests are read on demand: a damaged one does not
-//! prevent the others from being listed.
+//! A backup exists if its manifest exists. The names of the objects contain the revision, the start and the results of
+//! verifications, so a few calls list thousands of backups. Manifests are read on demand: a damaged one does not
+//! prevent the others from being listed. Lists are *newest first*: by revision within an archive, and by time between
+//! archives.
 //!
 //! An *archive* holds the backups and the change log of one cluster UID. Each backup has a folder there, named after
 //! its start, and is *committed* once its manifest is written. A *verification* reads a backup back, and stores

@@ -109,6 +109,8 @@ fn plan_restore_or_hibernation(inputs: Inputs<'_>) -> Plan {
 /// Plans for a cluster whose members should run: starts a new cluster, or maintains one that has served.
 fn plan_members(inputs: Inputs<'_>) -> Plan {
     let Inputs { desired, observed, .. } = inputs;
+    // `trusted_membership` is the member list if a quorum of this cluster has confirmed it, and otherwise says why
+    // there is none.
     match (observed.trusted_membership(), observed.has_served()) {
         // A running etcd that is copied must first be frozen or unfrozen. `restore::begin` plans that step.
         (_, false) if matches!(observed.source, RestoreSource::ToFreeze(_)) => {

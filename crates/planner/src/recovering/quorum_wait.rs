@@ -18,6 +18,7 @@ pub(crate) fn wait_for_quorum(
     loss: &QuorumLoss,
     why: &str,
 ) -> Plan {
+    // `knows_voters` is false if the status names no managed voter, so that `left` and `gone` are both empty.
     if !loss.knows_voters() {
         let message = format!(
             "there is no quorum, and the status does not list the voters; nothing is changed and nothing starts empty \

@@ -122,6 +122,7 @@ fn unstoppable_member(inputs: Inputs<'_>) -> Option<String> {
     let pods = observed.pods.iter().map(|(number, pod)| (number, &pod.node));
     let mut all =
         pods.chain(observed.record.members.iter().map(|(number, member)| (number, &member.node)));
+    // `Away` is a node that is not ready. One that was deleted or is out of service is `Gone`, and runs nothing.
     let (number, node) = all.find(|(_, node)| matches!(node, NodeState::Away(_)))?;
     Some(format!(
         "{} cannot be stopped, because its node is not ready{}",
@@ -225,6 +226,7 @@ fn why_no_first_member(observed: &Observed, preflight: &Preflight) -> Option<Str
 
 /// Why the restore waits no longer for the present data to be stored.
 fn why_saving_failed(observed: &Observed, waited: SignedDuration) -> Option<String> {
+    // `order` is the state of the operator's request for the last backup.
     let (limit, why) = match &observed.archive {
         Archive::NoPolicy => return Some("spec.backup was removed".into()),
         Archive::Unknown(why) => {

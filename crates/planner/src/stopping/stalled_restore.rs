@@ -30,8 +30,9 @@ pub(crate) fn why_give_up(inputs: Inputs<'_>, recorded: &InPlaceRestore) -> Opti
     // The members are stopped by a hibernation, so that record has the last backup.
     let saved =
         observed.record.hibernation.as_ref().and_then(|hibernation| hibernation.backup.as_ref());
-    // Members are stopped only after `saved` is recorded. Once those that stay are no quorum, giving up gains nothing,
-    // because going back needs the certificates and the sidecar too.
+    // Members are stopped only after `saved` is recorded. A voter stays if it is healthy and its pod is not shutting
+    // down. Once those that stay are no quorum, giving up gains nothing, because going back needs the certificates and
+    // the sidecar too.
     if saved.is_some() && !has_staying_quorum(&ClusterView::new(desired, observed, members, now)) {
         return None;
     }
@@ -53,6 +54,7 @@ fn overdue(
     // `finished` comes from the sidecar's clock, which may be behind. The wait cannot have begun before the restore
     // did.
     let waited = now.duration_since(saved.finished.max(recorded.began));
+    // `archive` is the sidecar's list of backups. `Known` means that the sidecar has answered.
     match &observed.archive {
         Archive::NoPolicy => Some("spec.backup was removed".into()),
         Archive::Unknown(why) => (waited >= SIDECAR_TIMEOUT)

@@ -28,7 +28,7 @@ pub struct DatabaseState {
     pub frozen: BTreeSet<u32>,
     /// The members' data differs and no majority holds the same, so it is unknown which member is corrupt.
     pub is_disputed: bool,
-    /// The last revision of the data.
+    /// The highest revision that a member reports. 0 if none answers.
     pub revision: i64,
     /// etcd's counter of changes to users and roles, which do not raise `revision`. The operator reads it only when all
     /// members are about to stop, to tell whether their last backup has every such change.

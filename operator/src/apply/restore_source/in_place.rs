@@ -99,6 +99,7 @@ pub(super) fn repeat(
 /// The planner shows this message only if it finds no later backup. Returns [`RestoreSource::None`] if there is
 /// nothing to explain.
 pub(super) fn explain_excluded_backups(current: &ClusterState) -> RestoreSource {
+    // `is_all_lost` means that the quorum is lost, and that no member which the operator added may still hold data.
     match in_place::last_succeeded(&current.cluster) {
         Some(last) if is_all_lost(&current.observed) => RestoreSource::Missing(format!(
             "backups from before EtcdRestore {} are not used, because they have the changes that it undid",

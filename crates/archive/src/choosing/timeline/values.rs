@@ -19,7 +19,7 @@ use crate::formats::{
 /// The backups and change logs that a restore can choose from.
 #[derive(Clone, Debug, Default)]
 pub struct Timeline {
-    /// The backups; the newest comes first, as in every list.
+    /// The backups, newest first. Within one archive, that means by revision.
     pub snapshots: Vec<Snapshot>,
     /// The change logs of their archives.
     pub logs: Vec<Log>,

@@ -72,6 +72,8 @@ pub(super) fn next(view: &ClusterView<'_>) -> Decision {
 fn clear_alarm(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let databases = &view.observed.space.databases;
     let has_room = |number| databases.get(&number).is_some_and(Database::has_room);
+    // `all` is etcd's whole member list. A member that the operator did not add has no `number`, so it keeps the alarm
+    // active.
     let all_have_room = view.all().all(|member| member.number.is_some_and(has_room));
     let why = "clearing the NOSPACE alarm: there is free space again";
     all_have_room.then_some((Step::ClearAlarm(alarm(view)?), why.to_owned()))
