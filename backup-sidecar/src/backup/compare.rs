@@ -228,28 +228,20 @@ pub(crate) async fn why_behind_log(
     archive: &ArchivePath,
     member: &ReachableMember,
 ) -> Result<Option<String>, BackupError> {
-    match last_run(store, archive).await? {
-        Some(run) => why_behind_run(&run, member).await,
-        None => Ok(None),
-    }
+    let runs = readable(log::list(store, archive).await)?.unwrap_or_default();
+    why_behind_runs(&runs, member).await
 }
 
-/// The last run of the change log. `None` if there is no log, or if it is not [`readable`].
-pub(super) async fn last_run(
-    store: &dyn Store,
-    archive: &ArchivePath,
-) -> archive::Result<Option<log::Run>> {
-    Ok(readable(log::list(store, archive).await)?.unwrap_or_default().pop())
-}
-
-/// Explains how etcd is behind the end of `run`. `None` if it is not, or if the run is from another cluster ID: a
-/// restore never applies such a run to this etcd's backups.
-pub(super) async fn why_behind_run(
-    run: &log::Run,
+/// Explains how etcd is behind the last of the `runs` that have its cluster ID. A restore never applies the other runs
+/// to this etcd's backups.
+pub(super) async fn why_behind_runs(
+    runs: &[log::Run],
     member: &ReachableMember,
 ) -> Result<Option<String>, BackupError> {
+    let mut described = runs.iter().filter_map(|run| Some((run, run.info.as_ref()?)));
     let cluster = member.status.cluster_id;
-    let Some(info) = run.info.as_ref().filter(|info| info.cluster.etcd_cluster_id.0 == cluster.0)
+    let Some((run, info)) =
+        described.rfind(|(_, info)| info.cluster.etcd_cluster_id.0 == cluster.0)
     else {
         return Ok(None);
     };
@@ -319,7 +311,7 @@ mod tests {
         let fail = || store.hook.0.store(true, Ordering::SeqCst);
 
         fail();
-        assert!(end_of_log(&store, &archive, etcd::ClusterId(1)).await.is_err());
+        assert!(readable(log::list(&store, &archive).await).is_err());
         fail();
         assert_eq!(retried(|| newest_in(&store, &listed)).await.flatten().unwrap().id, one.id);
         fail();

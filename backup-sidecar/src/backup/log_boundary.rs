@@ -8,7 +8,7 @@
 use archive::{
     Error,
     layout::ArchivePath,
-    log::{RunId, RunInfo},
+    log::{self, RunId, RunInfo},
     manifest::EtcdId,
     store::Store,
 };
@@ -30,7 +30,7 @@ pub(super) async fn store_if_etcd_is_behind(
     member: &ReachableMember,
     lock: Option<SignedDuration>,
 ) -> Result<(), Error> {
-    let checked = compare::retried(|| run_ahead_of(store, archive, member)).await;
+    let checked = compare::retried(|| last_run_if_behind(store, archive, member)).await;
     // The outer `None` means that the check failed twice, and the inner one that no boundary is needed.
     let Some(Some(last_run)) = checked else { return Ok(()) };
     // The ID sorts after `last_run` even if a clock is wrong, because the order of runs tells the histories apart.
@@ -46,13 +46,14 @@ pub(super) async fn store_if_etcd_is_behind(
     boundary.write_locked(store, archive, lock_until).await
 }
 
-/// The last run of the change log, if it has revisions that etcd has not reached. A run of another etcd cluster ID does
-/// not count, because a restore never applies it to this etcd's backups.
-async fn run_ahead_of(
+/// The last run of the whole change log, if the log has revisions that etcd has not reached. A log that these
+/// credentials may not read is an error, because a restore may still apply it.
+async fn last_run_if_behind(
     store: &dyn Store,
     archive: &ArchivePath,
     member: &ReachableMember,
 ) -> Result<Option<RunId>, BackupError> {
-    let Some(run) = compare::last_run(store, archive).await? else { return Ok(None) };
-    Ok(compare::why_behind_run(&run, member).await?.map(|_| run.id))
+    let runs = log::list(store, archive).await?;
+    let is_behind = compare::why_behind_runs(&runs, member).await?.is_some();
+    Ok(runs.last().filter(|_| is_behind).map(|run| run.id))
 }

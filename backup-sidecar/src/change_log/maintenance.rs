@@ -184,12 +184,15 @@ impl Maintenance {
     }
 
     /// Has the log restarted if a backup of another etcd has begun a new history after this writer's run. Later backups
-    /// belong to that history, so no restore would apply the run to them. A run with pieces is from a second writer
-    /// instead, and the two must not keep restarting each other.
+    /// belong to that history, so no restore would apply the run to them. A second writer's run does not
+    /// count, or the two would keep restarting each other.
     fn restart_after_boundary(&self, runs: &[Run]) {
         let (Some(own), Some(last)) = (self.state.status().run, runs.last()) else { return };
-        let begins_history = last.info.as_ref().is_some_and(RunInfo::is_other_history);
-        if last.id > own && begins_history && last.pieces.is_empty() {
+        // Writers mark their runs as `clock_checked`. Those of earlier releases do not, but their runs have pieces.
+        let is_of_backup = |info: &RunInfo| !info.is_clock_checked() && last.pieces.is_empty();
+        let is_boundary =
+            last.info.as_ref().is_some_and(|info| info.is_other_history() && is_of_backup(info));
+        if last.id > own && is_boundary {
             self.state.boundary.send_replace(Some(last.id));
         }
     }

@@ -71,7 +71,6 @@ impl Memory {
     /// The log must restart with a run that sorts after `boundary`.
     pub(super) fn note_boundary(&mut self, boundary: Option<RunId>) {
         self.boundary = boundary;
-        self.broken = Some(RestartReason::OtherChanges);
     }
 
     /// A watch is open, and the run of this process goes on from `written`.
@@ -102,6 +101,9 @@ impl Memory {
 
     /// Where a watch can continue. The caller must still compare the resent changes.
     pub(super) fn continuation(&self, present: &Present) -> Result<Written, RestartReason> {
+        if self.boundary > self.run {
+            return Err(RestartReason::OtherChanges);
+        }
         let end = self.end.as_ref().map(|(_, written)| written);
         let written = begin(end, present)?;
         self.broken.map_or(Ok(written), Err)

@@ -1,6 +1,9 @@
 //! etcd is restored while `follow` runs.
 
-use archive::log::{RunId, RunInfo};
+use archive::{
+    log::{RunId, RunInfo},
+    manifest::EtcdId,
+};
 use jiff::SignedDuration;
 use testbed::until;
 
@@ -260,4 +263,23 @@ async fn a_running_log_restarts_after_a_backup_of_another_etcd_has_ended_its_his
     scene.is_protected("after").await;
     follow.stop().await;
     assert_eq!(other_histories(&scene).await, [false, true, true]);
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_run_of_another_cluster_id_does_not_hide_that_etcd_is_behind_the_log() {
+    let mut scene = Scene::new().await;
+    save(&scene);
+    let follow = scene.follow(&["--uid=u1"]).await;
+    scene.put("undone").await;
+    scene.is_protected("last undone").await;
+    follow.stop().await;
+    let (own, archive) = (scene.runs().await.remove(0), scene.backups().await.remove(0).archive);
+    let id = RunId::new(own.id.start() + SignedDuration::from_secs(1), 0);
+    RunInfo::new(id, &archive, EtcdId(1)).write(&scene.store().await, &archive).await.unwrap();
+
+    restore_saved(&mut scene, &[]).await;
+    scene.put("restored").await;
+    scene.archive.take(&scene.cluster, &["--uid=u1"]).await;
+    assert_eq!(scene.archive.run(&["get", "/fig", "--at=latest"]).await.stdout, "restored");
 }

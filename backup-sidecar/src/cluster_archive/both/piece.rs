@@ -27,11 +27,12 @@ pub(super) async fn read<Check: Future<Output = bool>>(
         Err(error) if !is_absent(&error) && Usability::of(&error).is_none() => return Err(error),
         first => first,
     };
-    match from_copy.await {
-        // The first store's damage or error tells the user more than the copy's "not found".
-        Err(error) if is_absent(&error) && !first.as_ref().is_err_and(is_absent) => {
-            first.map(of_first_store)
-        }
-        copied => copied.map(|bytes| Piece { bytes, replaces_damaged: first.is_ok() }),
+    match (first, from_copy.await) {
+        (first, Ok(bytes)) => Ok(Piece { bytes, replaces_damaged: first.is_ok() }),
+        // The reader reports the damage, and can still restore the revisions before it.
+        (Ok(damaged), Err(_)) => Ok(of_first_store(damaged)),
+        // The first store's error tells the user more than the copy's "not found".
+        (Err(error), Err(of_copy)) if is_absent(&of_copy) && !is_absent(&error) => Err(error),
+        (Err(_), Err(of_copy)) => Err(of_copy),
     }
 }

@@ -82,12 +82,16 @@ fn later_unusable_run(
                 if is_same_archive { !history_runs.contains(&run.id) } else { is_same_etcd(run) };
             is_unusable && run.pieces.iter().any(|listed| is_stored_since_backup(listed.name))
         });
-        let run = unusable.find(|run| has_later_changes(run))?.id;
+        let Run { id: run, info, .. } = unusable.find(|run| has_later_changes(run))?;
         let uid = &log.uid;
-        let remedy =
-            if is_same_archive { String::new() } else { format!("; select them with --uid {uid}") };
+        let detail = match (is_same_archive, info) {
+            (true, Some(_)) => ", because they are from another etcd".to_owned(),
+            // Without its `info`, nothing tells which etcd the run is from.
+            (true, None) => String::new(),
+            (false, _) => format!("; select them with --uid {uid}"),
+        };
         let problem = "has later changes that do not continue this backup";
-        Some(format!("run {run} of the change log (UID {uid}) {problem}{remedy}"))
+        Some(format!("run {run} of the change log (UID {uid}) {problem}{detail}"))
     })
 }
 
