@@ -173,7 +173,8 @@ impl NewBackup<'_> {
     /// Whether etcd has a key that cannot be from the history of the earlier `backup`. The fingerprints in its
     /// manifest, `previous`, decide. If they cannot, its database is downloaded.
     async fn contradicts(&self, backup: &Backup, previous: &Manifest) -> Result<bool> {
-        // Another process has taken `previous` after this snapshot, so keys may have been deleted in between.
+        // `is_behind` has accepted the lower revision, as when another process took `previous` after this snapshot.
+        // Keys may have been deleted in between, so they prove nothing.
         if previous.revision > self.manifest.revision {
             return Ok(false);
         }
@@ -222,7 +223,7 @@ pub(super) async fn has_other_keys(
 }
 
 /// A hash of the first keys at a revision. With an encryption `key` it is a MAC, so that nobody can test a guess
-/// against it. `None` if etcd has compacted the revision or refuses the read.
+/// against it. `None` if etcd has compacted the revision or refuses the read, or if the key file lacks `key`.
 async fn sample(
     store: &dyn Store,
     member: &ReachableMember,

@@ -16,8 +16,9 @@ impl NewBackup<'_> {
     /// - `follows`: what was already stored, which orders the backups of different UIDs without clocks.
     /// - `ancestry`: which earlier Clusters' data this one has. It needs the operator's report, the `provenance`.
     ///
-    /// `before` lists what was stored under the cluster's name, or is `None` if the listing has failed. `lineage` then
-    /// lists the store again, and `follows` is left out, because an empty one would claim that nothing was stored.
+    /// `before` lists what was stored under the cluster's name, or is `None` if the listing has failed. `lineage` and
+    /// `ancestry` then list the store again. `follows` is left out, because an empty one would claim that nothing was
+    /// stored.
     pub(super) async fn records(
         &self,
         before: Option<&Listing>,

@@ -15,7 +15,8 @@ use tokio::time::Instant;
 use crate::clock::Clock;
 
 /// How often the pin's object, which has the time of the read in its name, is renewed while clients read the backup.
-/// That is well within the pin's 24 hours, so a failed renewal can wait for the next one.
+/// That is well within the pin's 24 hours, so a failed renewal can wait for the next one. Other processes see only the
+/// object, so for them the pin lasts 24 hours from its last renewal, not from the last read.
 const RECORD_INTERVAL: Duration = Duration::from_hours(6);
 
 /// The pins that this process has set, by archive (the folder of one cluster UID) and backup.

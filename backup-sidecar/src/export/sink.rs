@@ -12,7 +12,7 @@ use super::args::ExportArgs;
 use crate::error::Usage;
 
 pub(super) enum Sink {
-    /// `--check` prints no manifests.
+    /// `--check` prints no manifests, and cannot be combined with `--output`.
     Nowhere,
     StandardOutput,
     File(PathBuf),

@@ -67,7 +67,8 @@ impl CopyArchive {
         self.open()
     }
 
-    /// Lists the backups of all clusters with this name, and remembers the result. `limit` is the timeout.
+    /// Lists the backups of all clusters with this name, and remembers the result. `limit` is the timeout. While the
+    /// store is not open, this fails at once and does not count as a listing.
     pub(crate) async fn refresh(&self, limit: Duration) -> Result<Catalog> {
         let listed = with_timeout(limit, "listing the copy", self.open()?.catalog()).await;
         // A bucket that no longer exists counts as empty, not as a failure.
@@ -93,7 +94,7 @@ impl CopyArchive {
         self.last().catalog.clone()
     }
 
-    /// The backups of earlier clusters with this name in the last listing that succeeded.
+    /// The backups of all other UIDs with this name in the last listing that succeeded. They count as earlier clusters.
     pub(crate) fn earlier(&self) -> BTreeSet<(ArchivePath, BackupId)> {
         let this_cluster = self.archive.get().map(|archive| archive.path());
         let last = self.last();

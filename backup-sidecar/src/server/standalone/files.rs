@@ -98,8 +98,8 @@ pub(super) async fn store_changes(backup: &EtcdBackup, cluster: ClusterId, share
     tracing::warn!("stopping although no backup has the current attachments: {why}");
 }
 
-/// Reports whether the attached files can decrypt a sample of Kubernetes' Secrets. While etcd does not answer, the last
-/// result stays.
+/// Reports whether the attached files can decrypt a sample of Kubernetes' Secrets. If the sample cannot be read, the
+/// last result stays.
 pub(super) async fn check_encryption_at_rest(options: &Options, reporter: &Reporter) {
     let Some(sample) = Box::pin(first_secrets(options)).await else { return };
     let problem = match attached_keys(&options.attachments.read().await) {
@@ -143,7 +143,8 @@ fn why_unreadable(keys: &AtRest, secret: &KeyValue) -> Option<String> {
     }
 }
 
-/// Reads only the first Secrets, because all of them may have hundreds of megabytes. `None` if etcd does not answer.
+/// Reads only the first Secrets, because all of them may have hundreds of megabytes. `None` if no voter answers,
+/// or the read fails for any reason.
 async fn first_secrets(options: &Options) -> Option<Vec<KeyValue>> {
     let any_cluster_id = None;
     // `Window` is the HTTP/2 flow-control window of the connections.

@@ -101,7 +101,8 @@ impl Reporter {
         Self(Arc::new(Mutex::new(content)))
     }
 
-    /// Switches to the state and the metrics of a new session, and marks the checks that it must run as unknown.
+    /// Switches to the state and the metrics of a new session, and marks four checks as unknown. The survey's other
+    /// checks keep their last result until it repeats them.
     pub(super) fn begin_session(
         &self,
         uid: &str,
@@ -239,7 +240,8 @@ impl Content {
     }
 }
 
-/// Whether the store and its copy, if any, have a backup, and the encryption keys are known to open what is stored.
+/// Whether the store has a backup, and the encryption keys are known to open what is stored. A copy, if there is one,
+/// must have a backup too, and report no problem.
 fn is_confirmed(status: &StandaloneStatus) -> bool {
     let protection = status.sidecar.protection.clone().unwrap_or_default();
     let is_copied = protection.copy.is_none_or(|copy| {

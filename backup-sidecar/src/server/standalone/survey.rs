@@ -60,7 +60,7 @@ pub(super) struct Survey<'a> {
     pub(super) last_write_at_start: Option<Timestamp>,
     /// Notified when a new backup has an unsettled history before it.
     pub(super) review_due: Arc<Notify>,
-    /// Set once a backup of this session was provisional. Only a new session clears it.
+    /// Set once a round finds that the archive's last backup is provisional. Only a new session clears it.
     pub(super) needs_retry: bool,
 }
 
@@ -150,7 +150,7 @@ impl Survey<'_> {
         if retired.is_empty() || self.needs_retry {
             return Ok(());
         }
-        // An error is returned only at the end, so that the copy is maintained anyway.
+        // The copy is maintained even if this fails. An error in completing or listing the copy is returned instead.
         let expired =
             retired.expire(&self.first, &inventory, Rules::new(self.retention, now())).await;
         // The session reports a copy that cannot be opened.

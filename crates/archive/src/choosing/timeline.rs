@@ -71,7 +71,8 @@ impl Timeline {
         let runs = snapshot.continuing_runs(&self.runs(snapshot));
         let origin = snapshot.run.map(|run| log::origin(&runs, run));
         // The log's clock may be behind the backup's. So a piece with higher revisions counts whatever its time, unless
-        // its run is older than the origin of the backup's run: a restore may have undone such changes.
+        // its run is older than the origin of the backup's run: a restore may have undone such changes. If the backup
+        // names no run, that cannot be ruled out for any piece, so only the time decides.
         let has_later_changes = |step: &Step| {
             origin.is_some_and(|origin| step.run >= origin)
                 && step.piece.last > snapshot.id.revision()

@@ -1,7 +1,7 @@
 //! Which member is defragmented next.
 //!
 //! Some versions lose data when a member receives a snapshot while it is defragmented
-//! ([`Version::defragmentation_fix`]). Members that run them are never defragmented.
+//! ([`Version::defragmentation_fix`]). Callers of `defragment` exclude such members with `data_loss_bug`.
 //!
 //! [`Version::defragmentation_fix`]: crate::version::Version::defragmentation_fix
 
@@ -36,7 +36,8 @@ pub(super) fn is_fragmented(database: &Database, now: Timestamp) -> bool {
         && database.defragmented.is_none_or(is_long_ago)
 }
 
-/// The member's version, if it can lose data when it is defragmented, and the first version that cannot.
+/// The member's version, if it can lose data when it is defragmented, and the first version that cannot. Also `None`
+/// if the member's pod has no valid version annotation, so such a member counts as safe.
 pub(super) fn data_loss_bug<'a>(
     view: &ClusterView<'a>,
     number: u32,
@@ -49,8 +50,8 @@ pub(super) fn data_loss_bug<'a>(
 }
 
 /// Defragments the next member for which `is_due` holds. A member does not answer meanwhile, so the leader hands over
-/// leadership first. It comes last, so that leadership moves only once. `why` gives the reason for the status. Both
-/// closures get a member's number and database.
+/// leadership first, unless it is the only voter. It comes last, so that leadership moves only once. `why` gives the
+/// reason for the status. Both closures get a member's number and database.
 ///
 /// `None` if no member is due, no leader is known, or the leader is next and none of the other voters can take over.
 pub(super) fn defragment(

@@ -34,7 +34,8 @@ pub(super) fn holds_all(
     hibernation: &Hibernation,
     backup: &BackupRef,
 ) -> bool {
-    // Revisions can be compared only within one etcd cluster.
+    // Revisions can be compared only within one etcd cluster. A backup without an ID passes, because it was ordered
+    // with this cluster's ID, and the sidecar backs up no member that has another one.
     let is_same_cluster = backup.cluster_id.is_none_or(|id| id == view.members.cluster_id);
     let databases = &view.observed.space;
     // Users and roles must be unchanged since the backup was requested. `auth_revision` is etcd's counter of their
