@@ -68,6 +68,7 @@ impl ClusterArchive {
             // Deletes the unwanted backups, and writes the markers that later prunes depend on.
             let pruned = carry_out(&*self.store, &inventory, &decision, rules.store_time).await?;
             // A change log that was turned off, or replaced by an encrypted log, has no writer that would prune it.
+            // `delete_discontinued_logs` takes the local time, because it reads the store's clock itself.
             let is_log_enabled = log_retention.is_some();
             delete_discontinued_logs(&self.keyed, &self.path, &inventory, is_log_enabled, now)
                 .await?;

@@ -115,7 +115,8 @@ impl Decision {
 
 impl Inventory {
     /// Judges all backups, which must belong to one cluster name. Besides those that the policy keeps, these stay:
-    /// pinned ones, those that a change log needs, and unreadable ones that no usable backup supersedes.
+    /// pinned ones, those that a change log may need, unreadable ones that no usable backup supersedes, the last of
+    /// each history that the user has yet to choose between, and those that `own_requests` excludes.
     pub fn decide(&self, rules: &Rules) -> Decision {
         let concurrent = self.concurrent();
         // Backups in an unreadable folder might show that the archives are concurrent, so each archive is then judged

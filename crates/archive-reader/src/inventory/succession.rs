@@ -23,7 +23,7 @@ type KeyHash = [u8; 32];
 pub struct Thresholds {
     /// For an etcd without a sign of a restore, such as one on a reverted disk.
     pub long_history: u64,
-    /// For an etcd that is known to have been restored.
+    /// For an etcd that is known to have been restored. It does not apply to shared create revisions.
     pub first_revisions: u64,
 }
 
@@ -97,7 +97,8 @@ impl Sample {
         both.is_some_and(|(one, other)| one != other)
     }
 
-    /// Whether both have created some keys at the same revisions, and none of them with different values.
+    /// Whether both have created at least one key at the same revision, and no such revision is known to differ. A
+    /// revision whose change either sample lacks, for example after a compaction, passes.
     fn begins_like(&self, other: &Self) -> bool {
         let mut shared = self.creations.intersection(&other.creations).peekable();
         shared.peek().is_some() && shared.all(|(revision, _)| !self.differs_at(other, *revision))
@@ -184,8 +185,9 @@ impl Thresholds {
         let has_values = newcomer.has_values_of(earlier);
         let last_shared = earlier.last_shared(newcomer);
         let has_same_origin = if newcomer.was_restored {
-            // After a known restore, a few shared changes show the origin. If every key was overwritten and compacted
-            // since the restored point, only the create revisions are left to compare.
+            // After a known restore, a few shared changes show the origin. So do shared create revisions, which are all
+            // that is left if every key was overwritten and compacted since. `begins_like` applies without compaction
+            // too, and has no threshold, so that a restore of any point counts, even of one with a single key.
             last_shared.is_some_and(|revision| revision > self.first_revisions || has_values)
                 || earlier.begins_like(newcomer)
         } else {

@@ -57,7 +57,8 @@ pub struct Listed {
     pub wanted: Option<Timestamp>,
     /// Whether retention keeps the backup indefinitely, see [`crate::keep`].
     pub is_kept: bool,
-    /// Whether [`Self::damaged`] is the result of a restore drill.
+    /// Whether it has failed a restore drill, and passed none since. [`Self::damaged`] is then the time of that drill,
+    /// or of a later failed verification.
     pub(crate) is_disproven: bool,
     /// All objects in its folder except manifests.
     pub(crate) others: Vec<Key>,
@@ -200,8 +201,8 @@ pub(crate) fn sort_key(listed: &Listed) -> (Timestamp, Timestamp, u64) {
     (listed.id.start().min(committed), listed.committed, listed.id.revision())
 }
 
-/// Lists the archives below `folder`, or in the whole store. Includes those that only have unfinished uploads, so that
-/// `prune` can remove these.
+/// Lists the archives with backups below `folder`, or in the whole store. Unfinished backups count, so that `prune` can
+/// remove them. An archive that only has a change log is left out.
 pub async fn archives(store: &dyn Store, folder: Option<&Key>) -> Result<BTreeSet<ArchivePath>> {
     let all = VERSION.parse()?;
     let folder = folder.unwrap_or(&all);

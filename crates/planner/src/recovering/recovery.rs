@@ -234,6 +234,7 @@ pub fn recovery_needs_approval(desired: &Desired, observed: &Observed) -> bool {
 /// Returns the message that asks the user to approve the recovery. `None` if it is approved, or needs no approval.
 fn approval_request(desired: &Desired, loss: &QuorumLoss) -> Option<String> {
     // The annotation must name exactly the lost managed voters. Names are never reused, so it approves no later loss.
+    // Unmanaged members in it are ignored here, and the suggested command does not repeat them.
     let wanted = loss.approval_value(desired);
     if Approval::of(desired).managed.is_some_and(|approved| approved == wanted) {
         return None;

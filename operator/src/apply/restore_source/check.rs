@@ -137,7 +137,8 @@ pub async fn check(
         return Err(CheckError::Waiting("checking a backup that was stored meanwhile".into()));
     }
     // etcd's users are part of the data, so a backup without authentication would switch it off. The sidecar's check
-    // has only looked for authentication in the source's change log, not at this cluster.
+    // has only looked for authentication in the source's change log, not at this cluster. Here only the request can
+    // consent: `spec.auth.enabled: false` is not enough while the cluster's newest backup still has authentication.
     if has_passwords && !stored.auth_enabled && !request.spec.without_passwords {
         return Err(CheckError::Refused(format!(
             "the cluster has authentication and backup {} has none, {NO_PASSWORDS_ADVICE}",
@@ -153,6 +154,7 @@ pub async fn check(
     let mut data = SelectedData::new(backup_for_status, checked.point.revision, message);
     // The restored cluster continues above every revision in the backups of its source, so that clients never see one
     // revision for two changes. `selected.highest_revision` covers all UIDs that have had the source's name.
+    // Later revisions in a change log are covered by `REVISION_JUMP`, one billion, which the restore adds on top.
     data.highest_revision = if external {
         data.revision.max(selected.highest_revision)
     } else {
