@@ -71,7 +71,7 @@ impl Manifests {
     }
 
     /// Adds an object to the namespace. A spec may name one Secret for several purposes, so a second Secret of the same
-    /// name is merged into the first.
+    /// name is merged into the first, which keeps its labels. If both have an entry, the second one's value wins.
     pub(super) fn add(&mut self, mut object: Value) {
         if let Some(Value::Object(metadata)) = object.get_mut("metadata") {
             metadata.insert("namespace".to_owned(), self.namespace.as_str().into());

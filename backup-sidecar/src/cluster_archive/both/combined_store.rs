@@ -33,7 +33,7 @@ use crate::cluster_archive::{merged::is_whole, with_timeout};
 const LIST_TIMEOUT: Duration = Duration::from_secs(15);
 /// Comparing the stores reads every manifest, which takes seconds for thousands of backups.
 const COMPARE_TIMEOUT: Duration = Duration::from_secs(30);
-/// After a failure, the copy is left out for this long.
+/// After a failed listing, the copy is left out for this long.
 const PAUSE: Duration = Duration::from_mins(1);
 
 /// Reads two stores as one, and writes only to the first. The first store may hold newer data, so it must answer.
@@ -59,7 +59,7 @@ pub(crate) fn copy_fails(error: &Error) -> String {
 
 impl CombinedStore {
     /// Compares the stores once, to find the substitutes for the clusters in `scope`. `keys` authenticate the
-    /// manifests. If the comparison fails, this warns, and the copy supplies only what the first store lacks.
+    /// manifests. If the comparison fails, this warns and continues without substitutes.
     pub(crate) async fn open(
         first: Arc<dyn Store>,
         copy: Arc<dyn Store>,
@@ -169,6 +169,7 @@ impl CombinedStore {
     }
 
     /// Sends a request for an object to the store that supplies it, and to the other store if the object is not there.
+    /// The copy is also asked for an object that is inaccessible in the first store.
     async fn read<T>(
         &self,
         key: &Key,

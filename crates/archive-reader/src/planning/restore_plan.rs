@@ -187,6 +187,7 @@ impl Held {
             archive: plan.archive.clone(),
             backup: Some(plan.manifest.id),
             revision: plan.revision,
+            // Without a time, the data would count as older than everything in the store.
             time: plan.time.or(Some(plan.manifest.id.start())),
             follows: plan.extensions.follows.valid().cloned(),
             lineage: plan.extensions.lineage.valid().cloned(),

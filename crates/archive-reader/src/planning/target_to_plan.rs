@@ -151,6 +151,7 @@ impl Reader {
                 plan.warn(Code::LaterData, text);
             }
         } else if target.backup.is_none() {
+            // Newer backups are normal here, so this names only one that cannot be read now and might have fit better.
             skipped_backups::note_unread(&mut plan, &candidates.catalog, &backup);
             other_etcd::warn_of_concurrent_etcds(&mut plan, &timeline);
             wrong_clock::note(&mut plan, &candidates.catalog, &timeline);

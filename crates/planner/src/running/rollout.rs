@@ -124,6 +124,7 @@ pub(crate) fn phase(view: &ClusterView<'_>, phase: Phase) -> Phase {
     if phase == Phase::Running {
         return Phase::Upgrading;
     }
+    // Wider than `is_being_changed`: a member is also down while it is rolled back, or while its new pod starts.
     let is_changing = |member: &Member| {
         rollout.is_recreating(member.number)
             || revision(view, member).is_some_and(|revision| revision.change.is_some())
@@ -181,7 +182,8 @@ fn begin(view: &ClusterView<'_>, is_healthy: bool) -> Decision {
 }
 
 /// The image that the rollout starts from. Its version is the one that the record has for all members. Its reference is
-/// that of a member that runs this version, or else of any member.
+/// that of a member that runs this version, or else of any member. `None` only while no member has a revision, because
+/// the operator takes a missing version from the pods.
 fn current_image(view: &ClusterView<'_>) -> Option<Image> {
     let version = view.observed.record.version.clone()?;
     let images = view.managed().filter_map(|member| Some(&revision(view, member)?.image));
@@ -193,8 +195,8 @@ fn current_image(view: &ClusterView<'_>) -> Option<Image> {
 /// Updates the recorded rollout when the spec asks for another template, or for another image that etcd can go to.
 ///
 /// New pods follow the record, so this runs before a member returns or joins. Another image waits while a member's
-/// image is being changed, because `roll_back` judges that member by the recorded `to`, `again` and `replaced`, which
-/// this overwrites.
+/// image is being changed, because `roll_back` judges that member by the recorded `to`. Another template does not
+/// wait. Either change clears `again`, `replaced` and `stopped`, so an image that has failed is tried anew.
 pub(crate) fn change_target(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let rollout = view.observed.record.rollout.as_ref()?;
     let to = target(view.desired, view.observed).to.unwrap_or_else(|| rollout.to.clone());

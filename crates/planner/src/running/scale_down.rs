@@ -68,7 +68,7 @@ pub(crate) fn is_too_many(view: &ClusterView<'_>) -> bool {
     view.managed().count() > wanted_members(view)
 }
 
-/// Ranks a member for removal. `None` for a healthy leader, since a follower can always go instead.
+/// Ranks a member for removal. `None` for a healthy leader that is expected to stay, since a follower can go instead.
 fn rank(view: &ClusterView<'_>, member: &Member) -> Option<RemovalRank> {
     // `is_healthy` says that the member answers now, and that its pod is not terminating. `health` says whether it must
     // be replaced: now (`Replace`), or at a deadline (`ReplaceAt`).

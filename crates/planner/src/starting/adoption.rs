@@ -3,6 +3,7 @@
 //! The old members are voters without a pod. They count for the quorum and not for the size, so the usual rules add the
 //! new members beside them. The operator otherwise never removes a member that it did not add, but `spec.adopt` permits
 //! it for these. The new members are the `managed` ones, and during an adoption every other member counts as old.
+//! If the user removes `spec.adopt` meanwhile, none counts as old, so none is removed.
 //!
 //! A member is `healthy` if it answers and follows the leader. `view.is_healthy` also requires that its pod, if it has
 //! one, is not terminating.

@@ -263,7 +263,8 @@ fn why_untrusted(observed: &Observed, members: &Members) -> Option<String> {
 /// first member that a second operator has created.
 fn is_ours(observed: &Observed, members: &Members) -> bool {
     let numbers = members.numbers();
-    // These are the signs of `has_served` outside the status. `record.served` alone does not require a mark.
+    // These are the signs of `has_served` outside the status. `record.served` is left out: the operator records it
+    // together with the cluster ID, which is missing here.
     let has_traces_or_backups = observed.has_traces || !observed.archive.backups().is_empty();
     let has_marked_volume = observed.volumes.values().any(|volume| volume.holds.is_some());
     let needs_mark =

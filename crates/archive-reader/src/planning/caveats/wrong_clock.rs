@@ -29,8 +29,8 @@ use crate::planning::warning::Code;
 /// How long before the wanted time a mark's read may have begun (`asked`). A running log has a mark at least once a
 /// minute, so an older one spans a pause of the log or a jump of its clock.
 const MAX_MARK_AGE: SignedDuration = SignedDuration::from_mins(2);
-/// Times that are out of order by less than this are not blamed on a clock, because a writer whose ID is in use moves
-/// that ID a second ahead each time.
+/// Times that are out of order by less than this do not count as a jump of the clock, because a writer whose ID is in
+/// use moves that ID a second ahead each time.
 const ID_TOLERANCE: SignedDuration = SignedDuration::from_mins(1);
 
 /// Makes a plan for a time inexact if the stored dates contradict each other. A plan has only one reason for being
@@ -96,7 +96,8 @@ fn contradiction(catalog: &Catalog, timeline: &Timeline, plan: &RestorePlan) -> 
 }
 
 /// Checks the first of these backups, which is dated at or before `wanted`. Returns a message if it was really taken
-/// after a backup that is dated later than `wanted`.
+/// after a backup that is dated later than `wanted`. `ID_TOLERANCE` does not apply here: across `wanted`, even a small
+/// disorder can select the wrong backup.
 fn backdated(newest_first: &[Arc<Backup>], wanted: Timestamp) -> Option<String> {
     let (chosen, older) = newest_first.split_first()?;
     let older = older.iter().find(|backup| backup.is_good() && seconds(backup.taken_by()) > wanted);

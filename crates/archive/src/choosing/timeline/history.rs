@@ -47,7 +47,8 @@ impl Timeline {
         self.histories().into_iter().map(to_timeline).collect()
     }
 
-    /// The runs in the history of this backup.
+    /// The runs in the history of this backup. A run without `info` has no known etcd cluster ID, so it matches only a
+    /// backup that has none either.
     pub fn runs(&self, of: &Snapshot) -> Vec<Run> {
         let runs = self.logs.iter().filter(|log| log.uid == of.uid).flat_map(|log| &log.runs);
         let cluster_of = |run: &Run| run.info.as_ref().map(|info| info.cluster.etcd_cluster_id);
@@ -172,7 +173,8 @@ impl<'a> History<'a> {
         !choice.pieces.is_empty() && self.snapshots.iter().any(records_change)
     }
 
-    /// The last restorable revision before `wanted`.
+    /// The last restorable revision before `wanted`. Called only if this history cannot restore `wanted`, so the log
+    /// has a gap on the way there.
     fn last_revision_before(&self, wanted: u64) -> Option<u64> {
         let before = self.newest_backup_until(wanted)?;
         let last = before.id.revision();

@@ -41,6 +41,7 @@ pub struct StoredRun {
     /// The ID of its encryption key, which is part of the name of a signed `run.json`.
     pub key: Option<KeyId>,
     /// The state of its `run.json` alone. Unlike `usability`, it does not become `Usable` when `info` is inferred.
+    /// It stays `Incomplete` for an unsigned run, whose `run.json` is not read.
     pub info_state: Usability,
 }
 

@@ -56,7 +56,8 @@ pub async fn now(store: &dyn Store, archive: &ArchivePath, local: Timestamp) -> 
 }
 
 /// Builds a run from its pieces and its `run.json`. If only that object is missing, damaged, of an unknown format or
-/// withheld, the run has no `info`, so that one bad object does not hide the whole log.
+/// inaccessible, the run has no `info`, so that one bad object does not hide the whole log. Any other error, including
+/// a denied read, fails the listing.
 async fn read_run(
     store: &dyn Store,
     archive: &ArchivePath,
