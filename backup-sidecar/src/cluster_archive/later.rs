@@ -65,7 +65,7 @@ pub(crate) async fn compare(stores: Stores<'_>, origin: &Origin) -> Result<Compa
         let (mut of_source, mut others): (Vec<_>, Vec<_>) =
             candidates.into_iter().partition(|candidate| candidate.archive == held.archive);
         // First: an earlier cluster has already carried out the same `spec.restore`. The field was then left in the
-        // spec, and restoring it again has dropped that cluster's writes.
+        // spec, and restoring it again has dropped that cluster's writes. One such cluster makes all `others` count.
         if !Box::pin(may_have_had_same_restore(&others, chosen)).await? {
             others.clear();
         }
@@ -113,7 +113,8 @@ fn starting_data(
 }
 
 /// Whether the `spec.restore` of one of these clusters was `chosen`. If in doubt the user is warned, so this is also
-/// true if the backup's manifest is unreadable, or omits the spec since the backup is encrypted.
+/// true if one has no undamaged backup, or if its manifest is unreadable, or omits the spec since the backup is
+/// encrypted. A stored `spec.restore` that cannot be parsed counts as a different one.
 async fn may_have_had_same_restore(
     candidates: &[Candidate<'_>],
     chosen: &RestorePolicy,

@@ -124,8 +124,8 @@ impl ClusterArchive {
         size.await.is_ok_and(|size| size == backup.stored.stored_size)
     }
 
-    /// Returns an object of the backup that the store lists but does not return, as in S3 Glacier, with the store's
-    /// error.
+    /// Returns the key of the backup's data or manifest if the store lists it but does not return it, as in S3 Glacier,
+    /// with the store's error. Attachments are left to the caller.
     pub(crate) async fn withheld(&self, backup: &Backup) -> Result<Option<(Key, Error)>> {
         for key in [self.data_key(backup)?, self.path.manifest(backup.id)?] {
             match self.read_first_byte(&key).await {
@@ -149,7 +149,7 @@ impl ClusterArchive {
     }
 
     /// Whether a random sample of these pieces exists with the right sizes, and so does the description (`run.json`) of
-    /// their runs.
+    /// their runs. This uses HEAD, so unlike `has_objects` it does not prove that they can be read.
     pub(crate) async fn has_pieces(&self, pieces: &Sizes) -> bool {
         let (mut runs, mut heads) = (BTreeSet::new(), Vec::new());
         for (step, size) in fastrand::choose_multiple(pieces, SAMPLE) {

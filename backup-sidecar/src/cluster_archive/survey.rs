@@ -144,6 +144,7 @@ async fn select(
     let mut selection = Box::pin(candidates.select(target, uid, Purpose::NewCluster, plan)).await?;
     if let Selection::Found(selected) = &mut selection {
         // The restored revision must exceed all that clients have seen, so the clusters that were ruled out count here.
+        // The operator adds `REVISION_JUMP` (a billion), which covers the writes after the backups, logged or not.
         let revisions = catalog.backups.iter().map(|backup| backup.stored.revision);
         selected.highest_revision = revisions.max().unwrap_or_default();
         let uids = catalog.archives().into_iter().map(|archive| archive.uid().to_owned());

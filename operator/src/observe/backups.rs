@@ -141,7 +141,7 @@ struct ClusterBackups {
     unusable: Vec<UnusableBackup>,
 }
 
-/// Selects the backups of the cluster with this UID. The store may also hold those of earlier clusters of the same name.
+/// Selects the backups of the cluster with this UID. The store may also hold those of earlier clusters of its name.
 fn backups_of_cluster(listed: &[StoredBackup], uid: &str) -> ClusterBackups {
     let with_uid = listed.iter().filter(|backup| backup.cluster_uid == uid);
     let intact = with_uid.clone().filter(|backup| backup.damaged.is_none());

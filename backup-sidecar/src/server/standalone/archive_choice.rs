@@ -41,7 +41,7 @@ pub(super) struct ChosenArchive {
     pub(super) archive: ArchivePath,
     /// The revision, cluster ID and Raft index of etcd that the choice is based on.
     pub(super) present: Present,
-    /// etcd's Raft term at that time.
+    /// etcd's Raft term when the member was found, which was before `present` was read.
     pub(super) term: u64,
 }
 

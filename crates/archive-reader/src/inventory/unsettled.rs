@@ -155,7 +155,8 @@ impl Inventory {
     }
 
     /// The last stored backup of an earlier history. Good backups are preferred, because warnings suggest restoring it.
-    /// `None` if all are deleted.
+    /// Only later histories are ruled out, so the result may be of an even older history in that archive. `None` if the
+    /// archive has no backup of either.
     ///
     /// `uid` and `recorded_last` are from that history's entry in the lineage of `later`. `recorded_last` was its last
     /// backup when the next history began. It may have been deleted since, and an etcd that still runs has newer ones.

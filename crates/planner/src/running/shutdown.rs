@@ -140,7 +140,8 @@ fn leaving_voters<'a>(view: &ClusterView<'a>, location: DataLocation) -> Vec<&'a
 /// without a volume stay, because they may hold the only copy of some data.
 ///
 /// In a recovery, survivors stay until their data is stored. The restored member (from `restore.first` on) always
-/// stays, because the new cluster starts from it. A hibernation that is `ending` keeps none: the data is safe by then.
+/// stays, because the new cluster starts from it. A hibernation that is `ending` keeps none, because the data is safe
+/// by then. Once the cluster is to resume, the usual rules apply again.
 pub fn must_keep_running(desired: &Desired, observed: &Observed, now: Timestamp) -> BTreeSet<u32> {
     let pods = observed.pods.iter().filter(|(_, pod)| pod.shutting_down && !pod.terminating);
     let leaving = pods.map(|(number, _)| *number);
@@ -162,7 +163,8 @@ pub fn must_keep_running(desired: &Desired, observed: &Observed, now: Timestamp)
         return leaving.filter(|number| !is_on_volume(number)).collect();
     };
     let view = ClusterView::new(desired, observed, members, now);
-    // In a paused cluster no new member joins, so the old one ends if the others hold a quorum.
+    // In a paused cluster no successor joins, so a member without a volume ends if the others hold a quorum.
+    // `may_stop` would also end one in a cluster of one or two, which is safe only if it returns on its volume.
     let replaced = leaving_voters(&view, DataLocation::Pod).into_iter().filter(|_| desired.paused);
     let mut next = leaving_voters(&view, DataLocation::Volume)
         .into_iter()

@@ -53,7 +53,8 @@ fn is_later_backup(folder: &Key, plan: &RestorePlan, until: Option<Timestamp>) -
 }
 
 /// Whether `folder` belongs to the archive's change log, and comes after all readable runs. An earlier unreadable run
-/// needs no check, because it shows as a gap in the log.
+/// needs no check, because it shows as a gap in the log. Unlike a backup, a run counts even if it started after the
+/// requested time, because `lacks_only_log` presumes that the archive has no change log at all.
 fn is_later_log(folder: &Key, archive: &ArchivePath, runs: &[Run]) -> bool {
     let last = runs.iter().filter_map(|run| run.id.folder(archive).ok()).max();
     is_of_log(folder, archive) && last.is_none_or(|last| *folder > last)

@@ -47,7 +47,7 @@ pub(crate) fn plan(restoring: RestoreContext<'_>, number: u32, why: &str) -> Pla
     Plan::act(Phase::Recovering, step, why)
 }
 
-/// Reports the cluster as unrecoverable when every backup was refused. If no survivor was backed up (`saved`), it also
+/// Reports the cluster as unrecoverable when no candidate is left. If no survivor was backed up (`saved`), it also
 /// switches back to the newest backup, whose pod keeps retrying in case a person repairs it.
 fn all_refused(restoring: RestoreContext<'_>, refused: BTreeSet<String>, message: &str) -> Plan {
     let RestoreContext { inputs, restore, backup, saved, .. } = restoring;
@@ -65,7 +65,8 @@ fn all_refused(restoring: RestoreContext<'_>, refused: BTreeSet<String>, message
 }
 
 /// Chooses the next backup whose ID is not in `refused`. The error says why the choice has to wait: the backups are
-/// unknown, or a newer one may be intact but cannot be read.
+/// unknown, or a newer one may be intact but cannot be read. With `saved` it never waits, because each candidate then
+/// has all of the survivors' data.
 fn next_backup<'a>(
     restoring: RestoreContext<'a>,
     refused: &BTreeSet<String>,

@@ -17,8 +17,8 @@ use crate::values::plan::{Decision, PlannedStep, Step};
 
 /// An alarm is cleared when each database is at most this large, in percent of its quota.
 const MAX_SIZE_PERCENT: u64 = 90;
-/// A database is defragmented if at most this much is in use, in percent of its quota. It is less than
-/// [`MAX_SIZE_PERCENT`], so that one defragmentation is enough to clear the alarm.
+/// A full database whose usage is known is defragmented only if at most this much is in use, in percent of its quota.
+/// It is less than [`MAX_SIZE_PERCENT`], so that one defragmentation is enough to clear the alarm.
 const MAX_IN_USE_PERCENT: u64 = 85;
 /// The shortest time between two compactions. etcd's auto-compaction by revision uses the same interval.
 const COMPACT_AGAIN_AFTER: SignedDuration = SignedDuration::from_mins(5);
