@@ -26,7 +26,8 @@ pub(crate) fn of_stores(first: &Inventory, copy: &Inventory) -> Vec<Branch> {
 /// would restore that branch instead, or wait for the user's choice. Returns nothing if the stores have no branch of
 /// this cluster yet.
 ///
-/// A copy that cannot be listed is an error only if nothing was found, because the copy might hold such a branch.
+/// A copy that cannot be listed is an error only if the first store has this cluster's branch and no rival, because the
+/// copy might hold one.
 pub(crate) async fn other_data(stores: Stores<'_>) -> Result<Vec<Data>> {
     // An `overview` is a cheap inventory, which normally has only the newest backup of each UID.
     let listing_copy = async {

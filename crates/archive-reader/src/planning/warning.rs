@@ -62,7 +62,8 @@ impl Warning {
     }
 
     /// Whether the warning suggests that the user may mean other data than was selected. `--strict` refuses such a
-    /// plan. `IncompleteData` does not count, because that data cannot be restored instead.
+    /// plan. `IncompleteData` does not count, because that data cannot be restored instead. `Inexact` has its own flag,
+    /// `--allow-inexact`.
     pub fn is_doubt(&self) -> bool {
         matches!(self.code, Code::LaterData | Code::UnrelatedEtcd | Code::SeveralHistories)
     }

@@ -57,7 +57,7 @@ pub(super) async fn at_time(
             read_around(&mut sample, stretch, time).await?;
         }
     }
-    // These pieces only serve to check the clock, so an unreadable one must not fail the restore.
+    // These pieces only serve to check the clock, so an unreadable one is skipped. A failing store is still an error.
     for (run, listed) in pieces_that_may_hide_jump(&stretches, time) {
         sample.add_if_readable(run, listed).await?;
     }

@@ -184,6 +184,7 @@ impl ClusterView<'_> {
             PodState::DataLost | PodState::RestoreRefused(_) => {
                 MemberHealth::Replace("its data is gone".into())
             }
+            // A member with a volume normally returns before this timeout, after `FAILED_POD_DELAY`.
             PodState::Failed(since) => self.replace_after_timeout(*since, "its pod failed".into()),
             PodState::CrashLooping(_) if self.image_is_changing(member) => {
                 MemberHealth::Waiting("its image was changed and it is restarting".into())
@@ -262,6 +263,7 @@ pub(crate) fn return_step(observed: &Observed, number: u32, now: Timestamp) -> O
     let Some(pod) = observed.pods.get(&number) else {
         let last_node = observed.record.members.get(&number).map(|recorded| &recorded.node);
         // `still_running` has the members that answer at their last address, as after a forced deletion of the pod.
+        // The operator checks that only while no quorum answers.
         let may_run = matches!(last_node, Some(NodeState::Away(_)))
             || observed.still_running.contains(&number);
         return (!may_run).then_some(ReturnStep::CreatePod);

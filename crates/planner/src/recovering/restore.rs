@@ -70,7 +70,8 @@ pub(crate) fn begin(observed: &Observed) -> Plan {
 }
 
 /// Continues a recorded restore. During a recovery, old members still restart on their volumes, and cancel it if they
-/// regain their quorum. `spec.restore` creates a new cluster, which has no old members.
+/// regain their quorum. A restore in place prevents that by hiding their volumes from this function. `spec.restore`
+/// creates a new cluster, which has no old members.
 pub(crate) fn plan(inputs: Inputs<'_>, restore: &Restore) -> Plan {
     let Inputs { desired, observed, .. } = inputs;
     if restore.cause != RestoreCause::Manual && quorum_is_back(observed, restore) {

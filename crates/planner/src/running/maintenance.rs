@@ -7,7 +7,7 @@
 //! ```
 //!
 //! A member does not answer while it is defragmented. So only one member is defragmented at a time, and only while all
-//! others are healthy, no member joins and no image is changed. The leader hands over leadership and comes last.
+//! are healthy and caught up, no member joins and no image is changed. The leader hands over leadership and comes last.
 //! Nothing is recorded: after a restart the operator decides from the sizes of the databases. `observed.space` has
 //! those sizes, the alarms, and the running or failed *task*, which is a compaction or a defragmentation.
 //!

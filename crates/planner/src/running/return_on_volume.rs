@@ -24,7 +24,7 @@ pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
     // The numbers of all voters and learners that the operator added.
     let mut initial = view.numbers();
     initial.insert(number);
-    // `None` if the volume is being deleted, or the old pod may still run.
+    // Never `None`: the health is `Return` only if there is such a step, so `find` has skipped members without one.
     let next_step = return_step(view.observed, number, view.now)?;
     // A member that has ever started has written data, even if its volume does not record that yet.
     let marked = member.started || volume.holds.is_some();

@@ -160,7 +160,8 @@ impl<'a> OrderStep<'a> {
 }
 
 /// The backup of another cluster from which this one gets its data. A new cluster needs it for `spec.restore` and for a
-/// copy of a running etcd, and a cluster that has lost all data before its first backup needs it again.
+/// copy of a running etcd, and a cluster that has lost all data before its first backup needs it again. Likewise, until
+/// the first backup after a restore in place, it is that restore's backup, which may be the cluster's own.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum RestoreSource {
     /// No backup is needed, or the recorded one is still the right one.
@@ -174,7 +175,7 @@ pub enum RestoreSource {
     Before(String),
     /// Not known yet, for this reason.
     Unresolved(String),
-    /// There is no such backup. The message says what was asked for.
+    /// The backup does not exist or cannot be used, and waiting does not help. The message says why.
     Missing(String),
     /// The backup to restore was found.
     Found {

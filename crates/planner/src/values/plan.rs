@@ -59,7 +59,7 @@ pub struct ImageToPull {
 pub enum Phase {
     /// The cluster has not reached its size for the first time.
     Creating,
-    /// All members vote and are healthy.
+    /// All members vote, and are healthy or being defragmented.
     Running,
     /// Members are added or removed.
     Scaling,
@@ -71,7 +71,7 @@ pub enum Phase {
     NoQuorum,
     /// The data of a majority is gone, and the operator waits for a person or for other members.
     QuorumLost,
-    /// The cluster is restored from a backup.
+    /// An existing cluster is restored from a backup. A new one is `Creating` during its restore.
     Recovering,
     /// The quorum is lost and no backup can be restored. Nothing is deleted.
     Unrecoverable,

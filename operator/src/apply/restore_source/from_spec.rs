@@ -93,7 +93,8 @@ async fn select_and_pin(
         // If the backup was taken of a running etcd for `spec.adopt`, the message names that etcd instead.
         message: copy::message(current, &backup).unwrap_or(message),
         // The highest revision in any backup under the source cluster's name, not only in the selected one. The
-        // restored cluster continues above it, so that clients never see a revision twice.
+        // restored cluster continues `REVISION_JUMP` above it, unless the spec keeps the revisions. That margin covers
+        // later revisions that clients have seen, including those in change logs.
         highest: selected.highest_revision,
         // A hash of the request, by which later reconciles notice a changed spec.
         asked: restore::asked(&current.cluster, &ctx.memory.defaults),

@@ -38,7 +38,7 @@ pub fn query(
     in_place::query(cluster, request, &ctx.memory.defaults, find_backup)
 }
 
-/// Returns the query of the cluster's request if the restore server must run for it now.
+/// Returns the query of the cluster's request if its data is external and the restore server must run for it now.
 pub(super) fn query_for_restore_server(
     current: &ClusterState,
     kind: RestoreKind<'_>,

@@ -71,8 +71,8 @@ impl Timeline {
     }
 
     /// Whether `snapshot` shows that the mark for `time` is outdated: the log had stopped by `time`, the backup may
-    /// have begun between the mark and `time`, and it has a higher revision. The timeline must have been read for
-    /// `time`.
+    /// have begun between the mark and `time`, and it has a higher revision in the same history. The timeline must have
+    /// been read for `time`.
     pub fn has_unlogged_changes(&self, snapshot: &Snapshot, time: Timestamp) -> bool {
         let Some(log) = self.logs.iter().find(|log| log.uid == snapshot.uid) else { return false };
         let Some((cluster, mark)) = log.mark else { return false };

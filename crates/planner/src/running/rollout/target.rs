@@ -98,7 +98,8 @@ pub fn image_for_new_pods(desired: &Desired, observed: &Observed) -> Option<Imag
     if uses_new_image {
         return Some(rollout.to.clone());
     }
-    // The old image cannot join once etcd's cluster version has risen above it, so use a running member's image.
+    // A rollout that prepares again, for another image or after a failure, may already have upgraded the voters. The
+    // old image cannot join once etcd's cluster version has risen above it, so use a running member's image.
     let has_left_old_minor = has_quorum && has_left_minor(observed, &rollout.from.version);
     let lowest =
         has_left_old_minor.then(|| lowest_above(observed, &rollout.from.version)).flatten();
@@ -106,7 +107,8 @@ pub fn image_for_new_pods(desired: &Desired, observed: &Observed) -> Option<Imag
 }
 
 /// The image of the running members, if the spec names another version but no rollout has begun. The spec's repository
-/// may be new too, and lack the running version. `None` for a cluster that has not served yet.
+/// may be new too, and lack the running version. `None` until `record.served` is set, because only from then on does
+/// the status keep its version when the spec changes.
 fn image_of_others(desired: &Desired, observed: &Observed) -> Option<Image> {
     let running = observed.record.version.as_ref().filter(|_| observed.record.served)?;
     let is_other = desired.image.as_ref().is_some_and(|wanted| wanted.version != *running);

@@ -70,8 +70,8 @@ impl<'a> StartFacts<'a> {
         })
     }
 
-    /// Waits until `status.currentVersion` has the backup's etcd version. A cluster without `spec.version` runs that
-    /// version.
+    /// Waits until `status.currentVersion` has the backup's etcd version, which the new cluster then runs. This applies
+    /// only if `spec.version` is unset and the operator supports the backup's version.
     pub(super) fn wait_for_version_record(&self) -> Option<StartDecision<'a>> {
         let version = self.findings.iter().find_map(|finding| match finding {
             Finding::VersionFromBackup(version) => Some(version.to_string()),
