@@ -6,7 +6,8 @@
 //! user's *choices*: restores in place, and annotations that decline data.
 //!
 //! Usually the record repeats that of the last backup. If a store does not answer, the record is *provisional*, and the
-//! next backup completes it. The *copy* is the optional second store.
+//! next backup completes it. The *copy*, the optional second store, must answer only if the first store has neither a
+//! record nor another UID's backups.
 
 use std::time::Duration;
 
@@ -175,8 +176,8 @@ impl NewBackup<'_> {
     }
 }
 
-/// How long a backup waits for its record. A cluster's first backup always gets the full time, because after a recovery
-/// the operator no longer knows how the cluster began.
+/// How long a backup waits for its record. A cluster's first backup gets the full time, because after a recovery the
+/// operator no longer knows how the cluster began. `is_first_backup` is false if the store could not be listed.
 fn time_limit(reason: Reason, is_first_backup: bool) -> Duration {
     if reason == Reason::BeforeRecovery && !is_first_backup {
         TIMEOUT_BEFORE_RECOVERY

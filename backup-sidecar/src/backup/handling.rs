@@ -4,14 +4,15 @@ use archive::manifest::Reason;
 
 use crate::members::choice::Purpose;
 
-/// All that depends on the reason of a backup while it is taken.
+/// How the reason of a backup affects the choice of a member, the speed and the verification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Handling {
     /// Whether etcd is read slowly, to spare its clients. It is read at full speed if they wait for the backup to end,
     /// or if etcd is about to stop.
     pub is_rate_limited: bool,
     /// Whether the backup counts only after it was read back. An upgrade puts the data at risk, and members that
-    /// stop or are deleted may leave no other copy.
+    /// stop or are deleted may leave no other copy. The runner skips this for `BeforeRecovery` and `Final` if there is
+    /// no operator, because no member is deleted then.
     pub is_read_back: bool,
     /// How a member is chosen if the request names none.
     /// `QuorumLost` takes the member with the most data, and `Regular` expects a working cluster.

@@ -1,7 +1,8 @@
 //! The interface between the scheduler and the code that takes a backup.
 //!
 //! One call is one attempt. It ends with every byte stored and the manifest committed, or with a backup that no list
-//! shows. The scheduler decides when to start and when to retry.
+//! shows. A backup that is read back is committed before that check, so it stays listed if the check fails. The
+//! scheduler decides when to start and when to retry.
 //!
 //! An *order* is a request for a backup outside the schedule. It comes from the operator, a user, or the *change log*,
 //! which stores etcd's writes and needs a backup to start from.
@@ -23,7 +24,8 @@ use crate::error::BackupError;
 /// Takes backups. A trait because the tests of the scheduler have their own implementation.
 #[async_trait]
 pub trait BackupRunner: Send + Sync {
-    /// Takes one backup. All waits within have timeouts. If the future is dropped, no list shows the backup.
+    /// Takes one backup. All waits within have timeouts. If the future is dropped before the manifest is committed, no
+    /// list shows the backup.
     async fn run(
         &self,
         store: Arc<dyn Store>,
@@ -69,7 +71,7 @@ pub enum BackupOutcome {
     Unchanged,
 }
 
-/// Counts how far an attempt is. The counts only grow.
+/// Counts how far an attempt is. The counts only grow, except `expected`.
 #[derive(Debug, Default)]
 pub struct Progress {
     received: AtomicU64,

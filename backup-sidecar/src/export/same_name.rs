@@ -78,8 +78,8 @@ impl SameNameClusters {
     }
 }
 
-/// Whether the archive's newest backup needs a key that `store` lacks. After any other failure the answer is no,
-/// because the cluster may still be related.
+/// Whether the archive's newest backup needs a key that `store` lacks. Without a backup, or after any other failure,
+/// the answer is no, because the cluster may still be related.
 async fn has_another_key(archive: &ArchivePath, store: &dyn Store, listing: &Listing) -> bool {
     // Within an archive, the listing has the highest revision first.
     let Some(newest) = listing.backups.iter().find(|backup| backup.archive == *archive) else {

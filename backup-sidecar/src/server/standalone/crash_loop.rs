@@ -28,8 +28,8 @@ const DELAY: SignedDuration = SignedDuration::from_mins(7);
 /// Older attempts may have nothing to do with the present change.
 const RECENT: SignedDuration = SignedDuration::from_hours(1);
 
-/// Keeps the check [`Subject::Restarts`] up to date. Only attempts from before this call count, so the store is listed
-/// at most once, and only if an unsaved change is that old.
+/// Keeps the check [`Subject::Restarts`] up to date. Only attempts from before this call count, so one successful
+/// listing of the store is enough. It is needed only if an unsaved change is that old.
 pub(super) async fn watch(shared: &SharedState, clock: Clock) -> Infallible {
     let watch_start = clock.now();
     let mut attempts = None;

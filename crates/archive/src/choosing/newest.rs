@@ -51,7 +51,7 @@ pub async fn newest_whole(store: &dyn Store, backups: &[Listed]) -> Result<Optio
     Ok(None)
 }
 
-/// The newest backup. Between archives the time decides.
+/// The newest backup, even if it is damaged. Between archives the time decides.
 pub fn newest(backups: &[Listed]) -> Option<&Listed> {
     newest_of(backups.iter())
 }

@@ -8,8 +8,9 @@ use crate::values::plan::{Phase, Plan, PodData, RecordChange, Requeue, Step};
 /// problem with the certificates.
 ///
 /// If the members' certificates are unusable, a member that starts would not come up, so only steps that let clients
-/// write again are safe. If only the operator's is unusable, every step is safe while etcd still answers, which it may
-/// do for the operator's earlier certificate. Without answers, only steps that Kubernetes' state justifies are safe.
+/// write again are safe, and only while etcd answers. If only the operator's is unusable, every step is safe while etcd
+/// still answers, which it may do for the operator's earlier certificate, and otherwise only the steps that Kubernetes'
+/// state justifies.
 ///
 /// `is_stopping` says that all members should stop, for a hibernation or a restore in place.
 pub(crate) fn limit(

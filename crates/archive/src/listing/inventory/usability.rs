@@ -12,7 +12,8 @@ pub enum Usability {
     /// Nothing is known against it. A reader without any key cannot check signatures, and counts encrypted items as
     /// usable so that it can list, prune and copy them.
     Usable,
-    /// Known to be bad. This is the only state in which an older backup may take its place.
+    /// Known to be bad. For a backup that has a manifest, this is the only state in which an older backup may take its
+    /// place.
     Damaged,
     /// It may be intact, and become readable later.
     Unreadable(Obstacle),

@@ -102,7 +102,8 @@ fn choose_backup(
     saving: SurvivorOrder,
     saved: &BackupRef,
 ) -> Plan {
-    // `leaderless` says how far the data goes of each member that answers without a leader.
+    // `leaderless` says how far the data goes of each member that answers without a leader. A survivor that is not
+    // listed passes, because it is deleted later only if a backup holds all of its data.
     if observed.leaderless.get(&saving.survivor).is_some_and(|held| !saved.contains(*held)) {
         return order_again(
             restore,

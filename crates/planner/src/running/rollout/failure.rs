@@ -109,7 +109,8 @@ impl<'a> ChangedMember<'a> {
         })
     }
 
-    /// Returns why the image has failed, or `None` while the member still has time to start.
+    /// Returns why the image has failed, or `None` while the member still has time to start. The timeout applies even
+    /// if the member `answers`, so the caller must leave out a member that should not time out.
     pub(super) fn failure(&self, desired: &Desired, now: Timestamp) -> Option<ImageFailure> {
         let longest = desired.replace_after;
         let limit = if self.is_unwanted { longest.min(UNWANTED_AFTER) } else { longest };
@@ -146,7 +147,7 @@ pub(super) fn template_failure(
         return None;
     }
     let is_over = |since: Timestamp, limit| now.duration_since(since) >= limit;
-    // The template is not to blame if the volume's node is down or accepts no pods.
+    // The template is not to blame for an unschedulable pod if the volume's node is down or accepts no pods.
     let is_unavailable = |volume: &MemberVolume| volume.node_away.is_some() || volume.is_closed;
     let is_kept_out = observed.volumes.get(&number).is_some_and(is_unavailable);
     // Let an unschedulable pod wait for a while, because an autoscaler adds a node only for a pending pod.
@@ -183,6 +184,8 @@ pub(super) fn with_desired_template<'a>(
 
 /// Returns the number of the member whose new pod holds up the rollout, and the reason. `None` once the template is
 /// recorded as failed, because new pods then get the last good one.
+///
+/// Unlike `template_failure`, this only pauses the rollout and reports why, so it waits less long or not at all.
 pub(super) fn blocked_by(
     desired: &Desired,
     observed: &Observed,

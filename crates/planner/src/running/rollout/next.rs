@@ -106,7 +106,8 @@ fn move_leadership(view: &ClusterView<'_>, leader: &Member) -> Option<PlannedSte
     Some((step, format!("moving leadership from {name} to {next}: {name} is next")))
 }
 
-/// Returns a message if a member is too far behind the leader for the rollout to go on.
+/// Returns a message if a member is too far behind the leader for the rollout to go on. An unknown lag, as when no
+/// member answers as the leader, does not stop the rollout.
 fn wait_for_lagging_member(view: &ClusterView<'_>) -> Option<String> {
     let is_behind = |member: &&Member| {
         revision(view, member).and_then(|revision| revision.lag).is_some_and(|lag| lag > MAX_LAG)
@@ -150,7 +151,8 @@ fn recreate(view: &ClusterView<'_>, member: &Member, rollout: &Rollout) -> Optio
     (!needs_successor(view, number)).then_some((step, why))
 }
 
-/// The member for which the rollout wants a successor now. It stays until that successor votes.
+/// The member for which the rollout wants a successor now. It stays until that successor votes, unless the successor
+/// needs its node (see `remove_replaced`).
 pub(crate) fn being_replaced<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
     let rollout = view.observed.record.rollout.as_ref();
     let rollout = rollout.filter(|rollout| rollout.rolling && rollout.stopped.is_none())?;
@@ -211,7 +213,8 @@ pub(super) fn progress(view: &ClusterView<'_>, member: &Member, rollout: &Rollou
     let count = format!("({} of {all})", all.saturating_sub(pending).max(1));
     let name = view.name(member);
     let revision = revision(view, member);
-    // A recreated pod has a `change` even if its image stays. With a new image, it is reported as upgrading.
+    // A recreated pod has a `change` even if its image stays. If it also has a new image, the member is reported as
+    // upgrading once its old pod is replaced.
     let keeps_image = |revision: &MemberRevision| {
         revision.change.as_ref().is_none_or(|change| change.from == revision.image)
     };

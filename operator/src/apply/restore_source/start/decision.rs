@@ -244,7 +244,7 @@ impl<'a> StartFacts<'a> {
 
     /// Returns a message if the spec does not fit the backup: only one of them has encryption, or the spec drops TLS
     /// without a confirmation. The etcd version is not checked here, because the first member reads it from the
-    /// database.
+    /// database. `AllowsPlainClients` needs no confirmation and is only a warning, because that spec still has TLS.
     fn spec_problem(&self, backup: &StoredBackup) -> Option<String> {
         let problem = self.findings.iter().find_map(|finding| match finding {
             Finding::NoKey => Some(finding.to_string()),
