@@ -20,7 +20,8 @@ const LISTING_TIMEOUT: Duration = Duration::from_secs(2);
 /// How far a folder can be ahead of the clock. A later one comes from a wrong clock, and is ignored.
 const MAX_LEAD: SignedDuration = SignedDuration::from_mins(1);
 
-/// Reserves the first free folder that is neither in the past nor before a recent backup of this archive.
+/// Reserves the first free folder that is neither in the past nor before a recent backup of this archive. If the
+/// listing fails or is late, the search starts at the present second.
 pub(super) async fn reserve(
     store: &Arc<dyn Store>,
     archive: &ArchivePath,

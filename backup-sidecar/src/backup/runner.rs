@@ -319,9 +319,10 @@ impl EtcdBackup {
     /// Returns etcd's hash of all keys, by which this etcd can be recognized later. etcd blocks writes while it
     /// computes the hash, so it is requested in only two cases:
     ///
-    /// - A change log without an operator starts on an idle etcd. The log then has no changes by which the next process
-    ///   could recognize this etcd.
-    /// - A scheduled backup has a UID that is derived from the cluster ID, which another etcd may share.
+    /// - An unencrypted change log without an operator starts on an idle etcd. The log then has no changes by which the
+    ///   next process could recognize this etcd.
+    /// - A scheduled backup has a UID that is derived from the cluster ID, which another etcd may share. This includes
+    ///   encrypted backups: without the hash, the next scheduled backup is never skipped as unchanged.
     async fn keys_hash(
         &self,
         store: &dyn Store,

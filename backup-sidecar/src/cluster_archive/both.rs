@@ -44,7 +44,8 @@ pub(crate) struct Stores<'a> {
 }
 
 impl<'a> Stores<'a> {
-    /// The backups of all clusters with this name, newest first. While the copy fails, its last list is used.
+    /// The backups of all clusters with this name, newest first. While the copy fails, its last list is used. If it was
+    /// never listed, that is an error unless the first store's newest backup is readable and has no known damage.
     pub(crate) async fn catalog(self) -> Result<Catalog> {
         let Some(copy) = self.copy else { return self.first.catalog().await };
         let (first, copied) = tokio::join!(self.first.catalog(), copy.catalog());
@@ -87,9 +88,9 @@ impl<'a> Stores<'a> {
 
     /// Selects the backup and the pieces that restore `target`. Without a UID, all clusters of the name count.
     ///
-    /// The copy is asked only if the first store has no plan, or an *inexact* plan, which ends before the target. If
+    /// The copy is asked if the first store lacks the data, or has an *inexact* plan, which ends before the target. If
     /// the copy then fails, that is an error even with an inexact plan at hand, because the copy may have the missing
-    /// data.
+    /// data. Any other error of the first store is returned, unless `plan_around_archive_tier` applies.
     pub(crate) async fn plan(self, target: Target, uid: Option<&str>) -> Result<RestorePlan> {
         self.plan_with_store(target, uid).await.map(|(plan, _)| plan)
     }
@@ -170,7 +171,7 @@ impl<'a> Stores<'a> {
         };
         // The writer merges small pieces into larger ones. `without_false_merges` drops a damaged merged piece whose
         // parts are still listed, so that the parts are used. It does not read the pieces in `verified`.
-        // The copy's pieces were verified when they were copied.
+        // The copy's pieces were verified when they were copied, and replace damaged ones of the first store.
         let mut verified = copied.iter().flat_map(steps).collect();
         let mut runs = Vec::new();
         let archive = self.first.archive_of(uid)?;

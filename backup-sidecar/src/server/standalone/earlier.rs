@@ -97,6 +97,7 @@ impl RetiredArchives {
         };
         let earlier = marked.keys().filter(|it| **it != first.path() && !concurrent.contains(**it));
         // `last_taken` is the readable backup that was taken last, even if etcd has gone back to a lower revision.
+        // Without one, no etcd counts as unsettled, but `expire` then deletes nothing in the first store.
         let present = last_taken(inventory.backups_of(first.path()));
         let unsettled = present.map(|backup| inventory.unsettled(backup)).unwrap_or_default();
         let retired_at =

@@ -116,7 +116,8 @@ impl Backup {
 
     /// A backup whose manifest cannot be read.
     pub(crate) fn unreadable(store_url: &str, listed: Listed, error: &Error) -> Self {
-        // `of` classifies the error, for example as damage or a missing key. It is `None` if the whole store failed.
+        // `of` classifies the error, for example as damage or a missing key. The caller passes no error that it cannot
+        // classify: a failure of the whole store fails the listing.
         let unreadable = Usability::of(error);
         let stored = StoredBackup {
             stored_size: listed.stored_size.unwrap_or_default(),
@@ -239,7 +240,8 @@ impl Backup {
         self.lineage.as_ref().is_some_and(|lineage| lineage.is_provisional)
     }
 
-    /// Whether its manifest could be read.
+    /// Whether its manifest could be read. A sidecar's list does not tell a damaged manifest from damaged data, so for
+    /// a backup from that list, this is false only in the state `Unread`.
     pub fn has_manifest(&self) -> bool {
         self.snapshot.is_some()
     }

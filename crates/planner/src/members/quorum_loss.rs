@@ -1,9 +1,9 @@
 //! Decides from evidence whether the quorum is lost for good.
 //!
-//! A voter that does not answer is not gone. It is gone when its pod is deleted and its node is ready or gone, when its
-//! node is gone, or when its guard found no data. While its PVC exists, it is never gone. Every other
-//! pod that may hold data is a survivor. That includes learners and pods that the record does not know, since the
-//! record may be a few steps behind.
+//! A voter that does not answer is not gone. It is gone when its pod is deleted and its node is ready, when its node is
+//! gone, or when its guard found no data. It is never gone while its etcd answers without a pod, or while its PVC
+//! exists, even an empty one: a person may still put the data back. Every other pod or volume that may hold data is a
+//! survivor. That includes learners and those that the record does not know, since it may be a few steps behind.
 //!
 //! The *record* is the last confirmed membership, as kept in the status. An *unmanaged* member was not added by the
 //! operator. A pod is *marked* with an annotation once its member holds data. The *guard*, an init container, then
@@ -165,7 +165,7 @@ impl QuorumLoss {
     }
 
     /// The value of the annotation with which a person approves a recovery from this loss: the names of the lost
-    /// voters. Names are never reused, so it approves no later loss.
+    /// managed voters. Names are never reused, so it approves no later loss.
     pub(crate) fn approval_value(&self, desired: &Desired) -> String {
         let names: Vec<String> =
             self.gone.iter().map(|number| desired.cluster.member(*number)).collect();

@@ -37,8 +37,8 @@ pub(crate) fn has_other_image(view: &ClusterView<'_>, member: &Member, image: &I
     revision(view, member).is_some_and(|revision| revision.image.reference != image.reference)
 }
 
-/// Whether the member is ready, runs its image and has caught up with the leader, and `health` finds no problem with
-/// its data, volume, node or pod.
+/// Whether the member is ready and has caught up with the leader, and `health` finds no problem with its data, volume,
+/// node or pod. It must also report the patch version of its image's tag, which is stricter than `runs_its_image`.
 pub(crate) fn has_caught_up(view: &ClusterView<'_>, member: &Member) -> bool {
     let is_ready = |pod: &MemberPod| matches!(pod.state, PodState::Running { ready: true, .. });
     serves_with_image(view, member)

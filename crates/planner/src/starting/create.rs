@@ -19,7 +19,8 @@ use crate::values::plan::{Phase, Plan, PodData, RecordChange, Requeue, Step};
 /// second.
 const HANGS_AFTER: SignedDuration = SignedDuration::from_secs(15);
 
-/// Creates, deletes or waits for the first member while none answers.
+/// Creates, deletes or waits for the first member while none answers. It deletes without checking for data, because a
+/// cluster with a marked pod or volume counts as having served, and does not get here.
 pub(crate) fn plan(inputs: Inputs<'_>) -> Plan {
     let Inputs { desired, observed, now, .. } = inputs;
     let mut alive = observed.pods.iter().filter(|(_, pod)| !pod.terminating);

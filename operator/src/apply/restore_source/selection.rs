@@ -157,8 +157,8 @@ fn how_to_choose(query: &BackupQuery) -> String {
     )
 }
 
-/// Returns the revision at which the restore must stop. `None` means no limit: the query asks for the latest data, so
-/// the whole change log after the backup is applied.
+/// Returns the revision at which the restore must stop. `None` means no limit: a new cluster asks for the latest data,
+/// which is selected without a restore point, so the whole change log after the backup is applied.
 pub fn last_revision(query: &BackupQuery, selected: &Selected) -> Option<i64> {
     match &selected.point {
         Some(point) => Some(point.revision),

@@ -17,8 +17,8 @@ pub(crate) fn note(plan: &mut RestorePlan, source: &dyn ArchiveSource) {
     let Some(file) = plan.extensions.file.valid() else { return };
     // The backup is dated by the import or by the file's modification, and the data may be much older.
     plan.time = None;
-    // `caveat` has what the manifest records, such as a CORRUPT alarm or a missing checksum. `source.warnings()` names
-    // what came with a file that is read in place, and is left out.
+    // `caveat` has what the manifest records, such as a CORRUPT alarm or a missing checksum. For a file that is read in
+    // place, `source.warnings()` names the accompanying data that is not restored, such as unreadable files.
     for text in file.caveat().into_iter().chain(source.warnings()) {
         plan.warn(Code::SnapshotFile, text);
     }

@@ -7,7 +7,8 @@
 //! An image that fails stops the rollout, with one exception. etcd 3.7 cannot read log entries that 3.5 has written,
 //! and 3.6 keeps them until it takes a snapshot. The operator triggers one before it changes the image, but its earlier
 //! releases did not. A start with 3.6 takes that snapshot too, since the cluster version has changed. So a member that
-//! exits goes back to 3.6 and is tried once more. If it fails again, a new member replaces it.
+//! exits goes back to 3.6 and is tried once more. If it exits again, a new member replaces it, or the rollout stops if
+//! there are fewer than three voters.
 //! (etcd 3.6.16 `server/etcdserver/apply/uber_apply.go` and `server.go`, `ForceSnapshot`.)
 //!
 //! A member's *revision* is its image and its pod template. In the recorded rollout, `again` has the members that get a
@@ -58,6 +59,7 @@ pub(crate) fn roll_back(view: &ClusterView<'_>) -> Option<PlannedStep> {
 pub(crate) fn roll_back_without_quorum(inputs: Inputs<'_>, loss: &QuorumLoss) -> Option<Plan> {
     let Inputs { desired, observed, modes, now, .. } = inputs;
     let rollout = observed.record.rollout.as_ref().filter(|_| !loss.is_lost())?;
+    // Unlike `roll_back`, this has no member list from etcd, so it checks every pod.
     let all = observed.revisions.iter();
     let changed = all
         .filter_map(|(&number, revision)| ChangedMember::of(desired, observed, number, revision));
