@@ -108,7 +108,8 @@ pub(crate) async fn refuse_unencrypted(
 }
 
 /// Whether the backup is encrypted. The name of its data object shows that. If that object is lost, and so has no size,
-/// the manifest is read.
+/// the manifest is read. A missing key then means yes. Any other lasting error means no, so that it does not block all
+/// later backups.
 async fn is_encrypted(store: &dyn Store, backup: &catalogue::Listed) -> archive::Result<bool> {
     if backup.stored_size.is_some() {
         return Ok(backup.is_encrypted());
@@ -143,7 +144,8 @@ async fn warn_of_other_keys(store: &dyn Store, newest: &catalogue::Listed) {
 }
 
 /// Whether the backup is from these members' cluster, lists each of them, and has exactly the revision and raft index
-/// of the most advanced one. Two clusters may agree in all of that, see [`has_same_keys`].
+/// of the most advanced one. This is the normal test for skipping a scheduled backup. It needs the raft index because a
+/// change of users does not raise the revision. Two clusters may agree in all of that, see [`has_same_keys`].
 pub(super) fn is_unchanged(newest: &Manifest, members: &[ReachableMember]) -> bool {
     let position = |member: &ReachableMember| (member.status.raft_applied_index, revision(member));
     let backed_up = (newest.raft_applied_index, newest.revision);
@@ -156,8 +158,11 @@ pub(super) fn is_unchanged(newest: &Manifest, members: &[ReachableMember]) -> bo
 }
 
 /// Whether the backup lists this member of its cluster, and the member still has the backup's revision and etcd
-/// version. A new member or an upgrade calls for a new backup, although neither changes the revision. The Raft index
-/// may have grown, as it does with each login and each poll of the auth status.
+/// version. A new member or an upgrade calls for a new backup, although neither changes the revision.
+///
+/// This is the test for when a change log starts. Unlike `is_unchanged`, it accepts a higher raft index, because the
+/// log's own logins and polls of the auth status raise that. It therefore misses a change of users, and callers also
+/// require `can_compare_users`.
 pub(crate) fn has_stayed_at(newest: &Manifest, member: &ReachableMember) -> bool {
     let status = &member.status;
     status.cluster_id.0 == newest.cluster.etcd_cluster_id.0
@@ -222,7 +227,8 @@ pub(super) fn why_other_cluster(newest: &Manifest, members: &[ReachableMember]) 
 }
 
 /// Explains how etcd is behind the end of the archive's change log, or returns `None` if it is not. Such an etcd has
-/// not written that log, but a restore would apply the log to its backups.
+/// not written that log, but a restore would apply the log to its backups. A log that is not `readable`, as when
+/// listing it is denied, counts as empty.
 pub(crate) async fn why_behind_log(
     store: &dyn Store,
     archive: &ArchivePath,

@@ -115,7 +115,7 @@ impl SampledKeys {
             hash_or_mac(&encryption_keys, encryption.valid().map(|it| it.key), bytes)
         };
         // `contradict` finds a covered key that is old enough, but that the backup lacks, or that has another value
-        // although it was not changed since.
+        // although it was not changed since. Without that backup's encryption key, `hash` fails and it finds none.
         if stored.contradict(revision, &read.live, hash) {
             return Ok(Evidence::Contradiction);
         }

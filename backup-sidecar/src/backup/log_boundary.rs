@@ -46,7 +46,7 @@ pub(super) async fn store_if_etcd_is_behind(
     boundary.write_locked(store, archive, lock_until).await
 }
 
-/// The last run of the whole change log, if the log has revisions that etcd has not reached. A log that these
+/// The last run of the whole change log, if etcd is behind the last run that has its cluster ID. A log that these
 /// credentials may not read is an error, because a restore may still apply it.
 async fn last_run_if_behind(
     store: &dyn Store,

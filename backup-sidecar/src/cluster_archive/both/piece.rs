@@ -8,7 +8,7 @@ use super::preference::is_absent;
 /// A piece as one of the stores has it.
 pub(super) struct Piece {
     pub bytes: Bytes,
-    /// Whether it is the copy's, and the first store's is damaged.
+    /// Whether it is the copy's because the first store returned damaged bytes. False if that store returned an error.
     pub replaces_damaged: bool,
 }
 

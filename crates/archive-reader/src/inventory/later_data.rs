@@ -19,8 +19,9 @@ pub use self::held::Held;
 use crate::base::cluster_name::has_same_name;
 use crate::inventory::items::Inventory;
 
-/// Everything in these stores that is, or may be, later than `held`. For each archive, only the newest finding of each
-/// [`LaterKind`] is returned. So the inventories may omit the older backups of an archive.
+/// Finds the data in these stores that is, or may be, later than `held`. One finding may stand for several: a later
+/// backup also covers its archive's change log, and each archive of a store has only the newest finding of a
+/// [`LaterKind`]. So the inventories may omit the older backups of an archive.
 pub fn later(held: &Held, inventories: &[Inventory]) -> Vec<Later> {
     let mut findings = Vec::new();
     for inventory in inventories {

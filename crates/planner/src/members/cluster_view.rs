@@ -53,6 +53,7 @@ impl<'a> ClusterView<'a> {
 
     /// Whether this is an old member of an adopted etcd cluster. During an adoption every unmanaged member counts as
     /// old. The recorded IDs are not compared, because a Helm chart may remove and add its members when they restart.
+    /// If `spec.adopt` is removed meanwhile, no member counts as old, because only that field permits their removal.
     pub(crate) fn is_old(&self, member: &Member) -> bool {
         member.number.is_none() && self.desired.adopts.is_some() && self.is_adopting()
     }

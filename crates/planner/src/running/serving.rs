@@ -134,8 +134,8 @@ fn promote(view: &ClusterView<'_>) -> Option<PlannedStep> {
 fn phase(view: &ClusterView<'_>) -> Phase {
     let reached = view.observed.record.reached_size;
     let has_full_size = view.voters().count() == view.desired.size && view.learners().count() == 0;
-    // `health` judges the member's data, volume, node and pod. `is_healthy` says that it answers now, and that its pod
-    // is not terminating.
+    // `health` judges the member's data, volume, node and pod. `Healthy` implies `is_healthy`, which only says that the
+    // member answers now, and that its pod is not terminating.
     let healthy = |member| view.health(member) == MemberHealth::Healthy && view.is_healthy(member);
     if has_full_size && view.all().all(healthy) {
         Phase::Running

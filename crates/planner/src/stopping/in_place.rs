@@ -26,7 +26,7 @@ use crate::values::record::{InPlaceRestore, Record, Restore, RestoreStage};
 /// How long the restore waits for the backup of the present data to start. It is short because clients cannot write
 /// meanwhile.
 const START_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
-/// How long the restore waits for that backup once it is uploading.
+/// The limit that applies instead once that backup is uploading. Both count from the start of the restore.
 const SAVE_TIMEOUT: SignedDuration = SignedDuration::from_hours(1);
 /// How long etcd may crash on the restored data.
 const CRASH_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
@@ -74,7 +74,8 @@ impl<'a> Stage<'a> {
 pub(crate) fn begin(inputs: Inputs<'_>, requested: &InPlaceRestore, without_request: Plan) -> Plan {
     let preflight = inputs.preflight;
     // A `preflight.failure`, such as a webhook that is down, may pass, so the request waits. A `preflight.refusal` is
-    // final, so the restore is recorded, and `why_give_up` ends it before it changes anything.
+    // final, so the restore is recorded, and `why_give_up` ends it before it changes anything. Once the restore is
+    // recorded, a failure ends it like a refusal.
     match obstacle(inputs).or_else(|| preflight.failure.clone()) {
         None => save_record(Some(requested.clone()), "recording the request to restore in place"),
         Some(_) if without_request.step.is_some() => without_request,

@@ -59,6 +59,7 @@ fn later_unusable_run(
     follows: Option<&Follows>,
 ) -> Option<String> {
     let history_runs: Vec<_> = timeline.runs(chosen).iter().map(|run| run.id).collect();
+    // Two unknown cluster IDs count as the same, which can only make the choice inexact.
     let is_same_etcd = |run: &Run| {
         run.info.as_ref().map(|info| info.cluster.etcd_cluster_id) == chosen.etcd_cluster
     };
@@ -103,7 +104,8 @@ pub(crate) fn later_history_warning(timeline: &Timeline, chosen: &Snapshot) -> O
     // A run without `info` (its `run.json`) names no etcd, so its history is unknown.
     let last = log.runs.iter().filter(|run| run.info.is_some()).map(|run| run.id).max()?;
     // Run IDs sort in the order in which the runs began. `chosen.run` is the run that was being written during the
-    // backup. Only a backup that names no run is compared by time.
+    // backup. Only a backup that names no run is compared by time. A tie may count as later, because a run of the
+    // backup's own history causes no warning anyway.
     let is_later =
         chosen.run.map_or(last.start() >= chosen.id.start(), |backup_run| last > backup_run);
     let is_same_history = timeline.runs(chosen).iter().any(|run| run.id == last);
