@@ -23,7 +23,8 @@ pub(super) async fn read<Check: Future<Output = bool>>(
     let first = match from_first.await {
         Ok(bytes) if is_intact(bytes.clone()).await => return Ok(of_first_store(bytes)),
         // `is_absent` means that the piece or its bucket does not exist. Any other error without a `Usability` means
-        // that the whole store fails. The copy does not stand in then, because the first store may hold newer data.
+        // that the whole store fails. The copy does not stand in then: it may lack the later pieces, which the restore
+        // needs too.
         Err(error) if !is_absent(&error) && Usability::of(&error).is_none() => return Err(error),
         first => first,
     };

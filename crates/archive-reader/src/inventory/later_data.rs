@@ -4,6 +4,9 @@
 //! change log of one cluster UID with the same cluster name. A backup's manifest records how far each archive went when
 //! the backup began, which is what its writer has *seen*. That record decides what is later. Without it the clocks
 //! decide, and because they may be wrong, a higher revision is reported too. Nothing here does I/O.
+//!
+//! A cluster *inherits* the writes that it was restored with. The user *gives up* writes by declining them, as with
+//! the annotations `decline-data` and `ignore-later-data`.
 
 mod backups;
 mod branches;

@@ -49,7 +49,8 @@ impl ComparedArchive<'_> {
         // `follows` is the manifest's record of what its writer has seen.
         let recorded = self.held.follows.as_ref()?.seen(self.archive.uid());
         // An archive that the record omits was still empty, which `Seen::default` stands for. The exception is another
-        // cluster's archive with a backup: it may come from an earlier store, which the writer has never listed.
+        // cluster's archive with a backup: it may come from an earlier store, which the writer has never listed. A
+        // log without a backup gets no such exception, so all of it is reported.
         let was_empty_if_omitted = self.is_held_archive() || self.newest_backup().is_none();
         recorded.or(was_empty_if_omitted.then(Seen::default))
     }

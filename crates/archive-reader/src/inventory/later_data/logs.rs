@@ -74,7 +74,7 @@ fn is_later(compared: &ComparedArchive<'_>, piece: PieceName) -> bool {
     if seen.is_log_unknown {
         // The held backup's writer has not listed all of this log, so the piece may have been there all along, and
         // another sign is needed. If the writer has listed a part (`seen.log`), a date after that listing, which was made
-        // at the backup's start, is such a sign.
+        // at the backup's start, is such a sign. Without any listing of the log, `is_dated_later` has to do.
         let is_after_listing =
             seen.log.is_some() && compared.held.backup.is_some_and(|id| piece.time > id.start());
         // An etcd that the held one is known to have replaced is expected to have higher revisions.
