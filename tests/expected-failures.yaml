@@ -5,4 +5,8 @@
 new-wording: {}
 
 # The previous release's result was wrong. The upgrade notes say what users must do.
-corrected-result: {}
+corrected-result:
+  etcd-backup-sidecar::commands log_refusals::a_damaged_piece_and_another_history_are_refused::on_etcd_3_5: &earlier-log
+    After a backup of an emptied etcd, the earlier etcd's last revision was refused although it is stored.
+  etcd-backup-sidecar::commands log_refusals::a_damaged_piece_and_another_history_are_refused::on_etcd_3_6: *earlier-log
+  etcd-backup-sidecar::commands log_refusals::a_damaged_piece_and_another_history_are_refused::on_etcd_3_7: *earlier-log
