@@ -49,7 +49,7 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
 }
 
 /// The members that may be removed, in the order of [`RemovalRank`]. Within a rank, members that a rollout would
-/// give a new pod anyway go first, and then the newest member, as in a StatefulSet.
+/// give a new pod anyway go first, and then the newest member, as in a `StatefulSet`.
 fn candidates<'a>(view: &ClusterView<'a>) -> Vec<&'a Member> {
     if !is_too_many(view) {
         return Vec::new();
