@@ -24,7 +24,14 @@ use api::sidecar::StoredBackup;
 use super::running_source::is_deleted;
 use crate::spec::confirmation::is_confirmed;
 use crate::spec::if_no_backup;
-use advice::{RECOVER_SECRETS, UNTIL_OWN_BACKUP};
+
+/// Advice for Secrets that the user can get back with the rebuild command.
+const RECOVER_SECRETS: &str =
+    "run your saved rebuild command with --secrets-only (docs/rebuild.md#rebuild-from-git)";
+
+/// Ends the advice to set a field that only this restore needs.
+const UNTIL_OWN_BACKUP: &str =
+    "in Git, and remove that once the new cluster has a backup of its own";
 
 /// All that the decision depends on.
 pub(super) struct StartFacts<'a> {

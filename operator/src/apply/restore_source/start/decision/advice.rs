@@ -5,14 +5,6 @@ use kube::ResourceExt;
 
 use super::StartFacts;
 
-/// Advice for Secrets that the user can get back with the rebuild command.
-pub(super) const RECOVER_SECRETS: &str =
-    "run your saved rebuild command with --secrets-only (docs/rebuild.md#rebuild-from-git)";
-
-/// Ends the advice to set a field that only this restore needs.
-pub(super) const UNTIL_OWN_BACKUP: &str =
-    "in Git, and remove that once the new cluster has a backup of its own";
-
 impl StartFacts<'_> {
     /// Returns an addition to the advice to set `spec.TLS`, if the CRD's validation would refuse that change. It does
     /// once `status.nextMember`, the lowest member number that was never used, is above 0. An earlier cluster's volumes

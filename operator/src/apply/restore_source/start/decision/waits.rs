@@ -8,8 +8,7 @@ use api::internal::rebuild::{Finding, SecretSource};
 use api::internal::survey::STOPPED_AFTER;
 use api::sidecar::StoredBackup;
 
-use super::advice::RECOVER_SECRETS;
-use super::{StartDecision, StartFacts};
+use super::{RECOVER_SECRETS, StartDecision, StartFacts};
 use crate::apply::restore_source::start::running_source::last_writer;
 use crate::spec::confirmation::is_confirmed;
 
