@@ -281,5 +281,6 @@ async fn a_run_of_another_cluster_id_does_not_hide_that_etcd_is_behind_the_log()
     restore_saved(&mut scene, &[]).await;
     scene.put("restored").await;
     scene.archive.take(&scene.cluster, &["--uid=u1"]).await;
+    assert_eq!(other_histories(&scene).await, [false, false, true]);
     assert_eq!(scene.archive.run(&["get", "/fig", "--at=latest"]).await.stdout, "restored");
 }
