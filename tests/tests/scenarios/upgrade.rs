@@ -233,7 +233,7 @@ async fn a_version_without_an_image_changes_nothing_and_an_upgrade_waits_for_a_h
     .await
 }
 
-/// Kills the shared operator, so it is in the test group `disturbing` (`.config/nextest.toml`).
+/// Kills the shared operator, so it runs alone (`.config/nextest.toml`).
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn killed_at_every_stage_an_upgrade_goes_on() -> Result<()> {
