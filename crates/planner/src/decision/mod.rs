@@ -41,9 +41,9 @@ pub fn plan_with(
         }
         _ => plan_unblocked(inputs),
     };
-    // If etcd refuses the operator's password, say so. The message from `members::authentication` would ask the user to
-    // set one, because the plan was made without knowing that there is one. If the cluster is `blocked`, the failure
-    // may be that one, whose message must stay.
+    // A refused password replaces the message of any failure, unless the cluster is `blocked`, whose message must stay.
+    // The reason is `members::authentication`: it sees only that etcd wants a login, so it asks the user to set a
+    // password even if the operator has one.
     if let Some(message) = &circumstances.refused_login
         && plan.phase == Phase::Failed
         && circumstances.blocked.is_none()

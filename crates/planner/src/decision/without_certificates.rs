@@ -8,9 +8,10 @@ use crate::values::plan::{Phase, Plan, PodData, RecordChange, Requeue, Step};
 /// problem with the certificates.
 ///
 /// If the members' certificates are unusable, a member that starts would not come up, so only steps that let clients
-/// write again are safe, and only while etcd answers. If only the operator's is unusable, every step is safe while etcd
-/// still answers, which it may do for the operator's earlier certificate, and otherwise only the steps that Kubernetes'
-/// state justifies.
+/// write again are safe, and only while etcd answers.
+///
+/// If only the operator's certificate is unusable, etcd may still accept the earlier one. While etcd answers, every
+/// step is safe. Otherwise, only the steps that Kubernetes' state justifies are safe.
 ///
 /// `is_stopping` says that all members should stop, for a hibernation or a restore in place.
 pub(crate) fn limit(
@@ -53,8 +54,8 @@ fn resumes_writes(step: &Step, is_stopping: bool) -> bool {
 /// Whether the step is justified without an answer from etcd.
 ///
 /// Restarting a member on its volume is, because the membership stays. So is recording and rolling back an image whose
-/// container has failed. A timeout is not, since the operator may only be unable to reach the member. Nor is a
-/// recovery, whose end the operator could not see.
+/// container has failed. A rollback after a timeout is not, since the operator may only be unable to reach the member.
+/// Nor is a recovery, whose end the operator could not see.
 fn needs_no_answer(step: &Step, observed: &Observed) -> bool {
     // A member's `revision` is its image and pod template, and `change` is an unconfirmed change of that image.
     let has_failed = |number: &u32| {

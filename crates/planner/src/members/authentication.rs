@@ -50,28 +50,27 @@ pub(crate) fn wait_if_restored_member_refuses(
 /// that data. A member that runs without answering gets a similar warning, because an etcd that has restarted answers
 /// only once there is a quorum.
 pub(crate) fn advice(desired: &Desired, observed: &Observed, unreachable: &[u32]) -> String {
-    let mut refusing = unreachable.iter().copied().filter(|number| is_required(observed, *number));
-    let Some(number) = refusing.next() else {
-        // No member refuses the operator, so give the usual advice.
-        let on_volumes = unreachable.iter().any(|number| observed.volumes.contains_key(number));
-        let and_its_pvc = if on_volumes { " and its PersistentVolumeClaim" } else { "" };
-        let how_to_declare_lost = format!(
-            "to declare one lost, delete its pod{and_its_pvc}, and also the Node if that is not ready"
-        );
-        let Some(number) = unreachable.iter().copied().find(|number| is_running(observed, *number))
-        else {
-            return how_to_declare_lost;
-        };
+    let refusing = unreachable.iter().copied().find(|number| is_required(observed, *number));
+    if let Some(number) = refusing {
         let name = desired.cluster.member(number);
         return format!(
-            "{name} cannot report it if its etcd has restarted, because that needs a quorum: it may have the newest \
-             data, so first copy the file member/snap/db out of its data directory; {how_to_declare_lost}"
+            "{name} cannot report it, because no user can log in without a quorum: do not \
+             delete its pod; copy the file member/snap/db out of its data directory and restore it \
+             into a new cluster"
         );
-    };
+    }
+    let on_volumes = unreachable.iter().any(|number| observed.volumes.contains_key(number));
+    let and_its_pvc = if on_volumes { " and its PersistentVolumeClaim" } else { "" };
+    let how_to_declare_lost = format!(
+        "to declare one lost, delete its pod{and_its_pvc}, and also the Node if that is not ready"
+    );
+    let running = unreachable.iter().copied().find(|number| is_running(observed, *number));
+    let Some(number) = running else { return how_to_declare_lost };
     let name = desired.cluster.member(number);
     format!(
-        "{name} cannot report it, because no user can log in without a quorum: do not delete its pod; copy the file \
-         member/snap/db out of its data directory and restore it into a new cluster"
+        "{name} cannot report it if its etcd has restarted, because that needs a quorum: it may \
+         have the newest data, so first copy the file member/snap/db out of its data directory; \
+         {how_to_declare_lost}"
     )
 }
 

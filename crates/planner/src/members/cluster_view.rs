@@ -117,9 +117,10 @@ impl<'a> ClusterView<'a> {
             return true;
         }
         let voters = self.voters().count();
-        let needed = if self.is_healthy(member) { voters.saturating_sub(1) } else { voters };
+        let needed =
+            if self.is_healthy(member) { quorum(voters.saturating_sub(1)) } else { quorum(voters) };
         let left = self.healthy_voters() - usize::from(self.is_healthy(member));
-        voters > 1 && left >= quorum(needed)
+        voters > 1 && left >= needed
     }
 
     /// Whether a CORRUPT alarm names this member.

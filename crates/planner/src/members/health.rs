@@ -40,7 +40,7 @@ pub(crate) const VOLUME_UNREACHABLE: &str =
 /// The state of a member, and what follows from it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum MemberHealth {
-    /// Nothing is wrong.
+    /// The member answers, and its data, volume, node and pod have no problem.
     Healthy,
     /// The member may recover by itself, so it is not replaced.
     Waiting(String),

@@ -29,8 +29,8 @@ pub(crate) struct QuorumLoss {
     pub(crate) gone: Vec<u32>,
     /// The numbers of the managed voters that may still have their data.
     pub(crate) left: Vec<u32>,
-    /// At least one voter is only presumed gone: its pod is deleted, but the operator may not read its node. It counts
-    /// among the `gone`, but a recovery then needs a person's approval.
+    /// At least one voter is only presumed gone: its pod is deleted, but the operator has no right to read its node.
+    /// It counts among the `gone`, but a recovery then needs a person's approval.
     pub(crate) is_presumed: bool,
     /// The managed members that may hold data.
     pub(crate) survivors: Vec<Survivor>,

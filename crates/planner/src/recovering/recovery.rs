@@ -226,7 +226,7 @@ fn refused_ids(observed: &Observed) -> BTreeSet<String> {
 
 /// Whether the quorum is lost, and a person has yet to approve the recovery.
 pub fn recovery_needs_approval(desired: &Desired, observed: &Observed) -> bool {
-    // With `NO_RESTORE` all members count, as they do when the planner asks for the approval.
+    // `NO_RESTORE` says that no member belongs to a restore under way, so none is left out.
     let loss = QuorumLoss::of(desired, observed, NO_RESTORE);
     loss.is_lost() && approval_request(desired, &loss).is_some()
 }

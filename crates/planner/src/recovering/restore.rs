@@ -74,14 +74,12 @@ pub(crate) fn begin(observed: &Observed) -> Plan {
 /// creates a new cluster, which has no old members.
 pub(crate) fn plan(inputs: Inputs<'_>, restore: &Restore) -> Plan {
     let Inputs { desired, observed, .. } = inputs;
-    if restore.cause != RestoreCause::Manual && quorum_is_back(observed, restore) {
+    let is_recovery = restore.cause != RestoreCause::Manual;
+    if is_recovery && quorum_is_back(observed, restore) {
         let why = "the quorum is back: cancelling the recovery and removing what it created";
         return Plan::act(Phase::Healing, Step::SaveRecord(RecordChange::RecoveryCancelled), why);
     }
-    let returning = || return_on_volume::without_quorum(inputs, restore.first);
-    if restore.cause != RestoreCause::Manual
-        && let Some(plan) = returning()
-    {
+    if is_recovery && let Some(plan) = return_on_volume::without_quorum(inputs, restore.first) {
         return plan;
     }
     match &restore.stage {
@@ -174,7 +172,8 @@ impl<'a> RestoreContext<'a> {
             matches!(observed.source, RestoreSource::None | RestoreSource::Before(_));
         let mut new_pods = observed.pods.range(self.restore.first..);
         let is_marked = new_pods.clone().any(|(_, pod)| pod.marked);
-        if self.restore.cause != RestoreCause::Manual || is_same_backup || is_marked {
+        let is_recovery = self.restore.cause != RestoreCause::Manual;
+        if is_recovery || is_same_backup || is_marked {
             return None;
         }
         let Some((&number, _)) = new_pods.find(|(_, pod)| !pod.terminating) else {
@@ -192,8 +191,8 @@ impl<'a> RestoreContext<'a> {
         let archive = &self.inputs.observed.archive;
         let may_switch = self.restore.cause != RestoreCause::Manual && self.saved.is_none();
         let newest = archive.newest(&self.restore.refused)?;
-        // Only one cluster's backups can be compared, so the recorded one must be in this cluster's list (`holds`). It
-        // may be that of another cluster, from which `spec.restore` created this one.
+        // Backups of different clusters cannot be compared, so the recorded one must be in this cluster's list
+        // (`holds`). It may instead belong to the cluster from which `spec.restore` created this one.
         let is_newer = archive.holds(self.backup) && newest.is_newer(self.backup);
         // `why_must_wait` objects if an even newer backup may be intact, but cannot be read.
         if !may_switch

@@ -175,7 +175,7 @@ fn retry_at(failure: &FailedTask) -> Timestamp {
 
 /// Whether the member answers, and neither its pod nor its node has a problem.
 fn is_healthy(view: &ClusterView<'_>, member: &Member) -> bool {
-    view.health(member) == MemberHealth::Healthy && view.is_healthy(member)
+    view.health(member) == MemberHealth::Healthy
 }
 
 /// Whether the member is known to be at most [`MAX_LAG`] Raft entries behind the leader.

@@ -17,8 +17,8 @@ const OUTDATED: &str = "it was created from an earlier spec";
 pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
     view.managed().find_map(|member| {
         let MemberHealth::Replace(why) = view.health(member) else { return None };
-        // A voter that still answers also needs the cluster to have its full size, with every voter healthy. Otherwise
-        // an outage of the kubelets, during which etcd runs on, would cost one voter after another.
+        // A voter that still answers is removed only if the cluster has its full size and every voter is healthy.
+        // Otherwise an outage of the kubelets, during which etcd runs on, would cost one voter after another.
         if !view.can_replace(member) {
             return None;
         }

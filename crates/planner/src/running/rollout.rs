@@ -60,14 +60,16 @@ pub(crate) fn next(view: &ClusterView<'_>, is_healthy: bool) -> Decision {
         return Ok(step);
     }
     let Some(rollout) = &view.observed.record.rollout else { return begin(view, is_healthy) };
-    let awaited = match is_healthy.then(|| advance(view, rollout)) {
-        Some(Ok(Some(step))) => return Ok(Some(step)),
-        Some(Ok(None)) => rollout.name(),
-        Some(Err(why)) => format!("{}: {why}", rollout.name()),
-        None if rollout.from == rollout.to => until_all_are_healthy(TEMPLATE_CHANGE),
-        None => {
-            until_all_are_healthy(&format!("the upgrade to {}", rollout.image_label(&rollout.to)))
+    let awaited = if is_healthy {
+        match advance(view, rollout) {
+            Ok(Some(step)) => return Ok(Some(step)),
+            Ok(None) => rollout.name(),
+            Err(why) => format!("{}: {why}", rollout.name()),
         }
+    } else if rollout.from == rollout.to {
+        until_all_are_healthy(TEMPLATE_CHANGE)
+    } else {
+        until_all_are_healthy(&format!("the upgrade to {}", rollout.image_label(&rollout.to)))
     };
     let changing = || {
         let member = view.managed().find(|member| is_being_changed(view, member, rollout))?;
@@ -125,19 +127,17 @@ pub(crate) fn phase(view: &ClusterView<'_>, phase: Phase) -> Phase {
         return Phase::Upgrading;
     }
     // Wider than `is_being_changed`: a member is also down while it is rolled back, or while its new pod starts.
-    let is_changing = |member: &Member| {
+    let is_restarting = |member: &Member| {
         rollout.is_recreating(member.number)
             || revision(view, member).is_some_and(|revision| revision.change.is_some())
     };
-    // `health` judges the member's data, volume, node and pod. `is_healthy` requires that its etcd answers.
-    let is_healthy =
-        |member: &Member| view.health(member) == MemberHealth::Healthy && view.is_healthy(member);
+    let is_healthy = |member: &Member| view.health(member) == MemberHealth::Healthy;
     // `being_replaced` is the member that stays until a new one, which joins as a learner, has taken its place.
     let is_replaced = being_replaced(view).is_some();
     let is_joining = |member: &Member| is_replaced && member.learner;
     let has_full_size =
         view.voters().count() == view.desired.size && view.learners().next().is_none();
-    let is_expected = |member| is_healthy(member) || is_changing(member) || is_joining(member);
+    let is_expected = |member| is_healthy(member) || is_restarting(member) || is_joining(member);
     if (has_full_size || is_replaced) && view.all().all(is_expected) {
         Phase::Upgrading
     } else {

@@ -28,10 +28,7 @@ enum RemovalRank {
 
 /// Removes one member while there are too many.
 pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
-    let why = match view.desired.size {
-        1 => "spec.size is 1".to_owned(),
-        size => format!("spec.size is {size}"),
-    };
+    let why = format!("spec.size is {}", view.desired.size);
     let candidates = candidates(view);
     // A voter can only go if the healthy voters are a quorum both before and after its removal. If that rules out the
     // first candidate, another one may go.

@@ -41,10 +41,10 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     };
     // No message for a pod that replaces a member in a rollout, because the rollout reports it.
     let is_replacing = rollout::being_replaced(view).is_some();
-    match waiting.first().filter(|_| step.is_none() && !is_replacing) {
-        Some(number) => message(view, *number).map_or(Ok(None), Err),
-        None => Ok(step),
+    if step.is_some() || is_replacing {
+        return Ok(step);
     }
+    waiting.first().and_then(|number| message(view, *number)).map_or(Ok(None), Err)
 }
 
 /// Adds another learner before the first one gets its vote. etcd refuses new learners for five seconds after a promotion

@@ -134,9 +134,7 @@ fn promote(view: &ClusterView<'_>) -> Option<PlannedStep> {
 fn phase(view: &ClusterView<'_>) -> Phase {
     let reached = view.observed.record.reached_size;
     let has_full_size = view.voters().count() == view.desired.size && view.learners().count() == 0;
-    // `health` judges the member's data, volume, node and pod. `Healthy` implies `is_healthy`, which only says that the
-    // member answers now, and that its pod is not terminating.
-    let healthy = |member| view.health(member) == MemberHealth::Healthy && view.is_healthy(member);
+    let healthy = |member| view.health(member) == MemberHealth::Healthy;
     if has_full_size && view.all().all(healthy) {
         Phase::Running
     } else if reached == 0 {
@@ -177,7 +175,8 @@ fn needs_user(view: &ClusterView<'_>) -> Option<String> {
 
 /// What is wrong with the members. Those with the same problem are named together.
 fn problems(view: &ClusterView<'_>) -> Vec<String> {
-    // Each group has the message without a name, one member to build the final message from, and all names.
+    // Two members have the same problem if their messages are equal for the name "". Each group has that message, one
+    // member to build the final message from, and all names.
     let mut groups: Vec<(String, &Member, Vec<String>)> = Vec::new();
     for member in view.all() {
         let Some(words) = problem(view, member, "") else { continue };

@@ -72,13 +72,11 @@ fn remove_member_without_volume(view: &ClusterView<'_>) -> Option<PlannedStep> {
     };
     // The healthy voters that stay must be ready, and have caught up with the leader. The old members of an adopted
     // etcd do not stay.
-    let has_data = |other: &Member| {
-        let is_exempt = view.is_old(other) || !view.is_healthy(other) || is_leaving(view, other);
-        is_exempt || has_caught_up(view, other)
-    };
+    let is_required =
+        |other: &Member| !view.is_old(other) && view.is_healthy(other) && !is_leaving(view, other);
     let member = leaving_voters(view, DataLocation::Pod).into_iter().find(|member| {
-        let mut others = view.voters().filter(|other| other.id != member.id);
-        view.keeps_quorum_without(member) && others.all(has_data)
+        let mut others = view.voters().filter(|other| other.id != member.id && is_required(other));
+        view.keeps_quorum_without(member) && others.all(|other| has_caught_up(view, other))
     })?;
     view.remove(member, &format!("its pod is being deleted, and {why}"))
 }
@@ -163,13 +161,16 @@ pub fn must_keep_running(desired: &Desired, observed: &Observed, now: Timestamp)
         return leaving.filter(|number| !is_on_volume(number)).collect();
     };
     let view = ClusterView::new(desired, observed, members, now);
-    // In a paused cluster no successor joins, so a member without a volume ends if the others hold a quorum.
-    // `may_stop` would also end one in a cluster of one or two, which is safe only if it returns on its volume.
-    let replaced = leaving_voters(&view, DataLocation::Pod).into_iter().filter(|_| desired.paused);
     let mut next = leaving_voters(&view, DataLocation::Volume)
         .into_iter()
         .find(|member| may_stop(&view, member));
-    next = next.or_else(|| replaced.into_iter().find(|member| others_have_quorum(&view, member)));
+    // In a paused cluster no successor joins, so a member without a volume ends if the others hold a quorum.
+    // `may_stop` would also end one in a cluster of one or two, which is safe only if it returns on its volume.
+    if next.is_none() && desired.paused {
+        next = leaving_voters(&view, DataLocation::Pod)
+            .into_iter()
+            .find(|member| others_have_quorum(&view, member));
+    }
     let is_voter = |number: &u32| view.voters().any(|member| member.number == Some(*number));
     let is_next = |number: &u32| next.is_some_and(|member| member.number == Some(*number));
     leaving.filter(|number| is_voter(number) && !is_next(number)).collect()

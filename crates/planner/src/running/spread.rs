@@ -28,8 +28,10 @@ pub(crate) fn step(view: &ClusterView<'_>, is_healthy: bool) -> Option<PlannedSt
         let has_data = |other: &Member| other.id == member.id || has_caught_up(view, other);
         // One voter more than `spec.size` means that the replacement has joined.
         let is_replaced = voters > view.desired.size && view.keeps_quorum_without(member);
-        let why = "a new member on another node has taken its place";
-        return (is_replaced && view.voters().all(has_data)).then(|| view.remove(member, why))?;
+        if !is_replaced || !view.voters().all(has_data) {
+            return None;
+        }
+        return view.remove(member, "a new member on another node has taken its place");
     }
     // With fewer than three voters, restarting one would cost the quorum.
     if !is_healthy || voters < 3 {
@@ -56,12 +58,9 @@ pub(crate) fn step(view: &ClusterView<'_>, is_healthy: bool) -> Option<PlannedSt
 /// A move is optional and disturbs a member, so it must not add to another disturbance.
 fn moving<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
     let number = view.observed.sharing.moves?;
-    // `health` judges the data, volume, node and pod. `is_healthy` says that etcd answers and the pod is not
-    // terminating.
-    let is_fine =
-        |member: &Member| view.health(member) == MemberHealth::Healthy && view.is_healthy(member);
+    let is_healthy = |member: &Member| view.health(member) == MemberHealth::Healthy;
     let is_full_and_healthy =
-        view.voters().count() >= view.desired.size && view.voters().all(is_fine);
+        view.voters().count() >= view.desired.size && view.voters().all(is_healthy);
     let may_move = view.observed.record.rollout.is_none() && is_full_and_healthy;
     view.voters().find(|member| may_move && member.number == Some(number))
 }

@@ -81,8 +81,8 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     Ok(Some((Step::RemoveOldMember { id: member.id }, why)))
 }
 
-/// Warns if the new members have no quorum without the old ones. If the old etcd is a Helm subchart, the upgrade that
-/// moves the clients also deletes the old members.
+/// Warns if the new members have no quorum without the old ones, because the user may be about to delete those. If the
+/// old etcd is a Helm subchart, even the upgrade that moves the clients deletes them.
 fn quorum_warning(view: &ClusterView<'_>, old: &[&Member]) -> Option<String> {
     let voters = view.voters().count();
     let new = view.managed().filter(|member| !member.learner && view.is_healthy(member)).count();

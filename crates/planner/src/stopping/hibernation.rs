@@ -4,8 +4,8 @@
 //! pods. So etcd is first *frozen*, which makes it refuse writes, and a last backup is stored, from which the cluster
 //! is later restored. If the user cancels while enough members still run, ending the freeze is enough.
 //!
-//! The status records the progress: `begin` creates the record, `save` stores the backup and sets `ending`,
-//! `stop_members` deletes the pods, and `wake` brings the cluster back.
+//! The status records the progress. `begin` creates the record. `save` stores the backup and sets `ending`, which means
+//! that the members may now be stopped. `stop_members` deletes the pods, and `wake` brings the cluster back.
 //!
 //! A restore in place stops the members in the same way, but with a freeze and a backup even if they have volumes.
 //! [`Purpose`] says which of the two is planned. For a restore, `desired.hibernated` is not the spec's value: it is

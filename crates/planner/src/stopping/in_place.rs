@@ -93,9 +93,10 @@ fn obstacle(inputs: Inputs<'_>) -> Option<String> {
     if desired.hibernated || record.hibernation.is_some() {
         return Some("the cluster hibernates".into());
     }
+    // `served` means that the status records that the cluster has started, and so may hold data.
+    let is_in_service = record.served && record.restore.is_none();
     // The member list, if a quorum of this cluster has confirmed it.
-    let members = observed.trusted_membership().ok();
-    let Some(members) = members.filter(|_| record.served && record.restore.is_none()) else {
+    let Some(members) = observed.trusted_membership().ok().filter(|_| is_in_service) else {
         return Some("the present data can only be stored while there is a quorum".into());
     };
     // The status must list no removed voter: once members stop, etcd cannot be asked, and `kept_volumes::are_quorum`
@@ -208,7 +209,8 @@ fn why_give_up(inputs: Inputs<'_>, recorded: &InPlaceRestore, stage: Stage<'_>) 
             let why = in_place.failing.clone().or_else(|| why_no_first_member(observed, preflight));
             why.or_else(|| why_target_failed(inputs, restore, recorded))
         }
-        // `saved` is restored only after giving up, which has not happened yet. So this restore is a recovery.
+        // The way back to `saved` begins only after giving up, and this function is not called then. So only a recovery
+        // can be restoring other data.
         Stage::RestoringOther { .. } | Stage::Recovering { .. } => {
             Some("the cluster has lost its quorum, and is recovered instead".into())
         }

@@ -39,12 +39,13 @@ pub(crate) fn restore_beside(inputs: Inputs<'_>, restore: &Restore, saved: &Back
     let creates = plan.step.as_ref().is_some_and(Step::creates_member);
     // `no_room_since` is set while the quota has no room for the new PVC. The time restarts whenever a PVC is gone.
     let Some(since) = preflight.no_room_since.filter(|_| creates) else { return plan };
-    // A quota that still counts a deleted PVC would cost another volume needlessly. Its count is current if the restore
-    // has created and deleted nothing yet, or if it has had time to catch up.
-    // `next_number` rises with each member that is created, and `has_volume` is false once a PVC is being deleted.
-    let is_untouched = observed.next_number() == Some(restore.first)
-        && observed.record.members.keys().all(|number| has_volume(observed, *number));
-    let is_quota_current = is_untouched || now.duration_since(since) >= RECOUNTED_AFTER;
+    let has_created_nothing = observed.next_number() == Some(restore.first);
+    // `has_volume` is false once a PVC is being deleted.
+    let has_deleted_nothing =
+        observed.record.members.keys().all(|number| has_volume(observed, *number));
+    let has_had_time = now.duration_since(since) >= RECOUNTED_AFTER;
+    // A quota that still counts a deleted PVC would cost another volume needlessly.
+    let is_quota_current = (has_created_nothing && has_deleted_nothing) || has_had_time;
     make_room(desired, observed, saved, is_quota_current).unwrap_or(plan)
 }
 

@@ -31,8 +31,8 @@ pub(crate) fn why_give_up(inputs: Inputs<'_>, recorded: &InPlaceRestore) -> Opti
     let saved =
         observed.record.hibernation.as_ref().and_then(|hibernation| hibernation.backup.as_ref());
     // Members are stopped only after `saved` is recorded. A voter stays if it is healthy and its pod is not shutting
-    // down. Once those that stay are no quorum, giving up gains nothing, because going back needs the certificates and
-    // the sidecar too.
+    // down. Once those that stay are no quorum, giving up no longer lets clients write. Returning to the old data then
+    // needs usable certificates and a working sidecar, just as the restore does.
     if saved.is_some() && !has_staying_quorum(&ClusterView::new(desired, observed, members, now)) {
         return None;
     }

@@ -16,8 +16,8 @@ pub struct Preflight {
     pub failure: Option<String>,
     /// The backup sidecar reports a failure, and has stored no backup since.
     pub backups_fail: bool,
-    /// Since when a `ResourceQuota` has had no room for the next PVC unless an old one is deleted. The time is reset
-    /// whenever a PVC is gone, because the quota's count needs time to catch up.
+    /// Since when the next PVC has exceeded a `ResourceQuota`, so that a restore in place must delete an old one. The
+    /// time restarts whenever a PVC is gone, so that the quota's count can catch up before another one is deleted.
     pub no_room_since: Option<Timestamp>,
     /// Why the PVC of the restored first member was not bound in time.
     pub unbound: Option<String>,

@@ -151,7 +151,7 @@ pub enum RestoreStage {
         /// How often the backup was ordered again. It makes each order's ID unique.
         order: u32,
     },
-    /// The backup from which the new first member gets its data is chosen.
+    /// A backup has been chosen, and the new first member gets its data from it.
     Restoring {
         /// That backup.
         backup: BackupRef,
@@ -166,23 +166,22 @@ impl Record {
     /// No two orders share an ID, because member and recovery numbers are used once. They may repeat if the status was
     /// lost, but a restored cluster has another etcd cluster ID.
     pub fn order_id(&self) -> Option<String> {
-        let Some(restore) = &self.restore else {
-            // With `ending`, the data is already safe, so no backup is awaited.
-            if let Some(hibernation) =
-                self.hibernation.as_ref().filter(|hibernation| !hibernation.ending)
-            {
-                let cluster = self.cluster_id.unwrap_or_default();
-                let began = hibernation.began.as_second();
-                return Some(format!("hibernation-{cluster:x}-{began}-{}", hibernation.order));
-            }
-            return self.rollout.as_ref()?.order_id(self.cluster_id.unwrap_or_default());
-        };
-        let (RestoreCause::Recovery(attempt), RestoreStage::Saving { survivor, order }) =
-            (restore.cause, &restore.stage)
-        else {
-            return None;
-        };
         let cluster = self.cluster_id.unwrap_or_default();
-        Some(format!("recovery-{cluster:x}-{attempt}-{survivor:04}-{order}"))
+        if let Some(restore) = &self.restore {
+            let (RestoreCause::Recovery(recovery), RestoreStage::Saving { survivor, order }) =
+                (restore.cause, &restore.stage)
+            else {
+                return None;
+            };
+            return Some(format!("recovery-{cluster:x}-{recovery}-{survivor:04}-{order}"));
+        }
+        // With `ending`, the data is already safe, so no backup is awaited.
+        if let Some(hibernation) = &self.hibernation
+            && !hibernation.ending
+        {
+            let began = hibernation.began.as_second();
+            return Some(format!("hibernation-{cluster:x}-{began}-{}", hibernation.order));
+        }
+        self.rollout.as_ref()?.order_id(cluster)
     }
 }

@@ -51,8 +51,8 @@ pub struct MemberRevision {
     pub pull: Option<ImagePull>,
     /// The hash of its pod's template. None counts as up to date.
     pub template: Option<String>,
-    /// Its pod must be recreated whatever its template: it has flags that the next etcd does not know, or does not trust
-    /// the next certificate authority.
+    /// Its pod must be recreated whatever its template. Either all members have left etcd 3.5 and the pod still has a
+    /// setting that 3.7 does not know, or the pod does not trust a new CA yet.
     pub must_recreate: bool,
     /// Why no node takes its pod.
     pub unschedulable: Option<Unschedulable>,
@@ -157,7 +157,7 @@ pub struct Rollout {
     /// The preparation is over, and members are being changed.
     pub rolling: bool,
     /// Members that were rolled back and are tried once more. This happens only if etcd exits in an upgrade from 3.6 to
-    /// 3.7, which cannot read log entries that 3.5 has written.
+    /// 3.7. etcd 3.7 cannot read log entries from 3.5, and the restart with 3.6 takes a snapshot that replaces them.
     pub again: BTreeSet<u32>,
     /// Members that do not start with the new image on their data, and are replaced.
     pub replaced: BTreeSet<u32>,

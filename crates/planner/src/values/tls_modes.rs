@@ -75,8 +75,8 @@ impl TlsModes {
     /// `Secure`, `may_open` is ignored.
     #[must_use]
     pub fn next(self, present: &PresentModes, wanted: TlsMode, may_open: bool) -> Self {
-        // Keep the recorded range unless the list is complete. An incomplete list may also be out of date, and include
-        // a removed member whose pod is still terminating.
+        // Keep the recorded range unless the list is complete. An incomplete list may lack a running member's mode, or
+        // include that of a removed member whose pod is still terminating.
         let range = present.modes.first().zip(present.modes.last()).filter(|_| present.is_complete);
         let (&least_secure, &most_secure) =
             range.unwrap_or((&self.least_secure, &self.most_secure));

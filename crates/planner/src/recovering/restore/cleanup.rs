@@ -30,8 +30,8 @@ pub(crate) fn delete_pod_without_data(
     let is_survivor = |number| loss.survivors.iter().any(|survivor| survivor.number == number);
     let is_leftover = |number: u32, pod: &MemberPod| match restore.cause {
         _ if number >= restore.first => Some(number) != first_member,
-        // The cluster has never served, so older pods are left from earlier attempts to start it. `marked` only keeps a
-        // pod with data safe.
+        // The cluster has never served, so older pods are left from earlier attempts to start it. Even so, a pod that
+        // has held data is not deleted.
         RestoreCause::Manual => !pod.marked,
         // Old members are left alone while their quorum may still return.
         RestoreCause::Recovery(_) => loss.is_lost() && !is_survivor(number),

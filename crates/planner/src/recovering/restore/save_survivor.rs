@@ -102,8 +102,8 @@ fn choose_backup(
     saving: SurvivorOrder,
     saved: &BackupRef,
 ) -> Plan {
-    // `leaderless` says how far the data goes of each member that answers without a leader. A survivor that is not
-    // listed passes, because it is deleted later only if a backup holds all of its data.
+    // `leaderless` has the revision and Raft index of each member that answers without a leader. If it lacks the
+    // survivor, the recovery can safely go on: a survivor is deleted only while a backup holds all of its data.
     if observed.leaderless.get(&saving.survivor).is_some_and(|held| !saved.contains(*held)) {
         return order_again(
             restore,

@@ -50,10 +50,10 @@ pub(super) fn next(view: &ClusterView<'_>) -> Decision {
             when_freed(view.desired.auto_compaction)
         ));
     }
-    // The message advises a quarter more quota, which brings a full database below `MAX_SIZE_PERCENT`.
     let mut shrinkable =
         view.observed.space.databases.iter().filter(|(_, database)| may_shrink(view, database));
     if let Some((version, fix)) = shrinkable.find_map(|(&number, _)| data_loss_bug(view, number)) {
+        // A quarter more quota brings a full database below `MAX_SIZE_PERCENT`.
         return Err(format!(
             "the database is full, but it is not defragmented, because etcd {version} can lose data when it is \
              defragmented; raise spec.etcd.quotaBackendBytes by a quarter, then upgrade to {fix} or later \

@@ -165,8 +165,10 @@ pub(super) fn template_failure(
 /// the container has restarted after a rollback. It is not suspect if the pod is unschedulable or has failed as a
 /// whole, because a bad image only makes the container fail.
 fn may_be_image_failure(revision: &MemberRevision, pod: &MemberPod) -> bool {
-    let has_run = revision.unschedulable.is_none() && !matches!(pod.state, PodState::Failed(_));
-    let change = revision.change.as_ref().filter(|change| has_run && change.from != revision.image);
+    if revision.unschedulable.is_some() || matches!(pod.state, PodState::Failed(_)) {
+        return false;
+    }
+    let change = revision.change.as_ref().filter(|change| change.from != revision.image);
     change.is_some_and(|change| !change.back || !change.started)
 }
 

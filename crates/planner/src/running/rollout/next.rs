@@ -161,10 +161,11 @@ pub(crate) fn being_replaced<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
     // A missing member is replaced first.
     let has_full_size = view.voters().count() >= view.desired.size;
     let old = view.managed().find(|member| member.number == Some(number) && !member.learner)?;
-    // A member that restarts on its volume returns before its successor joins. With more members than the size, the
-    // successor has joined already. `count` includes learners, but not the old members of an adopted etcd.
+    // `count` includes learners, but not the old members of an adopted etcd.
+    let has_successor_joined = view.count() > view.desired.size;
+    // A member that restarts on its volume returns before its successor joins.
     let is_restarting = has_volume(view.observed, number) && !view.is_healthy(old);
-    let has_to_wait = !has_full_size || is_restarting && view.count() <= view.desired.size;
+    let has_to_wait = !has_full_size || (is_restarting && !has_successor_joined);
     (!has_to_wait && needs_successor(view, number) && is_outdated(view, number)).then_some(old)
 }
 

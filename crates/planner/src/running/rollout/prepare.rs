@@ -1,8 +1,8 @@
 //! Before a member is changed: its node has the new image, and a backup is stored.
 //!
-//! A kubelet stops the old container before it pulls the new image. So a pod pulls the image on the member's node before
-//! and runs `etcd --version`. If Kubernetes refuses that pod, the rollout goes on without it after a minute: a member
-//! that does not start is rolled back.
+//! A kubelet stops the old container before it pulls the new image. So a separate pod first pulls the image on the
+//! member's node, and runs `etcd --version`. If Kubernetes refuses that pod, the rollout goes on without it after a
+//! minute: a member that does not start is rolled back.
 //!
 //! A member's *revision* is its image and its pod template. An *order* asks the backup sidecar for one backup, under an
 //! ID that makes the request safe to repeat. A rule's [`Decision`] is a step with its message, `Ok(None)` if there is

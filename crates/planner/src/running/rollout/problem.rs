@@ -26,9 +26,9 @@ pub fn rollout_problem(desired: &Desired, observed: &Observed, now: Timestamp) -
 /// Waiting for a node, a volume or an image does not count. Nor does a stopped rollout whose spec has changed since,
 /// because it is about to start over.
 pub fn rollout_needs_user(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
-    // `target(..).to` is the image that the members should run now. It is `None` if the wanted version is unknown,
-    // which leaves all images as they are, and so counts as an unchanged spec. So does a rollout without a template,
-    // which an earlier release has recorded.
+    // The spec is unchanged if it still asks for the rollout's image and template. A `None` counts as unchanged:
+    // `target(..).to`, the image that the members should run now, is `None` if the wanted version is unknown, and
+    // `rollout.template` is `None` in records of earlier releases.
     let has_stopped = observed.record.rollout.as_ref().is_some_and(|rollout| {
         rollout.stopped.is_some()
             && target(desired, observed).to.is_none_or(|to| to == rollout.to)
@@ -88,8 +88,8 @@ fn advice(desired: &Desired, observed: &Observed, number: u32, why: &str) -> Str
         return format!("{new} is down ({why}) and no other member is changed: correct spec.pod");
     };
     // `revisions` describes each member's pod, not etcd's revisions. `kept_apart_from` counts the nodes that only
-    // anti-affinity rules out. That advice is only for members with volumes: without one, `remove_replaced` can free
-    // the old member's node by removing that member first.
+    // anti-affinity rules out. Only members with volumes get advice on anti-affinity: without a volume,
+    // `remove_replaced` can free the old member's node by removing that member first.
     let unschedulable =
         observed.revisions.get(&number).and_then(|revision| revision.unschedulable.as_ref());
     let remedy = if !has_volume(observed, number) {

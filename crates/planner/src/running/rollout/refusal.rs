@@ -4,8 +4,8 @@
 /// Whether this refusal comes from a policy or a validation rule, so that only a person can help. A full quota does not
 /// count, because it may have room later.
 pub fn refusal_needs_user(message: &str) -> bool {
-    // These may pass without help: an object that the pod names or the operator's RBAC role does not exist yet, or the
-    // API server is not ready for the request.
+    // These may pass without help: the pod names an object that does not exist yet, the operator does not have its RBAC
+    // role yet, or the API server is not ready for the request.
     let transient = ["not found", "cannot create resource", "not yet ready", "at this time"];
     matches!(Refused::of(message), Refused::Claim | Refused::Pod)
         && !transient.iter().any(|words| message.contains(words))

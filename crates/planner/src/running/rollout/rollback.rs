@@ -6,9 +6,9 @@
 //!
 //! An image that fails stops the rollout, with one exception. etcd 3.7 cannot read log entries that 3.5 has written,
 //! and 3.6 keeps them until it takes a snapshot. The operator triggers one before it changes the image, but its earlier
-//! releases did not. A start with 3.6 takes that snapshot too, since the cluster version has changed. So a member that
-//! exits goes back to 3.6 and is tried once more. If it exits again, a new member replaces it, or the rollout stops if
-//! there are fewer than three voters.
+//! releases did not. A restart with 3.6 takes that snapshot too, because it replays the entry that set the cluster
+//! version to 3.5, which looks like a downgrade. So a member that exits goes back to 3.6 and is tried once more. If it
+//! exits again, a new member replaces it, or the rollout stops if there are fewer than three voters.
 //! (etcd 3.6.16 `server/etcdserver/apply/uber_apply.go` and `server.go`, `ForceSnapshot`.)
 //!
 //! A member's *revision* is its image and its pod template. In the recorded rollout, `again` has the members that get a

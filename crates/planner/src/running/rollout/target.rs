@@ -137,24 +137,22 @@ fn recovery_image<'a>(
     observed: &Observed,
     rollout: &'a Rollout,
 ) -> &'a Image {
-    let is_third = |wanted: &&Image| {
-        **wanted != rollout.to
-            && check_version_change(&rollout.from.version, &wanted.version).is_ok()
-    };
-    let wanted = desired.image.as_ref().filter(|_| observed.record.restore.is_some());
-    wanted.filter(is_third).unwrap_or(&rollout.from)
+    let is_restoring = observed.record.restore.is_some();
+    match &desired.image {
+        Some(wanted) if is_restoring && spec_wants_other_image(desired, rollout) => wanted,
+        _ => &rollout.from,
+    }
 }
 
-/// Whether no healthy voter reports a minor version as low as that of `beyond`, so that etcd may have raised the
+/// Whether no healthy voter reports the minor version of `old` or a lower one, so that etcd may have raised the
 /// cluster version above it. Without a quorum that cannot be ruled out, so the answer is `true`.
-fn has_left_minor(observed: &Observed, beyond: &Version) -> bool {
+fn has_left_minor(observed: &Observed, old: &Version) -> bool {
     let Membership::Known(members) = &observed.membership else { return true };
     let mut voters = members.members.iter().filter(|member| member.healthy && !member.learner);
     !voters.any(|voter| {
         let revision = voter.number.and_then(|number| observed.revisions.get(&number));
         let reports = revision.and_then(|revision| revision.reports.as_ref());
-        reports
-            .is_some_and(|version| (version.major, version.minor) <= (beyond.major, beyond.minor))
+        reports.is_some_and(|version| (version.major, version.minor) <= (old.major, old.minor))
     })
 }
 

@@ -104,14 +104,15 @@ pub(super) fn save(
         Archive::Unknown(why) => (None, format!("the backup sidecar does not answer: {why}")),
         Archive::Known { order, .. } => (Some(order), order.message()),
     };
-    // `backups_fail` means that the sidecar has stored nothing since its last failure. Let clients write meanwhile.
-    // Once the ordered backup is stored, etcd is frozen, and the backup is repeated if it lacks a write. No freeze
-    // begins while the sidecar does not answer, since no backup could be ordered.
-    if preflight.backups_fail && !matches!(answer, Some(OrderState::Stored(_))) {
+    let is_stored = matches!(answer, Some(OrderState::Stored(_)));
+    // `backups_fail` means that the sidecar has stored nothing since its last failure.
+    if preflight.backups_fail && !is_stored {
+        // Let clients write until the ordered backup is stored. Then freeze, and repeat the backup if it lacks a write.
         if let Some(plan) = unfreeze(view, purpose, "backups are failing") {
             return plan;
         }
     } else if !is_on_volumes && answer.is_some() && !is_frozen(view) {
+        // No freeze begins without an `answer` from the sidecar, since no backup could be ordered.
         // `is_frozen` requires that a quorum answers, and that every voter that answers has applied the freeze.
         let why = "freezing etcd: it now refuses writes, so that the last backup holds everything";
         return Plan::act(purpose.phase(), Step::SetFrozen(true), why);

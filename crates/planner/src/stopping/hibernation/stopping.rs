@@ -19,7 +19,8 @@ use crate::values::observed::{Observed, quorum};
 use crate::values::plan::{Phase, Plan, Requeue, Step};
 use crate::values::record::Hibernation;
 
-/// Stops the next member, or reports `Hibernated` once all have stopped. `view` is `None` if no quorum answers.
+/// Stops the next member, or reports `Hibernated` once all have stopped. A restore in place takes that phase as the
+/// sign to start restoring. `view` is `None` if no quorum answers.
 pub(super) fn stop_members(
     inputs: Inputs<'_>,
     hibernation: &Hibernation,
@@ -67,9 +68,9 @@ pub(super) fn stop_members(
     if let Some(number) = running().find(may_stop) {
         // A restore in place keeps the volumes, to return to them if it fails. `DeletePod` also deletes the volume,
         // whereas `RecreatePod` deletes only the pod. Its `image: None` leaves the image unchanged.
-        let keeps_volume = has_volume(observed, *number) && purpose == Purpose::Restore;
+        let restore_needs_volume = has_volume(observed, *number) && purpose == Purpose::Restore;
         let (step, place) = match &hibernation.backup {
-            Some(backup) if !keeps_volume => {
+            Some(backup) if !restore_needs_volume => {
                 (Step::DeletePod { number: *number }, format!("in backup {}", backup.id))
             }
             _ => (Step::RecreatePod { number: *number, image: None }, "on its volume".into()),
