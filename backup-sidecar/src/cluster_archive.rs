@@ -7,8 +7,8 @@
 //! A backup consists of its data and its *manifest*, a JSON description that is written last. To *pin* a backup
 //! protects it from retention while a client reads it, see [`pins`].
 //!
-//! Within an archive, *newest* means the highest revision, and then the latest start. Between archives, the order that
-//! the manifests record decides, and otherwise the time.
+//! Within an archive, *newest* means the highest revision, and then the latest start. Backups of different archives are
+//! ordered as their manifests record, and otherwise by time.
 
 pub(crate) mod activity;
 pub(crate) mod both;

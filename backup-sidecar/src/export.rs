@@ -75,12 +75,14 @@ pub(crate) async fn run(args: ExportArgs) -> anyhow::Result<()> {
     } else if args.wants_cluster() {
         // Asks the user to make sure that the old cluster has stopped, unless its last backup proves that.
         notes.extend(silence.caveat());
-        notes.push(match saved.as_ref().and_then(SavedConfig::permanent_restore) {
+        let restore_with_if_no_backup = saved.as_ref().and_then(SavedConfig::permanent_restore);
+        notes.push(match restore_with_if_no_backup {
             Some(restore) => how_to_reset_restore(restore, &args),
             None => how_to_remove_restore(&args),
         });
         notes.push(NEXT_STEPS.to_owned());
     }
+    // The sink decides when the notes are printed: after it has written a file, or before it writes to a pipe.
     sink.write(&manifests.to_yaml()?, || print(&notes))
 }
 

@@ -42,7 +42,7 @@ pub(crate) fn has_choices(backup: &Manifest, provenance: Option<&Provenance>) ->
 #[derive(Default)]
 struct EarlierRecords {
     /// `None` until a backup has recorded the cluster's start. A cluster that began under an earlier release gets an
-    /// empty record, so that an upgrade does not change how it ranks against other UIDs.
+    /// empty record, so that an upgrade does not change how it ranks when a restore chooses among the UIDs.
     complete: Option<Ancestry>,
     /// The IDs of the backups with a provisional record.
     provisional: Vec<String>,
@@ -57,18 +57,18 @@ impl EarlierRecords {
     fn next(self, writer: AncestryWriter<'_>) -> Ancestry {
         // If the first store has lost this cluster's backups, the copy may still have the record.
         let previous = self.complete.or_else(|| complete_record(writer.stored, writer.uid));
+        // Some choices decline whatever is stored at that time. Applied again, they would also decline what other
+        // clusters have written since. Only with such a choice does the operator report `first_backup`, if known.
         let had_complete_record = match &writer.provenance.first_backup {
             // Assume that the cluster's first backup had one, unless that backup is known to be provisional.
             Some(first_backup) => !self.provisional.contains(first_backup),
-            // The operator has seen no backup yet, or no choice declines whatever is stored. An unreadable manifest may
-            // still hold a complete record.
+            // An unreadable manifest may hold a complete record.
             None => self.has_unreadable,
         };
         let is_record_lost = previous.is_none() && had_complete_record;
         let mut ancestry = writer.record(previous);
         if is_record_lost {
-            // Some choices decline whatever is stored at that time. Applied again, they would also decline what other
-            // clusters have written since. With nothing in `stored`, only the choices that name a revision count.
+            // With nothing in `stored`, only the choices that name a revision count, so the others are not repeated.
             ancestry.declined = AncestryWriter { stored: &[], ..writer }.record(None).declined;
         }
         ancestry

@@ -55,7 +55,8 @@ pub(super) async fn retried<T, F: Future<Output = Result<T, BackupError>>>(
     Box::pin(check()).await.inspect_err(warn).ok()
 }
 
-/// The manifest of the newest good backup. Nothing if it is not [`readable`]: then a new backup is taken.
+/// The manifest of the newest backup that is complete and not damaged. `None` if there is none, or if another lasting
+/// error, such as a missing key, ends the search (see [`readable`]). A new backup is then taken.
 pub(crate) async fn newest(
     store: &dyn Store,
     archive: &ArchivePath,

@@ -102,14 +102,16 @@ impl NewBackup<'_> {
         if self.may_lack_quorum() {
             // A managed member is assumed to lag, because the operator also backs up such members. For others, a lower
             // Raft index alone proves nothing, and `contradicts` decides by comparing keys.
-            if self.is_managed() || self.manifest.revision >= previous.revision {
+            let is_only_raft_index_lower = self.manifest.revision >= previous.revision;
+            if self.is_managed() || is_only_raft_index_lower {
                 return Ok(false);
             }
-            // Only a quorum can tell a member that lags from an emptied etcd, and a learner refuses the linearizable
-            // read below. The error makes this backup's lineage provisional, so that the next backup checks again.
+            // Only the linearizable read below can tell a member that lags from an emptied etcd. This error does not
+            // fail the backup: its manifest records that the check is incomplete, and the next backup repeats it.
             let status = &self.source.status;
+            let can_read_linearizably = status.leader.is_some() && !status.is_learner;
             ensure!(
-                status.leader.is_some() && !status.is_learner,
+                can_read_linearizably,
                 "the member is behind the last backup, and may only be lagging"
             );
         }

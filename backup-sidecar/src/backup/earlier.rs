@@ -168,18 +168,10 @@ fn warnings(
     {
         warnings.extend(dropped_files(previous, new_backup));
     }
-    // `Unsigned` means that the data was written without an encryption key, although this process has one.
-    let has_plain_log =
-        before.runs_of(archive).iter().any(|it| it.usability == Usability::Unsigned);
-    // That log may still be written unless an encrypted backup exists and the log has nothing later.
-    let mut is_plain_log_live = previous.is_none_or(|it| it.usability() == Usability::Unsigned);
-    // Go through what is, or may be, later than this archive's previous backup. Each archive has at most one finding of
-    // each kind, whose `revision` is the last one of that data.
-    for later in archive_reader::later(&archive_data, slice::from_ref(before)) {
-        if later.archive == *archive {
-            is_plain_log_live |= matches!(later.kind, LaterKind::UnsignedLog(_));
-            continue;
-        }
+    // What is, or may be, later than this archive's previous backup. Each archive has at most one finding of each kind,
+    // whose `revision` is the last one of that data.
+    let findings = archive_reader::later(&archive_data, slice::from_ref(before));
+    for later in findings.iter().filter(|later| later.archive != *archive) {
         // Warn only of a UID that the previous backup did not know. Clusters that share a name on purpose take turns,
         // and cron would send a mail for each turn.
         if archive_data.follows.as_ref().is_some_and(|it| it.seen(later.archive.uid()).is_some()) {
@@ -203,7 +195,15 @@ fn warnings(
             _ => {}
         }
     }
-    if has_plain_log && is_plain_log_live {
+    // `Unsigned` means that the data was written without an encryption key, although this process has one.
+    let has_plain_log =
+        before.runs_of(archive).iter().any(|it| it.usability == Usability::Unsigned);
+    // That log may still be written unless an encrypted backup exists and the log has nothing later.
+    let lacks_encrypted_backup = previous.is_none_or(|it| it.usability() == Usability::Unsigned);
+    let has_later_plain_changes = findings
+        .iter()
+        .any(|later| later.archive == *archive && matches!(later.kind, LaterKind::UnsignedLog(_)));
+    if has_plain_log && (lacks_encrypted_backup || has_later_plain_changes) {
         warnings.push(format!(
             "{archive} has an unencrypted change log, which a restore with the key does not use; if `follow` still \
              writes it, restart it with --key-file"

@@ -5,8 +5,8 @@
 //! values, and of many more with only their name and create revision (their *creation*).
 //!
 //! A [`KeySample`] has all keys whose pseudo-random rank is below its *limit*, so two backups of one etcd sample mostly
-//! the same keys. Fingerprints *cover* a key if its rank is below their limit. They have one limit for values
-//! (`cover_value`) and another for creations (`cover_name` accepts either).
+//! the same keys. Fingerprints *cover* a key if its rank is below their limit. Values and creations each have their own
+//! limit: `cover_value` tells whether a key's value can be checked, and `cover_name` whether at least its creation can.
 
 use std::collections::BTreeSet;
 

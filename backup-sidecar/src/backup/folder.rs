@@ -3,7 +3,8 @@
 //! A folder is named after the second in which its backup starts, or the next free second. So backups in quick
 //! succession get folders that are ahead of the clock, and retention can delete such a folder before its second is
 //! over. That name must not be used again: a slower prune or a retried request may still delete the same objects, and
-//! with them the new backup's data. Retention keeps the backup with the latest start, so later folders are safe.
+//! with them the new backup's data. So a new folder comes after the backup with the latest start, which retention
+//! keeps.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -158,8 +158,8 @@ impl Comparison<'_> {
         if checks_store && compare::is_withheld(store, archive, newest).await {
             return false;
         }
-        // Another cluster with the same ID can also have the same revision and Raft index, so compare keys: the hash of
-        // all keys under a derived UID, and otherwise the hash of the first few.
+        // Another cluster with the same ID can also have the same revision and Raft index, so compare a hash of the
+        // keys. It covers all keys if the UID is derived, and otherwise the first few.
         if has_derived_uid {
             return compare::has_same_keys(newest, members).await;
         }

@@ -61,7 +61,7 @@ pub(crate) async fn run(
         let follows = Field::Valid(Follows::of(before));
         Extensions { follows, ..Extensions::default() }.add_to(&mut manifest);
     }
-    // The start of the reserved folder may be ahead of this clock.
+    // `started` is the second that names the folder, which is in the future if backups follow each other quickly.
     manifest.finished = now().max(manifest.started);
     // Sealing adds what an encrypted backup needs. The commit writes the manifest, which makes the backup visible.
     attempt.seal(&mut manifest).await?;

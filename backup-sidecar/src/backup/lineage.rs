@@ -48,8 +48,8 @@ impl NewBackup<'_> {
         let (live_keys, searched) = tokio::join!(self.live_keys(), searching);
         let searched = searched.context("timed out reading the earlier backups").flatten();
         // Two reads of etcd's keys let the next backup recognize this etcd: `live_keys`, for the manifest's hashes of
-        // single keys, and `sample`, one hash of the first keys. If either fails, the record is provisional. `Ok(None)`
-        // is no failure: keys are not compared for this backup, or etcd refuses the read.
+        // single keys, and `sample`, one hash of the first keys. If either fails, `sample` holds the error and the
+        // record is provisional. `Ok(None)` means that keys are not compared for this backup, or etcd refuses the read.
         let sample = live_keys.and(self.sample().await);
         // `began` is the first backup of the history.
         let repeats_complete_record = !lineage.is_provisional && lineage.began != self.manifest.id;
@@ -73,10 +73,11 @@ impl NewBackup<'_> {
         *lineage = self.find(&self.newest_backups(before).await?).await?;
         // A provisional record was inherited from the previous backup, and this backup must complete it.
         let is_retry = lineage.is_provisional;
-        let mut found = lineage.clone();
-        if is_retry {
-            found = Box::pin(self.find_before_provisional()).await?;
-        }
+        let mut found = if is_retry {
+            Box::pin(self.find_before_provisional()).await?
+        } else {
+            lineage.clone()
+        };
         // The first store shows nothing before this backup.
         if found == Lineage::first(self.manifest.id) {
             found = Box::pin(self.find_in_copy()).await?;
@@ -139,9 +140,9 @@ impl NewBackup<'_> {
         let latest_elsewhere = latest.filter(|latest| latest.archive != *self.archive);
         // The same etcd may go on under a new UID. But a change log under the old UID may have writes that this etcd
         // lacks, which only the comparison of two histories shows.
-        let without_log =
+        let elsewhere_without_log =
             latest_elsewhere.filter(|backup| stored.runs_of(&backup.archive).is_empty());
-        if let Some(candidate) = last_here.or(without_log) {
+        if let Some(candidate) = last_here.or(elsewhere_without_log) {
             let previous =
                 reader.source().manifest(&candidate.archive, candidate.id).await?.manifest;
             // A new cluster ID means that the operator has restored the cluster, so there is nothing to compare.
@@ -155,7 +156,8 @@ impl NewBackup<'_> {
             }
         }
         // A backup whose encryption key is missing also counts as an earlier history, so that whoever has the key
-        // learns that this etcd may lack its data. A managed etcd is exempt, because the operator tracks its members.
+        // learns that this etcd may lack its data. A managed etcd needs no such warning, because the operator itself
+        // notices if the members lose their data.
         let undecryptable = stored.catalog.backups.first().filter(|newest| {
             !self.is_managed() && newest.usability() == Usability::Unreadable(Obstacle::KeyMissing)
         });

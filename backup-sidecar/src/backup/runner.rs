@@ -127,7 +127,8 @@ impl EtcdBackup {
         // `Continues` means that etcd is not behind the archive. `Unknown` means that the comparison was not needed or
         // not possible.
         let history = Box::pin(comparison.history()).await?;
-        // The comparison leaves out the change log for a job that names its member.
+        // This decides below whether the change log may need a boundary. For a job that names its member, `Continues`
+        // says nothing about the log, because the comparison leaves it out.
         let continues_log = matches!(history, History::Continues { .. }) && job.member.is_none();
         let is_unchanged = match history {
             History::Continues { newest } if job.reason == Reason::Scheduled => {
@@ -331,7 +332,7 @@ impl EtcdBackup {
         revision: u64,
     ) -> Option<u32> {
         let is_needed = if job.is_for_log() && !self.has_operator() {
-            let is_idle = |now: i64| now == source.status.revision;
+            let is_idle = |revision_now: i64| revision_now == source.status.revision;
             // The hash is not encrypted, and could confirm a guess of a small database.
             let is_unencrypted = store.keys().is_empty();
             is_unencrypted

@@ -5,8 +5,8 @@
 //! them. It stores each [`Verdict`] as a [`Marker`] object in the *archive*, the folder with the backups of one UID.
 //!
 //! An earlier history is *settled* if the newcomer was restored from it, if it was empty, or if the user has accepted
-//! its loss. Until then its data is kept, and a problem is reported. A review reads stored backups, so it can be
-//! repeated at any time after a failure or a crash.
+//! its loss. Until then its data is kept, and a problem is reported. The *real data* is what etcd held before such a
+//! loss. A review reads stored backups, so it can be repeated at any time after a failure or a crash.
 
 mod probe;
 
@@ -142,8 +142,9 @@ impl Review<'_> {
         Ok(())
     }
 
-    /// Compares the last data of an earlier history, including its change log, with the newcomer. If that history
-    /// `is_settled`, more evidence is needed that the newcomer comes from it: it may be little more than an
+    /// Compares the last data of an earlier history, including its change log, with the newcomer.
+    ///
+    /// If that history `is_settled`, a match needs more evidence. Such a history may hold little more than an
     /// application's first writes, and a match would also settle the newer histories, which have the real data.
     async fn compare(
         &self,
@@ -192,14 +193,14 @@ impl<'a> Comparisons<'a> {
     fn new(review: &'a Review<'a>, inventory: &Inventory, newcomer: &'a Backup) -> Self {
         let mut last_backups = BTreeMap::new();
         let mut unrelated = BTreeSet::new();
-        let mut is_accepted = false;
+        let mut has_reached_accepted = false;
         for (index, earlier) in inventory.lineage(newcomer).earlier.iter().enumerate() {
             let Some(last) = inventory.last_of(newcomer, &earlier.uid, earlier.backup) else {
                 continue;
             };
             let before = inventory.lineage(last).earlier;
-            is_accepted |= before.iter().any(|it| it.verdict == Some(Verdict::Accepted));
-            if !is_accepted && !inventory.unsettled(last).is_empty() {
+            has_reached_accepted |= before.iter().any(|it| it.verdict == Some(Verdict::Accepted));
+            if !has_reached_accepted && !inventory.unsettled(last).is_empty() {
                 unrelated.insert(index);
             }
             last_backups.insert(index, last.clone());
@@ -215,7 +216,8 @@ impl<'a> Comparisons<'a> {
             return Ok(direct.verdict);
         }
         let is_unsettled = lineage.earlier.get(index).is_some_and(|it| !it.is_settled);
-        // `has_values` means that the newcomer has had at least half of that history's last values.
+        // `has_values` means that the newcomer has had at least half of that history's last values. For a settled
+        // history that proves nothing, because those may be only an application's first writes.
         let has_data_back = is_unsettled && direct.has_values;
         let mut all = BTreeMap::new();
         for other in 0..lineage.earlier.len() {

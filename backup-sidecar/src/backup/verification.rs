@@ -73,8 +73,8 @@ pub(crate) async fn check(
         // The backup was deleted or could not be read completely, which says nothing about its bytes.
         _ => return (finding, None),
     };
-    // The record names the manifest by its digest. A damaged manifest has none, but still needs a record, because
-    // readers without the encryption key cannot see that it was altered.
+    // A damaged manifest has no digest, but still needs a record, because readers without the encryption key cannot see
+    // that it was altered. A placeholder is enough: they take the result from the record's name, not from its content.
     let digest = digest.unwrap_or_else(|| Digest::of(b""));
     let finished = now();
     let is_good = problem.is_none();

@@ -2,8 +2,8 @@
 //!
 //! A [`Branch`] is the data of one cluster UID. Its backups record its *ancestry*: the clusters from which it was
 //! restored, and the data that the user has declined. A branch *supersedes* another if choosing it loses nothing that
-//! the user still wants. It *lacks* another if the records show that it does not supersede it. Backups from earlier
-//! releases have no ancestry, so they may be neither superseded nor lacking.
+//! the user still wants. It *lacks* another if the records show that choosing it would lose such data. Backups from
+//! earlier releases have no ancestry, so for their branches neither may be known.
 
 use api::internal::provenance::Data;
 use archive::Result;

@@ -38,8 +38,8 @@ impl ClusterArchive {
                 left -= pruned.deleted.len().min(left);
                 on_progress(u64::try_from(left).unwrap_or(u64::MAX));
             }
-            // This deletes the rest, and fails with the reason if a backup could not be deleted. `inner` is the
-            // same store without the encryption layer, which hides unencrypted change logs.
+            // This deletes the rest, and fails with the reason if a backup could not be deleted. The encryption layer
+            // would hide unencrypted change logs, so `inner` bypasses it.
             prune::delete_archive(&**self.keyed.inner(), &self.path).await
         })
         .await

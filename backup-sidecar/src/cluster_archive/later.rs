@@ -65,12 +65,13 @@ pub(crate) async fn compare(stores: Stores<'_>, origin: &Origin) -> Result<Compa
         let (mut of_source, mut others): (Vec<_>, Vec<_>) =
             candidates.into_iter().partition(|candidate| candidate.archive == held.archive);
         // First: an earlier cluster has already carried out the same `spec.restore`. The field was then left in the
-        // spec, and restoring it again has dropped that cluster's writes. One such cluster makes all `others` count.
+        // spec, and restoring it again has dropped that cluster's writes. The restore is then no longer taken as the
+        // user's choice, so all `others` count, even those that had a different `spec.restore`.
         if !Box::pin(may_have_had_same_restore(&others, chosen)).await? {
             others.clear();
         }
-        // Second: with `wants_latest`, `chosen` only names what was the latest data in one store, as the command
-        // `export` does. The other store may have later data of the same source cluster.
+        // Second: the user wanted the latest data (`wants_latest`), and the command `export` has set the target to the
+        // last revision in the store that it read. The other store may have later data of the same source cluster.
         of_source.retain(|candidate| origin.wants_latest && candidate.revision() > held.revision);
         candidates = others.into_iter().chain(of_source).collect();
     }

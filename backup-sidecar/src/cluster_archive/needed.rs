@@ -93,9 +93,9 @@ pub(crate) fn only_in(copy: &Inventory, first: &Inventory) -> Option<u64> {
     // `Held` describes the data that a recovery would have, and `later` finds stored data beyond it.
     let mut recovered = Held::of_backup(backup);
     recovered.revision = revision;
-    // If the log has changes that the recovery does not reach, as after a gap, those pieces count too.
-    if later(&recovered, std::slice::from_ref(copy)).iter().any(|data| data.kind == LaterKind::Log)
-    {
+    let unreached = later(&recovered, std::slice::from_ref(copy));
+    // If the log has changes that the recovery does not reach, as after a gap, all of its pieces count.
+    if unreached.iter().any(|data| data.kind == LaterKind::Log) {
         steps = all_steps();
     }
     let runs = first.runs_of(&backup.archive).iter().map(|stored| &stored.run);

@@ -13,7 +13,7 @@ pub(crate) type Page = (Vec<Arc<Backup>>, Option<String>);
 
 /// How many remainders are kept, of all lists together. Each page except a list's last adds one, and the oldest is
 /// dropped.
-const MAX_LISTS: usize = 8;
+const MAX_REMAINDERS: usize = 8;
 
 /// The lists that clients are reading page by page.
 #[derive(Debug, Default)]
@@ -57,7 +57,7 @@ impl Pages {
         // Random, so that a sidecar does not accept the token of another process.
         let token = format!("{}-{:08x}", kept.tokens_issued, fastrand::u32(..));
         kept.remainders.push_back(Remainder { token: token.clone(), rows });
-        while kept.remainders.len() > MAX_LISTS {
+        while kept.remainders.len() > MAX_REMAINDERS {
             kept.remainders.pop_front();
         }
         token

@@ -56,16 +56,16 @@ impl Pins {
 
     /// Renews the pin in memory, and forgets expired pins. Returns whether the pin's object is due to be written.
     fn renew(&self, archive: &ArchivePath, id: BackupId) -> bool {
-        let last_read = Instant::now();
+        let now = Instant::now();
         let mut pins = self.pins.lock().unwrap_or_else(PoisonError::into_inner);
         pins.retain(|_, pin| is_recent(pin));
-        let last_recorded = pins.get(&(archive.clone(), id)).map(|pin| pin.recorded);
-        let recorded = last_recorded.filter(|recorded| recorded.elapsed() < RECORD_INTERVAL);
-        pins.insert(
-            (archive.clone(), id),
-            Pin { last_read, recorded: recorded.unwrap_or(last_read) },
-        );
-        recorded.is_none()
+        let key = (archive.clone(), id);
+        let (recorded, needs_record) = match pins.get(&key) {
+            Some(pin) if pin.recorded.elapsed() < RECORD_INTERVAL => (pin.recorded, false),
+            _ => (now, true),
+        };
+        pins.insert(key, Pin { last_read: now, recorded });
+        needs_record
     }
 
     /// Writes the pin's object into the store.

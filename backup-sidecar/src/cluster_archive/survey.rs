@@ -185,13 +185,14 @@ fn unrestorable_data_time(
 ) -> Option<Timestamp> {
     let runs = stores.iter().flat_map(|store| &store.contents.runs);
     let pieces = runs.flat_map(|stored| &stored.run.pieces).map(|piece| piece.name);
-    // An empty piece has no changes. It only shows that the log was running.
-    let changes = pieces.clone().filter(|piece| !piece.is_empty()).map(|piece| piece.time);
     let without_manifest = stores.iter().flat_map(|store| &store.contents.incomplete).copied();
-    let last_data = changes.chain(without_manifest).max()?;
-    let Some(backup_start) = newest_backup_start else { return Some(last_data) };
+    let Some(backup_start) = newest_backup_start else {
+        // An empty piece has no changes. It only shows that the log was running.
+        let changes = pieces.filter(|piece| !piece.is_empty()).map(|piece| piece.time);
+        return changes.chain(without_manifest).max();
+    };
     // A restore reaches the newest backup or the end of the log, whichever is later. So only a backup without a
     // manifest can be later still.
     let restorable_until = pieces.map(|piece| piece.time).fold(backup_start, Timestamp::max);
-    (last_data > restorable_until).then_some(last_data)
+    without_manifest.max().filter(|start| *start > restorable_until)
 }

@@ -4,6 +4,9 @@
 //! An *archive* is the folder with the backups and the change log of one cluster UID. A name has several archives if
 //! its Cluster was created again, as when Argo CD or Flux creates an empty Cluster after a loss. A *plan* names the
 //! backup and the logged changes that lead to a revision.
+//!
+//! With *escrow*, each backup carries its cluster's key file, encrypted for an *escrow key*. If the user passes that
+//! key, the encryption keys are *recovered* from the backups.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -153,7 +156,8 @@ fn warning_text(
         Some(other) if other.revision == NEVER_WRITTEN || same_name.is_newer(&other.archive) => {
             None
         }
-        // That cluster's backup is unusable. The usual advice to add its key would be wrong for a rebuild.
+        // That cluster's backup is unusable. Omit the usual advice to add its key: it may be the empty cluster from
+        // Argo CD or Flux, whose key the user deletes before a rebuild.
         Some(other) if other.flaw.is_some() => Some(format!(
             "another cluster of this name (UID {}, revision {}) has a backup that may be later, but is damaged or has \
              another key; its data is left out",
@@ -226,8 +230,8 @@ impl NameInStore<'_> {
         });
         let plan = |uid: String| {
             let reader = reader.narrowed(self.source(store, Some(&uid)));
-            // After `NotFound`, `select` decides from the list of backups alone, because `Purpose::NewCluster` accepts
-            // an inexact result. `choose` plans again and reports the error.
+            // A failed plan must not prevent choosing a UID, so every error becomes `NotFound`. For a `NewCluster`,
+            // `select` then decides from the list of backups alone. `choose` plans again and reports the error.
             let as_not_found = |error| archive::Error::NotFound(format!("a plan: {error}"));
             async move { reader.plan(target).await.map_err(as_not_found) }
         };

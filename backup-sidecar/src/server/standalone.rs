@@ -79,8 +79,9 @@ async fn protect(
         in_use = Some(match ending {
             Ending::Stopped => return Ok(()),
             Ending::Crashed => bail!("the change log ended unexpectedly"),
-            // etcd was restored or replaced, or a store is back after an outage. Only the change log names a new
-            // archive here. Otherwise this is the session's own, and the next choice decides whether to leave it.
+            // The archive must be chosen again: etcd was restored or replaced, or a store that may have been down
+            // during the last choice is back. If the change log noticed a restore, `next_archive` is the one that it
+            // found. Otherwise it is the session's own, and the next choice decides whether to leave it.
             Ending::Moved(next_archive, _cluster_id) => next_archive,
             // etcd has refused the change log's first login. The log itself retries a login that has worked before.
             Ending::Failed(problem) => {

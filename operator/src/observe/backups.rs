@@ -72,8 +72,9 @@ fn may_choose_a_backup(current: &ClusterState) -> bool {
 /// Removes the suspect backups that a recovery does not need.
 ///
 /// A backup is *suspect* if it was taken from a member that was found corrupt. The sidecar marks it as skipped if an
-/// earlier backup and the change log have the same writes. A skipped backup is not listed as unusable, because the
-/// planner must be able to return to it if the earlier backup cannot be restored.
+/// earlier backup and the change log have the same writes. If that earlier backup cannot be restored, the sidecar is
+/// told so and decides again. A skipped backup is therefore not listed as unusable: the planner would record it as
+/// refused, and could not return to it.
 async fn remove_skipped_suspects(
     usable: &mut Vec<BackupRef>,
     current: &ClusterState,

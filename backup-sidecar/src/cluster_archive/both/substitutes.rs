@@ -69,7 +69,7 @@ impl Substitutes {
     }
 
     /// Adds the backups whose version in the copy [`is_better`]: it is in a better state, or both are good but their
-    /// manifests differ. A manifest never changes, so the first store then counts as overwritten.
+    /// manifests differ. The copy keeps the manifest that it got first, so the first store then counts as overwritten.
     fn add_backups(&mut self, in_first: &Inventory, in_copy: &Inventory) -> Result<()> {
         let copies = in_copy.catalog.backups.iter();
         let copies: BTreeMap<_, _> = copies.map(|copy| ((&copy.archive, copy.id), copy)).collect();

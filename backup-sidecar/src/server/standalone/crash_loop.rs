@@ -29,7 +29,7 @@ const DELAY: SignedDuration = SignedDuration::from_mins(7);
 const RECENT: SignedDuration = SignedDuration::from_hours(1);
 
 /// Keeps the check [`Subject::Restarts`] up to date. Only attempts from before this call count, so one successful
-/// listing of the store is enough. It is needed only if an unsaved change is that old.
+/// listing of the store is enough. The store is listed only if an unsaved change also dates from before this call.
 pub(super) async fn watch(shared: &SharedState, clock: Clock) -> Infallible {
     let watch_start = clock.now();
     let mut attempts = None;

@@ -81,6 +81,7 @@ impl RetiredArchives {
         keep: Option<SignedDuration>,
         now: Timestamp,
     ) -> Result<Self> {
+        // `keyed` is the store together with its encryption keys, if there are any.
         let store = first.keyed();
         let mut marked = BTreeMap::new();
         // The service only uses UIDs that are derived from etcd's cluster ID, which have this prefix.
@@ -211,8 +212,8 @@ fn whole_log(inventory: &Inventory, archive: &ArchivePath, now: Timestamp) -> Op
     let is_partly_unreadable = !contents.unreadable_folders.is_empty()
         || contents.runs.iter().any(|stored| is_unreadable(stored.usability));
     let mut log = Expired::default();
-    // Runs that were written without a key stay: with encryption keys, the store deletes only encrypted objects of a
-    // log.
+    // Without encryption keys, `signed_runs` returns every run. With keys it leaves out the unencrypted runs, because
+    // the store then deletes only the encrypted objects of a log.
     for run in contents.signed_runs().map(|stored| &stored.run) {
         log.runs.push(run.id);
         log.pieces.extend(run.pieces.iter().map(|it| Step { piece: it.name, run: run.id }));

@@ -120,8 +120,8 @@ pub(super) async fn until_replaced(
             let revision = present.revision.cast_signed();
             // etcd is behind if its revision or its Raft index is lower. `Progress::at` has only a revision.
             let is_behind = |earlier| present.progress().gone_back_from(earlier).is_some();
-            // Backups sort by revision. So if etcd is behind the last read but not behind the backup, its next backup
-            // will still sort last. The archive can then stay, but only if a change log records the restore.
+            // Backups sort by revision, so if etcd is behind the backup, its next backup would not sort last. If it is
+            // only behind the last read, the archive can stay, provided that a change log records the restore.
             let has_gone_back =
                 is_behind(Progress::at(backup_revision)) || !has_log && is_behind(last.progress());
             if present.cluster != last.cluster || has_gone_back {

@@ -33,7 +33,7 @@ pub(super) fn add(
     let mut report = Report::from(status.sidecar.clone());
     report.checks = CheckResults::Known(checks);
     // Of the log's state, pass on only `conflict`, which says that two processes have stored different changes. The log
-    // measures its own lag, which `failing` reports like its other problems.
+    // measures its own lag and treats it as a problem, so the lag reaches `judge` through `failing(log)` below.
     let conflict = log.and_then(|log| log.conflict.clone());
     report.log = Some(ChangeLogReport { conflict, ..ChangeLogReport::default() });
     let mut facts = Facts::default();
@@ -46,7 +46,7 @@ pub(super) fn add(
         writer: Writer::Standalone,
         last_success: report.last_success,
         deadline,
-        // `judge` would skip the grace period of the problem that was reported last, which is not tracked here.
+        // The problem that was reported last, for which `judge` skips the grace period. It is not tracked here.
         before: None,
     };
     let verdict = judge(case, now);

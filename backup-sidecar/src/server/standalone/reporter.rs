@@ -101,8 +101,8 @@ impl Reporter {
         Self(Arc::new(Mutex::new(content)))
     }
 
-    /// Switches to the state and the metrics of a new session, and marks four checks as unknown. The survey's other
-    /// checks keep their last result until it repeats them.
+    /// Switches to the state and the metrics of a new session, and marks the four checks below as unknown. The other
+    /// checks in `Content::checks` keep their last result until they are repeated.
     pub(super) fn begin_session(
         &self,
         uid: &str,

@@ -143,7 +143,7 @@ pub(super) async fn run(
         never = Box::pin(setup::watch(options, &shared)) => match never {},
         never = Box::pin(files::watch(options, reporter, &shared, &first_success, send)) => match never {},
     };
-    // With `needs_retry`, `Moved` may only be the survey's request for a new session.
+    // With `needs_retry`, `Moved` proves no restore: the survey may have requested a new session.
     if matches!(ending, Ending::Moved(..)) && !survey.needs_retry {
         tracing::warn!(archive = %runner.archive, "etcd was restored or replaced");
     }

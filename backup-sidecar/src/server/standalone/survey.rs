@@ -122,9 +122,9 @@ impl Survey<'_> {
         self.needs_retry |= is_provisional;
         let message = "cannot tell whether this is the etcd of the earlier backups, because a store does not answer in \
                        time; check the connection to the stores";
-        // A pause follows each retry, so a running pause means that one has just failed. `begin` sets a check's result
-        // to unknown.
-        if is_provisional && !self.reporter.is_retry_paused() {
+        let has_just_retried = self.reporter.is_retry_paused();
+        if is_provisional && !has_just_retried {
+            // `begin` sets the check's result to unknown.
             return self.reporter.checks().begin(Subject::Predecessor);
         }
         self.reporter.report(
@@ -150,7 +150,8 @@ impl Survey<'_> {
         if retired.is_empty() || self.needs_retry {
             return Ok(());
         }
-        // The copy is maintained even if this fails. An error in completing or listing the copy is returned instead.
+        // An error here is returned only after the copy is maintained. If completing or listing the copy fails too,
+        // that error takes its place.
         let expired =
             retired.expire(&self.first, &inventory, Rules::new(self.retention, now())).await;
         // The session reports a copy that cannot be opened.
@@ -182,9 +183,9 @@ impl Survey<'_> {
         let is_only_in_copy = present.is_some_and(|backup| {
             inventory.unsettled(backup).iter().any(|earlier| earlier.is_elsewhere)
         });
-        // Review the copy too if it may have an earlier history that the first store has lost: the history is known to
-        // be there, or the lineage has an unsettled one that the first store's review did not report.
-        if let Some(copy) = copy.filter(|_| is_only_in_copy || is_unsettled && problem.is_none()) {
+        let is_unsettled_but_unreported = is_unsettled && problem.is_none();
+        // Review the copy too if it may have an earlier history that the first store has lost.
+        if let Some(copy) = copy.filter(|_| is_only_in_copy || is_unsettled_but_unreported) {
             let Ok(mut copied) = copy.inventory_of_name().await else {
                 // Do not report success: that would clear a problem that only the copy can show.
                 if problem.is_some() {

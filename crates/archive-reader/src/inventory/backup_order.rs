@@ -30,11 +30,12 @@ impl OrderedBackup<'_> {
     /// Whether the records show that this backup was taken after `other`, which is in another archive.
     ///
     /// Having seen a backup counts as having seen all lower IDs of its archive. But a lower ID can be written later, so
-    /// this does not apply if the writer of `other` has seen this very backup.
+    /// `other` is not earlier if its own record names `self`.
     fn is_after(&self, other: &OrderedBackup<'_>) -> bool {
         let Backup { archive, id, .. } = other.backup;
-        let has_seen = self.follows.is_some_and(|follows| follows.has_backup(archive, *id));
-        has_seen && other.newest_seen_in(&self.backup.archive) != Some(self.backup.id)
+        let has_seen_other = self.follows.is_some_and(|follows| follows.has_backup(archive, *id));
+        let is_seen_by_other = other.newest_seen_in(&self.backup.archive) == Some(self.backup.id);
+        has_seen_other && !is_seen_by_other
     }
 
     /// The key that sorts the backups of one archive, oldest first. It normally follows the ID.

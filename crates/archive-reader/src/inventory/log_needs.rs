@@ -125,8 +125,8 @@ impl Inventory {
                 // No restore combines it with an encrypted backup.
                 Usability::Unsigned => continue,
                 Usability::Unreadable(_) => {
-                    // No restore lies before a run that continues the previous run without a gap. And without an older
-                    // backup, a hidden restore cannot cause a wrong choice.
+                    // If this run continues an earlier one without a gap, etcd was not restored between the two. And
+                    // without an older backup, a hidden restore cannot cause a wrong choice.
                     let is_continuation = info.is_some_and(|info| info.continues.is_some());
                     let has_older_backup = oldest.is_some_and(|time| time <= stored.run.id.start());
                     may_follow_hidden_restore |= has_older_backup && !is_continuation;

@@ -1,8 +1,8 @@
 //! Decides which of several earlier etcds of one name a restored etcd comes from. Pure.
 //!
 //! A *history* is one etcd for as long as its revisions simply continue. A new history is compared with each earlier
-//! one. The verdict `Restored` *settles* the earlier history and those after it: users are no longer warned that their
-//! data was left behind. `Unrelated` says that the new history lacks the earlier one's data, and settles nothing.
+//! one. The verdict `Restored` *settles* the earlier history and those in between: users are no longer warned that
+//! their data was left behind. `Unrelated` says that the new history lacks the earlier one's data, and settles nothing.
 //!
 //! Comparing pairs is not enough. Suppose that etcd A loses its disk and starts empty as B, and that the application
 //! repeats its first writes. A restore of B then resembles A too, but lacks A's data and must not settle A.
@@ -36,8 +36,8 @@ pub fn verdict_by_origin(
     if !origin_lacks_data {
         return Verdict::Restored;
     }
-    // A similar beginning proves nothing now. This history must be the origin itself, or the new etcd must have had at
-    // least half of this history's last values (`has_values`).
+    // The likeliest origin is a history like B, so similar first writes prove nothing. This history must be the origin
+    // itself, or the new etcd must have had at least half of this history's last values (`has_values`).
     let has_its_data = origin == Some(index) || comparison.has_values;
     // `Restored` also settles the newer histories. An unsettled one that is not in `lacking_data` may have the real
     // data, for instance from a restore, so its warning must stay.

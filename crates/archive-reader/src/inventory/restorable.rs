@@ -104,14 +104,13 @@ impl History {
     fn reach(&self, end: u64) -> Reach {
         let reach = log::holes(&self.runs, &self.bases);
         let to_the_end = reach.stretches.iter().filter(|stretch| stretch.last >= end);
-        // A backup begins no stretch until the log has stored something after it. So if no stretch reaches the end, the
-        // newest backup at or after the end is that point. An earlier one would promise the revisions between the
+        let earliest_stretch = to_the_end.map(|stretch| (stretch.first, stretch.from)).min();
+        // A backup begins no stretch until the log has stored something after it. So if no stretch reaches the end,
+        // start at the newest backup at or after the end. An earlier one would promise the revisions between the
         // backups, which the log lacks.
         let at_or_after_end = self.bases.iter().filter(|base| base.revision >= end);
-        let start = to_the_end
-            .map(|stretch| (stretch.first, stretch.from))
-            .min()
-            .or(at_or_after_end.map(|base| (base.revision, base.start)).max());
+        let newest_backup = at_or_after_end.map(|base| (base.revision, base.start)).max();
+        let start = earliest_stretch.or(newest_backup);
         // `first` is the revision at `since`, so the 0 only fills the field when `since` is `None`.
         let first = start.map_or(0, |(revision, _)| revision);
         Reach { since: start.map(|(_, time)| time), first, ..reach }

@@ -233,8 +233,8 @@ impl Inventory {
     }
 }
 
-/// A suffix for the verdict's reasons that says how the backup is pinned in the store, if it is. The policy ends those
-/// reasons with the same words for every kind of pin. Scripts may match these words, so the kind is only appended.
+/// A suffix for the verdict's reasons that says how the backup is pinned in the store, if it is. For any pin, the last
+/// reason is "kept by a user or for a restore". Scripts may match that text, so it is extended instead of replaced.
 fn kind_of_pin(backup: &Backup, store_time: Timestamp) -> &'static str {
     match &backup.listed {
         Some(listed) if listed.is_kept => " (marked to keep)",

@@ -40,8 +40,8 @@ pub struct Sample {
     /// How many keys exist at its last revision.
     pub keys: u64,
     /// Whether its revision shows that it began with a restore. Each revision takes an entry of the Raft log, so only a
-    /// restore puts the revision above the Raft index. A restore that raises both shows as a revision above the default
-    /// jump of one billion.
+    /// restore puts the revision above the Raft index. A restore that raises the Raft index too shows as a revision
+    /// above the default jump of one billion.
     pub was_restored: bool,
     /// How many of its keys have a lease.
     pub(crate) leased_keys: u64,
@@ -97,7 +97,7 @@ impl Sample {
         both.is_some_and(|(one, other)| one != other)
     }
 
-    /// Whether both have created at least one key at the same revision, and no such revision is known to differ. A
+    /// Whether some key has the same create revision in both samples, and no such revision is known to differ. A
     /// revision whose change either sample lacks, for example after a compaction, passes.
     fn begins_like(&self, other: &Self) -> bool {
         let mut shared = self.creations.intersection(&other.creations).peekable();
@@ -185,11 +185,12 @@ impl Thresholds {
         let has_values = newcomer.has_values_of(earlier);
         let last_shared = earlier.last_shared(newcomer);
         let has_same_origin = if newcomer.was_restored {
-            // After a known restore, a few shared changes show the origin. So do shared create revisions, which are all
-            // that is left if every key was overwritten and compacted since. `begins_like` applies without compaction
-            // too, and has no threshold, so that a restore of any point counts, even of one with a single key.
-            last_shared.is_some_and(|revision| revision > self.first_revisions || has_values)
-                || earlier.begins_like(newcomer)
+            // After a known restore, a few shared changes show the origin.
+            let shares_enough_changes =
+                last_shared.is_some_and(|revision| revision > self.first_revisions || has_values);
+            // So does a single shared create revision, so that a restore of any point counts, even one with only one
+            // key. Create revisions also remain if every key was overwritten and compacted since.
+            shares_enough_changes || earlier.begins_like(newcomer)
         } else {
             // Without a sign of a restore, it takes a long shared past, or half of the values. The values do not
             // suffice for a settled history, which may be little more than an application's first writes: `Restored`

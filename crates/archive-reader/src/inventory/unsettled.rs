@@ -117,8 +117,8 @@ impl Inventory {
     /// Finds an older history to report in place of an unsettled one that this store lacks, as a copy may.
     ///
     /// Suppose that A was restored as B, which settled A, and that B was then emptied. If the store has nothing of B, A
-    /// is the best data left. So this returns the newest stored history before the unsettled one that is settled, but
-    /// whose data `backup` does not have.
+    /// is the best data left. So this looks at the settled histories before the unsettled one, and returns the newest
+    /// stored one whose data `backup` does not have.
     fn predecessor_of_unsettled(&self, backup: &Backup, lineage: &Lineage) -> Option<Unsettled> {
         let older = lineage.earlier.iter().skip_while(|earlier| earlier.is_settled);
         // `Unrelated` means that the later etcd does not have this history's data.
@@ -169,13 +169,13 @@ impl Inventory {
         let archive = with_uid(&later.archive, uid)?;
         // Histories that share an archive follow each other, so the earlier one has ended with `recorded_last`.
         let shares_archive = archive == later.archive;
-        let is_of_history = |backup: &Backup| {
+        let is_of_later_history = |backup: &Backup| {
             let is_after_end = shares_archive && backup.id.start() >= recorded_last.start();
-            backup.id == recorded_last
-                || (!is_after_end && !is_of_history_after(backup, recorded_last))
+            backup.id != recorded_last
+                && (is_after_end || is_of_history_after(backup, recorded_last))
         };
         let of_archive = self.catalog.backups.iter().filter(|backup| backup.archive == archive);
-        of_archive.filter(|backup| is_of_history(backup)).max_by_key(|backup| {
+        of_archive.filter(|backup| !is_of_later_history(backup)).max_by_key(|backup| {
             // In a shared archive, the highest ID may be from an even older history, so the recorded end wins.
             let is_known_end = shares_archive && backup.id == recorded_last;
             (backup.is_good(), is_known_end, backup.id)

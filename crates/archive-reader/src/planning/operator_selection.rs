@@ -1,9 +1,9 @@
 //! Selects the data for a restore that the operator performs.
 //!
 //! Several clusters, each with its own UID, may have stored backups under one name. [`Selector`] decides which of them
-//! is meant. This file gives it the backups, and resolves a revision or a time for it. `export` uses it too, because
-//! the operator restores what it chooses. Other commands call [`crate::Reader::plan`] and print a note about other
-//! clusters, because a person reads their output.
+//! is meant. This file gives it the backups, and resolves a revision or a time for it. `export` selects in the same
+//! way, because the operator restores what `export` chooses. Other commands call [`crate::Reader::plan`] and print a
+//! note about other clusters, because a person reads their output.
 
 #[cfg(test)]
 mod tests;

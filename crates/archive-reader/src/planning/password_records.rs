@@ -30,12 +30,13 @@ pub(super) fn pieces_with_auth_state(
     if moment != Moment::Latest {
         // Backup IDs sort by revision, then by start time.
         let is_newest = timeline.snapshots.iter().all(|backup| backup.id <= choice.snapshot.id);
-        let choice_end = choice.pieces.last().filter(|_| is_newest).map(|step| step.piece.time);
+        let choice_end = choice.pieces.last().map(|step| step.piece.time);
         let is_within_notice_time = |time: Timestamp| {
             choice_end.is_some_and(|end| time.duration_since(end) <= LOCKOUT_NOTICED_WITHIN)
         };
         steps.retain(|step| {
-            step.piece.last == choice.revision || is_within_notice_time(step.piece.time)
+            step.piece.last == choice.revision
+                || (is_newest && is_within_notice_time(step.piece.time))
         });
     }
     steps

@@ -39,15 +39,13 @@ pub(super) fn reach(
     moment: Moment,
 ) -> Result<Reached<'_>, Refusal> {
     let choice = timeline.choose(moment);
+    // Whether the chosen data is known to have been etcd's state at `time`.
+    let is_covered = |time| {
+        choice.as_ref().is_ok_and(|choice| inexact::last_seen(timeline, choice, time).is_exact)
+    };
     let (fallback, why) = match (moment, &choice) {
         // The log's clock may be ahead of the local one, so a time that the log covers is never in the future.
-        // `is_exact` says that the chosen data is known to have been etcd's state at `time`.
-        (Moment::Time(time), _)
-            if time > now()
-                && !choice
-                    .as_ref()
-                    .is_ok_and(|choice| inexact::last_seen(timeline, choice, time).is_exact) =>
-        {
+        (Moment::Time(time), _) if time > now() && !is_covered(time) => {
             let (time, now) = (seconds(time), seconds(now()));
             (Moment::Latest, format!("{time} is in the future; it is {now} now"))
         }

@@ -86,7 +86,7 @@ pub struct RestorePlan {
     /// The revision and running hash of the log that the backup's manifest records. If set, the pieces must have the
     /// same hash there, which shows that they continue this backup.
     pub(crate) joint: Option<Position>,
-    /// The pieces that may show that etcd had authentication enabled for this data, although the backup has not.
+    /// The pieces that may show that authentication was enabled for this data, even if it is disabled in the backup.
     /// `Reader::lacks_later_passwords` reads them.
     pub(crate) with_users: Vec<Step>,
 }

@@ -65,7 +65,7 @@ impl Reader {
         // The catalog is newest first. Within one cluster UID that means by revision, and then by start time.
         let backups = || catalog.backups.iter();
         let best = backups().find(|backup| {
-            is_chosen(backup) || is_unreadable(backup) && is_at_or_before_moment(backup)
+            is_chosen(backup) || (is_unreadable(backup) && is_at_or_before_moment(backup))
         });
         // As a last resort take the oldest unreadable backup. It is after the moment, but a backup also holds earlier
         // revisions.

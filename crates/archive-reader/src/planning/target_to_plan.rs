@@ -1,8 +1,8 @@
 //! Turns a [`Target`] into a [`RestorePlan`]. Every command and route resolves moments here.
 //!
 //! It lists the candidates, chooses the starting backup, follows the change log to a reachable moment, and adds the
-//! caveats. Their order matters: users see the warnings in it, and some caveats depend on whether the plan is already
-//! inexact.
+//! caveats. The order of the caveats matters: users see the warnings in that order, and some caveats depend on whether
+//! the plan is already inexact.
 //!
 //! A plan is *inexact* if it may not restore exactly what was requested, and then needs the user's consent. Each `note`
 //! function adds a warning or makes the plan inexact. A [`Timeline`] has the backups (`snapshots`) and change logs to
@@ -58,7 +58,7 @@ impl Reader {
         // Only a plan for `latest` has an overview of the store. Any other target is expected to lack later data.
         if let Some(overview) = &candidates.overview {
             self.note_later_data(&mut plan, overview, &candidates.catalog);
-            // Only for a sidecar that is read with one UID: this asks it for the backups of the other UIDs.
+            // If the source is a sidecar and the user has selected a UID, ask it for the backups of the other UIDs.
             Box::pin(self.note_later_data_of_other_uids(&mut plan)).await;
         }
         // Users see the other UIDs of this cluster name, so that they notice a wrong choice.

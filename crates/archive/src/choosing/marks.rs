@@ -65,8 +65,9 @@ pub(super) async fn at_time(
     // The clock may have jumped ahead over `time`, and later back. Marks from in between are dated after `time`, but
     // may have been written before `last`. So after such a jump, the next mark counts only if it is within
     // `LONGEST_PAUSE` of `last`, as consecutive marks of an active log are.
+    let has_jumped_over_time = sample.clock_skipped_time(&last);
     let follows_last = |next: &SampledMark| {
-        !sample.clock_skipped_time(&last)
+        !has_jumped_over_time
             || next.mark.answered.duration_since(last.mark.answered) < LONGEST_PAUSE
     };
     let next =

@@ -34,8 +34,8 @@ impl Log {
                 Err(error @ Error::NotFound(_)) => error,
                 mark => return Ok(Self { uid, runs, mark: mark? }),
             };
-            // The missing piece may be part of a merged one by now, so search again if the listing has changed. Callers
-            // would conclude from the error that the log does not cover the time, and restore an older state.
+            // The missing piece may be part of a merged one by now, so search again if the listing has changed.
+            // Returning `NotFound` would tell callers that the log lacks the time, so they would restore older data.
             let listed_again = list_runs(source, &uid).await?;
             if listed_again == runs {
                 return Err(not_found);

@@ -17,7 +17,7 @@
 //! of such a sequence is the *origin* of them all. A backup is *sound* if no damage is known.
 //!
 //! A [`Snapshot`] describes a backup. Its `run` is the run that was being written during the backup, if the manifest
-//! names one. Its `continuing_runs` leave out the runs of other origins that had ended before that run's origin began,
+//! names one. Its `continuing_runs` leave out other sequences' runs that ended before the sequence of `run` began,
 //! because a restore may have undone their changes. A *hole* is a gap in the log's revisions.
 //!
 //! Backup IDs sort by revision, then by start time. Within one cluster UID, *newest* and *older* refer to that order.
@@ -83,9 +83,10 @@ impl Timeline {
     }
 
     /// Lists the ways to restore the last revision of `to` from older backups, oldest first: the last backup with a
-    /// lower revision plus the change log, and each older backup of the same revision. `Reader::settle_backup` takes
-    /// the first usable one. A backup that arrives later does not change that choice, so members that are restored
-    /// separately use the same backup.
+    /// lower revision plus the change log, and each older backup of the same revision.
+    ///
+    /// Members that are restored separately must start from the same backup, but a newer one may arrive between their
+    /// restores. So `Reader::settle_backup` takes the first usable way instead of `to`, even if `to` is sound.
     pub fn earlier_ways(&self, to: &Snapshot) -> Vec<Choice<'_>> {
         let revision = to.id.revision();
         let history_id = self.history_of(to);

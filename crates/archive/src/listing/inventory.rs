@@ -163,7 +163,7 @@ pub async fn list_names(
     // The objects of each backup, by its archive and start time.
     let mut folders: BTreeMap<_, Folder> = BTreeMap::new();
     let mut collected: BTreeMap<ArchivePath, (Contents, RunCollector)> = BTreeMap::new();
-    // Unlike `list`, this includes unsigned runs, and shows encrypted pieces under their stored names.
+    // Unlike `Store::list`, this includes unsigned runs, and shows encrypted pieces under their stored names.
     let mut entries = store.list_stored(folder);
     while let Some(entry) = entries.try_next().await? {
         let Some(archive) = ArchivePath::of(&entry.key).filter(is_selected) else { continue };

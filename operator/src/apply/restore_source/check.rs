@@ -94,11 +94,6 @@ pub async fn check(
     let sidecar =
         sidecar.ok_or_else(|| CheckError::Waiting("waiting for the backup sidecar".into()))?;
     let cluster_backups = sidecar.backups().await?;
-    // The list has only this cluster's UID, highest revision first. A backup that needs another key or release
-    // (`is_unread`) does not show whether authentication was on.
-    let newest_readable = cluster_backups.iter().find(|backup| !backup.is_unread);
-    let has_passwords = newest_readable.is_some_and(|backup| backup.auth_enabled)
-        || cluster.spec.auth.as_ref().is_some_and(|auth| auth.enabled == Some(true));
     // Data is external if the request sets `spec.location`, or names data of another cluster UID.
     let external = in_place::is_external(cluster, request, &query);
     let server = if external {
@@ -136,6 +131,11 @@ pub async fn check(
     if checked.point.backup != stored.id {
         return Err(CheckError::Waiting("checking a backup that was stored meanwhile".into()));
     }
+    // `cluster_backups` has only this cluster's UID, highest revision first. A backup that needs another key or release
+    // (`is_unread`) does not show whether authentication was on.
+    let newest_readable = cluster_backups.iter().find(|backup| !backup.is_unread);
+    let has_passwords = newest_readable.is_some_and(|backup| backup.auth_enabled)
+        || cluster.spec.auth.as_ref().is_some_and(|auth| auth.enabled == Some(true));
     // etcd's users are part of the data, so a backup without authentication would switch it off. The sidecar's check
     // has only looked for authentication in the source's change log, not at this cluster. Here only the request can
     // consent: `spec.auth.enabled: false` is not enough while the cluster's newest backup still has authentication.

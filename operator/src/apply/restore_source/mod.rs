@@ -75,8 +75,8 @@ pub async fn find(
             in_place::repeat(current, restore)
         }
         // A recorded repeat keeps its backup. A cancelled restore in place (`GivenUp`), a return from hibernation
-        // (`Waking`) and a recovery from a lost quorum use one of the cluster's own backups. The planner only needs a
-        // message for the case that all of them are excluded, because they have changes that a restore in place undid.
+        // (`Waking`) and a recovery from a lost quorum use one of the cluster's own backups. Those from before the last
+        // restore in place are excluded, and the planner only needs the message to show if it finds no later one.
         RestoreKind::Repeat(Origin::InPlace(_))
         | RestoreKind::GivenUp(_)
         | RestoreKind::Waking

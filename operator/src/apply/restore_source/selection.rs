@@ -68,13 +68,13 @@ async fn select_from_list(
     let moment = &moment(query);
     // The selector calls this to find the restore point of the target in the cluster with this UID.
     let resolve = |uid: String| async move {
-        // `restore_point` finds only an exact point. Without one, the selector takes the last backup before the target
-        // from the list, which only a new cluster accepts.
+        // For a new cluster, `restore_point` is enough, although it finds only an exact point: without one, the
+        // selector takes the last backup before the target from the list.
         if purpose.accepts_inexact() {
             return server.restore_point(moment, &uid).await;
         }
-        // Only `check` resolves a time without a change log. Its conditions are relaxed here, because the data of a
-        // running cluster is checked again with the real ones before it is restored.
+        // A running cluster has no such fallback, and only `check` resolves a time without a change log. Its conditions
+        // are relaxed here, because the data is checked again with the real ones before it is restored.
         let any_version = "";
         let allow_inexact = true;
         let without_passwords = true;

@@ -142,11 +142,10 @@ impl Branch {
         if self.has_or_declines(&other.uid, other.revision) {
             return true;
         }
-        // That leaves the case that no client wrote to `other`. It then consists only of its ancestors' data, which
-        // this branch must cover.
         if other.has_writes_by(other.revision) {
             return false;
         }
+        // No client wrote to `other`, so it consists only of its ancestors' data, which this branch must cover.
         let Some(theirs) = &other.ancestry else { return false };
         theirs.ancestors.entries().all(|(uid, revision)| self.has_or_declines(uid, revision))
     }

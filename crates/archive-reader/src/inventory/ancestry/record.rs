@@ -80,16 +80,18 @@ impl AncestryWriter<'_> {
                 ancestry.first_revision = Some(*first_revision);
                 self.inherit(&mut ancestry, source);
                 // In a rollback the user has asked for an earlier moment, and so gives up the source's later writes.
-                self.decline(&mut ancestry, |branch| *is_rollback && branch.uid == source.uid);
+                if *is_rollback {
+                    self.decline(&mut ancestry, |branch| branch.uid == source.uid);
+                }
             }
             // The Cluster runs on the volumes of the cluster `uid` and continues its revisions, so it counts as having
             // all of that cluster's writes so far. The operator reports volumes that are behind the store.
             Start::TakenOver { uid } => {
                 self.inherit(&mut ancestry, &Data { uid: uid.clone(), revision: self.revision });
             }
-            // `spec.adopt` took the data from a running etcd at `revision`. It replaces all that is stored. The other
-            // clusters are declined at least that far, because the old cluster may store its last writes only in its
-            // final backup.
+            // `spec.adopt` took the data from a running etcd at `revision`, and that data replaces all that is stored.
+            // The other clusters are declined at least up to `revision`, because the old cluster may store its last
+            // writes only in its final backup.
             Start::Moved { revision } => {
                 for branch in self.stored.iter().filter(|branch| branch.uid != self.uid) {
                     ancestry.declined.raise(&branch.uid, branch.revision.max(*revision));

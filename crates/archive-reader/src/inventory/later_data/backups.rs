@@ -79,7 +79,8 @@ fn in_other_archive(compared: &ComparedArchive<'_>, other: &Backup) -> Option<La
 /// Whether the cluster of `other` may still have been running when the held backup began. If not, it ran only for a
 /// while, like a restore that was tried and abandoned.
 ///
-/// Three backups were taken in this order: `seen_by_other` of the held cluster, `other`, and `held_backup`.
+/// First the held cluster took the backup `seen_by_other`, then the other cluster took `other`, and then the held
+/// cluster took `held_backup`.
 fn may_be_running(
     compared: &ComparedArchive<'_>,
     held_backup: BackupId,

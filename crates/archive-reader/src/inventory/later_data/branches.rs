@@ -26,8 +26,8 @@ pub(super) fn is_irrelevant(compared: &ComparedArchive<'_>) -> bool {
     let Some((held, other)) = held_and_other(compared) else { return false };
     let inherited = held.ancestry.as_ref().and_then(|ancestry| ancestry.ancestors.get(&other.uid));
     let is_fully_inherited = inherited.is_some_and(|revision| revision >= other.revision);
-    // `supersedes` means that choosing the held data loses no wanted write. Besides the two cases above, that is also
-    // true of a fully inherited ancestor.
+    // `supersedes` means that choosing the held data loses no wanted write: the other cluster was declined, was never
+    // written to, or is a fully inherited ancestor.
     held.supersedes(&other) && !is_fully_inherited
 }
 

@@ -48,9 +48,9 @@ impl ComparedArchive<'_> {
     pub(super) fn seen_by_held(&self) -> Option<Seen> {
         // `follows` is the manifest's record of what its writer has seen.
         let recorded = self.held.follows.as_ref()?.seen(self.archive.uid());
-        // An archive that the record omits was still empty, which `Seen::default` stands for. The exception is another
-        // cluster's archive with a backup: it may come from an earlier store, which the writer has never listed. A
-        // log without a backup gets no such exception, so all of it is reported.
+        // An archive that the record omits was still empty (`Seen::default`), so its data is later whatever the clocks
+        // say. The only exception is another cluster's archive with a backup: it may come from an earlier store, which
+        // the writer has never listed.
         let was_empty_if_omitted = self.is_held_archive() || self.newest_backup().is_none();
         recorded.or(was_empty_if_omitted.then(Seen::default))
     }

@@ -50,7 +50,7 @@ pub enum LaterKind {
     UnsignedLog(Option<BackupId>),
     /// The data of a backup that has no manifest, with its start.
     Incomplete(Timestamp),
-    /// Writes of another Cluster that the held one did not begin from, and that the user has not given up.
+    /// Another Cluster's writes that the held data has not inherited, unless the user has given them up.
     OtherBranch,
 }
 

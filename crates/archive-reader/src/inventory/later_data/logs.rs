@@ -20,10 +20,10 @@ pub(super) fn later_trusted_changes(compared: &ComparedArchive<'_>) -> Option<La
     // The *last* piece and the *newest* backup have the highest revision. Pieces without changes do not count.
     let piece = last_trusted_piece(compared.runs()).filter(|piece| is_later(compared, *piece))?;
     let is_unrecorded = !compared.is_held_archive() && compared.seen_by_held().is_none();
-    let is_dated_earlier = !compared.held.is_dated_before(piece.time);
+    let is_dated_later = compared.held.is_dated_before(piece.time);
     let kind = match compared.newest_backup() {
-        // The revision is higher but the time is not later, and no record says which of them to believe.
-        Some(newest) if is_unrecorded && is_dated_earlier => LaterKind::Unordered(newest.id),
+        // The piece's revision is higher but its time is not later, and no record says which of them to believe.
+        Some(newest) if is_unrecorded && !is_dated_later => LaterKind::Unordered(newest.id),
         Some(_) => LaterKind::Log,
         None => LaterKind::LogWithoutBackup,
     };
@@ -73,8 +73,8 @@ fn is_later(compared: &ComparedArchive<'_>, piece: PieceName) -> bool {
     }
     if seen.is_log_unknown {
         // The held backup's writer has not listed all of this log, so the piece may have been there all along, and
-        // another sign is needed. If the writer has listed a part (`seen.log`), a date after that listing, which was made
-        // at the backup's start, is such a sign. Without any listing of the log, `is_dated_later` has to do.
+        // another sign is needed. `is_dated_later` misses a piece that is dated between the backup's start and the end
+        // of the held data. Such a date counts only if the writer listed a part of this log (`seen.log`) at that start.
         let is_after_listing =
             seen.log.is_some() && compared.held.backup.is_some_and(|id| piece.time > id.start());
         // An etcd that the held one is known to have replaced is expected to have higher revisions.

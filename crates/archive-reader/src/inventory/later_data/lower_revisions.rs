@@ -37,9 +37,9 @@ pub(super) fn find(compared: &ComparedArchive<'_>) -> Option<Later> {
 fn in_held_archive(compared: &ComparedArchive<'_>, contents: &Contents) -> Option<u64> {
     let backup = contents.last_started?;
     let is_lower = compared.held.backup.is_some_and(|held| backup < held);
-    // Without a record of what the writer has seen, nothing is reported, because a wrong clock would look the same.
-    // `last` is the backup or change with the latest date in that record, if it names one. A backup dated after that
-    // was stored since the held one began.
+    // Without a record of what the writer has seen, the revisions decide and nothing is reported: `backup` may just be
+    // an older one from a clock that was ahead. `last` is the backup or change with the latest date in that record, if
+    // it names one. A backup dated after that was stored since the held one began.
     let last_seen = compared.seen_by_held()?.last;
     let is_unseen = last_seen.is_none_or(|last_seen| Dated::from(backup) > last_seen);
     (is_lower && is_unseen).then_some(backup.revision())
@@ -56,7 +56,7 @@ fn in_other_archive(compared: &ComparedArchive<'_>, contents: &Contents) -> Opti
     // Of all that the writer has seen here, `last_seen` had the latest date, and `seen.revision` is the highest
     // revision.
     let Some(seen @ Seen { last: Some(last_seen), .. }) = compared.seen_by_held() else {
-        // Without a record, the clocks decide.
+        // Without a record, only the clocks can decide, because revisions do not order data of different archives.
         let is_lower = other.last.revision < other.highest_revision();
         return (is_lower && is_dated_later).then_some(other.last.revision);
     };

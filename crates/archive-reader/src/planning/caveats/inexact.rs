@@ -68,10 +68,9 @@ fn later_unusable_run(
     };
     timeline.logs.iter().find_map(|log| {
         let is_same_archive = log.uid == chosen.uid;
-        // What was already stored when the backup began is earlier, even if a wrong clock has dated it later.
+        // The highest `revision` and the `last` date in this archive when the backup began. Default: an empty archive.
         let end_at_backup = follows.and_then(|follows| follows.seen(&log.uid)).unwrap_or_default();
-        // `end_at_backup` has the highest `revision` and the `last` date that were stored. Its default is an empty
-        // archive.
+        // What was already stored then is earlier than the backup, even if a wrong clock has dated it later.
         let is_stored_since_backup = |name: PieceName| {
             // In the same archive, another etcd may have continued with lower revisions, so dates count too.
             let is_dated_later =

@@ -81,8 +81,9 @@ impl Reader {
         if user_has_chosen || lineage.is_settled() {
             return;
         }
-        // A provisional lineage may lack earlier etcds. In Kubernetes only the backups of the same UID matter, and
-        // `warn_of_unsettled` looks at those. `OUTSIDE_KUBERNETES` marks an etcd that no operator manages.
+        // A provisional lineage may lack earlier etcds. In Kubernetes a new UID is the operator's doing, so only the
+        // backups of the same UID matter, and `warn_of_unsettled` finds those in the store even if the lineage omits
+        // them. `OUTSIDE_KUBERNETES` marks an etcd that no operator manages.
         if lineage.is_provisional && plan.archive.namespace() == OUTSIDE_KUBERNETES {
             let text = "etcd or a store did not answer during this backup, so it was not checked that this etcd has the \
                         data of the earlier one";

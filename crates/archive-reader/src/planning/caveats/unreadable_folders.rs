@@ -15,9 +15,9 @@ use crate::planning::restore_plan::{RestorePlan, missing_after};
 /// readable runs.
 ///
 /// - A plan for `latest` becomes inexact.
-/// - A plan for a time loses `lacks_only_log`, its claim to be the last stored state before that time. Some commands
-///   accept an inexact plan without consent because of that claim. An exact plan stays exact, because readable data
-///   shows etcd's state at that time.
+/// - A plan for a time loses `lacks_only_log`, its claim that the archive has no change log and that this is the last
+///   backup before that time. Some commands accept an inexact plan without consent because of that claim. An exact plan
+///   stays exact, because readable data shows etcd's state at that time.
 /// - A plan for a revision has that revision, whatever else is stored.
 pub(crate) fn note(plan: &mut RestorePlan, moment: Moment, runs: &[Run], folders: &[Key]) {
     let until = match moment {

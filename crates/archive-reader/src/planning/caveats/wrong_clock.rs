@@ -99,16 +99,17 @@ fn contradiction(catalog: &Catalog, timeline: &Timeline, plan: &RestorePlan) -> 
 /// after a backup that is dated later than `wanted`. `ID_TOLERANCE` does not apply here: across `wanted`, even a small
 /// disorder can select the wrong backup.
 fn backdated(newest_first: &[Arc<Backup>], wanted: Timestamp) -> Option<String> {
-    let (chosen, older) = newest_first.split_first()?;
-    let older = older.iter().find(|backup| backup.is_good() && seconds(backup.taken_by()) > wanted);
-    // The catalog sorts backups of one revision by time, so `older` misses those. Only the manifest's record shows
+    let (chosen, taken_earlier) = newest_first.split_first()?;
+    let dated_later =
+        taken_earlier.iter().find(|backup| backup.is_good() && seconds(backup.taken_by()) > wanted);
+    // The catalog sorts backups of one revision by time, so that search misses those. Only the manifest's record shows
     // which came first. `last_started` is the backup with the latest date among those that the record names.
     let recorded = chosen.follows.as_ref().and_then(Follows::last_started);
     // That backup's date matters only if it is after `wanted`. It shows a wrong clock only if it is also after the end
     // of `chosen`, because that backup was already stored by then.
     let bound = wanted.max(chosen.stored.finish_time);
     let recorded = recorded.filter(|id| id.start().duration_since(bound) > CLOCK_TOLERANCE);
-    let older = older.map(|backup| backup.id).or(recorded)?;
+    let older = dated_later.map(|backup| backup.id).or(recorded)?;
     Some(format!(
         "a clock was wrong, so the state at {wanted} is unknown: backup {} was taken after backup {older}, but has an \
          earlier time",

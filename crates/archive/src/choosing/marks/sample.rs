@@ -118,8 +118,9 @@ impl<'a> Sample<'a> {
         )
     }
 
-    /// Searches for marks that contradict `subject`, and returns the largest jump back of the clock that they show. It
-    /// is unknown which of two such marks has the wrong time.
+    /// Searches for marks that contradict `subject`, the last mark until the requested time or the first one after it.
+    /// Returns the largest jump back of the clock that they show. It is unknown which of two such marks has the wrong
+    /// time.
     pub(super) async fn find_backward_jump(
         &mut self,
         subject: &SampledMark,

@@ -58,11 +58,12 @@ fn in_order(run: &Run) -> Vec<&Listed> {
         covered_until = covered_until.max(listed.name.last);
         !is_covered
     });
-    // An empty piece is covered if one piece has both its revision and a later one, which takes a merge across it.
+    // An empty piece is covered if a merged piece spans it, and so has both its revision and a later one.
     empty.retain(|listed| {
         let revision = listed.name.last;
-        let next = pieces.get(pieces.partition_point(|piece| piece.name.last <= revision));
-        next.is_none_or(|next| next.name.first > revision)
+        let ends_later = pieces.get(pieces.partition_point(|piece| piece.name.last <= revision));
+        let is_covered = ends_later.is_some_and(|piece| piece.name.first <= revision);
+        !is_covered
     });
     pieces.append(&mut empty);
     // An empty piece follows the piece whose changes led to its revision.

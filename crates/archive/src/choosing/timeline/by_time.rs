@@ -29,7 +29,8 @@ impl Timeline {
         let oldest =
             self.sound_backups().min_by_key(|backup| backup.id.start()).ok_or(Refusal::Nothing)?;
         if let Some(before) = self.sound_backups().find(|backup| backup.id.start() <= time) {
-            // A backup from the same second as `time` may have begun after it, and then holds later changes.
+            // A backup from the same second as `time` may have begun after it, and then holds later changes. So it does
+            // not override the mark, and is used alone only if the log knows no more than the backup.
             let had_surely_begun = time.duration_since(before.id.start()) >= START_PRECISION;
             if had_surely_begun && self.has_unlogged_changes(before, time) {
                 return Ok(before.alone());
@@ -87,7 +88,8 @@ impl Timeline {
         let has_stopped = mark_age >= MAX_FRESH_MARK_AGE
             || mark_age.is_positive() && log.runs.iter().any(ends_at_mark);
         let start = snapshot.id.start();
-        let is_between = mark.answered.duration_since(start) < START_PRECISION && start <= time;
+        let may_have_begun_after_mark = mark.answered.duration_since(start) < START_PRECISION;
+        let is_between = may_have_begun_after_mark && start <= time;
         let history = self.history(&log.uid, Some(cluster), mark_run, mark.answered);
         let is_ahead =
             self.history_of(snapshot) == history && snapshot.id.revision() > mark.revision;

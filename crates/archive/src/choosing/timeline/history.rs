@@ -118,11 +118,11 @@ impl<'a> History<'a> {
         let backup_origin = snapshot.run.map(origin);
         let same_origin = self.runs.iter().filter(|run| Some(origin(run.id)) == backup_origin);
         let path = |runs: &[Run]| log::path(runs, snapshot.id.revision(), revision).ok();
-        // `joint` makes the restore compare the log's running hash with the hash in the backup's manifest. Each origin
-        // starts a new hash, so runs of another origin cannot be compared.
-        // The fallback, `continuing_runs`, omits only runs that ended before the backup's origin began.
         let (pieces, joint) = match path(&same_origin.cloned().collect::<Vec<_>>()) {
+            // `joint` makes the restore compare the log's running hash with the hash in the backup's manifest.
             Some(pieces) => (pieces, snapshot.position),
+            // Fall back to all runs but those that ended before the backup's origin began. There is no `joint` then,
+            // because each origin starts a new hash.
             None => (path(&snapshot.continuing_runs(&self.runs))?, None),
         };
         Some(Choice { snapshot, pieces, joint, revision })

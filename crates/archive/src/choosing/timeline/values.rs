@@ -116,7 +116,8 @@ impl Snapshot {
         };
         // Run IDs sort in the order in which the runs began.
         let may_continue = |run: &&Run| {
-            run.id >= origin || wrote_after_origin_began(run) || log::origin(runs, run.id) == origin
+            let ended_before_origin = run.id < origin && !wrote_after_origin_began(run);
+            !ended_before_origin || log::origin(runs, run.id) == origin
         };
         runs.iter().filter(may_continue).cloned().collect()
     }

@@ -111,7 +111,7 @@ impl<'a> StartFacts<'a> {
         }
         let waits = [
             self.wait_for_secrets(backup),
-            self.wait_for_saved_spec(),
+            self.wait_for_source_tls_setting(),
             self.wait_for_source_to_stop(),
             self.wait_for_version_record(),
         ];
@@ -233,7 +233,8 @@ impl<'a> StartFacts<'a> {
     /// Returns a message if a store holds data without a manifest that is later than `backup`, and the user has made
     /// no choice. The selection does not see such data, so it would silently go back to an earlier state.
     fn later_data_problem(&self, backup: &StoredBackup) -> Option<String> {
-        // `remains` is the time of a cluster's latest data, if no backup with a manifest leads there.
+        // `remains` is the time of a cluster's latest data, if that is a backup without a manifest or a change log
+        // without any backup.
         let later = self
             .survey
             .clusters

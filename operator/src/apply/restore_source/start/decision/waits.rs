@@ -52,12 +52,12 @@ impl<'a> StartFacts<'a> {
     /// Waits if the source's spec, which is saved with the backup, cannot be read and is needed. It is needed only to
     /// tell whether the source required TLS, and only if the new cluster would serve plain clients without the user's
     /// explicit consent.
-    pub(super) fn wait_for_saved_spec(&self) -> Option<StartDecision<'a>> {
+    pub(super) fn wait_for_source_tls_setting(&self) -> Option<StartDecision<'a>> {
         let error = self.survey.spec_error.as_ref()?;
         let is_tls_unknown =
             self.findings.iter().any(|finding| matches!(finding, Finding::TlsUnknown));
-        // `TlsUnknown` arises only if the spec does not require TLS. An explicit `plainClients` shows that this is
-        // meant.
+        // `TlsUnknown` arises only if the new cluster does not require TLS. An explicit `plainClients` shows that the
+        // user intends this.
         let allows_plain_clients =
             self.cluster.spec.tls.as_ref().is_some_and(|tls| tls.plain_clients.is_some())
                 || is_confirmed(self.cluster, ALLOW_PLAIN_CLIENTS);
