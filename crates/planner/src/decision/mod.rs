@@ -41,9 +41,9 @@ pub fn plan_with(
         }
         _ => plan_unblocked(inputs),
     };
-    // A refused password replaces the message of any failure, unless the cluster is `blocked`, whose message must stay.
-    // The reason is `members::authentication`: it sees only that etcd wants a login, so it asks the user to set a
-    // password even if the operator has one.
+    // `members::authentication` sees only that etcd wants a login, so it asks the user to set a password even if the
+    // operator has one. If etcd has refused that password, say so in place of any failure's message. Only the message
+    // of a `blocked` cluster stays.
     if let Some(message) = &circumstances.refused_login
         && plan.phase == Phase::Failed
         && circumstances.blocked.is_none()

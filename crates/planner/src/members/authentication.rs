@@ -20,8 +20,7 @@ pub(crate) fn wait_if_quorum_refuses(
     loss: &QuorumLoss,
 ) -> Option<Plan> {
     let serves = |number: &u32| {
-        is_required(observed, *number)
-            && observed.pods.get(number).is_some_and(|pod| pod.state == READY)
+        observed.pods.get(number).is_some_and(|pod| pod.state == READY && !pod.terminating)
     };
     let mut refusing = loss.left.iter().copied().filter(serves);
     let first = refusing.next()?;

@@ -155,11 +155,14 @@ impl ClusterView<'_> {
                 "its pod is gone, and its volume may still be in use on a node that is not ready"
             }
         };
-        // Wait while the pod's last node may return. After that, report the lost pod as the reason, not the node.
         let node = self.observed.record.members.get(&number).map(|recorded| &recorded.node);
-        node.and_then(|node| self.health_by_node(node, "its pod is gone, but the node that ran it"))
-            .filter(|health| !matches!(health, MemberHealth::Replace(_)))
-            .unwrap_or_else(|| MemberHealth::Replace(lost.into()))
+        let subject = "its pod is gone, but the node that ran it";
+        match node.and_then(|node| self.health_by_node(node, subject)) {
+            // The pod's last node may still return.
+            Some(waiting @ MemberHealth::ReplaceAt { .. }) => waiting,
+            // Report the lost pod as the reason, not the node.
+            _ => MemberHealth::Replace(lost.into()),
+        }
     }
 
     /// Judges a member by its node, which the message calls `subject`. `None` if the node has no known problem.

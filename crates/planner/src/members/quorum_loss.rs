@@ -232,8 +232,8 @@ fn may_hold_data_if_started(pod: &MemberPod, volume: Option<&MemberVolume>) -> b
 
 /// Whether etcd may have run in this pod, and its data may still exist.
 fn may_hold_data(pod: &MemberPod, volume: Option<&MemberVolume>) -> bool {
-    // etcd does not run in these states: the pod is starting, has an outdated template, or is held by the guard
-    // (`Gated`). The mark shows whether etcd has run earlier.
+    // etcd does not run in these states: the pod is starting, is down and has an outdated template, or is held by the
+    // guard (`Gated`). The mark shows whether etcd has run earlier.
     let never_ran =
         matches!(pod.state, PodState::Pending(_) | PodState::Outdated | PodState::Gated)
             && !pod.marked;

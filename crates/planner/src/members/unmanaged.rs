@@ -95,8 +95,8 @@ impl UnmanagedMember {
 
 /// The parsed annotation [`APPROVAL`], a list of lost members such as `kv-0001,kv-0002,foreign-8e9e05c5`.
 pub(crate) struct Approval {
-    /// The names of the managed members in it, joined by commas. `None` without the annotation, because an empty list
-    /// approves a recovery in which only unmanaged voters are lost.
+    /// The names of the managed members in it, joined by commas, or `None` without the annotation. Unlike `None`, an
+    /// empty string approves a recovery in which only unmanaged voters are lost.
     pub(crate) managed: Option<String>,
     /// The unmanaged members that it declares lost.
     unmanaged: BTreeSet<u64>,

@@ -165,8 +165,9 @@ fn why_stage_must_wait(observed: &Observed, stage: &RestoreStage) -> Option<Stri
     }
 }
 
-/// The backup from which `spec.restore` created this cluster, if the cluster has no backups of its own. If it has some
-/// that cannot be restored, only a person may decide to go back that far.
+/// The backup that this cluster got its data from, by `spec.restore`, a copy of a running etcd or a restore in place.
+/// `None` if the cluster has backups of its own. If these cannot be restored, only a person may decide to go back that
+/// far.
 fn original_backup<'a>(desired: &Desired, observed: &'a Observed) -> Option<&'a BackupRef> {
     let RestoreSource::Found { backup } = &observed.source else { return None };
     let has_none = observed.archive.backups().is_empty()

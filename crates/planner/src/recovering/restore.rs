@@ -4,12 +4,12 @@
 //! client reaches the first member before the restore is finished, so it may be recreated until then.
 //!
 //! The *first member* starts a new etcd cluster, which the others join later. A *survivor* is an old member that may
-//! still hold data. The cause `Manual` means `spec.restore`. Members numbered from `restore.first` on were created by
-//! the restore. A pod is *marked* once its member has held data.
+//! still hold data. Members numbered from `restore.first` on were created by the restore. A pod is *marked* once its
+//! member has held data.
 //!
-//! Any other cause is a *recovery*: from a lost quorum, or after the operator has stopped all members for a hibernation
-//! or a restore in place. In the record, `saved` is the backup of the old members' data, if one was taken, and
-//! `refused` has the IDs of the backups that have failed to restore.
+//! The cause `Manual` means `spec.restore`. The other cause is a *recovery*: from a lost quorum, or after the operator
+//! has stopped all members for a hibernation or a restore in place. In the record, `saved` is the backup of the old
+//! members' data, if one was taken, and `refused` has the IDs of the backups that have failed to restore.
 
 mod cleanup;
 mod context;

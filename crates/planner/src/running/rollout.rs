@@ -16,7 +16,7 @@
 //! `Ok(None)` if there is nothing to do, or `Err` with what it waits for. A rollout changes only the `managed` members,
 //! which are those that the operator added.
 //!
-//! A revision's `change` is set from the change of the member's image until the member has caught up with the leader.
+//! A revision's `change` is set when the member's image is changed, and cleared once it has caught up with the leader.
 //! [`Target::to`] is the image that the members should run. It is `None` if no image is to change, as when etcd cannot
 //! go to the spec's version. A rollout notes the members that were rolled back and are tried `again`, those that are
 //! `replaced` because the new image does not start on their data, and the one whose pod it is `recreating`.

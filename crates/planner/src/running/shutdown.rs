@@ -72,10 +72,10 @@ fn remove_member_without_volume(view: &ClusterView<'_>) -> Option<PlannedStep> {
     };
     // The healthy voters that stay must be ready, and have caught up with the leader. The old members of an adopted
     // etcd do not stay.
-    let is_required =
+    let stays =
         |other: &Member| !view.is_old(other) && view.is_healthy(other) && !is_leaving(view, other);
     let member = leaving_voters(view, DataLocation::Pod).into_iter().find(|member| {
-        let mut others = view.voters().filter(|other| other.id != member.id && is_required(other));
+        let mut others = view.voters().filter(|other| other.id != member.id && stays(other));
         view.keeps_quorum_without(member) && others.all(|other| has_caught_up(view, other))
     })?;
     view.remove(member, &format!("its pod is being deleted, and {why}"))

@@ -111,7 +111,7 @@ fn advice_while_old_members_stay(view: &ClusterView<'_>, old: &[&Member]) -> Str
     let removal =
         format!("set spec.adopt.removeOldMembers to true to remove the old ones{way_back}");
     match quorum_warning(view, old) {
-        // With more new voters than old ones, the new members are a quorum by themselves.
+        // Raising the size helps, because more new voters than old ones would be a quorum by themselves.
         Some(warning) => {
             format!("{warning}, or first raise spec.size above {old_voters}; {voting}: {removal}")
         }

@@ -44,7 +44,8 @@ pub(crate) fn restore_beside(inputs: Inputs<'_>, restore: &Restore, saved: &Back
     let has_deleted_nothing =
         observed.record.members.keys().all(|number| has_volume(observed, *number));
     let has_had_time = now.duration_since(since) >= RECOUNTED_AFTER;
-    // A quota that still counts a deleted PVC would cost another volume needlessly.
+    // A quota that still counts a deleted PVC would cost another volume needlessly. That PVC may be an old member's, or
+    // one that an earlier attempt of this restore has created.
     let is_quota_current = (has_created_nothing && has_deleted_nothing) || has_had_time;
     make_room(desired, observed, saved, is_quota_current).unwrap_or(plan)
 }

@@ -30,9 +30,9 @@ pub(crate) fn why_give_up(inputs: Inputs<'_>, recorded: &InPlaceRestore) -> Opti
     // The members are stopped by a hibernation, so that record has the last backup.
     let saved =
         observed.record.hibernation.as_ref().and_then(|hibernation| hibernation.backup.as_ref());
-    // Members are stopped only after `saved` is recorded. A voter stays if it is healthy and its pod is not shutting
-    // down. Once those that stay are no quorum, giving up no longer lets clients write. Returning to the old data then
-    // needs usable certificates and a working sidecar, just as the restore does.
+    // Members are stopped only after `saved` is recorded. Once the healthy voters that are not shutting down are no
+    // quorum, the restore goes on, because giving up would not let clients write: returning to the old data needs
+    // usable certificates and a working sidecar, just as the restore does.
     if saved.is_some() && !has_staying_quorum(&ClusterView::new(desired, observed, members, now)) {
         return None;
     }

@@ -159,9 +159,9 @@ impl<'a> OrderStep<'a> {
     }
 }
 
-/// The backup of another cluster from which this one gets its data. A new cluster needs it for `spec.restore` and for a
-/// copy of a running etcd, and a cluster that has lost all data before its first backup needs it again. Likewise, until
-/// the first backup after a restore in place, it is that restore's backup, which may be the cluster's own.
+/// The backup from which this cluster gets its data. For a new cluster, it is another cluster's: that of `spec.restore`
+/// or the copy of a running etcd. After a restore in place, it is that restore's backup, which may be the cluster's
+/// own. The cluster needs it again if it loses all data before its next backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum RestoreSource {
     /// No backup is needed, or the recorded one is still the right one.

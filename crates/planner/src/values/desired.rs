@@ -24,8 +24,8 @@ pub struct Desired {
     /// How long a member may be down before it is replaced (`spec.recovery.replaceAfter`).
     pub replace_after: SignedDuration,
     /// Whether the cluster's data comes from a backup. That is so with `spec.restore` (unless `ifNoBackup` has led to
-    /// an empty start), with `spec.adopt.mode: Copy`, and after a successful restore in place. A cluster that has
-    /// served restores that backup again only if it loses its data and has no backup of its own.
+    /// an empty start), with `spec.adopt.mode: Copy`, and after a successful restore in place. Once the cluster has
+    /// served clients, that backup is restored again only if the cluster loses its data and has no backup of its own.
     pub from_backup: bool,
     /// Set if a new cluster's members join a running etcd cluster (`spec.adopt.mode: Join`). The value says what
     /// happens to that etcd's members. It has no effect on a cluster that served before.

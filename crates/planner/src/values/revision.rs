@@ -93,7 +93,7 @@ pub struct ImageChange {
     pub again: bool,
     /// The member is rolled back to an earlier image.
     pub back: bool,
-    /// Its etcd has restarted since. Until then the old one answers.
+    /// Its etcd has restarted since the change. Until then the old one answers.
     pub started: bool,
     /// Why the new image does not run.
     pub failure: Option<ImageFailure>,

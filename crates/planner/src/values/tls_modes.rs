@@ -43,7 +43,8 @@ pub struct TlsModes {
 pub struct PresentModes {
     /// Each mode that at least one of them has.
     pub modes: BTreeSet<TlsMode>,
-    /// Whether every member has a pod or a volume. A member with neither may still run, in any recorded mode.
+    /// Whether etcd has listed its members, and each has a pod or a volume. A member with neither may still run, in any
+    /// recorded mode. Without etcd's list, the members come from the status, which may still have a removed one.
     pub is_complete: bool,
 }
 

@@ -99,8 +99,8 @@ fn is_to_be_saved_again(observed: &Observed, loss: &QuorumLoss, saved: &BackupRe
     is_gone && staying.any(|survivor| survivor.position.is_some_and(|held| saved.is_in(held)))
 }
 
-/// Deletes the pod and the volume of one survivor, or waits until that is safe. `saved` holds all data of the survivors
-/// that have a `position`.
+/// Deletes one survivor, or waits until that is safe. [`Step::DeletePod`] deletes its volume too. `saved` holds all
+/// data of the survivors that have a `position`.
 fn delete_survivor(restoring: RestoreContext<'_>, loss: &QuorumLoss, saved: &BackupRef) -> Plan {
     let inputs = restoring.inputs;
     let Inputs { desired, observed, .. } = inputs;

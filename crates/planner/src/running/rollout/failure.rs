@@ -20,8 +20,8 @@
 //! image. A pod *is interrupted* if it is being deleted or its node is not ready.
 //!
 //! `change.failure` says why the container does not run since the change of its image. `revision.failure` says why the
-//! pod has not started, whatever the cause. Either has `ended` if etcd started and then exited. The latter also has it
-//! if an init container has failed, or the node has forbidden the pod.
+//! pod has not started, whatever the cause. Both set the flag `ended` if etcd started and then exited.
+//! `revision.failure` also sets it if the guard (an init container) has failed, or the node has forbidden the pod.
 
 use jiff::{SignedDuration, Timestamp};
 

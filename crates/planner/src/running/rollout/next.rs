@@ -158,15 +158,19 @@ pub(crate) fn being_replaced<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
     let rollout = rollout.filter(|rollout| rollout.rolling && rollout.stopped.is_none())?;
     // No successor can be created while the API server refuses new pods. A refusal expires after a minute.
     let number = rollout.recreating.filter(|_| view.observed.pod_refusal.is_none())?;
-    // A missing member is replaced first.
-    let has_full_size = view.voters().count() >= view.desired.size;
     let old = view.managed().find(|member| member.number == Some(number) && !member.learner)?;
+    // A missing member is replaced first.
+    if view.voters().count() < view.desired.size {
+        return None;
+    }
     // `count` includes learners, but not the old members of an adopted etcd.
     let has_successor_joined = view.count() > view.desired.size;
-    // A member that restarts on its volume returns before its successor joins.
     let is_restarting = has_volume(view.observed, number) && !view.is_healthy(old);
-    let has_to_wait = !has_full_size || (is_restarting && !has_successor_joined);
-    (!has_to_wait && needs_successor(view, number) && is_outdated(view, number)).then_some(old)
+    // A member that restarts on its volume must return before its successor joins.
+    if is_restarting && !has_successor_joined {
+        return None;
+    }
+    (needs_successor(view, number) && is_outdated(view, number)).then_some(old)
 }
 
 /// Removes the old member when the new one has taken its place.
@@ -214,8 +218,8 @@ pub(super) fn progress(view: &ClusterView<'_>, member: &Member, rollout: &Rollou
     let count = format!("({} of {all})", all.saturating_sub(pending).max(1));
     let name = view.name(member);
     let revision = revision(view, member);
-    // A recreated pod has a `change` even if its image stays. If it also has a new image, the member is reported as
-    // upgrading once its old pod is replaced.
+    // Once its old pod is replaced, a member with a new image is reported as upgrading. The images must be compared,
+    // because a recreated pod has a `change` even if its image stays.
     let keeps_image = |revision: &MemberRevision| {
         revision.change.as_ref().is_none_or(|change| change.from == revision.image)
     };

@@ -88,11 +88,11 @@ fn advice(desired: &Desired, observed: &Observed, number: u32, why: &str) -> Str
         return format!("{new} is down ({why}) and no other member is changed: correct spec.pod");
     };
     // `revisions` describes each member's pod, not etcd's revisions. `kept_apart_from` counts the nodes that only
-    // anti-affinity rules out. Only members with volumes get advice on anti-affinity: without a volume,
-    // `remove_replaced` can free the old member's node by removing that member first.
+    // anti-affinity rules out.
     let unschedulable =
         observed.revisions.get(&number).and_then(|revision| revision.unschedulable.as_ref());
     let remedy = if !has_volume(observed, number) {
+        // No advice on anti-affinity, because `remove_replaced` can free the node of an old member without a volume.
         "correct spec.pod, or make room for one more pod"
     } else if unschedulable.is_some_and(|pending| pending.kept_apart_from > 0) {
         "add a node, or set spec.pod.antiAffinity to false"

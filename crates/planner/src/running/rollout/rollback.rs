@@ -66,18 +66,18 @@ pub(crate) fn roll_back_without_quorum(inputs: Inputs<'_>, loss: &QuorumLoss) ->
     let changed: Vec<ChangedMember<'_>> = changed.collect();
     // With three voters or more, other members must be down too. A member that reports its new version (`answers`) may
     // only be waiting for them, so it gets no timeout.
-    let failure = |changed: &ChangedMember<'_>| match loss.voters {
-        3.. if changed.answers => changed.change.failure.clone(),
-        _ => changed.failure(desired, now),
+    let failure_of = |member: &ChangedMember<'_>| match loss.voters {
+        3.. if member.answers => member.change.failure.clone(),
+        _ => member.failure(desired, now),
     };
-    let failed = changed.iter().find_map(|member| Some((member, failure(member)?)));
-    if let Some((changed, failure)) = failed {
-        let (step, why) = rollback_step(desired, changed, loss.voters, &failure);
+    let failed = changed.iter().find_map(|member| Some((member, failure_of(member)?)));
+    if let Some((member, failure)) = failed {
+        let (step, why) = rollback_step(desired, member, loss.voters, &failure);
         return Some(Plan::act(Phase::Upgrading, step, why));
     }
-    let message = if let Some(changed) = changed.first() {
+    let message = if let Some(member) = changed.first() {
         let to = rollout.image_label(&rollout.to);
-        format!("upgrading {} to {to}: it is starting", desired.cluster.member(changed.number))
+        format!("upgrading {} to {to}: it is starting", desired.cluster.member(member.number))
     } else {
         let name = desired.cluster.member(restarting_member(observed, modes)?);
         let recreating = || format!("recreating the pod of {name} from the new template");

@@ -98,8 +98,8 @@ pub fn image_for_new_pods(desired: &Desired, observed: &Observed) -> Option<Imag
     if uses_new_image {
         return Some(rollout.to.clone());
     }
-    // A rollout that prepares again, for another image or after a failure, may already have upgraded the voters. The
-    // old image cannot join once etcd's cluster version has risen above it, so use a running member's image.
+    // `rolling` is cleared for another image or after a failure, so the voters may already be upgraded. The old image
+    // cannot join once etcd's cluster version has risen above it, so use a running member's image.
     let has_left_old_minor = has_quorum && has_left_minor(observed, &rollout.from.version);
     let lowest =
         has_left_old_minor.then(|| lowest_above(observed, &rollout.from.version)).flatten();
@@ -111,9 +111,11 @@ pub fn image_for_new_pods(desired: &Desired, observed: &Observed) -> Option<Imag
 /// the status keep its version when the spec changes.
 fn image_of_others(desired: &Desired, observed: &Observed) -> Option<Image> {
     let running = observed.record.version.as_ref().filter(|_| observed.record.served)?;
-    let is_other = desired.image.as_ref().is_some_and(|wanted| wanted.version != *running);
+    if desired.image.as_ref()?.version == *running {
+        return None;
+    }
     let mut images = observed.revisions.values().map(|revision| &revision.image);
-    images.find(|image| is_other && image.version == *running).cloned()
+    images.find(|image| image.version == *running).cloned()
 }
 
 /// The lowest image of a later minor version than `version` that a member runs. An image counts only once the member's

@@ -119,7 +119,8 @@ pub(super) fn save(
     }
     let until = hibernation.began.checked_add(BACKUP_TIMEOUT).ok().filter(|_| is_on_volumes);
     let retry = OrderRetry { after: Some(ORDER_AGAIN_AFTER), until };
-    // A hibernation that an earlier release or CRD has recorded has no `auth_revision` to compare with.
+    // etcd's present `auth_revision` is needed only to compare with a recorded one. An earlier release or CRD records
+    // none.
     let is_auth_revision_unknown =
         hibernation.auth_revision.is_some() && view.observed.space.auth_revision.is_none();
     match OrderStep::next(answer, &retry, view.now) {

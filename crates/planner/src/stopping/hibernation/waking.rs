@@ -27,15 +27,8 @@ pub(super) fn wake(
     view: Option<&ClusterView<'_>>,
 ) -> Option<Plan> {
     let observed = inputs.observed;
-    if hibernation.backup.is_some() && view.is_some_and(has_staying_quorum) {
-        // The healthy voters whose pods are not shutting down are a quorum. Drop the backup from the record before the
-        // freeze ends, so that the backup is never restored over newer writes.
-        // `ending: false` withdraws the permission to stop the members.
-        let staying = Hibernation { ending: false, backup: None, ..hibernation.clone() };
-        let why = format!("{}: the members keep running", purpose.returning());
-        return Some(purpose.record(Some(staying), &why));
-    }
-    if let Some(view) = view.filter(|_| hibernation.backup.is_none()) {
+    let Some(backup) = &hibernation.backup else {
+        let view = view?;
         let is_any_member_frozen = !observed.space.frozen.is_empty();
         if is_any_member_frozen {
             // Stay frozen if the quorum depends on members that are shutting down without volumes: new writes would be
@@ -50,8 +43,15 @@ pub(super) fn wake(
         // operator directly, because a silent member may still be frozen.
         let why = format!("{}: recording that the members are back", purpose.returning());
         return has_answered(view).then(|| purpose.record(None, &why));
+    };
+    if view.is_some_and(has_staying_quorum) {
+        // The healthy voters whose pods are not shutting down are a quorum. Drop the backup from the record before the
+        // freeze ends, so that the backup is never restored over newer writes.
+        // `ending: false` withdraws the permission to stop the members.
+        let staying = Hibernation { ending: false, backup: None, ..hibernation.clone() };
+        let why = format!("{}: the members keep running", purpose.returning());
+        return Some(purpose.record(Some(staying), &why));
     }
-    let backup = hibernation.backup.as_ref()?;
     if !observed.pods.is_empty() {
         // The remaining members are no quorum, and the backup has their data. Stop them before restoring it.
         return Some(stop_members(inputs, hibernation, purpose, view));
