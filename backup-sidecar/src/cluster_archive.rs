@@ -349,8 +349,8 @@ impl ClusterArchive {
 
 /// Whether the store has the backup's manifest but refuses to return it, as in S3 Glacier or without permission.
 ///
-/// A withheld manifest is not known to be bad, so it is never replaced from the copy. One with an unknown encryption
-/// key or format does not count as withheld, because somebody may have overwritten it.
+/// A withheld manifest is not known to be bad, so no repair overwrites it with the other store's version. One with an
+/// unknown encryption key or format does not count as withheld, because somebody may have overwritten it.
 pub(crate) fn is_withheld(backup: &Backup) -> bool {
     matches!(backup.usability(), Usability::Unreadable(Obstacle::Inaccessible | Obstacle::Denied))
 }

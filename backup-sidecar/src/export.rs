@@ -75,8 +75,8 @@ pub(crate) async fn run(args: ExportArgs) -> anyhow::Result<()> {
     } else if args.wants_cluster() {
         // Asks the user to make sure that the old cluster has stopped, unless its last backup proves that.
         notes.extend(silence.caveat());
-        let restore_with_if_no_backup = saved.as_ref().and_then(SavedConfig::permanent_restore);
-        notes.push(match restore_with_if_no_backup {
+        // A saved `spec.restore` is permanent if it has `ifNoBackup`.
+        notes.push(match saved.as_ref().and_then(SavedConfig::permanent_restore) {
             Some(restore) => how_to_reset_restore(restore, &args),
             None => how_to_remove_restore(&args),
         });

@@ -57,8 +57,7 @@ impl EarlierRecords {
     fn next(self, writer: AncestryWriter<'_>) -> Ancestry {
         // If the first store has lost this cluster's backups, the copy may still have the record.
         let previous = self.complete.or_else(|| complete_record(writer.stored, writer.uid));
-        // Some choices decline whatever is stored at that time. Applied again, they would also decline what other
-        // clusters have written since. Only with such a choice does the operator report `first_backup`, if known.
+        // The operator reports `first_backup`, if known, only with a choice that declines whatever is stored.
         let had_complete_record = match &writer.provenance.first_backup {
             // Assume that the cluster's first backup had one, unless that backup is known to be provisional.
             Some(first_backup) => !self.provisional.contains(first_backup),
@@ -68,7 +67,8 @@ impl EarlierRecords {
         let is_record_lost = previous.is_none() && had_complete_record;
         let mut ancestry = writer.record(previous);
         if is_record_lost {
-            // With nothing in `stored`, only the choices that name a revision count, so the others are not repeated.
+            // Applied again, a choice that declines whatever is stored would also decline what other clusters have
+            // written since. So leave `stored` empty: then only the choices that name a revision count.
             ancestry.declined = AncestryWriter { stored: &[], ..writer }.record(None).declined;
         }
         ancestry

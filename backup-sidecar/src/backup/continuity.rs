@@ -93,7 +93,7 @@ impl NewBackup<'_> {
     /// Whether etcd has a lower revision or Raft index than the `previous` backup.
     async fn is_behind(&self, previous: &Manifest) -> Result<bool> {
         let earlier = Progress::new(previous.revision, previous.raft_applied_index);
-        // Either counter suffices. `Progress::at`, below, has no Raft index, so only its revision is compared.
+        // Either counter suffices.
         let is_behind_previous = |now: Progress| now.gone_back_from(earlier).is_some();
         let of_snapshot = Progress::new(self.manifest.revision, self.manifest.raft_applied_index);
         if !is_behind_previous(of_snapshot) {
@@ -123,7 +123,8 @@ impl NewBackup<'_> {
         let status = unless_refused(client.status().await)?;
         let now =
             moment.zip(status).map(|(it, status)| Progress::new(it.revision, status.raft_index));
-        Ok(is_behind_previous(now.unwrap_or_else(|| Progress::at(self.manifest.revision))))
+        let without_raft_index = Progress::at(self.manifest.revision);
+        Ok(is_behind_previous(now.unwrap_or(without_raft_index)))
     }
 
     /// Whether the change log has found another history since the `previous` backup. The log then starts a new *run*

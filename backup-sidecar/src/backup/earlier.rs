@@ -162,10 +162,9 @@ fn warnings(
     if let Some((previous, new_backup)) = previous.zip(new_backup) {
         warnings.extend(why_not_latest(before, previous, new_backup));
     }
-    // After a restore, the previous backup has another UID.
-    if let Some((previous, new_backup)) =
-        previous.or_else(|| before.catalog.latest()).zip(new_backup)
-    {
+    // A restored etcd may begin a new archive. Its files are then compared with the latest backup of the name.
+    let previous_of_any_uid = previous.or_else(|| before.catalog.latest());
+    if let Some((previous, new_backup)) = previous_of_any_uid.zip(new_backup) {
         warnings.extend(dropped_files(previous, new_backup));
     }
     // What is, or may be, later than this archive's previous backup. Each archive has at most one finding of each kind,

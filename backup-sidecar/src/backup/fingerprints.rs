@@ -115,7 +115,8 @@ impl SampledKeys {
             hash_or_mac(&encryption_keys, encryption.valid().map(|it| it.key), bytes)
         };
         // `contradict` finds a covered key that is old enough, but that the backup lacks, or that has another value
-        // although it was not changed since. Without that backup's encryption key, `hash` fails and it finds none.
+        // although it was not changed since. `hash` fails only if that backup is encrypted and this process has no
+        // encryption keys, as with `--no-encryption`. Nothing can be compared then, so etcd counts as the same one.
         if stored.contradict(revision, &read.live, hash) {
             return Ok(Evidence::Contradiction);
         }

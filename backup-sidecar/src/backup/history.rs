@@ -82,7 +82,8 @@ impl Comparison<'_> {
             return Ok(self.behind(why));
         }
         // The change log's writer compares its end with etcd itself. It has done so before it requests a backup
-        // (`is_for_log`), and a Cluster's sidecar leaves the comparison to it.
+        // (`is_for_log`), and a Cluster's sidecar leaves the comparison to it. For `once --member`, the runner compares
+        // before it writes, and stores a boundary in the log instead of refusing the backup.
         if !is_etcd_identified
             && !job.is_for_log()
             && let Some(member) = members.first()
@@ -106,7 +107,8 @@ impl Comparison<'_> {
         }
     }
 
-    /// Whether etcd has no [`Changes::OfData`] since the `newest` backup, and the change log can check its users.
+    /// Whether etcd has no [`Changes::OfData`] since the `newest` backup. A change of etcd's users takes no revision,
+    /// so this also requires that the change log can notice one, by comparing etcd's auth revision with the backup's.
     async fn has_same_data(&self, newest: &Manifest) -> bool {
         let Some(first) = self.members.first() else { return false };
         // `has_stayed_at` requires that the backup lists the member, and has its revision and etcd version.
@@ -144,8 +146,8 @@ impl Comparison<'_> {
         if !Box::pin(attachments::are_stored(store, newest, attached, files, needs_spec)).await {
             return false;
         }
-        // Of the spec, only the TLS and volume settings are compared. A Cluster that is rebuilt from an outdated spec
-        // could not simply correct those. A failed read of the stored spec counts as a change.
+        // A rebuild uses the stored spec. Only its TLS and volume settings must be current, because they cannot simply
+        // be edited once the cluster has data. A failed read of the stored spec counts as a change.
         if let Some(settings) = spec.map(MemberSettings::of)
             && Box::pin(settings.differ_from(store, newest)).await.unwrap_or(true)
         {

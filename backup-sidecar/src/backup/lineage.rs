@@ -47,10 +47,11 @@ impl NewBackup<'_> {
         };
         let (live_keys, searched) = tokio::join!(self.live_keys(), searching);
         let searched = searched.context("timed out reading the earlier backups").flatten();
-        // Two reads of etcd's keys let the next backup recognize this etcd: `live_keys`, for the manifest's hashes of
-        // single keys, and `sample`, one hash of the first keys. If either fails, `sample` holds the error and the
-        // record is provisional. `Ok(None)` means that keys are not compared for this backup, or etcd refuses the read.
-        let sample = live_keys.and(self.sample().await);
+        // The next backup recognizes this etcd by the hashes of single `live_keys`, and by one hash of the first keys.
+        // The latter is `None` if etcd is managed, may lack a quorum, or refuses the read.
+        let hash_of_first_keys = self.sample().await;
+        // A failure of either read makes the record provisional.
+        let sample = live_keys.and(hash_of_first_keys);
         // `began` is the first backup of the history.
         let repeats_complete_record = !lineage.is_provisional && lineage.began != self.manifest.id;
         if sample.is_err() && repeats_complete_record {

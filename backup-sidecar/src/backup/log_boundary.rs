@@ -47,7 +47,7 @@ pub(super) async fn store_if_etcd_is_behind(
 }
 
 /// The last run of the whole change log, if etcd is behind the last run that has its cluster ID. A log that these
-/// credentials may not read is an error, because a restore may still apply it.
+/// credentials may not read is an error, so that the caller warns: a restore may still apply that log.
 async fn last_run_if_behind(
     store: &dyn Store,
     archive: &ArchivePath,

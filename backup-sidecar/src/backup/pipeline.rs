@@ -97,14 +97,14 @@ pub(crate) async fn stream(
     let feeding = feed(snapshot, check.clone(), chunks, progress, RateLimiter::new(rate));
     let storing = store(to_upload, check, upload, progress);
     let done = tokio::try_join!(feeding, storing, async { encrypting.await.map_err(Stop::from) });
-    // The check ends because its channel is closed by now. If the other stages stopped because the check had ended, its
-    // error is the cause.
-    match (checking.await, done) {
-        (Ok(Ok(streamed)), Ok(_)) => Ok(streamed),
-        (Ok(Err(error)), Ok(_) | Err(Stop::NextStageEnded)) => Err(error.into()),
-        (Err(error), _) => Err(StreamError::Thread(error.to_string())),
+    // The check ends because its channel is closed by now.
+    let checked = checking.await.map_err(|error| StreamError::Thread(error.to_string()))?;
+    match (checked, done) {
+        (Ok(streamed), Ok(_)) => Ok(streamed),
+        // If the other stages stopped because the check had ended, its error is the cause.
+        (Err(error), Ok(_) | Err(Stop::NextStageEnded)) => Err(error.into()),
         (_, Err(Stop::Error(error))) => Err(error),
-        (Ok(Ok(_)), Err(Stop::NextStageEnded)) => {
+        (Ok(_), Err(Stop::NextStageEnded)) => {
             Err(StreamError::Thread("without an error".to_owned()))
         }
     }

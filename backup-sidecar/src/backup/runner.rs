@@ -133,8 +133,8 @@ impl EtcdBackup {
         let is_unchanged = match history {
             History::Continues { newest } if job.reason == Reason::Scheduled => {
                 let info = self.cluster_info.read().await;
-                // Manifests record the user's choices about other clusters' data, such as giving it up. So a backup is
-                // needed unless the newest one has a complete record of those in `provenance`.
+                // `provenance` has the user's choices about other clusters' data, such as giving it up. They must get
+                // into a manifest, so a backup is needed if the newest one lacks any, or its record is provisional.
                 super::ancestry::has_choices(&newest, info.provenance.as_deref())
                     && Box::pin(comparison.is_unchanged(
                         &newest,

@@ -185,34 +185,36 @@ struct Comparisons<'a> {
     /// The histories that have themselves left an older history unsettled, so that a restore from them does not bring
     /// the real data back. Excludes a history that the user has accepted in place of its predecessors, and all older
     /// ones.
-    unrelated: BTreeSet<usize>,
+    lacking_data: BTreeSet<usize>,
     results: BTreeMap<usize, Result<Likeness, String>>,
 }
 
 impl<'a> Comparisons<'a> {
     fn new(review: &'a Review<'a>, inventory: &Inventory, newcomer: &'a Backup) -> Self {
         let mut last_backups = BTreeMap::new();
-        let mut unrelated = BTreeSet::new();
+        let mut lacking_data = BTreeSet::new();
         let mut has_reached_accepted = false;
         for (index, earlier) in inventory.lineage(newcomer).earlier.iter().enumerate() {
             let Some(last) = inventory.last_of(newcomer, &earlier.uid, earlier.backup) else {
                 continue;
             };
-            let before = inventory.lineage(last).earlier;
-            has_reached_accepted |= before.iter().any(|it| it.verdict == Some(Verdict::Accepted));
+            let predecessors = inventory.lineage(last).earlier;
+            // Accepting a history stores `Accepted` as its verdict on its predecessors.
+            let is_accepted = predecessors.iter().any(|it| it.verdict == Some(Verdict::Accepted));
+            has_reached_accepted |= is_accepted;
             if !has_reached_accepted && !inventory.unsettled(last).is_empty() {
-                unrelated.insert(index);
+                lacking_data.insert(index);
             }
             last_backups.insert(index, last.clone());
         }
-        Self { review, newcomer, last_backups, unrelated, results: BTreeMap::new() }
+        Self { review, newcomer, last_backups, lacking_data, results: BTreeMap::new() }
     }
 
     /// Returns the verdict on the history at `index`. A newcomer that looks restored from it may really come from a
-    /// similar history in `unrelated`. So if there are any, all histories are compared to find the closest.
+    /// similar history in `lacking_data`. So if there are any, all histories are compared to find the closest.
     async fn verdict(&mut self, lineage: &Lineage, index: usize) -> anyhow::Result<Verdict> {
         let direct = self.likeness(lineage, index).await?;
-        if direct.verdict != Verdict::Restored || self.unrelated.is_empty() {
+        if direct.verdict != Verdict::Restored || self.lacking_data.is_empty() {
             return Ok(direct.verdict);
         }
         let is_unsettled = lineage.earlier.get(index).is_some_and(|it| !it.is_settled);
@@ -225,15 +227,15 @@ impl<'a> Comparisons<'a> {
                 Ok(likeness) => all.extend([(other, likeness)]),
                 // The newcomer may have been restored from the unreadable history, which lacks the real data. So no
                 // verdict is safe, unless the values show that the data is back.
-                Err(error) if self.unrelated.contains(&other) && !has_data_back => {
+                Err(error) if self.lacking_data.contains(&other) && !has_data_back => {
                     return Err(error);
                 }
                 Err(_) => {}
             }
         }
-        // This turns `Restored` into `Unrelated` if the closest history is in `unrelated`, and `Restored` would hide a
-        // loss of data.
-        Ok(verdict_by_origin(lineage, index, &all, &self.unrelated))
+        // This turns `Restored` into `Unrelated` if the closest history lacks the real data, and `Restored` would hide
+        // that loss.
+        Ok(verdict_by_origin(lineage, index, &all, &self.lacking_data))
     }
 
     /// Returns what the newcomer has in common with the history at `index`. Results and errors are cached.

@@ -64,10 +64,11 @@ pub(crate) async fn compare(stores: Stores<'_>, origin: &Origin) -> Result<Compa
         // `spec.restore` names a moment, a backup or a UID, so later data is expected. Two cases still count.
         let (mut of_source, mut others): (Vec<_>, Vec<_>) =
             candidates.into_iter().partition(|candidate| candidate.archive == held.archive);
-        // First: an earlier cluster has already carried out the same `spec.restore`. The field was then left in the
-        // spec, and restoring it again has dropped that cluster's writes. The restore is then no longer taken as the
-        // user's choice, so all `others` count, even those that had a different `spec.restore`.
-        if !Box::pin(may_have_had_same_restore(&others, chosen)).await? {
+        // First: an earlier cluster had the same `spec.restore`. Then the field is a leftover instead of the user's
+        // choice, and repeating the restore has dropped that cluster's writes. All `others` count in this case, even
+        // those that had a different `spec.restore`.
+        let may_be_leftover = Box::pin(may_have_had_same_restore(&others, chosen)).await?;
+        if !may_be_leftover {
             others.clear();
         }
         // Second: the user wanted the latest data (`wants_latest`), and the command `export` has set the target to the

@@ -172,6 +172,7 @@ fn warning_text(
 /// backups may lead to it, and the exported passwords must come from the restored backup.
 async fn use_backup_of_revision(reader: &Reader, plan: &mut RestorePlan) -> anyhow::Result<()> {
     let by_revision = reader.plan(Target::new(None, Some(Moment::Revision(plan.revision)))).await?;
+    // With the same backup, keep the original plan, so that the summary shows the time found for `--at`.
     if by_revision.manifest.id != plan.manifest.id {
         *plan = by_revision;
     }

@@ -90,10 +90,10 @@ async fn choose(
     let cluster = member.status.cluster_id;
     let of_copy = Box::pin(choose_in_copy(options, &*store, member, in_use)).await;
     // `of_copy` already takes `in_use` into account.
-    let begun = of_copy.as_ref().or(in_use);
-    // The choice starts from the highest-numbered archive that has a backup in the first store, or from `begun` if that
-    // is higher.
-    let destination = Destination::read(&owner, &*store, cluster, begun).await?;
+    let lowest_allowed = of_copy.as_ref().or(in_use);
+    // The choice starts from the highest-numbered archive with a backup in the first store, or from `lowest_allowed` if
+    // that is higher.
+    let destination = Destination::read(&owner, &*store, cluster, lowest_allowed).await?;
     // Read etcd after the listing. Otherwise a backup that is stored in between would make etcd seem to have gone back.
     let present = etcd_watch::read(member).await?;
     let mut archive = destination.archive(&owner, &present)?;

@@ -4,9 +4,9 @@
 //! After a restore the service moves to a new archive. The old one is *retired*, and holds the writes that the restore
 //! undid. The *first store* gets the backups, and the *copy* mirrors them.
 //!
-//! The service puts a marker into each archive that it writes. A marked archive counts as retired from the time when,
-//! after its last write, another archive first got a marker. So an archive that only the commands `follow` or `once`
-//! have written never expires here, nor does one that is still written.
+//! The service puts a marker into each archive that it writes. A marked archive is retired by the first marker that
+//! another archive gets after this one's last write. So an archive that only the commands `follow` or `once` have
+//! written never expires here, nor does one that is still written.
 
 use std::collections::BTreeMap;
 
@@ -192,7 +192,7 @@ impl RetiredArchives {
         inventory
             .backups_of(archive)
             .find(|backup| backup.is_good() && backup.id.revision() == kept)?;
-        // A piece that ends at `kept` stays, because it may be from after the backup and have no changes.
+        // A piece that ends at `kept` stays. It may have no changes, and show how long etcd stayed at that revision.
         log.pieces.retain(|step| step.piece.last < kept);
         // Delete no run as a whole, because the later pieces stay.
         log.runs.clear();

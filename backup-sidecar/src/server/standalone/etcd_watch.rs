@@ -99,14 +99,14 @@ pub(super) async fn until_replaced(
             outages.is_backup_due = true;
             continue;
         };
-        if let Some(present) = voters_of(&member).await {
+        if let Some(listed_voters) = voters_of(&member).await {
             // If most of the earlier voters are no longer listed, the member may have been restarted with
             // `--force-new-cluster`, which keeps its IDs and its data. The next backup checks whether the other members
             // go on without it.
-            if has_lost_majority(&voters, &present) {
+            if has_lost_majority(&voters, &listed_voters) {
                 drop(commands.try_send(Command::BackupDue));
             }
-            voters = present;
+            voters = listed_voters;
         }
         for _ in 0..READS {
             // Read this before etcd's state, or a backup that finishes in between would make etcd seem to have gone

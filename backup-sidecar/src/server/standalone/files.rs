@@ -1,7 +1,7 @@
 //! Watches the *attachments*, the files from `--attach` that are stored with each backup.
 //!
 //! If etcd belongs to a Kubernetes that encrypts Secrets at rest, they can be read after a restore only with the API
-//! server's encryption configuration. So this module also checks that this file is attached, and decrypts them.
+//! server's encryption configuration. So this module also checks that this file is attached and can decrypt a sample.
 
 use std::convert::Infallible;
 use std::sync::Arc;

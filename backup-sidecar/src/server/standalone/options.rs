@@ -31,7 +31,7 @@ pub(crate) struct Options {
     pub key_file: Option<PathBuf>,
     /// Whether the user has their own copy of the keys with which Kubernetes encrypts values.
     pub are_keys_kept_elsewhere: bool,
-    /// Whether to refuse unencrypted data after an encrypted backup.
+    /// Whether to refuse an unencrypted backup after an encrypted one.
     pub guards_encryption: bool,
     /// The files that are stored with each backup.
     pub attachments: Attachments,

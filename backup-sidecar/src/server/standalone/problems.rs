@@ -61,8 +61,8 @@ pub(super) fn add(
 
 /// Returns the change log's problem once it has lasted longer than [`LOG_GRACE`].
 ///
-/// The rule sets the rank among the problems. With `Reported`, this gap also counts as the cause of gaps that have a
-/// grace period, such as changed users, so `judge` keeps those pending.
+/// A gap's [`Rule`] affects its rank among the problems. `judge` also treats a gap of [`Rule::Reported`] as the cause
+/// of those that have a grace period, such as changed users, and keeps them pending.
 fn failing(log: &LogStatus) -> Option<Gap> {
     let message = format!("the change log is failing: {}", log.problem.as_ref()?);
     (log.failing_since?.elapsed() > LOG_GRACE)

@@ -83,7 +83,7 @@ impl BackupRunner for Runner {
         // A *review* compares this etcd with earlier histories. It is needed if the manifest lists one whose data this
         // etcd is not known to have, or if that list is incomplete.
         if matches!(&outcome, BackupOutcome::Stored { manifest, .. } if needs_review(manifest)) {
-            // The result of this check is unknown until the histories are compared.
+            // The status shows the `Succession` check as unknown until the review reports its result.
             self.reporter.checks().begin(Subject::Succession);
             self.review_due.notify_one();
         }

@@ -154,8 +154,8 @@ pub(super) async fn run(
         _ = &mut log_writing => {}
     }
     if matches!(ending, Ending::Stopped) && first_success.is_done() {
-        // Takes a last backup if a file from `--attach` has changed. Until the first success, such changes are left to
-        // the first job, which the next start repeats.
+        // Takes a last backup if a file from `--attach` has changed. If no job has succeeded yet, the first job after
+        // the next start stores the file instead.
         files::store_changes(&runner.backup, runner.cluster, &shared).await;
     }
     // This copies once more, so it comes after the last backup and the last changes are stored.

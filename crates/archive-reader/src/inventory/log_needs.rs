@@ -198,8 +198,9 @@ impl Inventory {
 
 /// Whether the backup is unreadable or unsigned, and the listing of its objects shows no damage.
 pub(super) fn is_unread_but_may_be_intact(backup: &Backup) -> bool {
-    // Without the manifest, there is no expected size to pass.
-    let is_damaged = backup.listed.as_ref().is_some_and(|listed| listed.flaw(None).is_some());
+    // Only the manifest has the size.
+    let expected_size = None;
+    let is_damaged = backup.listed.as_ref().is_some_and(|it| it.flaw(expected_size).is_some());
     backup.usability().is_unread() && !is_damaged
 }
 

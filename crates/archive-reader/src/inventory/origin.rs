@@ -34,6 +34,7 @@ pub fn verdict_by_origin(
     let origin = likeliest_origin(comparisons, lacking_data);
     let origin_lacks_data = origin.is_some_and(|origin| lacking_data.contains(&origin));
     if !origin_lacks_data {
+        // No history like B explains the match. So this is a real restore, which undoes the newer histories.
         return Verdict::Restored;
     }
     // The likeliest origin is a history like B, so similar first writes prove nothing. This history must be the origin

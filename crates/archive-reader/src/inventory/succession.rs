@@ -23,7 +23,8 @@ type KeyHash = [u8; 32];
 pub struct Thresholds {
     /// For an etcd without a sign of a restore, such as one on a reverted disk.
     pub long_history: u64,
-    /// For an etcd that is known to have been restored. It does not apply to shared create revisions.
+    /// For an etcd that is known to have been restored. A key that both etcds created at the same revision can show
+    /// their common origin even below this threshold.
     pub first_revisions: u64,
 }
 
@@ -40,8 +41,8 @@ pub struct Sample {
     /// How many keys exist at its last revision.
     pub keys: u64,
     /// Whether its revision shows that it began with a restore. Each revision takes an entry of the Raft log, so only a
-    /// restore puts the revision above the Raft index. A restore that raises the Raft index too shows as a revision
-    /// above the default jump of one billion.
+    /// restore puts the revision above the Raft index. Some restores raise that index too, so a revision above one
+    /// billion also counts: by default, a restore raises the revision by that much.
     pub was_restored: bool,
     /// How many of its keys have a lease.
     pub(crate) leased_keys: u64,

@@ -121,7 +121,8 @@ impl Inventory {
     /// stored one whose data `backup` does not have.
     fn predecessor_of_unsettled(&self, backup: &Backup, lineage: &Lineage) -> Option<Unsettled> {
         let older = lineage.earlier.iter().skip_while(|earlier| earlier.is_settled);
-        // `Unrelated` means that the later etcd does not have this history's data.
+        // A history stays settled, but each new history gets its own verdict on it. So `Unrelated` means that the etcd
+        // of `backup` lacks A's data, although B had it.
         let mut unrelated = older
             .filter(|earlier| earlier.is_settled && earlier.verdict == Some(Verdict::Unrelated));
         let last =

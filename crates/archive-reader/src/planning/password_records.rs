@@ -18,8 +18,8 @@ const LOCKOUT_NOTICED_WITHIN: SignedDuration = SignedDuration::from_secs(2);
 ///
 /// The log's writer notices authentication only after it was enabled, and then requests a backup, which restores
 /// prefer. If etcd now refuses the writer for lack of a password, there is no such backup, and its last pieces are the
-/// only record. So if the chosen backup is the newest, all pieces up to shortly after the choice's last piece count
-/// too.
+/// only record. That is possible only if no backup is newer than the chosen one, so all pieces up to shortly after the
+/// choice's last piece then count too.
 pub(super) fn pieces_with_auth_state(
     timeline: &Timeline,
     choice: &Choice<'_>,

@@ -131,8 +131,11 @@ impl RestorePlan {
     /// plan's time becomes the end of the last remaining piece, or else the start of the backup.
     pub(crate) fn cut(&mut self, revision: u64, problem: &str) {
         // A piece may begin before the backup's revision. It is not needed if the plan ends with the backup.
-        let backup_suffices = revision == self.manifest.revision;
-        self.pieces.retain(|step| !backup_suffices && step.piece.first <= revision);
+        if revision == self.manifest.revision {
+            self.pieces.clear();
+        } else {
+            self.pieces.retain(|step| step.piece.first <= revision);
+        }
         let last_piece_time = self.pieces.last().map(|step| step.piece.time);
         self.revision = revision;
         self.time = last_piece_time.or(Some(self.manifest.id.start()));

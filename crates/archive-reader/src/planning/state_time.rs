@@ -32,7 +32,8 @@ impl Reader {
                 // The end of the last piece at the chosen revision, or the backup's start if that is later.
                 let time = inexact::end_time(choice, &pieces_since_backup);
                 plan.time = Some(time);
-                // Looks for stored changes that the choice lacks. `follows` is what was stored before the backup.
+                // Looks for later changes that the choice lacks. `follows` says what was stored before the backup,
+                // which does not count as later even if a wrong clock has dated it so.
                 inexact::latest(timeline, choice, time, plan.extensions.follows.valid())
             }
             Moment::Time(wanted) => {

@@ -98,8 +98,8 @@ impl Reader {
             }
         };
         // Describe the starting backup by its manifest, because a sidecar's list lacks the backup's position in the
-        // log. This also marks it as undamaged, so that it is tried even if the user named a damaged one, or all are
-        // damaged.
+        // log. A manifest shows no damage, so even a damaged backup is tried. One is chosen only if the user has named
+        // it, or if all are damaged.
         let from_manifest = Snapshot::from(&committed.manifest);
         for snapshot in &mut timeline.snapshots {
             if (snapshot.id, &*snapshot.uid) == (backup.id, backup.archive.uid()) {

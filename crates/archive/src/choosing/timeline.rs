@@ -17,8 +17,9 @@
 //! of such a sequence is the *origin* of them all. A backup is *sound* if no damage is known.
 //!
 //! A [`Snapshot`] describes a backup. Its `run` is the run that was being written during the backup, if the manifest
-//! names one. Its `continuing_runs` leave out other sequences' runs that ended before the sequence of `run` began,
-//! because a restore may have undone their changes. A *hole* is a gap in the log's revisions.
+//! names one. Its `continuing_runs` are the runs that may continue it. A run of another origin is left out if it ended
+//! before the origin of `run` began, because a restore may have undone its changes. A *hole* is a gap in the log's
+//! revisions.
 //!
 //! Backup IDs sort by revision, then by start time. Within one cluster UID, *newest* and *older* refer to that order.
 //! `self.runs(backup)` has all runs of the backup's history.

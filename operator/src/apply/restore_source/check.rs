@@ -113,7 +113,8 @@ pub async fn check(
     // During an upgrade, `current_version` is the old version. `ctx.cluster.version` is that of new members.
     let version = cluster.status.as_ref().and_then(|status| status.current_version.as_deref());
     let version = version.unwrap_or(&ctx.cluster.version);
-    // `spec.auth.enabled: false` is the same consent that `spec.restore` and recoveries accept.
+    // The sidecar refuses a backup without authentication if the source's change log shows that it was enabled later.
+    // `spec.auth.enabled: false` waives that too, as it does for `spec.restore` and recoveries.
     let accepts_no_passwords = request.spec.without_passwords
         || cluster.spec.auth.as_ref().is_some_and(|auth| auth.enabled == Some(false));
     let checked = match server
@@ -136,9 +137,9 @@ pub async fn check(
     let newest_readable = cluster_backups.iter().find(|backup| !backup.is_unread);
     let has_passwords = newest_readable.is_some_and(|backup| backup.auth_enabled)
         || cluster.spec.auth.as_ref().is_some_and(|auth| auth.enabled == Some(true));
-    // etcd's users are part of the data, so a backup without authentication would switch it off. The sidecar's check
-    // has only looked for authentication in the source's change log, not at this cluster. Here only the request can
-    // consent: `spec.auth.enabled: false` is not enough while the cluster's newest backup still has authentication.
+    // etcd's users are part of the data, so a backup without authentication would switch it off in this cluster, which
+    // the sidecar's check does not look at. Here only the request can consent: `spec.auth.enabled: false` is not enough
+    // while the cluster's newest backup still has authentication.
     if has_passwords && !stored.auth_enabled && !request.spec.without_passwords {
         return Err(CheckError::Refused(format!(
             "the cluster has authentication and backup {} has none, {NO_PASSWORDS_ADVICE}",

@@ -46,14 +46,15 @@ pub(super) fn query_for_restore_server(
 ) -> Option<BackupQuery> {
     let cluster = &current.cluster;
     let request = current.restore_request.as_deref()?;
-    // `row` is the request's entry in `status.inPlaceRestores`. `kind` describes the cluster's present restore, or the
-    // one that it would begin now. `ForRequest` means that this restore reads the request's external data.
+    // `kind` describes the cluster's present restore, or the one that it would begin now.
+    let reads_external_data = kind.server() == Server::ForRequest;
+    // `row` is the request's entry in `status.inPlaceRestores`.
     let is_needed = match in_place::row(cluster, request) {
         // The restore is not in the status yet. A request is open once its controller has accepted it for this cluster
         // and until it has finished. It then needs the server for its check.
         None => is_open(request, cluster),
         // The restore is running, or it has finished and its external data is needed again for [`repeat`].
-        Some(recorded) => recorded.finished.is_none() || kind.server() == Server::ForRequest,
+        Some(recorded) => recorded.finished.is_none() || reads_external_data,
     };
     if !is_needed {
         return None;

@@ -91,8 +91,9 @@ async fn for_new_cluster(
     history: &mut History,
 ) -> (RestoreSource, Option<SelectedBackup>) {
     // The recorded backup can be replaced only until clients reach the cluster. A copy must be taken again if its
-    // source still has to be frozen (made to refuse writes), because the source may have changed since. It must also be
-    // taken again if the restore server's pod was replaced, because only that pod held it.
+    // source should be frozen (made to refuse writes) but is not, for example because a person has cleared the freeze:
+    // the source may have changed since. The same applies if the restore server's pod was replaced, because only that
+    // pod held the copy.
     let must_select_again = !current.observed.has_served()
         && (spec_asks_for_other_data(&current.cluster, &ctx.memory.defaults)
             || copy::freeze_change(current) == Some(FreezeChange::Freeze)

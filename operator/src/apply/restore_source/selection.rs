@@ -68,9 +68,10 @@ async fn select_from_list(
     let moment = &moment(query);
     // The selector calls this to find the restore point of the target in the cluster with this UID.
     let resolve = |uid: String| async move {
-        // For a new cluster, `restore_point` is enough, although it finds only an exact point: without one, the
-        // selector takes the last backup before the target from the list.
-        if purpose.accepts_inexact() {
+        // `restore_point` finds only an exact point. That is enough for a new cluster: without one, the selector takes
+        // the last backup before the target from the list.
+        let can_fall_back_to_backup = purpose.accepts_inexact();
+        if can_fall_back_to_backup {
             return server.restore_point(moment, &uid).await;
         }
         // A running cluster has no such fallback, and only `check` resolves a time without a change log. Its conditions

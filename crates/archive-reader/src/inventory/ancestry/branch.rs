@@ -113,7 +113,7 @@ impl Branch {
             // `other` can win without having more data: a rehearsed rebuild that no client wrote to lacks nothing
             // either, and is newer. Restoring it would bring back its own etcd version and users.
             let is_chosen = choice == BranchChoice::Complete(other);
-            // This covers what `lacks` cannot know because either branch has no ancestry. A rebuild then compares the
+            // If both branches have an ancestry, `lacks` already covers this. Otherwise a rebuild compares the
             // revisions.
             let is_ahead = other.revision > self.revision && !self.supersedes(other);
             other.uid != self.uid && (self.lacks(other) || is_chosen || is_ahead)

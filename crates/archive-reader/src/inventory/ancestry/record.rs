@@ -85,7 +85,8 @@ impl AncestryWriter<'_> {
                 }
             }
             // The Cluster runs on the volumes of the cluster `uid` and continues its revisions, so it counts as having
-            // all of that cluster's writes so far. The operator reports volumes that are behind the store.
+            // all of that cluster's writes so far. If the store has later writes than the volumes, the operator warns
+            // about them with the condition `LaterData`.
             Start::TakenOver { uid } => {
                 self.inherit(&mut ancestry, &Data { uid: uid.clone(), revision: self.revision });
             }
@@ -140,8 +141,8 @@ impl AncestryWriter<'_> {
         }
         let Some(branch) = branch else { return };
         if let Some(theirs) = &branch.ancestry {
-            // `auth_revision` is from the source's newest readable manifest, and 0 if there is none. A source with an
-            // ancestry has such a manifest. Any other source gets no entry, so its users are never compared.
+            // Only a source with an ancestry is sure to have a readable manifest, which `auth_revision` comes from. Any
+            // other source gets no entry, so its users are never compared.
             ancestry.auth_revisions.raise(&branch.uid, branch.auth_revision);
             ancestry.auth_revisions.merge(&theirs.auth_revisions);
             ancestry.ancestors.merge(&theirs.ancestors);

@@ -101,8 +101,8 @@ fn may_be_running(
     if is_since_held_previous {
         return true;
     }
-    // If the two have alternated before, the other cluster may only have a slower schedule. It counts as running until
-    // it has paused for more than two of its intervals.
+    // If the two have alternated (`other_previous`, then `seen_by_other`, then `other`), the other cluster may only
+    // have a slower schedule. It counts as running until it has paused for more than two of its intervals.
     let Some(other_previous) = newest_seen(other.follows.as_ref(), compared.archive) else {
         return false;
     };

@@ -72,11 +72,12 @@ fn is_later(compared: &ComparedArchive<'_>, piece: PieceName) -> bool {
         return is_higher;
     }
     if seen.is_log_unknown {
-        // The held backup's writer has not listed all of this log, so the piece may have been there all along, and
-        // another sign is needed. `is_dated_later` misses a piece that is dated between the backup's start and the end
-        // of the held data. Such a date counts only if the writer listed a part of this log (`seen.log`) at that start.
-        let is_after_listing =
-            seen.log.is_some() && compared.held.backup.is_some_and(|id| piece.time > id.start());
+        // The held backup's writer lists the logs of the first store, but not those of the copy. So the piece may have
+        // been there all along, and another sign is needed.
+        let was_log_in_first_store = seen.log.is_some();
+        // That listing dates from the backup's start, while `is_dated_later` compares with the end of the held data.
+        let is_after_listing = was_log_in_first_store
+            && compared.held.backup.is_some_and(|id| piece.time > id.start());
         // An etcd that the held one is known to have replaced is expected to have higher revisions.
         let is_unexpectedly_higher = is_higher && !compared.is_earlier_history();
         return is_dated_later || is_after_listing || is_unexpectedly_higher;

@@ -38,8 +38,8 @@ fn in_held_archive(compared: &ComparedArchive<'_>, contents: &Contents) -> Optio
     let backup = contents.last_started?;
     let is_lower = compared.held.backup.is_some_and(|held| backup < held);
     // Without a record of what the writer has seen, the revisions decide and nothing is reported: `backup` may just be
-    // an older one from a clock that was ahead. `last` is the backup or change with the latest date in that record, if
-    // it names one. A backup dated after that was stored since the held one began.
+    // an older one from a clock that was ahead. `last` is the backup or change with the latest date in that record, or
+    // `None` if the archive was still empty. A backup dated after that was stored since the held one began.
     let last_seen = compared.seen_by_held()?.last;
     let is_unseen = last_seen.is_none_or(|last_seen| Dated::from(backup) > last_seen);
     (is_lower && is_unseen).then_some(backup.revision())
@@ -56,7 +56,8 @@ fn in_other_archive(compared: &ComparedArchive<'_>, contents: &Contents) -> Opti
     // Of all that the writer has seen here, `last_seen` had the latest date, and `seen.revision` is the highest
     // revision.
     let Some(seen @ Seen { last: Some(last_seen), .. }) = compared.seen_by_held() else {
-        // Without a record, only the clocks can decide, because revisions do not order data of different archives.
+        // If the record omits this archive, it need not have been empty: it may come from a store that the writer has
+        // never listed. So only the clocks can decide, as without a record. Revisions do not order different archives.
         let is_lower = other.last.revision < other.highest_revision();
         return (is_lower && is_dated_later).then_some(other.last.revision);
     };
@@ -71,8 +72,8 @@ fn in_other_archive(compared: &ComparedArchive<'_>, contents: &Contents) -> Opti
     // to be that etcd's, with no write since the held data.
     let by_log_end =
         other.log_end_after(seen).filter(|revision| *revision != compared.held.revision);
-    // Merging small objects of the log gives the highest revision a later date, without any new change. So that
-    // revision is new only if the archive had gone down to a lower one in between.
+    // The other searches cover the revisions above `seen.revision`. That revision itself is new only if the archive had
+    // gone down to a lower one, because merging small objects of the log also gives it a later date.
     let was_lower_before = last_seen.revision < seen.revision;
     let is_missed_by_other_searches = |revision: &u64| {
         *revision < seen.revision || (*revision == seen.revision && was_lower_before)

@@ -77,12 +77,12 @@ fn later_unusable_run(
                 !name.is_empty() && end_at_backup.last.is_none_or(|last| Dated::from(name) > last);
             (is_same_archive && is_dated_later) || name.last > end_at_backup.revision
         };
-        let mut unusable = log.runs.iter().filter(|run| {
+        let Run { id: run, info, .. } = log.runs.iter().find(|run| {
             let is_unusable =
                 if is_same_archive { !history_runs.contains(&run.id) } else { is_same_etcd(run) };
-            is_unusable && run.pieces.iter().any(|listed| is_stored_since_backup(listed.name))
-        });
-        let Run { id: run, info, .. } = unusable.find(|run| has_later_changes(run))?;
+            let has_grown = run.pieces.iter().any(|listed| is_stored_since_backup(listed.name));
+            is_unusable && has_grown && has_later_changes(run)
+        })?;
         let uid = &log.uid;
         let detail = match (is_same_archive, info) {
             (true, Some(_)) => ", because they are from another etcd".to_owned(),

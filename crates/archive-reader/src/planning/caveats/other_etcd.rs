@@ -50,8 +50,8 @@ impl Reader {
                 );
             }
         };
-        // Of the etcds that ended at or after the planned backup, the oldest took that backup. The newest backup with a
-        // verdict on that etcd decides. `inventory.lineage` is the manifest's lineage plus the verdicts stored since.
+        // `may_be_planned_etcd` also matches later etcds of this UID, so `rfind` takes the oldest match. The newest
+        // backup with a verdict on it decides. `inventory.lineage` adds the verdicts stored since the manifest.
         let verdict_of = |later: &Backup| {
             inventory.lineage(later).earlier.iter().rfind(may_be_planned_etcd)?.verdict
         };
@@ -81,9 +81,9 @@ impl Reader {
         if user_has_chosen || lineage.is_settled() {
             return;
         }
-        // A provisional lineage may lack earlier etcds. In Kubernetes a new UID is the operator's doing, so only the
-        // backups of the same UID matter, and `warn_of_unsettled` finds those in the store even if the lineage omits
-        // them. `OUTSIDE_KUBERNETES` marks an etcd that no operator manages.
+        // A provisional lineage may lack earlier etcds, which needs a warning only if no operator manages the etcd.
+        // With an operator, a new UID is its doing, so only the backups of the same UID matter. `warn_of_unsettled`
+        // finds those in the store even if the lineage omits them.
         if lineage.is_provisional && plan.archive.namespace() == OUTSIDE_KUBERNETES {
             let text = "etcd or a store did not answer during this backup, so it was not checked that this etcd has the \
                         data of the earlier one";

@@ -29,6 +29,7 @@ pub(crate) fn note_damaged(plan: &mut RestorePlan, catalog: &Catalog, chosen: &A
 
 /// For a revision or a time: warns of the oldest backup after `chosen` that may be intact but cannot be read now. A
 /// backup also holds the earlier revisions back to etcd's last compaction, so it may have been the better choice.
+/// Only the oldest is named, because it is the closest to the target.
 pub(crate) fn note_unread(plan: &mut RestorePlan, catalog: &Catalog, chosen: &Arc<Backup>) {
     let newer = catalog.backups.iter().take_while(|backup| !Arc::ptr_eq(backup, chosen));
     let unread = newer.filter(|backup| backup.state() == State::Unread).last();

@@ -29,8 +29,8 @@ use crate::planning::warning::Code;
 /// How long before the wanted time a mark's read may have begun (`asked`). A running log has a mark at least once a
 /// minute, so an older one spans a pause of the log or a jump of its clock.
 const MAX_MARK_AGE: SignedDuration = SignedDuration::from_mins(2);
-/// Times that are out of order by less than this do not count as a jump of the clock, because a writer whose ID is in
-/// use moves that ID a second ahead each time.
+/// Times that are out of order by less than this do not count as a jump of the clock. The time in an ID can be ahead of
+/// the clock, because a writer that finds its second already in use takes the next one.
 const ID_TOLERANCE: SignedDuration = SignedDuration::from_mins(1);
 
 /// Makes a plan for a time inexact if the stored dates contradict each other. A plan has only one reason for being
@@ -104,12 +104,12 @@ fn backdated(newest_first: &[Arc<Backup>], wanted: Timestamp) -> Option<String> 
         taken_earlier.iter().find(|backup| backup.is_good() && seconds(backup.taken_by()) > wanted);
     // The catalog sorts backups of one revision by time, so that search misses those. Only the manifest's record shows
     // which came first. `last_started` is the backup with the latest date among those that the record names.
-    let recorded = chosen.follows.as_ref().and_then(Follows::last_started);
-    // That backup's date matters only if it is after `wanted`. It shows a wrong clock only if it is also after the end
-    // of `chosen`, because that backup was already stored by then.
+    let predecessor = chosen.follows.as_ref().and_then(Follows::last_started);
+    // The predecessor was stored before `chosen` finished, so a start after that finish shows a wrong clock. This
+    // matters only if the start is also after `wanted`.
     let bound = wanted.max(chosen.stored.finish_time);
-    let recorded = recorded.filter(|id| id.start().duration_since(bound) > CLOCK_TOLERANCE);
-    let older = dated_later.map(|backup| backup.id).or(recorded)?;
+    let misdated = predecessor.filter(|id| id.start().duration_since(bound) > CLOCK_TOLERANCE);
+    let older = dated_later.map(|backup| backup.id).or(misdated)?;
     Some(format!(
         "a clock was wrong, so the state at {wanted} is unknown: backup {} was taken after backup {older}, but has an \
          earlier time",

@@ -1,6 +1,6 @@
 //! Chooses the data for a time: the last mark or the last backup before that time, whichever is newer.
 //!
-//! A *mark* is an entry of the change log that records etcd's revision at a time. That time is `answered`. The timeline
+//! A *mark* is an entry of the change log that records etcd's revision at the time `mark.answered`. The timeline
 //! was read for the requested time, so each `Log::mark` is that log's last mark up to then. An *archive* holds the
 //! backups and the change log of one cluster UID. A *run* is the part of a log that one writer stored from its start to
 //! its end. A *history* is one etcd between two restores, and a backup is *sound* if no damage is known.
@@ -55,7 +55,9 @@ impl Timeline {
         let backup_start = snapshot.id.start();
         // A backup from after `time` is no alternative to the mark, so an older mark is accepted then.
         let stale_age = if backup_start <= time { MAX_FRESH_MARK_AGE } else { LONGEST_PAUSE };
-        if mark_age >= stale_age && mark.answered <= backup_start {
+        let is_stale = mark_age >= stale_age;
+        let is_newer_than_backup = mark.answered > backup_start;
+        if is_stale && !is_newer_than_backup {
             return Ok(None);
         }
         // `cluster` is etcd's cluster ID. A restore may keep it, so the run that wrote the mark is needed too.

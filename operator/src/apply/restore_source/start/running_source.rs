@@ -40,8 +40,8 @@ pub(super) fn track_running_source(
 }
 
 /// Returns the silence and the UID of the cluster that has written last. Every cluster of the name counts, since one
-/// that was rebuilt from the source has the same clients. A cluster has no silence if it has no change log, or if it
-/// ended with a final backup.
+/// that was rebuilt from the source has the same clients. A cluster is skipped if it has no change log, or if it ended
+/// with a final backup.
 pub(super) fn last_writer(survey: &Survey) -> Option<(SignedDuration, &str)> {
     let all = survey.clusters.iter();
     all.filter_map(|cluster| {
