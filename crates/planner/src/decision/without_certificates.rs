@@ -65,6 +65,7 @@ fn needs_no_answer(step: &Step, observed: &Observed) -> bool {
     match step {
         Step::CreatePod { data: PodData::Volume { .. }, .. } | Step::RecreatePod { .. } => true,
         Step::SetImage { number, .. } => has_failed(number),
+        // Without an answer from etcd, only a rollback changes this record.
         Step::SaveRecord(RecordChange::Rollout(_)) => observed.revisions.keys().any(has_failed),
         _ => false,
     }

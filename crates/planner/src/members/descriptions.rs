@@ -117,6 +117,7 @@ fn without_pod(observed: &Observed, number: u32) -> WaitReason<'static> {
             "their pods are gone, but etcd still answers: stop the processes on their nodes, or restart the nodes",
         )
     } else {
+        // Normally its last node is not ready. On a ready node, it would count as gone or return on its volume.
         WaitReason::Text(
             "its pod is gone, but its etcd is not yet known to have stopped",
             "their pods are gone, but etcd is not yet known to have stopped",

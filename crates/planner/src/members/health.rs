@@ -170,7 +170,8 @@ impl ClusterView<'_> {
         match node {
             // `Unknown`: the operator has no permission to read nodes, so the pod's state must decide.
             NodeState::Ready | NodeState::Unknown => None,
-            // The Node was deleted or has the out-of-service taint, so nothing runs there.
+            // The Node was deleted or has the out-of-service taint. A member that still answers there is replaced even
+            // if it has a volume, because it cannot return while its old pod runs.
             NodeState::Gone => Some(MemberHealth::Replace("its node is gone".into())),
             NodeState::Away(since) => {
                 Some(self.replace_after_timeout(*since, format!("{subject} is not ready")))

@@ -172,7 +172,9 @@ fn original_backup<'a>(desired: &Desired, observed: &'a Observed) -> Option<&'a 
     let RestoreSource::Found { backup } = &observed.source else { return None };
     let has_none = observed.archive.backups().is_empty()
         && unusable_backups::newer_unusable(&observed.archive, None).count() == 0;
+    // A refused backup is either one of its own or the original one, which must not be tried again.
     let is_only_backup = has_none && refused_ids(observed).is_empty();
+    // `from_backup` says that the cluster got its data in one of those three ways.
     (is_only_backup && desired.from_backup).then_some(backup)
 }
 

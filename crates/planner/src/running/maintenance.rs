@@ -40,9 +40,9 @@ pub(crate) fn clear_old_alarm(view: &ClusterView<'_>) -> Option<PlannedStep> {
         // etcd reports member 0 when it does not know the member. That alarm stays, as it may be a present member's.
         alarm.member != 0 && view.all().all(|member| member.id != alarm.member)
     };
-    // A freeze is a CORRUPT alarm that the operator raises to make etcd refuse writes. On etcd 3.5, clearing NOSPACE
-    // lets writes through again although that alarm stays listed, so NOSPACE stays until the freeze is over.
-    // `frozen` has the members that have applied the freeze.
+    // A freeze is an alarm by which the operator makes etcd refuse writes. It is not in `alarms`: `frozen` has the
+    // members that have applied it. On etcd 3.5, clearing NOSPACE lets writes through despite a freeze, so NOSPACE
+    // stays until the freeze is over.
     let is_frozen = !view.observed.space.frozen.is_empty();
     let mut old = view.observed.space.alarms.iter().filter(is_of_removed_member);
     let alarm = *old.find(|alarm| !is_frozen || alarm.kind != AlarmKind::NoSpace)?;

@@ -22,8 +22,7 @@ pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let number = member.number?;
     let volume = view.observed.volumes.get(&number)?;
     // The numbers of all voters and learners that the operator added.
-    let mut initial = view.numbers();
-    initial.insert(number);
+    let initial = view.numbers();
     // Never `None`: the health is `Return` only if there is such a step, so `find` has skipped members without one.
     let next_step = return_step(view.observed, number, view.now)?;
     // A member that has ever started has written data, even if its volume does not record that yet.

@@ -70,8 +70,7 @@ fn remove_member_without_volume(view: &ClusterView<'_>) -> Option<PlannedStep> {
     } else {
         return None;
     };
-    // The healthy voters that stay must be ready, and have caught up with the leader. The old members of an adopted
-    // etcd do not stay.
+    // The healthy voters that stay must have caught up with the leader. The old members of an adopted etcd do not stay.
     let stays =
         |other: &Member| !view.is_old(other) && view.is_healthy(other) && !is_leaving(view, other);
     let member = leaving_voters(view, DataLocation::Pod).into_iter().find(|member| {
@@ -141,6 +140,7 @@ fn leaving_voters<'a>(view: &ClusterView<'a>, location: DataLocation) -> Vec<&'a
 /// stays, because the new cluster starts from it. A hibernation that is `ending` keeps none, because the data is safe
 /// by then. Once the cluster is to resume, the usual rules apply again.
 pub fn must_keep_running(desired: &Desired, observed: &Observed, now: Timestamp) -> BTreeSet<u32> {
+    // The operator never sets both flags. If a caller does, `terminating` counts, as in `is_leaving`.
     let pods = observed.pods.iter().filter(|(_, pod)| pod.shutting_down && !pod.terminating);
     let leaving = pods.map(|(number, _)| *number);
     // A cluster that has never served clients has no data to protect.
@@ -148,8 +148,8 @@ pub fn must_keep_running(desired: &Desired, observed: &Observed, now: Timestamp)
         return BTreeSet::new();
     }
     if let Some(restore) = &observed.record.restore {
-        let is_saved = !matches!(restore.stage, RestoreStage::Saving { .. });
-        return leaving.filter(|number| !is_saved || *number >= restore.first).collect();
+        let is_saving = matches!(restore.stage, RestoreStage::Saving { .. });
+        return leaving.filter(|number| is_saving || *number >= restore.first).collect();
     }
     let hibernation = observed.record.hibernation.as_ref();
     if desired.hibernated && hibernation.is_some_and(|hibernation| hibernation.ending) {

@@ -92,7 +92,8 @@ pub(crate) fn describe_pod(pod: &MemberPod) -> String {
 /// the cluster serves.
 ///
 /// Two first members would be two clusters. The client Service is created only after the record, so no client can write
-/// to a member that is not marked.
+/// to a member that is not marked. At least one of `members` has a pod that is not terminating, or the list would not
+/// be trusted.
 pub(crate) fn finish(desired: &Desired, observed: &Observed, members: &Members) -> Plan {
     let numbers = members.numbers();
     let mut alive = observed.pods.iter().filter(|(_, pod)| !pod.terminating);

@@ -50,7 +50,8 @@ pub(crate) fn plan(
         (None, Some(view)) if desired.hibernated && observed.record.served => {
             begin(view, purpose, preflight).map(Some)
         }
-        // At least one member is frozen without a record: the status was lost while the last backup was being stored.
+        // At least one member is frozen without a record, as when the status was lost during the last backup. This also
+        // ends the freeze of a new Cluster that copies this one, so the user must pause this one for such a move.
         (None, Some(_)) if !desired.hibernated && !observed.space.frozen.is_empty() => {
             let why = "ending the freeze of a hibernation that was not recorded";
             Ok(Some(Plan::act(Phase::Scaling, Step::SetFrozen(false), why)))
@@ -92,8 +93,8 @@ pub(crate) fn plan(
     }
 }
 
-/// Reports a missing quorum as part of waking up, if the members are just restarting on their volumes. Any other plan
-/// is unchanged.
+/// Reports a missing quorum as part of waking up, if the members were stopped and are wanted again. They are then
+/// restarting on their volumes, because `wake` itself plans the return from a backup. Any other plan is unchanged.
 fn report_as_waking(desired: &Desired, observed: &Observed, purpose: Purpose, plan: Plan) -> Plan {
     let is_returning = !desired.hibernated
         && observed.record.hibernation.as_ref().is_some_and(|hibernation| hibernation.ending);

@@ -151,7 +151,8 @@ pub(crate) fn plan(
     if is_given_up && let Some(plan) = kept_volumes::go_back(desired, observed) {
         return plan;
     }
-    // Once the restore is given up, `desired` asks for members again, so this ends the hibernation.
+    // Once the restore is given up, `desired` asks for members again, even with `spec.hibernated`. This then ends the
+    // hibernation and never reports `Hibernated`, so the target is not restored.
     let plan_hibernation = || hibernation::plan(inputs, Purpose::Restore, keep_running);
     match stage {
         Stage::Running if is_given_up => {

@@ -50,8 +50,9 @@ pub(crate) fn restore_beside(inputs: Inputs<'_>, restore: &Restore, saved: &Back
     make_room(desired, observed, saved, is_quota_current).unwrap_or(plan)
 }
 
-/// Deletes one volume to make room in the quota, or waits until that is safe. A voter's volume goes last, because going
-/// back needs it. `None` if there is no volume.
+/// Deletes one volume to make room in the quota, or waits until that is safe. It may also be the volume of an earlier
+/// attempt of this restore, which no client has reached. An old voter's volume goes last, because going back needs it.
+/// `None` if there is no volume.
 fn make_room(
     desired: &Desired,
     observed: &Observed,

@@ -194,7 +194,8 @@ impl Archive {
     }
 
     /// Drops the backups up to `undone`, the last revision that a restore in place has undone. A recovery must not
-    /// bring back the data from before that restore. With `None`, all backups stay.
+    /// bring back the data from before that restore. Later backups stay, because the restored etcd continues at a
+    /// higher revision. With `None`, all backups stay.
     #[must_use]
     pub fn after(mut self, undone: Option<i64>) -> Self {
         if let (Self::Known { backups, unusable, .. }, Some(undone)) = (&mut self, undone) {

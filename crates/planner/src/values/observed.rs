@@ -46,7 +46,7 @@ pub struct Observed {
     pub space: DatabaseState,
     /// Why the API server refused a pod with the spec's template, if that was less than a minute ago.
     pub pod_refusal: Option<String>,
-    /// Why the API server refused the pod that pulls the new image, if that was less than a minute ago.
+    /// Why, and since when, the API server refuses the pod that pulls the new image. It stays set during the retries.
     pub pull_refusal: Option<Refusal>,
     /// Members that share a node.
     pub sharing: Sharing,

@@ -161,7 +161,8 @@ fn is_being_deleted(observed: &Observed, number: u32) -> bool {
 /// Deletes a volume without data that no pod uses, also that of an earlier first member.
 fn delete_empty_volume(restoring: RestoreContext<'_>) -> Option<Plan> {
     let Inputs { desired, observed, .. } = restoring.inputs;
-    // `holds` is the ID of the etcd cluster whose data is on the volume, if any.
+    // `holds` is the ID of the etcd cluster whose data is on the volume. A recorded member's volume may have data
+    // before that ID is noted, but it counts as a survivor, and none is left by now.
     let (&number, _) = observed.volumes.iter().find(|(number, volume)| {
         !volume.terminating && volume.holds.is_none() && !observed.pods.contains_key(number)
     })?;

@@ -53,7 +53,8 @@ pub(super) fn data_loss_bug<'a>(
 /// leadership first, unless it is the only voter. It comes last, so that leadership moves only once. `why` gives the
 /// reason for the status. Both closures get a member's number and database.
 ///
-/// `None` if no member is due, no leader is known, or the leader is next and none of the other voters can take over.
+/// The caller must have checked that all members are healthy. Returns `None` if no member is due, no leader is known,
+/// or the leader is next and none of the other voters can take over.
 pub(super) fn defragment(
     view: &ClusterView<'_>,
     is_due: impl Fn(u32, &Database) -> bool,

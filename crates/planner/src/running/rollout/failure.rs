@@ -125,9 +125,9 @@ impl<'a> ChangedMember<'a> {
     }
 }
 
-/// Whether the member was rolled back below etcd's cluster version. In a cluster of one, that version rises as soon as
-/// the member leads with the new image. The old image then refuses to start (`invalid downgrade`), so the rollback
-/// itself must be undone.
+/// Whether etcd has exited after a rollback to a lower minor version. Any such exit counts as an `invalid downgrade`,
+/// so the rollback itself must be undone. That happens in a cluster of one, whose cluster version rises as soon as the
+/// member leads with the new image.
 fn is_invalid_downgrade(change: &ImageChange, revision: &MemberRevision) -> bool {
     let has_ended = change.failure.as_ref().is_some_and(|failure| failure.ended);
     has_ended && change.from.version.minor > revision.image.version.minor

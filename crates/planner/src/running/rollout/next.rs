@@ -185,6 +185,7 @@ pub(super) fn remove_replaced(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let voters = view.voters().count();
     // Three is the smallest number of voters that has a quorum without one of them.
     let may_leave_first = voters >= 3 && !has_volume(view.observed, old.number?);
+    // A voter beyond the size is the successor, unless `spec.size` was lowered. Then a member must leave anyway.
     let why = if voters > view.desired.size {
         "a new member has taken its place"
     } else if may_leave_first && needs_node_of_member(view, voters) {

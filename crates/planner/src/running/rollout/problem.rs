@@ -92,7 +92,8 @@ fn advice(desired: &Desired, observed: &Observed, number: u32, why: &str) -> Str
     let unschedulable =
         observed.revisions.get(&number).and_then(|revision| revision.unschedulable.as_ref());
     let remedy = if !has_volume(observed, number) {
-        // No advice on anti-affinity, because `remove_replaced` can free the node of an old member without a volume.
+        // The old member has no volume either, because `spec.storage` cannot be removed once a volume holds data. So
+        // with three or more voters, `remove_replaced` can free its node, and anti-affinity needs no advice.
         "correct spec.pod, or make room for one more pod"
     } else if unschedulable.is_some_and(|pending| pending.kept_apart_from > 0) {
         "add a node, or set spec.pod.antiAffinity to false"

@@ -98,8 +98,8 @@ pub fn image_for_new_pods(desired: &Desired, observed: &Observed) -> Option<Imag
     if uses_new_image {
         return Some(rollout.to.clone());
     }
-    // `rolling` is cleared for another image or after a failure, so the voters may already be upgraded. The old image
-    // cannot join once etcd's cluster version has risen above it, so use a running member's image.
+    // A rollout that gets another image or is retried is not `rolling` at first, but voters may already be upgraded.
+    // The old image cannot join once etcd's cluster version has risen above it, so use a running member's image.
     let has_left_old_minor = has_quorum && has_left_minor(observed, &rollout.from.version);
     let lowest =
         has_left_old_minor.then(|| lowest_above(observed, &rollout.from.version)).flatten();

@@ -9,7 +9,7 @@ use crate::values::backups::BackupRef;
 use crate::values::observed::{Member, quorum};
 use crate::values::record::Hibernation;
 
-/// Whether a quorum has applied the freeze, and so all writes before it.
+/// Whether a quorum answers, and every voter that answers has applied the freeze, and so all writes before it.
 pub(super) fn is_frozen(view: &ClusterView<'_>) -> bool {
     has_answered(view) && !accepts_writes(view)
 }
@@ -22,6 +22,7 @@ pub(super) fn has_answered(view: &ClusterView<'_>) -> bool {
 /// Whether a voter answers that has not applied the freeze.
 pub(super) fn accepts_writes(view: &ClusterView<'_>) -> bool {
     let frozen = &view.observed.space.frozen;
+    // Only a member that the operator did not add has no number, and stopping does not begin while one exists.
     let has_applied_freeze =
         |voter: &Member| voter.number.is_some_and(|number| frozen.contains(&number));
     view.voters().any(|voter| voter.healthy && !has_applied_freeze(voter))

@@ -31,9 +31,10 @@ pub(super) fn wake(
         let view = view?;
         let is_any_member_frozen = !observed.space.frozen.is_empty();
         if is_any_member_frozen {
-            // Stay frozen if the quorum depends on members that are shutting down without volumes: new writes would be
-            // lost with them. `is_on_volumes` is `Ok(true)` only if every voter has a volume.
-            if !has_staying_quorum(view) && is_on_volumes(view) != Ok(true) {
+            // Pods may be shutting down because someone else has deleted them. New writes are safe only if a quorum
+            // stays, or if every voter has a volume.
+            let are_writes_safe = has_staying_quorum(view) || is_on_volumes(view) == Ok(true);
+            if !are_writes_safe {
                 return None;
             }
             let why = "ending the freeze: etcd accepts writes again";
