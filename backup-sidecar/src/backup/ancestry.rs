@@ -41,8 +41,8 @@ pub(crate) fn has_choices(backup: &Manifest, provenance: Option<&Provenance>) ->
 /// What the cluster's earlier backups in the first store record.
 #[derive(Default)]
 struct EarlierRecords {
-    /// `None` until a backup has recorded the cluster's start. A cluster that began under an earlier release gets an
-    /// empty record, so that an upgrade does not change how it ranks when a restore chooses among the UIDs.
+    /// The last complete record. If there is none, any backup without a record counts as having an empty one, so that
+    /// an upgrade from an earlier release does not change how the cluster ranks when a restore chooses among the UIDs.
     complete: Option<Ancestry>,
     /// The IDs of the backups with a provisional record.
     provisional: Vec<String>,
@@ -160,8 +160,7 @@ impl NewBackup<'_> {
                     break;
                 }
                 Some(_) => records.provisional.push(listed.id.to_string()),
-                // This backup has no record, as under an earlier release. Use an empty one, unless an older backup has
-                // a real one.
+                // Use an empty record, unless an older backup has a complete one.
                 None => records.complete = Some(Ancestry::default()),
             }
         }

@@ -239,8 +239,8 @@ pub(crate) async fn why_behind_log(
     why_behind_runs(&runs, member).await
 }
 
-/// Explains how etcd is behind the last of the `runs` that have its cluster ID. A restore never applies the other runs
-/// to this etcd's backups.
+/// Explains how etcd is behind the last of the `runs` that have its cluster ID. A new backup would join that run's
+/// history, and a restore never applies the runs of another history or cluster ID to it.
 pub(super) async fn why_behind_runs(
     runs: &[log::Run],
     member: &ReachableMember,

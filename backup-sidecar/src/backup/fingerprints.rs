@@ -95,7 +95,8 @@ impl SampledKeys {
         Some(fingerprints.with_creations(&self.sample, hash))
     }
 
-    /// Compares these keys, which are from the `new` backup, with the manifest of the `previous` one.
+    /// Compares these keys, which are from the `new` backup, with the manifest of the `previous` one. `new` must not
+    /// have a lower revision, because etcd is read at that of `previous`.
     pub(super) async fn compare(
         &self,
         store: &dyn Store,
@@ -115,8 +116,7 @@ impl SampledKeys {
             hash_or_mac(&encryption_keys, encryption.valid().map(|it| it.key), bytes)
         };
         // `contradict` finds a covered key that is old enough, but that the backup lacks, or that has another value
-        // although it was not changed since. `hash` fails only if that backup is encrypted and this process has no
-        // encryption keys, as with `--no-encryption`. Nothing can be compared then, so etcd counts as the same one.
+        // although it was not changed since. It finds none without that backup's encryption key.
         if stored.contradict(revision, &read.live, hash) {
             return Ok(Evidence::Contradiction);
         }

@@ -102,6 +102,7 @@ impl NewBackup<'_> {
 
     /// Derives the record from all stored backups except the provisional ones.
     async fn find_before_provisional(&self) -> Result<Lineage> {
+        // This also lists the runs of the change logs, without reading them.
         let mut stored = earlier::reader(self.store, self.archive).inventory_of_backups().await?;
         let backups = &mut stored.catalog.backups;
         backups.retain(|backup| !backup.is_provisional());

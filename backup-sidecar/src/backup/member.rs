@@ -68,8 +68,8 @@ pub(super) async fn choose(
 }
 
 /// The ID of the etcd cluster that the snapshot must be from, if it is known. The ID in the job comes first.
-/// The one in `cluster_info` may be outdated: a recovery gives the cluster another ID. So that ID is ignored
-/// before a recovery.
+/// The one in `cluster_info` may be outdated for a while after a restore, which gives the cluster another ID. A backup
+/// before a recovery ignores it, so that an outdated ID cannot keep a survivor's data from being saved.
 async fn expected_cluster(cluster_info: &ClusterInfoSource, job: &BackupJob) -> Option<ClusterId> {
     if job.cluster.is_some() || job.reason == Reason::BeforeRecovery {
         return job.cluster;
@@ -99,7 +99,7 @@ async fn up_to_date<'a>(
     match choice::first(&choice::by_preference(chosen, fallbacks), is_up_to_date).await {
         Some(member) => Ok(member),
         // `QuorumLost` and `LastCopy` rescue data before a recovery or the Cluster's deletion. The quorum may be lost
-        // then, so unconfirmed data is better than none.
+        // then, so unconfirmed data is better than none. A `NamedMember` with a leader must confirm.
         None if matches!(purpose, Purpose::QuorumLost | Purpose::LastCopy) => Ok(chosen),
         None => Err(source::why_unconfirmed(chosen).await),
     }

@@ -101,7 +101,8 @@ pub(crate) async fn stream(
     let checked = checking.await.map_err(|error| StreamError::Thread(error.to_string()))?;
     match (checked, done) {
         (Ok(streamed), Ok(_)) => Ok(streamed),
-        // If the other stages stopped because the check had ended, its error is the cause.
+        // A failed upload ends `try_join!` with its own error, and the encryption only writes to memory. So the stage
+        // that has ended is the check, and its error is the cause.
         (Err(error), Ok(_) | Err(Stop::NextStageEnded)) => Err(error.into()),
         (_, Err(Stop::Error(error))) => Err(error),
         (Ok(_), Err(Stop::NextStageEnded)) => {

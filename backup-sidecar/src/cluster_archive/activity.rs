@@ -33,9 +33,9 @@ pub(crate) enum Activity {
     /// The cluster has stopped after the backup for its hibernation.
     Hibernated,
     /// The change log was last written this long ago. From [`api::internal::survey::STOPPED_AFTER`] on, the cluster
-    /// counts as stopped.
+    /// counts as stopped, even if only its log has stopped.
     SilentFor(SignedDuration),
-    /// The cluster has no change log, so the stores cannot tell.
+    /// The stores have no piece of a change log, so they cannot tell.
     Unknown,
 }
 

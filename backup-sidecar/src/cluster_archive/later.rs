@@ -115,8 +115,8 @@ fn starting_data(
 }
 
 /// Whether the `spec.restore` of one of these clusters was `chosen`. If in doubt the user is warned, so this is also
-/// true if one has no undamaged backup, or if its manifest is unreadable, or omits the spec since the backup is
-/// encrypted. A stored `spec.restore` that cannot be parsed counts as a different one.
+/// true if one has no undamaged backup, or if that backup is known to be unreadable, or is encrypted, so that its
+/// manifest omits the spec. A stored `spec.restore` that cannot be parsed counts as a different one.
 async fn may_have_had_same_restore(
     candidates: &[Candidate<'_>],
     chosen: &RestorePolicy,

@@ -83,7 +83,8 @@ pub(crate) fn latest(inventory: &Inventory) -> Option<(u64, Sizes)> {
 /// Returns the highest revision of the recovery data that the store `copy` has and the store `first` lacks. That data
 /// is the copy's newest backup and the pieces after it. `None` if `first` lacks nothing.
 ///
-/// The stores may have merged their pieces differently, so only the ends of the runs are compared.
+/// Both inventories list only one archive, the same one. The stores may have merged their pieces differently, so only
+/// the ends of the runs are compared.
 pub(crate) fn only_in(copy: &Inventory, first: &Inventory) -> Option<u64> {
     let backup = copy.catalog.latest()?;
     let all_steps = || sizes(copy, &backup.archive).into_keys().collect();

@@ -191,8 +191,7 @@ fn unrestorable_data_time(
         let changes = pieces.filter(|piece| !piece.is_empty()).map(|piece| piece.time);
         return changes.chain(without_manifest).max();
     };
-    // A restore reaches the newest backup or the end of the log, whichever is later. So only a backup without a
-    // manifest can be later still.
-    let restorable_until = pieces.map(|piece| piece.time).fold(backup_start, Timestamp::max);
-    without_manifest.max().filter(|start| *start > restorable_until)
+    // With a backup, the whole log counts as restorable here. A gap in it is only found when the restore is planned.
+    let backup_or_log_end = pieces.map(|piece| piece.time).fold(backup_start, Timestamp::max);
+    without_manifest.max().filter(|start| *start > backup_or_log_end)
 }

@@ -134,6 +134,7 @@ fn enforce_strict(
         let flag = match (is_of_other_uid, &args.uid) {
             (true, Some(_)) => continue,
             (true, None) => format!("--uid {}", plan.archive.uid()),
+            // A plan for a revision is not checked for later data or for an unrelated earlier etcd.
             (false, _) => format!("--at {}", plan.revision),
         };
         bail!(

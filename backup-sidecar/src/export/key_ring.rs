@@ -40,7 +40,7 @@ pub(super) enum KeyRing {
 /// A key file that was decrypted with the escrow key.
 pub(super) struct Recovered {
     keys: Keys,
-    /// Why the newest backup's key file could not be used. `None` if this is that file.
+    /// Why the first key file that [`recover_first`] tried could not be opened. `None` if this is that file.
     problem: Option<String>,
 }
 

@@ -149,7 +149,8 @@ async fn read_manifest(chosen: &ChosenData, id: BackupId) -> archive::Result<Man
 /// Returns the newest manifest of the chosen cluster that can be read and authenticated, or else that of the restored
 /// backup.
 async fn newest_authentic(chosen: &ChosenData) -> archive::Result<Manifest> {
-    // The listing has the backups of all UIDs of the name. Within one archive, the highest revision comes first.
+    // The listing has the backups of all UIDs of the name. Within one archive, the highest revision comes first. That
+    // is the newest backup, because the operator raises the revision whenever it restores an existing Cluster.
     for backup in
         chosen.listing.backups.iter().filter(|backup| backup.archive == chosen.plan.archive)
     {

@@ -61,7 +61,7 @@ pub(crate) async fn run(options: Options) -> anyhow::Result<()> {
     }
 }
 
-/// Runs one session after another until `stop` is cancelled.
+/// Runs one session after another until `stop` is cancelled. Fails only if a setting is invalid or a task crashes.
 async fn protect(
     options: &Options,
     reporter: &Reporter,

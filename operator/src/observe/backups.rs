@@ -36,6 +36,7 @@ async fn read_archive(
 ) -> Result<Archive, String> {
     let uid = current.cluster.uid().unwrap_or_default();
     let order_id = current.observed.record.order_id();
+    // A sidecar that is not watched has no client and no list, so `reported` is then an error.
     let reported = last_report(&watches.report(&uid), &uid);
     let (order, ClusterBackups { mut usable, unusable }) = match watches.client(&uid) {
         Some(sidecar) if order_id.is_some() || needs_fresh_list(current, from, &reported) => {

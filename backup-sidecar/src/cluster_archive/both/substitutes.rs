@@ -79,6 +79,7 @@ impl Substitutes {
             let is_in_archive_tier =
                 original.usability() == Usability::Unreadable(Obstacle::Inaccessible);
             if is_better(copy, original) && !is_in_archive_tier {
+                // `damaged` also has the reason for an unreadable backup, so it is `None` only for a good one.
                 let damage = original.stored.damaged.as_deref();
                 let damage = damage.unwrap_or("its manifest differs from the copy's");
                 self.add(original.archive.backup(original.id.start())?, damage);

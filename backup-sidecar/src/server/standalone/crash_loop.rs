@@ -40,8 +40,8 @@ pub(super) async fn watch(shared: &SharedState, clock: Clock) -> Infallible {
         let changed = evidence.users_changed.into_iter().chain(evidence.files_changed).min();
         // The start of the backup with the highest revision, among those that are readable and not known to be damaged.
         let newest = shared.newest_good().map(|backup| backup.id.start());
-        // Attempts count from the change or from the newest backup, whichever is later. The list of attempts also has
-        // the finished backups, which must not count as crashes.
+        // Attempts count from the change or from that backup, whichever is later, because the list of attempts also
+        // has the finished backups. Any attempt after that counts as a crash, even one that stored an unusable backup.
         let unsaved_since = changed
             .map(|changed| newest.map_or(changed, |newest| changed.max(newest)))
             .filter(|time| *time < watch_start);

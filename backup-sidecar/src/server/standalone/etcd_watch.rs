@@ -102,7 +102,7 @@ pub(super) async fn until_replaced(
         if let Some(listed_voters) = voters_of(&member).await {
             // If most of the earlier voters are no longer listed, the member may have been restarted with
             // `--force-new-cluster`, which keeps its IDs and its data. The next backup checks whether the other members
-            // go on without it.
+            // go on without it. It notices the loss by itself, so a request that is dropped only delays that check.
             if has_lost_majority(&voters, &listed_voters) {
                 drop(commands.try_send(Command::BackupDue));
             }

@@ -132,10 +132,11 @@ fn attached_keys(files: &Files) -> Option<AtRest> {
 /// Explains why `keys` cannot decrypt the Secret. `None` if they can, or if it is not encrypted.
 fn why_unreadable(keys: &AtRest, secret: &KeyValue) -> Option<String> {
     let label = KeyLabel::of(&secret.value)?;
+    let has_valid_configuration = !keys.is_empty();
     match keys.decrypt(&secret.key, &secret.value) {
         Ok(_) => None,
         // The key is in an external key management service (KMS), so a valid configuration is all that can be checked.
-        Err(DecryptError::Kms(_)) if !keys.is_empty() => None,
+        Err(DecryptError::Kms(_)) if has_valid_configuration => None,
         Err(_) => Some(format!(
             "the attached encryption configuration does not decrypt the Secrets with the {label}, so they would be \
              unreadable after a restore; attach the file that the API server uses"

@@ -65,7 +65,8 @@ impl BackupRunner for Runner {
         }
         let job = BackupJob { cluster: Some(self.cluster), ..job };
         let is_first = !self.first_success.is_done();
-        // A starting log reads etcd's users, and such requests raise the Raft index. That must not count as a change.
+        // The log has read etcd's users at its start, which raised the Raft index. The first backup may ignore that
+        // index only if the log follows etcd, because the log then requests a backup when users really change.
         let mut outcome = if is_first && self.log.as_ref().is_some_and(State::is_following) {
             self.backup.run_beside_new_log(store.clone(), job.clone(), progress.clone()).await?
         } else {

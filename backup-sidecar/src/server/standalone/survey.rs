@@ -177,8 +177,8 @@ impl Survey<'_> {
         let copy = self.copy.as_ref().and_then(|copy| copy.archive.get());
         let mut problem = self.review_in(&self.first, inventory, copy).await;
         let present = last_taken(inventory.backups_of(self.first.path()));
-        // The lineage lists every unsettled history. `Inventory::unsettled` omits those that this store lacks, unless
-        // the lineage records that only the copy had them (`is_elsewhere`).
+        // `lineage` applies the review's new markers, and has every history that stays unsettled. In contrast,
+        // `Inventory::unsettled` omits those that this store lacks, unless only the copy had them (`is_elsewhere`).
         let is_unsettled =
             present.is_some_and(|it| inventory.lineage(it).unsettled().next().is_some());
         let is_only_in_copy = present.is_some_and(|backup| {

@@ -190,7 +190,8 @@ impl Backup {
         })
     }
 
-    /// Updates the facts from the listing: known damage, the last verification, and whether it is marked to keep.
+    /// Replaces the facts from the listing: known damage, the last verification, and whether it is marked to keep.
+    /// Only for a backup from [`Self::new`], because it would erase the reason why a manifest cannot be read.
     pub(crate) fn with_listing(mut self, listed: Listed) -> Self {
         // `flaw` describes the damage that the listing shows. It takes the size that the data should have.
         self.stored.damaged = listed.flaw(Some(self.stored.stored_size));

@@ -147,8 +147,8 @@ impl Inventory {
     }
 
     /// Protects the log of an earlier history while the user has yet to choose between that history and the present
-    /// one. Runs before the returned one keep all their pieces. It is the run with which the present history began, or
-    /// the last run if no run records such a beginning. `None` if no choice is pending, so that every run may expire.
+    /// one. Runs before the returned one keep all their pieces. It is the last run that records the start of another
+    /// history, or the last run if none does. `None` if no choice is pending, so that every run may expire.
     fn first_run_that_may_expire(&self, archive: &ArchivePath) -> Option<log::RunId> {
         // A choice is pending if the present history may lack the data of an earlier one in this archive, and neither a
         // restore nor the user has settled that.
@@ -156,7 +156,8 @@ impl Inventory {
             return None;
         }
         let newest_first = || self.runs_of(archive).iter().rev().map(|stored| &stored.run);
-        // `is_other_history`: etcd was restored before this run, and kept its cluster ID.
+        // `is_other_history`: etcd was restored before this run, and kept its cluster ID. A new cluster ID leaves no
+        // choice in this archive: it comes from a restore by the operator, or without one it starts another archive.
         let first = newest_first()
             .find(|run| run.info.as_ref().is_some_and(log::RunInfo::is_other_history));
         first.or(newest_first().next()).map(|run| run.id)

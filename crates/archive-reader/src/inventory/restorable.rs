@@ -72,7 +72,7 @@ impl Inventory {
     /// [`Reach::since`] is the start of the range that reaches the end of the newest usable run. It is `None` if no
     /// backup leads there, so the log then needs a new backup.
     pub fn reach(&self, archive: &ArchivePath) -> Reach {
-        // A pin only keeps retention from deleting a backup, which does not matter here.
+        // `log::holes` skips the unusable backups. A pin only prevents deletion, which does not matter here.
         let bases: Vec<_> =
             self.backups_of(archive).map(|backup| backup.base_ignoring_pins()).collect();
         // This compares revisions across restores, so it is only a fallback: for an archive without a usable run, and

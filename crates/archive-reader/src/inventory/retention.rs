@@ -125,8 +125,8 @@ impl Inventory {
             self.archives.values().all(|contents| contents.unreadable_folders.is_empty());
         let separate = if is_complete { concurrent.clone() } else { self.catalog.archives() };
         let mut verdicts = self.by_policy(rules, &separate);
-        // There is at most one warning about backups, and one about the change log. The policy keeps the newest backup
-        // anyway, but users must learn if it cannot be read. `latest` skips only damaged backups.
+        // There is at most one warning about backups, and one about the change log. Users must learn if the newest
+        // undamaged backup (`latest`) cannot be read, even if the policy keeps it anyway.
         let newest = self.catalog.latest().filter(|backup| is_unread_but_may_be_intact(backup));
         let mut backup_warning = newest.map(|backup| unread_backup_warning(backup));
         let mut log_warning = None;

@@ -22,7 +22,8 @@ use super::{
 
 impl Inventory {
     /// The unsigned backups of `archive` that a usable backup supersedes, in this archive or in that of the cluster
-    /// which has replaced it. The usable backup must be at least as late as the end of the unsigned change log.
+    /// which has replaced it. A backup in this archive must reach the end of the unsigned change log. One of the other
+    /// cluster must have *seen* that end and the newest unsigned backup: its manifest records them as earlier.
     pub(super) fn superseded(&self, archive: &ArchivePath) -> BTreeSet<BackupId> {
         // Leave out backups whose listing shows damage. An unsigned backup counts as "unread".
         let intact = self.backups_of(archive).filter(|backup| is_unread_but_may_be_intact(backup));

@@ -93,8 +93,9 @@ impl Inventory {
         unsettled
     }
 
-    /// Looks up an unsettled history from the lineage of `backup`. `None` if there is nothing to warn of, normally
-    /// because its backups were deleted.
+    /// Looks up an unsettled history from the lineage of `backup`. If it has no good backup left, the result may name
+    /// one of an older history in its archive. `None` if there is nothing to warn of, normally because the backups of
+    /// both were deleted.
     fn find_stored(&self, backup: &Backup, earlier: &Earlier) -> Option<Unsettled> {
         let Some(last) = self.last_of(backup, &earlier.uid, earlier.backup) else {
             let in_copy = Unsettled {

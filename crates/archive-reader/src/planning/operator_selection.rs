@@ -28,7 +28,8 @@ impl Catalog {
     ) -> Result<Selection> {
         let id = target.backup.map(|id| id.to_string());
         let wanted = match (&id, target.moment) {
-            // Only the named backup may be used, so the moment plays no part in finding the cluster.
+            // Only the named backup may be used, so the moment plays no part in finding the cluster. For a new cluster,
+            // the selector takes that backup without calling `resolve`.
             (Some(id), _) => Wanted::Backup(id),
             (None, None | Some(Moment::Latest)) => Wanted::Latest,
             (None, Some(Moment::Revision(revision))) => {
@@ -70,7 +71,7 @@ impl RestorePlan {
 
 /// Turns the result of planning into the selector's answer. Returns `None` if no change log leads to the moment and
 /// `purpose` accepts an inexact result, which only a new cluster does. The selector then takes the last backup before
-/// the moment.
+/// the moment. A restore in place gets even an inexact point, because it checks the data afterwards.
 fn resolved_point(planned: Result<RestorePlan>, purpose: Purpose) -> Result<Option<RestorePoint>> {
     let is_not_in_log = match &planned {
         // `is_marked` is false if the log has recorded no revision up to that time.

@@ -28,7 +28,7 @@ pub(super) fn pieces_with_auth_state(
     // The pieces of the backup's history that were written since it started, or that have later changes.
     let mut steps = timeline.since(choice.snapshot);
     if moment != Moment::Latest {
-        // Backup IDs sort by revision, then by start time.
+        // Backup IDs sort by revision, then by start time. Damaged backups and those of other UIDs count too.
         let is_newest = timeline.snapshots.iter().all(|backup| backup.id <= choice.snapshot.id);
         let choice_end = choice.pieces.last().map(|step| step.piece.time);
         let is_within_notice_time = |time: Timestamp| {

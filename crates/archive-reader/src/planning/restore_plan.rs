@@ -127,8 +127,9 @@ impl RestorePlan {
         codes.chain(self.inexact.is_some().then_some(Code::Inexact)).collect()
     }
 
-    /// Ends the plan at the earlier `revision`, because the log is damaged after it, and makes the plan inexact. The
-    /// plan's time becomes the end of the last remaining piece, or else the start of the backup.
+    /// Ends the plan at the earlier `revision`, because the log is damaged after it, and makes the plan inexact.
+    /// `revision` must be the last one of a piece or of the backup. The plan's time becomes the end of that piece, or
+    /// the start of the backup.
     pub(crate) fn cut(&mut self, revision: u64, problem: &str) {
         // A piece may begin before the backup's revision. It is not needed if the plan ends with the backup.
         if revision == self.manifest.revision {

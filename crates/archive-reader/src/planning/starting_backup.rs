@@ -57,6 +57,7 @@ impl Reader {
             backup.state() == State::Unread
                 && !(has_requested_revision && backup.usability() == Usability::Unsigned)
         };
+        // The timeline searches every cluster UID of the catalog, so the backups of all UIDs count here too.
         let is_at_or_before_moment = |backup: &Backup| match moment {
             Moment::Revision(revision) => backup.id.revision() <= revision,
             Moment::Time(time) => backup.id.start() <= time,

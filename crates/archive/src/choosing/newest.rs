@@ -1,7 +1,8 @@
 //! Chooses the newest of the listed backups.
 //!
-//! Within an archive the revision decides: it only grows, while clocks may go back. Between archives, such as those of
-//! a cluster before and after a restore, revisions cannot be compared, and a listing shows only times.
+//! Within an archive the revision decides, because clocks may go back. So if etcd was emptied and continues with lower
+//! revisions, its earlier backups still count as newer. Between archives, such as those of a cluster before and after a
+//! restore, revisions cannot be compared, and a listing shows only times.
 //! `archive_reader` corrects this order with what the manifests record, see [`crate::manifest::Follows`].
 //!
 //! An *archive* holds the backups and the change log of one cluster UID.

@@ -50,7 +50,7 @@ impl Timeline {
     fn latest(&self) -> Result<Choice<'_>, Refusal> {
         let newest = self.sound_backups().next().ok_or(Refusal::Nothing)?;
         let runs = newest.continuing_runs(&self.runs(newest));
-        // No log reaches `u64::MAX`, so `path` fails, and its error names the first revision that the log lacks.
+        // No log reaches `u64::MAX`, so `path` always returns a `Gap`, with the first revision that the log lacks.
         let end = match log::path(&runs, newest.id.revision(), u64::MAX) {
             Err(log::Error::Gap { first, .. }) => first.saturating_sub(1),
             _ => newest.id.revision(),

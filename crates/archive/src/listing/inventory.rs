@@ -108,8 +108,8 @@ impl Contents {
 
 impl Follows {
     /// Records where each archive in the listing of one cluster name ends. A new backup stores this in its manifest, to
-    /// show without a clock that it is later than all of that. Only names of objects are used, so unreadable data is
-    /// included.
+    /// show without a clock that it is later than all of that. Only names of objects are used, so unreadable and
+    /// unsigned data is included.
     pub fn of(listing: &Listing) -> Self {
         let mut follows = Self::default();
         for listed in &listing.backups {

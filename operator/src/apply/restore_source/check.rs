@@ -153,9 +153,10 @@ pub async fn check(
     let message = differences::with_warnings(checked.message, &warnings);
     let backup_for_status = pinned(&backup);
     let mut data = SelectedData::new(backup_for_status, checked.point.revision, message);
-    // The restored cluster continues above every revision in the backups of its source, so that clients never see one
-    // revision for two changes. `selected.highest_revision` covers all UIDs that have had the source's name.
-    // Later revisions in a change log are covered by `REVISION_JUMP`, one billion, which the restore adds on top.
+    // The restored cluster continues above its source's revisions and its own, so that clients never see one revision
+    // for two changes. This is the source's part: `record_restore` takes the cluster's own into account later.
+    // `selected.highest_revision` covers all UIDs that have had the source's name. Later revisions in a change log are
+    // covered by `REVISION_JUMP`, one billion, which the restore adds on top.
     data.highest_revision = if external {
         data.revision.max(selected.highest_revision)
     } else {

@@ -28,7 +28,7 @@ pub(super) fn freeze_change(current: &ClusterState) -> Option<FreezeChange> {
         return None;
     }
     let wanted = current.cluster.spec.copied().filter(|policy| policy.freeze);
-    // A change of `freezeTimeout` alone must not end the freeze, so the policies are compared without it.
+    // A change of `freezeTimeout` alone must not end the freeze, so the status records the policy without it.
     let wanted = wanted.map(AdoptPolicy::without_timeout);
     if frozen(&current.cluster).is_some_and(|recorded| wanted.as_ref() != Some(&recorded.policy)) {
         // The spec no longer asks for the freeze that the status has recorded.

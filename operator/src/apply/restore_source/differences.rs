@@ -43,7 +43,7 @@ pub(super) fn warnings(cluster: &Cluster, selected: &Selected, intent: Intent) -
         Finding::WithoutTls | Finding::AllowsPlainClients => true,
         // These matter only if the cluster should be the same as before. `TooSmall` means that the database would
         // nearly fill the quota or the volume. `NoUsers` means that only the spec has authentication enabled, and
-        // `NoClientPassword` that the clients' Secret had a password and would get none.
+        // `NoClientPassword` that the old spec gave clients a password and the new one does not.
         Finding::TlsUnknown
         | Finding::TooSmall { .. }
         | Finding::OtherVersion { .. }

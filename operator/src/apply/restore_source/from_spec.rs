@@ -126,9 +126,8 @@ async fn select_first_data(
     }
     // The revision at which the restore stops. With `None` it applies the whole change log.
     let last_revision = selection::last_revision(query, &selected);
-    // Later writes on the old cluster's volumes matter only if the user wants the latest data.
-    let wants_latest = last_revision.is_none();
-    if wants_latest {
+    // A restore that stops at a revision leaves out later writes anyway, so it needs no warning about the old volumes.
+    if last_revision.is_none() {
         warnings.extend(differences::kept_volumes_warning(cluster, &selected, ctx.caches));
     }
     let message = differences::with_warnings(message, &warnings);

@@ -69,7 +69,7 @@ pub(super) fn recorded_selection(recorded: &InPlaceRestoreStatus) -> SelectedBac
     let data = &recorded.selected;
     SelectedBackup {
         message: data.message.clone(),
-        // The highest revision of all backups under the source's cluster name.
+        // The highest revision in the backups of the source.
         highest: data.highest_revision,
         // `asked` is a hash that detects changes of `spec.restore`. A restore in place does not use that field.
         asked: None,
@@ -83,6 +83,7 @@ pub(super) fn repeat(
     current: &ClusterState,
     recorded: &InPlaceRestoreStatus,
 ) -> (RestoreSource, Option<SelectedBackup>) {
+    // Until the next backup, `restore_request` is the request of `recorded`, unless another restore in place has begun.
     if recorded.selected.external && current.restore_request.is_none() {
         let why = format!(
             "its data came from {}, which cannot be read since EtcdRestore {} was deleted",

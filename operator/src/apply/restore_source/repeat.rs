@@ -29,6 +29,7 @@ pub(super) async fn select(
     let query = BackupQuery { uid: uid_in(&original.location), ..query.clone() };
     if needs_change_log {
         // No backup is named, because any backup of that UID from which the log reaches `up_to` gives the same data.
+        // If a restored etcd has written that revision again and both are stored, the sidecar uses neither log.
         let query =
             BackupQuery { id: None, target: BackupTarget::Revision(up_to), ..query.clone() };
         match selection::select(server, &query, Purpose::NewCluster).await {

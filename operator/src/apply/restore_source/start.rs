@@ -35,7 +35,7 @@ use crate::spec::restore::BackupQuery;
 use crate::spec::{SpecProblem, if_no_backup};
 
 /// Narrows the query to the data that the user has chosen with the annotation `restore-from`, if any. A choice is
-/// `SOURCE-UID` or `SOURCE-UID/BACKUP-ID`.
+/// `SOURCE-UID` or `SOURCE-UID/BACKUP-ID`. It needs `ifNoBackup`, with which the spec itself can name neither.
 pub(super) fn with_user_choice(query: BackupQuery, cluster: &Cluster) -> BackupQuery {
     let Some(choice) = if_no_backup::choice(cluster) else { return query };
     let mut parts = choice.split('/').map(str::to_owned);

@@ -31,7 +31,8 @@ pub struct Branch {
 /// The branch from which a lost cluster is restored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BranchChoice<'a> {
-    /// The newest branch records no ancestry, so no branch can be ruled out, and the order of the backups decides.
+    /// The newest branch records no ancestry, so no branch can be ruled out. A rebuild then takes the newest, but waits
+    /// for the user's choice if an older one has a higher revision.
     Unrecorded,
     /// This one lacks nothing.
     Complete(&'a Branch),
@@ -113,8 +114,8 @@ impl Branch {
             // `other` can win without having more data: a rehearsed rebuild that no client wrote to lacks nothing
             // either, and is newer. Restoring it would bring back its own etcd version and users.
             let is_chosen = choice == BranchChoice::Complete(other);
-            // If both branches have an ancestry, `lacks` already covers this. Otherwise a rebuild compares the
-            // revisions.
+            // If both branches have an ancestry, `lacks` already covers this. Otherwise a rebuild restores `other` if
+            // it is the newest, and waits for the user's choice if it is older but has a higher revision.
             let is_ahead = other.revision > self.revision && !self.supersedes(other);
             other.uid != self.uid && (self.lacks(other) || is_chosen || is_ahead)
         };

@@ -85,8 +85,8 @@ impl AncestryWriter<'_> {
                 }
             }
             // The Cluster runs on the volumes of the cluster `uid` and continues its revisions, so it counts as having
-            // all of that cluster's writes so far. If the store has later writes than the volumes, the operator warns
-            // about them with the condition `LaterData`.
+            // that cluster's writes up to the new backup's revision, even if the volumes lacked some. The operator's
+            // warning `LaterData` finds those by comparing the store with the revision at the takeover instead.
             Start::TakenOver { uid } => {
                 self.inherit(&mut ancestry, &Data { uid: uid.clone(), revision: self.revision });
             }

@@ -3,7 +3,7 @@
 //! The *held* data is what is about to be restored or served. It is compared with an *archive*: the backups and the
 //! change log of one cluster UID with the same cluster name. A backup's manifest records how far each archive went when
 //! the backup began, which is what its writer has *seen*. Manifests of earlier releases lack that record. Backup IDs
-//! sort by revision, then by start time, and an archive's *newest* backup is normally the one with the highest ID.
+//! sort by revision, then by start time, and an archive's *newest* backup always has its highest revision.
 
 use archive::{
     layout::{ArchivePath, BackupId},

@@ -48,11 +48,11 @@ impl ComparedArchive<'_> {
     pub(super) fn seen_by_held(&self) -> Option<Seen> {
         // `follows` is the manifest's record of what its writer has seen.
         let recorded = self.held.follows.as_ref()?.seen(self.archive.uid());
-        // An archive that the record omits was still empty (`Seen::default`), so its data is later whatever the clocks
-        // say. The only exception is another cluster's archive with a backup: it may come from an earlier store, which
-        // the writer has never listed.
-        let was_empty_if_omitted = self.is_held_archive() || self.newest_backup().is_none();
-        recorded.or(was_empty_if_omitted.then(Seen::default))
+        // An archive that the record omits counts as empty at that time (`Seen::default`), so its data counts as later
+        // whatever the clocks say. That includes another cluster's log without a backup. An archive with backups of
+        // another cluster may come from an earlier store that the writer has never listed, so it stays unknown.
+        let counts_as_empty_if_omitted = self.is_held_archive() || self.newest_backup().is_none();
+        recorded.or(counts_as_empty_if_omitted.then(Seen::default))
     }
 
     /// Describes later data in this archive, up to `revision`. It leaves `flaw`, the reason why a backup is unusable,

@@ -63,7 +63,8 @@ fn is_later(compared: &ComparedArchive<'_>, piece: PieceName) -> bool {
             is_higher || is_dated_later
         };
     };
-    // The archive had already reached this revision when the held backup began.
+    // The held backup's writer has seen this revision, so the piece is not later even if it is higher. In the held
+    // archive, such a piece is from before a restore, or was stored during the snapshot and is replayed with it.
     if piece.last <= seen.revision {
         return false;
     }

@@ -109,7 +109,8 @@ impl OtherArchive<'_> {
             .contents
             .log_end()
             .filter(|end| seen.log.is_none_or(|seen_end| *end > seen_end))?;
-        // If the log's writer has just started and stored no change yet, the backup's revision stands in.
+        // A new run has no piece yet, so the highest backup revision serves as an estimate. That is too high if etcd
+        // was emptied, but the caller prefers the revision of a backup with a later date.
         Some(end.revision.unwrap_or(self.backup_revision))
     }
 }

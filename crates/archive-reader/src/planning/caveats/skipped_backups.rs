@@ -12,9 +12,9 @@ use crate::listing::newest_backup::passed_over;
 use crate::planning::restore_plan::{RestorePlan, missing_after};
 use crate::planning::warning::{Code, Warning};
 
-/// For `latest`: reports each backup that is newer than `chosen`, and was therefore skipped as damaged. That makes the
-/// plan inexact, unless the change log reaches that backup's revision anyway. A plan holds only one reason for being
-/// inexact, so further ones become warnings.
+/// For `latest`: reports the damaged backups that were skipped. `catalog` has no others before `chosen`, and none at
+/// all if the user has named that backup. Each makes the plan inexact, unless the change log reaches its revision
+/// anyway. A plan holds only one reason for being inexact, so further ones become warnings.
 pub(crate) fn note_damaged(plan: &mut RestorePlan, catalog: &Catalog, chosen: &Arc<Backup>) {
     for newer in catalog.backups.iter().take_while(|backup| !Arc::ptr_eq(backup, chosen)) {
         // Another archive belongs to another cluster, whose revisions cannot be compared with the plan's.

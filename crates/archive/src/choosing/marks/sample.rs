@@ -108,7 +108,8 @@ impl<'a> Sample<'a> {
     }
 
     /// Whether the clock jumped ahead over the requested time, in the runs of `subject`'s origin. The writer records
-    /// such a jump as a mark that was asked by the old clock and answered by the new one.
+    /// such a jump as a mark that was asked by the old clock and answered by the new one. A read that took longer than
+    /// [`CLOCK_TOLERANCE`] looks the same, and counts as a jump too.
     pub(super) fn clock_skipped_time(&self, subject: &SampledMark) -> bool {
         self.all().filter(|sampled| sampled.origin == subject.origin).any(
             |SampledMark { mark, .. }| {

@@ -73,9 +73,9 @@ impl Timeline {
         }
     }
 
-    /// Whether `snapshot` shows that the mark for `time` is outdated: the log had stopped by `time`, the backup may
-    /// have begun between the mark and `time`, and it has a higher revision in the same history. The timeline must have
-    /// been read for `time`.
+    /// Whether `snapshot` shows that the mark for `time` is outdated: the log may have stopped by `time`, the backup
+    /// may have begun between the mark and `time`, and it has a higher revision in the same history. The timeline must
+    /// have been read for `time`.
     pub fn has_unlogged_changes(&self, snapshot: &Snapshot, time: Timestamp) -> bool {
         let Some(log) = self.logs.iter().find(|log| log.uid == snapshot.uid) else { return false };
         let Some((cluster, mark)) = log.mark else { return false };
@@ -85,9 +85,9 @@ impl Timeline {
             Some(run.id) == mark_run && steps(run).all(|step| step.piece.last <= mark.revision)
         };
         let mark_age = time.duration_since(mark.answered);
-        // Even with a fresh mark, the log counts as stopped if the mark's run stored no later change. A mark from
+        // Even with a fresh mark, the log may have stopped if the mark's run stored no later change. A mark from
         // exactly `time` cannot be outdated.
-        let has_stopped = mark_age >= MAX_FRESH_MARK_AGE
+        let may_have_stopped = mark_age >= MAX_FRESH_MARK_AGE
             || mark_age.is_positive() && log.runs.iter().any(ends_at_mark);
         let start = snapshot.id.start();
         let may_have_begun_after_mark = mark.answered.duration_since(start) < START_PRECISION;
@@ -95,6 +95,6 @@ impl Timeline {
         let history = self.history(&log.uid, Some(cluster), mark_run, mark.answered);
         let is_ahead =
             self.history_of(snapshot) == history && snapshot.id.revision() > mark.revision;
-        has_stopped && is_between && is_ahead
+        may_have_stopped && is_between && is_ahead
     }
 }

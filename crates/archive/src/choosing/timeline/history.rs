@@ -77,7 +77,8 @@ impl Timeline {
     }
 
     /// Identifies the history of data that was written during `current_run`, by the last restore recorded up to that
-    /// run. If the run is unknown, the last restore up to `time` decides, which relies on the clocks.
+    /// run. A writer makes its run's ID sort after the earlier ones, even if its clock is wrong. If the run is unknown,
+    /// the last restore up to `time` decides, which relies on the clocks.
     pub(super) fn history<'a>(
         &self,
         uid: &'a str,

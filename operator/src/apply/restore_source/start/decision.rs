@@ -194,6 +194,7 @@ impl<'a> StartFacts<'a> {
                     "no backup {searched} matches the annotation {RESTORE_FROM}: correct or remove it"
                 )
             }
+            // Only `Selection::Nothing` is left, because `ifNoBackup` allows no target that could be too early.
             // A versioned bucket still has the deleted objects.
             _ if self.survey.stores.contains(&Holding::Hidden) => {
                 format!(
