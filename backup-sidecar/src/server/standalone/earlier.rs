@@ -8,7 +8,7 @@
 //! another archive gets after this one's last write. So an archive that only the commands `follow` or `once` have
 //! written never expires here, nor does one that is still written.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use archive::{
     Error, Result,
@@ -65,6 +65,9 @@ pub(super) fn last_write(inventory: &Inventory, archive: &ArchivePath) -> Option
 pub(super) struct RetiredArchives {
     /// When each archive was retired, by the clock of the first store.
     retired_at: BTreeMap<ArchivePath, Timestamp>,
+    /// The retired archives that may expire in either store. The first store can tell what is still needed of an
+    /// archive only if it has a backup of that archive, and a readable one of the present archive.
+    expirable: BTreeSet<ArchivePath>,
     /// The earlier etcds whose data the present etcd may lack. Each keeps its last backup and the log after it.
     unsettled: Vec<Unsettled>,
     /// How long a log stays after its archive was retired.
@@ -98,12 +101,14 @@ impl RetiredArchives {
         };
         let earlier = marked.keys().filter(|it| **it != first.path() && !concurrent.contains(**it));
         // `last_taken` is the readable backup that was taken last, even if etcd has gone back to a lower revision.
-        // Without one, no etcd counts as unsettled, but `expire` then deletes nothing in the first store.
         let present = last_taken(inventory.backups_of(first.path()));
         let unsettled = present.map(|backup| inventory.unsettled(backup)).unwrap_or_default();
-        let retired_at =
+        let retired_at: BTreeMap<_, _> =
             earlier.filter_map(|it| Some(((*it).clone(), retirement_of(it)?))).collect();
-        Ok(Self { retired_at, unsettled, keep: keep.unwrap_or(DAY).max(SHORTEST_KEEP) })
+        let has_backup = |archive: &ArchivePath| inventory.backups_of(archive).next().is_some();
+        let expirable = retired_at.keys().filter(|it| present.is_some() && has_backup(it));
+        let expirable = expirable.cloned().collect();
+        Ok(Self { retired_at, expirable, unsettled, keep: keep.unwrap_or(DAY).max(SHORTEST_KEEP) })
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -163,12 +168,13 @@ impl RetiredArchives {
     ) -> (Vec<(&ArchivePath, Expired)>, Decision) {
         let now = rules.store_time;
         let old =
-            self.retired_at.keys().filter(|archive| self.is_retired_for(archive, self.keep, now));
+            self.expirable.iter().filter(|archive| self.is_retired_for(archive, self.keep, now));
         let logs = old.filter_map(|it| Some((it, self.expired_log(inventory, it, now)?))).collect();
         let mut decision = inventory.decide(rules);
         // Backups stay as long as the log, and at least for `DAY`. Removing a backup's entry from `verdicts` protects
         // it from deletion.
         let age = self.keep.max(DAY);
+        decision.verdicts.retain(|(backup, _)| self.expirable.contains(&backup.archive));
         decision.verdicts.retain(|(backup, _)| self.is_retired_for(&backup.archive, age, now));
         let is_unsettled = |id| self.unsettled.iter().any(|earlier| earlier.backup == id);
         decision.verdicts.retain(|(backup, _)| !is_unsettled(backup.id));

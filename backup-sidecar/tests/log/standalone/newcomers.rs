@@ -5,6 +5,7 @@ use testbed::member::{Place, Process};
 use testbed::{programs::Version, until};
 
 use super::process::{Standalone, WITH_LOG, WITHOUT_LOG};
+use super::restores::files;
 use crate::{
     harness::{Archive, Run, add_key, output},
     restores::{OTHER_ID, restore_saved, save, start},
@@ -136,6 +137,49 @@ async fn an_emptied_etcd_is_reported_and_the_earlier_data_stays_until_it_is_acce
         empty(&mut scene).await;
         running.reports("UnrelatedEtcd").await;
         running.stop().await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn the_copy_keeps_the_earlier_data_if_the_first_store_has_lost_manifests() {
+    for loses_earlier_manifests in [true, false] {
+        let mut scene = Scene::new().await;
+        let copy = Archive::in_a_folder();
+        let flags = ["--copy-to", copy.url()];
+        scene.put("old").await;
+        let running = Standalone::start(&scene, WITH_LOG, &flags).await;
+        let earlier = running.uid().await;
+        scene.is_logged("real").await;
+        running.stop().await;
+
+        empty(&mut scene).await;
+        let running = Standalone::start(&scene, WITH_LOG, &flags).await;
+        let message = running.reports("UnrelatedEtcd").await;
+        let present = running.uid().await;
+        let log_files = |store: &Archive| files(store, &earlier, "/log/").len();
+        until("the copy has both etcds", async || {
+            let has_backup = |uid| !files(&copy, uid, "manifest-").is_empty();
+            let has_backups = has_backup(&earlier) && has_backup(&present);
+            (has_backups && log_files(&copy) == log_files(&scene.archive)).then_some(())
+        })
+        .await;
+        running.stop().await;
+
+        let damaged = if loses_earlier_manifests { &earlier } else { &present };
+        for manifest in files(&scene.archive, damaged, "manifest-") {
+            std::fs::remove_file(manifest).unwrap();
+        }
+        scene.archive.age(72);
+        copy.age(72);
+        let in_first_store = log_files(&scene.archive);
+        let running = Standalone::start(&scene, WITH_LOG, &flags).await;
+        // Only a later round can notice this backup, so the report shows that the first round has applied retention.
+        scene.archive.take(&scene.cluster, &["--uid=other"]).await;
+        running.reports("SharedName").await;
+        running.stop().await;
+        assert_eq!(log_files(&scene.archive), in_first_store);
+        assert_eq!(earlier_value(&copy, &message).await, "real", "{message}");
     }
 }
 

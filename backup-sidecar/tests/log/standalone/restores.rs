@@ -47,7 +47,7 @@ async fn has_latest(store: &Archive, value: &str, more: &[&str]) {
 }
 
 /// The files of one archive whose paths contain `part`, without what a stopped process may leave behind.
-fn files(store: &Archive, uid: &str, part: &str) -> Vec<PathBuf> {
+pub fn files(store: &Archive, uid: &str, part: &str) -> Vec<PathBuf> {
     let is_meant = |file: &PathBuf| {
         let path = file.to_str().unwrap();
         let is_leftover = path.contains(".unfinished-") || path.contains("/removing-");
