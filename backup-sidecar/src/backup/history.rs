@@ -53,16 +53,22 @@ pub(super) struct Comparison<'a> {
     pub job: &'a BackupJob,
     /// All members that answer. Where the first is asked, any would do.
     pub members: &'a [ReachableMember],
-    /// Whether an operator or the job says which etcd is meant. Otherwise it is whichever answers at the endpoints.
-    pub is_etcd_identified: bool,
+    /// Whether this is the sidecar of a Cluster.
+    pub has_operator: bool,
     /// Whether the archive's UID is made from etcd's cluster ID.
     pub has_derived_uid: bool,
 }
 
 impl Comparison<'_> {
+    /// Whether an operator or the job says which etcd is meant. Otherwise it is whichever answers at the endpoints.
+    fn is_etcd_identified(&self) -> bool {
+        self.has_operator || self.job.member.is_some()
+    }
+
     /// Compares etcd with the newest backup and with the end of the change log.
     pub(super) async fn history(&self) -> Result<History, BackupError> {
-        let Self { store, archive, job, members, is_etcd_identified, has_derived_uid } = *self;
+        let Self { store, archive, job, members, has_derived_uid, .. } = *self;
+        let is_etcd_identified = self.is_etcd_identified();
         // The caller uses the result to skip or to refuse the backup. It skips only scheduled ones, and refuses none if
         // both etcd and its UID are certain.
         if job.reason != Reason::Scheduled && is_etcd_identified && !has_derived_uid {
@@ -127,7 +133,7 @@ impl Comparison<'_> {
         spec: Option<&serde_json::Value>,
         changes: Changes,
     ) -> bool {
-        let Self { store, archive, job, members, is_etcd_identified, has_derived_uid } = *self;
+        let Self { store, archive, job, members, has_operator, has_derived_uid } = *self;
         let Extensions { attachments: attached, encryption, lineage, .. } = Extensions::of(newest);
         // `valid()` returns a field of the manifest only if it is present and well-formed.
         let has_current_encryption = Encryption::is_current(encryption.valid(), &store.keys());
@@ -153,11 +159,10 @@ impl Comparison<'_> {
         {
             return false;
         }
-        // A backup whose data the store does not return must be replaced. Long-running services check that between
-        // their backups, so skip it for them: a Cluster's sidecar has an identified etcd, and `serve --standalone` sets
-        // `job.cluster`.
-        let checks_store = !is_etcd_identified && job.cluster.is_none();
-        if checks_store && compare::is_withheld(store, archive, newest).await {
+        // Without an operator, only the services `serve --standalone` and `follow` set `job.cluster`.
+        let is_service = has_operator || job.cluster.is_some();
+        // A backup whose data the store does not return must be replaced. A service checks that between its backups.
+        if !is_service && compare::is_withheld(store, archive, newest).await {
             return false;
         }
         // Another cluster with the same ID can also have the same revision and Raft index, so compare a hash of the

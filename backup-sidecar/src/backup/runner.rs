@@ -120,8 +120,7 @@ impl EtcdBackup {
             archive: &archive,
             job: &job,
             members: &all,
-            // A job may name the one member that the snapshot must come from.
-            is_etcd_identified: self.has_operator() || job.member.is_some(),
+            has_operator: self.has_operator(),
             has_derived_uid: matches!(self.owner, Owner::ByEtcd { .. }),
         };
         // `Continues` means that etcd is not behind the archive. `Unknown` means that the comparison was not needed or

@@ -54,15 +54,21 @@ async fn one_object_that_the_store_withholds_stops_nothing_else() {
 async fn a_scheduled_backup_of_an_idle_etcd_replaces_an_archived_one() {
     let (cluster, server) = tokio::join!(Cluster::start(Version::V3_5, 1), Server::start());
     let archive = Archive::on(&server, "plums").await;
-    for (deed, backups) in
-        [(Deed::Pass, 1), (Deed::Pass, 1), (Deed::Refuse(403, "InvalidObjectState"), 2)]
-    {
+    let archived = Deed::Refuse(403, "InvalidObjectState");
+    let by_name = ["--member", &cluster.members[0].place.client_url];
+    for (deed, flags, backups) in [
+        (Deed::Pass, &[][..], 1),
+        (Deed::Pass, &[], 1),
+        (Deed::Pass, &by_name, 1),
+        (archived, &[], 2),
+        (archived, &by_name, 3),
+    ] {
         let proxy =
             Proxy::start(
                 &server,
                 move |head| if is(head, "get", "data.db.gz") { deed } else { Deed::Pass },
             );
-        let mut once = archive.once(&cluster, &["--reason=scheduled"]);
+        let mut once = archive.once(&cluster, &[&["--reason=scheduled"], flags].concat());
         let run = Run::of(once.env("ETCD_BACKUP_STORE", proxy.url("plums")).spawn().unwrap()).await;
         assert_eq!((run.code, archive.ids().await.len()), (Some(0), backups), "{run:?}");
     }
