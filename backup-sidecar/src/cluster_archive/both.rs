@@ -26,7 +26,7 @@ use archive::{
     layout::BackupId,
     log::{self, Run, Step},
 };
-use archive_reader::{Catalog, RestorePlan, Target};
+use archive_reader::{Catalog, Held, RestorePlan, Target, later};
 use bytes::Bytes;
 
 use super::merged::{is_whole, steps, without_false_merges};
@@ -111,16 +111,31 @@ impl<'a> Stores<'a> {
         };
         let Some(copy) = self.copy.filter(|_| may_copy_do_better) else { return first };
         let copy = copy.open()?;
-        match (first, copy.plan(target, uid).await) {
-            // Both plans end before the target, and the copy's gets no further.
-            (Ok((plan, first)), Ok(copied))
-                if copied.inexact.is_some() && copied.revision <= plan.revision =>
-            {
+        let mut copied = match copy.plan(target, uid).await {
+            Err(error) if is_absent(&error) && first.is_ok() => return first,
+            copied => copied?,
+        };
+        // The copy judges its plan by its own latest data, although it may lag behind.
+        if target.is_latest() && copied.inexact.is_none() && self.has_data_after(&copied).await? {
+            copied.inexact = Some(format!(
+                "changes after revision {} are missing: the first store cannot restore them, and the copy lacks them",
+                copied.revision
+            ));
+        }
+        match first {
+            // Both plans are inexact, and the copy's gets no further.
+            Ok((plan, first)) if copied.inexact.is_some() && copied.revision <= plan.revision => {
                 Ok((plan, first))
             }
-            (Ok(first), Err(error)) if is_absent(&error) => Ok(first),
-            (_, copied) => copied.map(|plan| (plan, copy)),
+            _ => Ok((copied, copy)),
         }
+    }
+
+    /// Whether the first store has data of the plan's cluster that is later than the plan, usable or not.
+    async fn has_data_after(self, plan: &RestorePlan) -> Result<bool> {
+        let first = self.first.overview().await?;
+        let findings = later(&Held::of_plan(plan), &[first]);
+        Ok(findings.iter().any(|it| it.archive == plan.archive && it.revision > plan.revision))
     }
 
     /// Plans from the copy when the first store lists an object but does not return it, as in an *archive tier* such as

@@ -1,7 +1,8 @@
-//! Tests restores whose backup is in an archive tier of the first store, such as S3 Glacier, and cannot be read there.
+//! Tests that a copy that is behind does not silently supply older data in place of the first store.
 
 use std::sync::Arc;
 
+use archive::manifest::Manifest;
 use archive::store::{Keyed, Store, objects::Objects};
 use archive_reader::Target;
 use jiff::SignedDuration;
@@ -11,25 +12,31 @@ use super::both::{CopyArchive, Stores};
 use crate::scheduler::tests::failing_store::FailingStore;
 use crate::scheduler::tests::world::{GZIPPED, World, manifest, put};
 
+/// The manifests of the revisions 7, 8 and 9.
+fn manifests(world: &World) -> [Manifest; 3] {
+    [(7, 9), (8, 6), (9, 3)].map(|(revision, hours)| {
+        let time = world.clock.now() - SignedDuration::from_hours(hours);
+        manifest(&world.archive, revision, time, time)
+    })
+}
+
+fn open(world: &World, store: Arc<dyn Store>, url: &str) -> Arc<ClusterArchive> {
+    let store = Keyed::new(store, encryption::Keys::default());
+    Arc::new(ClusterArchive::new(store, world.archive.clone(), url, world.clock.clone()))
+}
+
 #[tokio::test]
 async fn the_copy_serves_an_archived_backup_but_no_older_one_in_its_place() {
     let (world, far) = (World::new(), Arc::new(Objects::memory()));
-    let [older, newest] = [(7, 9), (8, 3)].map(|(revision, hours)| {
-        let time = world.clock.now() - SignedDuration::from_hours(hours);
-        manifest(&world.archive, revision, time, time)
-    });
+    let [older, newest, _] = manifests(&world);
     for (store, manifest) in [(&world.store, &older), (&world.store, &newest), (&far, &older)] {
         put(&**store, &world.archive, manifest, GZIPPED.into()).await;
     }
     world.faults.archived.lock().unwrap().push("manifest-0000000000000008".into());
-    let open = |store: Arc<dyn Store>, url| {
-        let store = Keyed::new(store, encryption::Keys::default());
-        Arc::new(ClusterArchive::new(store, world.archive.clone(), url, world.clock.clone()))
-    };
     let failing = FailingStore { store: world.store.clone(), hook: world.faults.clone() };
-    let first = open(Arc::new(failing), "s3://near");
+    let first = open(&world, Arc::new(failing), "s3://near");
     let copy = CopyArchive::default();
-    copy.archive.set(open(far.clone(), "s3://far")).unwrap();
+    copy.archive.set(open(&world, far.clone(), "s3://far")).unwrap();
     let stores = Stores { first: &first, copy: Some(&copy) };
 
     // The copy has only the older backup, which would silently restore less data.
@@ -39,4 +46,41 @@ async fn the_copy_serves_an_archived_backup_but_no_older_one_in_its_place() {
     put(&*far, &world.archive, &newest, GZIPPED.into()).await;
     let plan = Box::pin(stores.plan(Target::default(), None)).await.unwrap();
     assert_eq!(plan.manifest.id, newest.id);
+}
+
+#[tokio::test]
+async fn the_latest_data_is_exact_only_if_the_copy_has_the_backup_that_is_damaged() {
+    let (world, far) = (World::new(), Arc::new(Objects::memory()));
+    let [oldest, older, newest] = manifests(&world);
+    put(&*world.store, &world.archive, &older, GZIPPED.into()).await;
+    put(&*world.store, &world.archive, &newest, "cut".into()).await;
+    let first = open(&world, world.store.clone(), "s3://near");
+    let copy = CopyArchive::default();
+    copy.archive.set(open(&world, far.clone(), "s3://far")).unwrap();
+    let stores = Stores { first: &first, copy: Some(&copy) };
+
+    for (copied, revision, is_exact) in
+        [(&oldest, 8, false), (&older, 8, false), (&newest, 9, true)]
+    {
+        put(&*far, &world.archive, copied, GZIPPED.into()).await;
+        let plan = Box::pin(stores.plan(Target::default(), None)).await.unwrap();
+        assert_eq!((plan.revision, plan.inexact.is_none()), (revision, is_exact), "{plan}");
+    }
+}
+
+#[tokio::test]
+async fn a_copy_that_is_ahead_of_the_usable_backups_but_not_current_is_inexact() {
+    let (world, far) = (World::new(), Arc::new(Objects::memory()));
+    let [oldest, older, newest] = manifests(&world);
+    put(&*world.store, &world.archive, &oldest, GZIPPED.into()).await;
+    put(&*world.store, &world.archive, &newest, "cut".into()).await;
+    put(&*far, &world.archive, &older, GZIPPED.into()).await;
+    let first = open(&world, world.store.clone(), "s3://near");
+    let copy = CopyArchive::default();
+    copy.archive.set(open(&world, far, "s3://far")).unwrap();
+    let stores = Stores { first: &first, copy: Some(&copy) };
+
+    let plan = Box::pin(stores.plan(Target::default(), None)).await.unwrap();
+    assert_eq!(plan.revision, 8);
+    assert!(plan.inexact.unwrap().starts_with("changes after revision 8 are missing"));
 }
