@@ -74,7 +74,8 @@ pub(super) async fn choose(args: &ExportArgs, url: &StoreUrl) -> anyhow::Result<
     let mut ring = KeyRing::new(&key_source, &args.key_id, &*name.store, &listing).await?;
     if !target.is_latest() {
         // An older backup may need a key that a rotation has since removed.
-        ring.add_removed(&key_source, &args.key_id, &*name.store, &Reader::new(unkeyed)).await?;
+        let unkeyed = Reader::new(unkeyed);
+        ring.add_removed(&key_source, &args.key_id, &*name.store, &unkeyed, &archives).await?;
     }
     let archive = match archives.len() {
         1 => (*first).clone(),

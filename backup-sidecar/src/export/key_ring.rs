@@ -7,7 +7,7 @@
 //! An *archive* is the folder with the backups and the change log of one cluster UID. Its backups are listed *newest*
 //! first, which means by revision and then by start time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anyhow::anyhow;
@@ -112,25 +112,32 @@ impl KeyRing {
     /// backup that was encrypted with it.
     ///
     /// `unkeyed` lists the backups without authenticating them. That is safe, because it only decides where to look.
+    /// `selected` has the archives that `--uid` allows.
     pub(super) async fn add_removed(
         &mut self,
         source: &KeySource,
         noted: &[KeyId],
         store: &dyn Store,
         unkeyed: &Reader,
+        selected: &BTreeSet<&ArchivePath>,
     ) -> anyhow::Result<()> {
         let (Self::Recovered(by_archive), KeySource::Escrow(escrow)) = (self, source) else {
             return Ok(());
         };
         for id in noted {
-            if by_archive.values().flatten().any(|file| file.keys.contains(*id)) {
+            let has_key = |recovered: &Result<Recovered, String>| {
+                recovered.as_ref().is_ok_and(|file| file.keys.contains(*id))
+            };
+            if by_archive.values().all(has_key) {
                 continue;
             }
+            let is_current_in_selected =
+                by_archive.iter().any(|(archive, it)| selected.contains(archive) && has_key(it));
             let mut backups = unkeyed.catalog().await?.backups;
             backups.retain(|backup| {
                 backup.encryption.as_ref().is_some_and(|encryption| encryption.key == *id)
             });
-            for (archive, recovered) in &mut *by_archive {
+            for (archive, recovered) in by_archive.iter_mut().filter(|(_, it)| !has_key(it)) {
                 let of_archive =
                     backups.iter().map(Arc::as_ref).filter(|backup| backup.archive == *archive);
                 let ids = of_archive.map(|backup| backup.id).take(ATTEMPTS).collect();
@@ -140,6 +147,8 @@ impl KeyRing {
                 match recovered {
                     // The current keys come last, so that the removed key does not encrypt new backups.
                     Ok(current) => current.keys = joined([&old.keys, &current.keys])?,
+                    // The user means the cluster that still has this key, so this one must not become a candidate.
+                    Err(_) if is_current_in_selected => {}
                     // No newer key file of this archive was accepted, so the old one is used alone.
                     Err(_) => *recovered = Ok(old),
                 }

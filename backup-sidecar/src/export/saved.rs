@@ -150,7 +150,7 @@ async fn read_manifest(chosen: &ChosenData, id: BackupId) -> archive::Result<Man
 /// backup.
 async fn newest_authentic(chosen: &ChosenData) -> archive::Result<Manifest> {
     // The listing has the backups of all UIDs of the name. Within one archive, the highest revision comes first. That
-    // is the newest backup, because the operator raises the revision whenever it restores an existing Cluster.
+    // is the newest backup unless a volume was reverted, because the operator's restores raise the revision.
     for backup in
         chosen.listing.backups.iter().filter(|backup| backup.archive == chosen.plan.archive)
     {

@@ -306,6 +306,25 @@ async fn passwords_are_from_the_restored_backup_and_keys_from_the_newest() {
 
 #[tokio::test]
 #[ignore = "needs etcd and age"]
+async fn a_removed_key_is_recovered_although_an_earlier_cluster_still_has_it() {
+    let site = Site::new().await;
+    let old = site.key_id();
+    site.take("u-1").await;
+    site.log.client.put(b"/fig", b"later").await.unwrap();
+    let wanted = site.take("u-2").await.id.to_string();
+    site.replace_key();
+    site.log.client.put(b"/fig", b"last").await.unwrap();
+    site.take("u-2").await;
+    let new = site.key_id();
+
+    let all = objects(&site.export(&old, &["--uid=u-2", "--at", &wanted]).await);
+    assert_eq!(key_ids(&all), [old.as_str()]);
+    let all = objects(&site.export(&new, &["--uid=u-2", "--at", &wanted, "--key-id", &old]).await);
+    assert_eq!(key_ids(&all), [old, new]);
+}
+
+#[tokio::test]
+#[ignore = "needs etcd and age"]
 async fn the_key_id_tells_the_lost_cluster_from_an_empty_one() {
     let (site, empty) = tokio::join!(Site::new(), Followed::in_a_folder());
     let (archive, id) = (&site.log.archive, site.key_id());
