@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use api::cluster::Cluster;
 use api::selection::Purpose;
+use api::sidecar::StoredBackup;
 use api::v1beta1::{EtcdRestore, SelectedData};
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
@@ -132,10 +133,7 @@ pub async fn check(
     if checked.point.backup != stored.id {
         return Err(CheckError::Waiting("checking a backup that was stored meanwhile".into()));
     }
-    // `cluster_backups` has only this cluster's UID, highest revision first. A backup that needs another key or release
-    // (`is_unread`) does not show whether authentication was on.
-    let newest_readable = cluster_backups.iter().find(|backup| !backup.is_unread);
-    let has_passwords = newest_readable.is_some_and(|backup| backup.auth_enabled)
+    let has_passwords = newest_has_passwords(&cluster_backups)
         || cluster.spec.auth.as_ref().is_some_and(|auth| auth.enabled == Some(true));
     // etcd's users are part of the data, so a backup without authentication would switch it off in this cluster, which
     // the sidecar's check does not look at. Here only the request can consent: `spec.auth.enabled: false` is not enough
@@ -164,6 +162,14 @@ pub async fn check(
     };
     data.external = external;
     Ok(data)
+}
+
+/// Whether authentication is on in the newest backup whose manifest can be read. `backups` has only one cluster's,
+/// highest revision first.
+fn newest_has_passwords(backups: &[StoredBackup]) -> bool {
+    // A manifest that is damaged, or needs another key or release, has no digest.
+    let newest_readable = backups.iter().find(|backup| !backup.manifest_digest.is_empty());
+    newest_readable.is_some_and(|backup| backup.auth_enabled)
 }
 
 /// Returns a client of the restore server. The Cluster's controller starts that server, so this only waits for it.
@@ -202,4 +208,23 @@ fn may_be_logged_soon(cluster: &Cluster, query: &BackupQuery, now: Timestamp) ->
     let has_log = cluster.spec.backup.as_ref().is_some_and(|policy| policy.change_log.is_some());
     has_log
         && matches!(query.target, BackupTarget::Time(time) if now.duration_since(time) < GRACE_PERIOD)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::newest_has_passwords;
+    use crate::apply::restore_source::selection::tests::stored;
+
+    #[test]
+    fn a_backup_without_a_readable_manifest_does_not_hide_the_passwords() {
+        let protected = stored(&json!({"authEnabled": true}));
+        for is_unread in [true, false] {
+            let unreadable =
+                stored(&json!({"manifestDigest": "", "damaged": "why", "isUnread": is_unread}));
+            assert!(newest_has_passwords(&[unreadable, protected.clone()]));
+        }
+        assert!(!newest_has_passwords(&[stored(&json!({})), protected]));
+    }
 }
