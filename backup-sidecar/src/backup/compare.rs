@@ -240,7 +240,8 @@ pub(crate) async fn why_behind_log(
 }
 
 /// Explains how etcd is behind the last of the `runs` that have its cluster ID. A new backup would join that run's
-/// history, and a restore never applies the runs of another history or cluster ID to it.
+/// *history* (one etcd between two restores), and a restore never applies the runs of another history or cluster ID
+/// to it.
 pub(super) async fn why_behind_runs(
     runs: &[log::Run],
     member: &ReachableMember,

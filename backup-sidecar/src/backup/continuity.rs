@@ -118,7 +118,7 @@ impl NewBackup<'_> {
         // Another process may have taken `previous` after this snapshot, so ask etcd for its present state.
         let client = &self.source.client;
         // `moment` is a linearizable read of the revision. If etcd refuses either call, the snapshot's revision
-        // decides.
+        // decides. If only its Raft index is lower, the member may just lag, so the other checks of `continues` decide.
         let moment = unless_refused(client.moment(READ_TIMEOUT).await)?;
         let status = unless_refused(client.status().await)?;
         let now =

@@ -89,7 +89,7 @@ impl Comparison<'_> {
         }
         // The change log's writer compares its end with etcd itself. It has done so before it requests a backup
         // (`is_for_log`), and a Cluster's sidecar leaves the comparison to it. For `once --member`, the runner compares
-        // before it writes, and stores a boundary in the log instead of refusing the backup.
+        // before it writes. If etcd is behind, it records a restore in the log instead of refusing the backup.
         if !is_etcd_identified
             && !job.is_for_log()
             && let Some(member) = members.first()

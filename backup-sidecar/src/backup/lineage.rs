@@ -50,7 +50,8 @@ impl NewBackup<'_> {
         // The next backup recognizes this etcd by the hashes of single `live_keys`, and by one hash of the first keys.
         // The latter is `None` if etcd is managed, may lack a quorum, or refuses the read.
         let hash_of_first_keys = self.sample().await;
-        // A failure of either read makes the record provisional.
+        // A failure of either read makes the record provisional. Only the error of `live_keys` matters here: the keys
+        // are cached, and `fingerprints` hashes them for the manifest.
         let sample = live_keys.and(hash_of_first_keys);
         // `began` is the first backup of the history.
         let repeats_complete_record = !lineage.is_provisional && lineage.began != self.manifest.id;

@@ -108,9 +108,11 @@ impl EtcdBackup {
         changes: Changes,
     ) -> Result<BackupOutcome, BackupError> {
         let (all, mut chosen) = self.choose_member(&job, &[]).await?;
-        let archive_in_use = None;
+        // A derived UID may have several archives, and the latest one with a backup is used. Only the change log and
+        // `serve --standalone` begin a further one, which has no backup at first, and they pass it as `Owner::Known`.
+        let begun_archive = None;
         let archive =
-            self.owner.current_archive(&*store, chosen.status.cluster_id, archive_in_use).await?;
+            self.owner.current_archive(&*store, chosen.status.cluster_id, begun_archive).await?;
         if self.guards_encryption {
             compare::refuse_unencrypted(&store, &archive).await?;
         }
@@ -133,7 +135,8 @@ impl EtcdBackup {
             History::Continues { newest } if job.reason == Reason::Scheduled => {
                 let info = self.cluster_info.read().await;
                 // `provenance` has the user's choices about other clusters' data, such as giving it up. They must get
-                // into a manifest, so a backup is needed if the newest one lacks any, or its record is provisional.
+                // into a manifest's `ancestry`. So a backup is needed if the newest one lacks any of them, or if a
+                // store did not answer when its `ancestry` was computed.
                 super::ancestry::has_choices(&newest, info.provenance.as_deref())
                     && Box::pin(comparison.is_unchanged(
                         &newest,

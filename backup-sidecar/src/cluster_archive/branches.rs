@@ -39,8 +39,8 @@ pub(crate) async fn other_data(stores: Stores<'_>) -> Result<Vec<Data>> {
     let (first, copy) = tokio::join!(Box::pin(stores.first.overview()), Box::pin(listing_copy));
     let (first, nothing) = (first?, Inventory::default());
     let in_copy = copy.as_ref().unwrap_or(&nothing);
-    // A rebuild sorts the backups of both stores together, so do the same. A cluster from a rehearsed rebuild may have
-    // written only to the copy.
+    // A rebuild sorts the backups of both stores together, so do the same. A rival may exist only in the copy, such as
+    // a cluster that was rebuilt as a test and has our copy as its first store.
     let catalog = merge_catalogs(first.catalog.clone(), Ok(in_copy.catalog.clone()))?;
     let branches = Branch::all(&catalog.backups, &[&first, in_copy]);
     let this_cluster = branches.iter().find(|branch| branch.uid == stores.first.path().uid());

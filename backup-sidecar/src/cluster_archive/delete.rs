@@ -65,7 +65,7 @@ impl ClusterArchive {
             // The store dates its objects, so their ages need the store's clock.
             let rules = with_store_time(&*self.store, &inventory, rules).await?;
             let decision = inventory.decide(&rules);
-            // Deletes the unwanted backups, and writes the markers that later prunes depend on.
+            // Deletes the backups that the decision does not keep.
             let pruned = carry_out(&*self.store, &inventory, &decision, rules.store_time).await?;
             // A change log that was turned off, or replaced by an encrypted log, has no writer that would prune it.
             // `delete_discontinued_logs` takes the local time, because it reads the store's clock itself.

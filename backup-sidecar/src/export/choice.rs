@@ -55,6 +55,7 @@ struct NameInStore<'a> {
 /// Opens the store, obtains the keys, selects an archive, and plans the restore of `--at` from it.
 pub(super) async fn choose(args: &ExportArgs, url: &StoreUrl) -> anyhow::Result<ChosenData> {
     let key_source = KeySource::read(args)?;
+    // `export` has no `--backup`, but `--at` can name a backup.
     let exactness = ChoiceArgs { backup: None, allow_inexact: args.allow_inexact };
     // The default is the latest data. For that, or with `--allow-inexact`, the plan may end before the requested
     // moment. `exactness.check` decides below whether such a plan is accepted.

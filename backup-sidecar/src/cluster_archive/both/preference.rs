@@ -70,6 +70,7 @@ pub(super) fn merge_runs(first: Vec<Run>, copied: Vec<Run>) -> Vec<Run> {
         let run = all.entry(id).or_insert(Run { id, info: None, pieces: Vec::new() });
         run.info = info.or(run.info.take());
         run.pieces.extend(pieces);
+        // Pieces sort by name first, so a piece that both stores have is then listed twice in a row.
         run.pieces.sort_unstable();
         run.pieces.dedup_by_key(|piece| piece.name);
     }

@@ -140,7 +140,8 @@ impl RetiredArchives {
         // A good backup is readable, and has no known damage.
         let has_current_backup =
             inventory.backups_of(current.path()).any(|backup| backup.is_good());
-        // Reading the store's clock needs a write, so first check by the local clock whether anything has expired.
+        // Reading the store's clock needs a write, so first check whether anything has expired by the local time, which
+        // `Rules::new` has put into `rules.store_time`.
         let (logs, decision) = self.expired(inventory, &rules);
         if !has_current_backup || logs.is_empty() && decision.unwanted().is_empty() {
             return Ok(());

@@ -55,7 +55,8 @@ pub(super) async fn connect(
 ) -> Result<ReachableMember, BackupError> {
     let connecting = async {
         let expected_cluster = None;
-        let found = members.find(expected_cluster, Window::default()).await?;
+        let http2_window = Window::default();
+        let found = members.find(expected_cluster, http2_window).await?;
         let required_url = None;
         let chosen = choice::choose(&found, Purpose::Regular, required_url)?;
         reporter.update_etcd(|etcd| {

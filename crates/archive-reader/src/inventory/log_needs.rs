@@ -148,7 +148,8 @@ impl Inventory {
 
     /// Protects the log of an earlier history while the user has yet to choose between that history and the present
     /// one. Runs before the returned one keep all their pieces. It is the last run that records the start of another
-    /// history, or the last run if none does. `None` if no choice is pending, so that every run may expire.
+    /// history. If none does, the present history is assumed to begin with the last run. `None` if no choice is
+    /// pending, so that every run may expire.
     fn first_run_that_may_expire(&self, archive: &ArchivePath) -> Option<log::RunId> {
         // A choice is pending if the present history may lack the data of an earlier one in this archive, and neither a
         // restore nor the user has settled that.

@@ -71,7 +71,8 @@ impl RestorePlan {
 
 /// Turns the result of planning into the selector's answer. Returns `None` if no change log leads to the moment and
 /// `purpose` accepts an inexact result, which only a new cluster does. The selector then takes the last backup before
-/// the moment. A restore in place gets even an inexact point, because it checks the data afterwards.
+/// the moment. For a restore in place, an inexact point is passed on: the operator later has the sidecar check it,
+/// which refuses it unless the `EtcdRestore` sets `allowInexact`.
 fn resolved_point(planned: Result<RestorePlan>, purpose: Purpose) -> Result<Option<RestorePoint>> {
     let is_not_in_log = match &planned {
         // `is_marked` is false if the log has recorded no revision up to that time.

@@ -126,8 +126,8 @@ impl Reader {
         let log = timeline.logs.iter().find(|log| log.uid == backup.archive.uid());
         // A log has a mark if it recorded etcd's revision at or before the requested time.
         plan.is_marked = log.is_some_and(|log| log.mark.is_some());
-        // Without any runs, `why_inexact` can only say that no change log covers the time. A time in the future does
-        // not count: `reached` is then `Latest`.
+        // An archive without a change log still has a `log`, with no runs. `why_inexact` can then only say that no
+        // change log covers the time. A time in the future does not count: `reached` is then `Latest`.
         plan.lacks_only_log = matches!(reached, Moment::Time(_))
             && why_inexact.is_some()
             && log.is_some_and(|log| log.runs.is_empty());

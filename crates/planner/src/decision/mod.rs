@@ -42,8 +42,8 @@ pub fn plan_with(
         _ => plan_unblocked(inputs),
     };
     // `members::authentication` sees only that etcd wants a login, so it asks the user to set a password even if the
-    // operator has one. If etcd has refused that password, say so in place of any failure's message. While `blocked`
-    // is set, the message stays, even if the cluster has served.
+    // operator has one. If etcd has refused that password, say so in place of any failure's message, unless that may
+    // be the message of `blocked`.
     if let Some(message) = &circumstances.refused_login
         && plan.phase == Phase::Failed
         && circumstances.blocked.is_none()

@@ -109,7 +109,8 @@ pub(crate) fn describe_awaited_members(
     managed.into_iter().chain(unmanaged).collect::<Vec<_>>().join("; and until ")
 }
 
-/// Whether the member's pod was deleted, and nothing says that it takes unusually long to end.
+/// Whether the member should soon count as gone without a person's help: its pod was deleted, its data goes with the
+/// pod, and its node has not been away for long.
 fn is_terminating_normally(observed: &Observed, number: u32, now: Timestamp) -> bool {
     let pod = observed.pods.get(&number);
     let is_deleted = pod.is_none_or(|pod| pod.terminating);

@@ -77,6 +77,7 @@ fn remove_member_without_volume(view: &ClusterView<'_>) -> Option<PlannedStep> {
         let mut others = view.voters().filter(|other| other.id != member.id && stays(other));
         view.keeps_quorum_without(member) && others.all(|other| has_caught_up(view, other))
     })?;
+    // For the leader, the step hands over leadership instead. `None` if nobody can take over, or the leader is unknown.
     view.remove(member, &format!("its pod is being deleted, and {why}"))
 }
 
@@ -137,8 +138,8 @@ fn leaving_voters<'a>(view: &ClusterView<'a>, location: DataLocation) -> Vec<&'a
 /// without a volume stay, because they may hold the only copy of some data.
 ///
 /// In a recovery, survivors stay until their data is stored. The restored member (from `restore.first` on) always
-/// stays, because the new cluster starts from it. A hibernation that is `ending` keeps none, because the data is safe
-/// by then. Once the cluster is to resume, the usual rules apply again.
+/// stays, because the new cluster starts from it. A hibernation keeps none once the data is safe and it is `ending` the
+/// members. If the cluster is to resume, the usual rules apply again.
 pub fn must_keep_running(desired: &Desired, observed: &Observed, now: Timestamp) -> BTreeSet<u32> {
     // The operator never sets both flags. If a caller does, `terminating` counts, as in `is_leaving`.
     let pods = observed.pods.iter().filter(|(_, pod)| pod.shutting_down && !pod.terminating);

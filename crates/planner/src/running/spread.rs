@@ -58,6 +58,7 @@ pub(crate) fn step(view: &ClusterView<'_>, is_healthy: bool) -> Option<PlannedSt
 /// A move is optional and disturbs a member, so it must not add to another disturbance.
 fn moving<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
     let number = view.observed.sharing.moves?;
+    // An old member of an adopted etcd is `Unmanaged`, never `Healthy`, so nothing moves while one votes.
     let is_healthy = |member: &Member| view.health(member) == MemberHealth::Healthy;
     let is_full_and_healthy =
         view.voters().count() >= view.desired.size && view.voters().all(is_healthy);

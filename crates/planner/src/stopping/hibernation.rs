@@ -51,7 +51,7 @@ pub(crate) fn plan(
             begin(view, purpose, preflight).map(Some)
         }
         // At least one member is frozen without a record, as when the status was lost during the last backup. This also
-        // ends the freeze of a new Cluster that copies this one, so the user must pause this one for such a move.
+        // ends a freeze that another Cluster has set to copy this one, so the user must pause this one for that copy.
         (None, Some(_)) if !desired.hibernated && !observed.space.frozen.is_empty() => {
             let why = "ending the freeze of a hibernation that was not recorded";
             Ok(Some(Plan::act(Phase::Scaling, Step::SetFrozen(false), why)))

@@ -159,16 +159,17 @@ impl<'a> OrderStep<'a> {
     }
 }
 
-/// The backup from which this cluster gets its data. For a new cluster, it is another cluster's: that of `spec.restore`
-/// or the copy of a running etcd. After a restore in place, it is that restore's backup, which may be the cluster's
-/// own. The cluster needs it again if it loses all data before its next backup.
+/// The backup from which this cluster gets its data. For a new cluster, it is another cluster's: that of
+/// `spec.restore`, or a snapshot of the running etcd that `spec.adopt` names in mode `Copy`. After a restore in place,
+/// it is that restore's backup, which may be the cluster's own. The cluster needs it again if it loses all data before
+/// its next backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum RestoreSource {
     /// No backup is needed, or the recorded one is still the right one.
     #[default]
     None,
     /// The running etcd that is copied must first be frozen, so that it refuses writes (`true`), or be unfrozen because
-    /// the copy no longer asks for that (`false`).
+    /// `spec.adopt` no longer asks for that (`false`).
     ToFreeze(bool),
     /// The recorded backup is still the right one. This is the ID of the backup before it, which the status suggests if
     /// the restore fails.

@@ -57,7 +57,7 @@ impl TlsModes {
     /// Builds the first record of a cluster from the modes that are `present` and the mode that the spec wants.
     ///
     /// `None` if these include both `Plain` and `Secure`, as with volumes that were taken over under other settings.
-    /// Following such a member could open a port without TLS.
+    /// Recording `Plain` would give new members a port without TLS, even if the spec wants `Secure`.
     pub fn first(present: &BTreeSet<TlsMode>, wanted: TlsMode) -> Option<Self> {
         let least_secure = present.first().copied().unwrap_or(wanted);
         let most_secure = present.last().copied().unwrap_or(wanted);

@@ -60,8 +60,8 @@ async fn select_and_pin(
     history: &mut History,
 ) -> Result<(BackupRef, SelectedBackup), NoData> {
     let query = query(current, ctx).map_err(NoData::NeedsUser)?;
-    // A rebuild goes on even if the encryption key is missing, and reads the second store if the backup volume is
-    // missing. If there is no second store, the missing volume is reported below.
+    // A rebuild must list the stores even if the encryption key or the backup volume is lost, or never existed. Without
+    // the volume it reads the copy of the backups. If there is no copy, the missing volume is reported below.
     let query = Box::pin(without_missing_parts(query, current, ctx)).await;
     let query = query.map_err(|error| NoData::Waiting(error.message()))?;
     let is_rebuild = if_no_backup::policy(&current.cluster).is_some();

@@ -83,7 +83,7 @@ pub(super) fn repeat(
     current: &ClusterState,
     recorded: &InPlaceRestoreStatus,
 ) -> (RestoreSource, Option<SelectedBackup>) {
-    // Until the next backup, `restore_request` is the request of `recorded`, unless another restore in place has begun.
+    // Until the next backup, `restore_request` stays the request of `recorded`, and newer requests wait.
     if recorded.selected.external && current.restore_request.is_none() {
         let why = format!(
             "its data came from {}, which cannot be read since EtcdRestore {} was deleted",

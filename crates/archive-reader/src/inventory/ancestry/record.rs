@@ -44,7 +44,7 @@ pub fn is_recorded(provenance: &Provenance, ancestry: &Ancestry) -> bool {
 }
 
 impl AncestryWriter<'_> {
-    /// The record of the new backup. `previous` is that of the Cluster's last backup, if it has one.
+    /// The record of the new backup. `previous` is the Cluster's last record that is not provisional, if it has one.
     pub fn record(&self, previous: Option<Ancestry>) -> Ancestry {
         let mut ancestry = previous.unwrap_or_else(|| self.at_start());
         for source in &self.provenance.restored_in_place {

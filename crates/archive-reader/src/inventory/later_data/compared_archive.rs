@@ -49,8 +49,9 @@ impl ComparedArchive<'_> {
         // `follows` is the manifest's record of what its writer has seen.
         let recorded = self.held.follows.as_ref()?.seen(self.archive.uid());
         // An archive that the record omits counts as empty at that time (`Seen::default`), so its data counts as later
-        // whatever the clocks say. That includes another cluster's log without a backup. An archive with backups of
-        // another cluster may come from an earlier store that the writer has never listed, so it stays unknown.
+        // whatever the clocks say. Another cluster's archive may come from an earlier store that the writer has never
+        // listed, so it stays unknown if it has a backup. A log without a backup is reported anyway, with the advice
+        // to finish copying the store (`LaterKind::LogWithoutBackup`).
         let counts_as_empty_if_omitted = self.is_held_archive() || self.newest_backup().is_none();
         recorded.or(counts_as_empty_if_omitted.then(Seen::default))
     }

@@ -100,6 +100,7 @@ fn contradiction(catalog: &Catalog, timeline: &Timeline, plan: &RestorePlan) -> 
 /// disorder can select the wrong backup.
 fn backdated(newest_first: &[Arc<Backup>], wanted: Timestamp) -> Option<String> {
     let (chosen, taken_earlier) = newest_first.split_first()?;
+    // `taken_by` leaves out a backup whose ID has a later time, but which the store already had at `wanted`.
     let dated_later =
         taken_earlier.iter().find(|backup| backup.is_good() && seconds(backup.taken_by()) > wanted);
     // The catalog sorts backups of one revision by time, so that search misses those. Only the manifest's record shows

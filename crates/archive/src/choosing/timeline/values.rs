@@ -70,7 +70,8 @@ impl Log {
     }
 
     /// Finds the run that wrote `mark`, from the names of the pieces. A name has the piece's revisions and the second
-    /// of its last mark. The earliest piece that can hold `mark` decides, and in a tie the newer run.
+    /// of its last mark. The earliest piece that can hold `mark` decides. In a tie the names do not show which run
+    /// wrote it, and taking the newer one keeps the result independent of the order of `runs`.
     pub(super) fn run_with_mark(&self, cluster: EtcdId, mark: &Mark) -> Option<RunId> {
         let is_of_cluster = |run: &&Run| {
             run.info.as_ref().is_some_and(|info| info.cluster.etcd_cluster_id == cluster)

@@ -159,11 +159,11 @@ pub(crate) fn being_replaced<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
     // No successor can be created while the API server refuses new pods. A refusal expires after a minute.
     let number = rollout.recreating.filter(|_| view.observed.pod_refusal.is_none())?;
     let old = view.managed().find(|member| member.number == Some(number) && !member.learner)?;
-    // A missing member is replaced first.
+    // A missing member is replaced first. All voters count, because no rollout begins during an adoption.
     if view.voters().count() < view.desired.size {
         return None;
     }
-    // `count` includes learners, but not the old members of an adopted etcd.
+    // Unlike `voters`, `count` includes learners.
     let has_successor_joined = view.count() > view.desired.size;
     let is_restarting = has_volume(view.observed, number) && !view.is_healthy(old);
     // A member that restarts on its volume must return before its successor joins.

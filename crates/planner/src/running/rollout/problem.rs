@@ -92,8 +92,9 @@ fn advice(desired: &Desired, observed: &Observed, number: u32, why: &str) -> Str
     let unschedulable =
         observed.revisions.get(&number).and_then(|revision| revision.unschedulable.as_ref());
     let remedy = if !has_volume(observed, number) {
-        // The old member has no volume either, because `spec.storage` cannot be removed once a volume holds data. So
-        // with three or more voters, `remove_replaced` can free its node, and anti-affinity needs no advice.
+        // The old member has no volume either, because `spec.storage` cannot be removed once a volume holds data. If
+        // only anti-affinity is in the way, the operator removes such a member first to free its node. With fewer than
+        // three voters it cannot, and the user must make room.
         "correct spec.pod, or make room for one more pod"
     } else if unschedulable.is_some_and(|pending| pending.kept_apart_from > 0) {
         "add a node, or set spec.pod.antiAffinity to false"

@@ -111,7 +111,7 @@ impl<'a> StartFacts<'a> {
         }
         let waits = [
             self.wait_for_secrets(backup),
-            self.wait_for_source_tls_setting(),
+            self.wait_until_source_tls_is_known(),
             self.wait_for_source_to_stop(),
             self.wait_for_version_record(),
         ];

@@ -52,7 +52,7 @@ impl<'a> StartFacts<'a> {
     /// Waits if the source's spec, which is saved with the backup, cannot be read and is needed. It is needed only to
     /// tell whether the source required TLS, and only if the new cluster would serve plain clients without the user's
     /// explicit consent.
-    pub(super) fn wait_for_source_tls_setting(&self) -> Option<StartDecision<'a>> {
+    pub(super) fn wait_until_source_tls_is_known(&self) -> Option<StartDecision<'a>> {
         let error = self.survey.spec_error.as_ref()?;
         let is_tls_unknown =
             self.findings.iter().any(|finding| matches!(finding, Finding::TlsUnknown));
