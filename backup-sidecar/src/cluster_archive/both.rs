@@ -15,6 +15,7 @@
 
 pub(crate) mod combined_store;
 mod copy_archive;
+mod lag;
 mod piece;
 mod preference;
 pub(crate) mod substitutes;
@@ -26,13 +27,14 @@ use archive::{
     layout::BackupId,
     log::{self, Run, Step},
 };
-use archive_reader::{Catalog, Held, RestorePlan, Target, later};
+use archive_reader::{Catalog, RestorePlan, Target};
 use bytes::Bytes;
 
 use super::merged::{is_whole, steps, without_false_merges};
 use super::{ClusterArchive, with_timeout};
 pub(crate) use copy_archive::CopyArchive;
 use copy_archive::LIST_TIMEOUT;
+use lag::CopiedData;
 use preference::{Holder, Supplied, is_absent, merge_backups, merge_runs};
 pub(crate) use preference::{empty_if_gone, is_better};
 
@@ -116,26 +118,39 @@ impl<'a> Stores<'a> {
             copied => copied?,
         };
         // The copy judges its plan by its own latest data, although it may lag behind.
-        if target.is_latest() && copied.inexact.is_none() && self.has_data_after(&copied).await? {
+        if target.is_latest() && copied.inexact.is_none() && self.is_behind_first(&copied).await? {
             copied.inexact = Some(format!(
                 "changes after revision {} are missing: the first store cannot restore them, and the copy lacks them",
                 copied.revision
             ));
         }
-        match first {
-            // Both plans are inexact, and the copy's gets no further.
-            Ok((plan, first)) if copied.inexact.is_some() && copied.revision <= plan.revision => {
-                Ok((plan, first))
-            }
-            _ => Ok((copied, copy)),
+        // Of two inexact plans, the first store's is used if it gets as far and can be carried out.
+        if let Ok((plan, first)) = first
+            && copied.inexact.is_some()
+            && copied.revision <= plan.revision
+            && self.has_good_backup_in_first(&plan).await?
+        {
+            return Ok((plan, first));
         }
+        Ok((copied, copy))
     }
 
-    /// Whether the first store has data of the plan's cluster that is later than the plan, usable or not.
-    async fn has_data_after(self, plan: &RestorePlan) -> Result<bool> {
-        let first = self.first.overview().await?;
-        let findings = later(&Held::of_plan(plan), &[first]);
-        Ok(findings.iter().any(|it| it.archive == plan.archive && it.revision > plan.revision))
+    /// Whether the first store lists a later state of the cluster than this plan from the copy restores.
+    async fn is_behind_first(self, plan: &RestorePlan) -> Result<bool> {
+        let uid = Some(plan.archive.uid());
+        let catalog = empty_if_gone(self.first.catalog_of(uid).await)?;
+        let backups: Vec<_> = catalog.backups.iter().map(|backup| backup.id).collect();
+        let runs = empty_if_gone(self.first.log(uid).await)?;
+        let base = plan.manifest.id;
+        let copied =
+            CopiedData { backup_start: base.start(), revisions: base.revision()..=plan.revision };
+        Ok(copied.is_behind(&backups, &runs))
+    }
+
+    /// Whether the plan's backup is good in the first store. A store with only damaged backups plans from one of them.
+    async fn has_good_backup_in_first(self, plan: &RestorePlan) -> Result<bool> {
+        let catalog = self.first.catalog_of(Some(plan.archive.uid())).await?;
+        Ok(catalog.backups.iter().any(|backup| backup.id == plan.manifest.id && backup.is_good()))
     }
 
     /// Plans from the copy when the first store lists an object but does not return it, as in an *archive tier* such as
