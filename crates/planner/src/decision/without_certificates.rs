@@ -40,7 +40,7 @@ pub(crate) fn limit(
 /// None of these steps starts or stops a member.
 fn resumes_writes(step: &Step, is_stopping: bool) -> bool {
     match step {
-        // These end the freeze, or remove a recovery or a restore in place from the status.
+        // These end the freeze, or remove a restore in place from the status. Its last stage is recorded as a recovery.
         Step::SetFrozen(false)
         | Step::SaveRecord(RecordChange::RecoveryCancelled | RecordChange::InPlace(None)) => true,
         // Recording a `failure` gives the restore up.

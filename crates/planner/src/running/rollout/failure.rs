@@ -110,7 +110,8 @@ impl<'a> ChangedMember<'a> {
     }
 
     /// Returns why the image has failed, or `None` while the member still has time to start. The timeout applies even
-    /// if the member `answers`, so the caller must leave out a member that should not time out.
+    /// if the member `answers`, because it may never become healthy. So the caller must leave out a member that serves
+    /// with the image, or that may only be waiting for a quorum.
     pub(super) fn failure(&self, desired: &Desired, now: Timestamp) -> Option<ImageFailure> {
         let longest = desired.replace_after;
         let limit = if self.is_unwanted { longest.min(UNWANTED_AFTER) } else { longest };
