@@ -113,44 +113,54 @@ impl<'a> Stores<'a> {
         };
         let Some(copy) = self.copy.filter(|_| may_copy_do_better) else { return first };
         let copy = copy.open()?;
-        let mut copied = match copy.plan(target, uid).await {
-            Err(error) if is_absent(&error) && first.is_ok() => return first,
-            copied => copied?,
-        };
-        // The copy judges its plan by its own latest data, although it may lag behind.
-        if target.is_latest() && copied.inexact.is_none() && self.is_behind_first(&copied).await? {
-            copied.inexact = Some(format!(
-                "changes after revision {} are missing: the first store cannot restore them, and the copy lacks them",
-                copied.revision
-            ));
+        match (first, copy.plan(target, uid).await) {
+            // Both plans are inexact, and the copy's gets no further.
+            (Ok((plan, first)), Ok(copied))
+                if copied.inexact.is_some() && copied.revision <= plan.revision =>
+            {
+                Ok((plan, first))
+            }
+            (Ok(first), Err(error)) if is_absent(&error) => Ok(first),
+            (first, Ok(copied)) if target.is_latest() && copied.inexact.is_none() => {
+                let in_first = first.ok().map(|(plan, _)| plan);
+                Box::pin(self.choose_latest(in_first, copied, copy)).await
+            }
+            (_, copied) => copied.map(|plan| (plan, copy)),
         }
-        // Of two inexact plans, the first store's is used if it gets as far and can be carried out.
-        if let Ok((plan, first)) = first
-            && copied.inexact.is_some()
-            && copied.revision <= plan.revision
-            && self.has_good_backup_in_first(&plan).await?
-        {
-            return Ok((plan, first));
-        }
-        Ok((copied, copy))
     }
 
-    /// Whether the first store lists a later state of the cluster than this plan from the copy restores.
-    async fn is_behind_first(self, plan: &RestorePlan) -> Result<bool> {
-        let uid = Some(plan.archive.uid());
-        let catalog = empty_if_gone(self.first.catalog_of(uid).await)?;
-        let backups: Vec<_> = catalog.backups.iter().map(|backup| backup.id).collect();
+    /// Checks the copy's claim to have the latest data, because it may lag behind. If the first store lists later data,
+    /// usable or not, the result is inexact.
+    async fn choose_latest(
+        self,
+        in_first: Option<RestorePlan>,
+        mut in_copy: RestorePlan,
+        copy: &'a Arc<ClusterArchive>,
+    ) -> Result<(RestorePlan, &'a Arc<ClusterArchive>)> {
+        let uid = Some(in_copy.archive.uid());
+        let backups = empty_if_gone(self.first.catalog_of(uid).await)?.backups;
         let runs = empty_if_gone(self.first.log(uid).await)?;
-        let base = plan.manifest.id;
-        let copied =
-            CopiedData { backup_start: base.start(), revisions: base.revision()..=plan.revision };
-        Ok(copied.is_behind(&backups, &runs))
-    }
-
-    /// Whether the plan's backup is good in the first store. A store with only damaged backups plans from one of them.
-    async fn has_good_backup_in_first(self, plan: &RestorePlan) -> Result<bool> {
-        let catalog = self.first.catalog_of(Some(plan.archive.uid())).await?;
-        Ok(catalog.backups.iter().any(|backup| backup.id == plan.manifest.id && backup.is_good()))
+        let copied = CopiedData::of(&in_copy);
+        let is_behind = backups.iter().any(|backup| copied.lacks_backup(backup.id))
+            || runs.iter().flat_map(steps).any(|step| copied.lacks_piece(step));
+        if !is_behind {
+            return Ok((in_copy, copy));
+        }
+        // A longer log is no reason to prefer the first store's plan, because its pieces may be damaged.
+        let has_later_backup = |plan: &RestorePlan| {
+            let base = plan.manifest.id;
+            // A store that has only damaged backups plans from one of them.
+            let is_usable = backups.iter().any(|backup| backup.id == base && backup.is_good());
+            is_usable && copied.lacks_backup(base)
+        };
+        if let Some(plan) = in_first.filter(has_later_backup) {
+            return Ok((plan, self.first));
+        }
+        in_copy.inexact = Some(format!(
+            "changes after revision {} are missing: the copy lacks them, and the first store cannot restore them all",
+            in_copy.revision
+        ));
+        Ok((in_copy, copy))
     }
 
     /// Plans from the copy when the first store lists an object but does not return it, as in an *archive tier* such as

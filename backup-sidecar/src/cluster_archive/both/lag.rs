@@ -1,39 +1,46 @@
-//! Tells whether the copy lacks what the first store received last.
+//! Tells which of the first store's backups and pieces a restore from the copy would lack.
 //!
-//! Only the first store's listing is used, so damaged data counts too. Its highest revision would be the wrong measure:
-//! after a reverted volume, that belongs to the history that etcd has left.
+//! A higher revision alone does not show later data, because after a reverted volume it may belong to the history that
+//! etcd has left. So whatever was already stored when the restored backup began does not count. No clock is needed.
 
-use std::ops::RangeInclusive;
+use archive::{layout::BackupId, log::Step, manifest::Seen};
+use archive_reader::RestorePlan;
 
-use archive::{layout::BackupId, log::Run};
-use jiff::Timestamp;
-
-/// The data that a restore from the copy would return.
+/// The data that a plan from the copy restores.
 pub(super) struct CopiedData {
-    /// When the backup began that the restore starts from.
-    pub(super) backup_start: Timestamp,
-    /// From that backup's revision to the last restored one.
-    pub(super) revisions: RangeInclusive<u64>,
+    /// Its last revision.
+    revision: u64,
+    /// The end of its archive when its backup began. Empty if the manifest does not record that.
+    stored_before: Seen,
 }
 
 impl CopiedData {
-    /// Whether the first store, which lists these `backups` and `runs` of the same cluster, shows a later state.
-    pub(super) fn is_behind(&self, backups: &[BackupId], runs: &[Run]) -> bool {
-        // A later backup with a lower revision shows that etcd has gone back since.
-        let is_missed = |backup: &BackupId| {
-            backup.start() > self.backup_start && !self.revisions.contains(&backup.revision())
-        };
-        // Run IDs sort in the order in which the runs began, whatever the clock says.
-        let last_run = runs.iter().filter(|run| !run.pieces.is_empty()).max_by_key(|run| run.id);
-        let mut last_pieces = last_run.into_iter().flat_map(|run| &run.pieces);
-        backups.iter().any(is_missed)
-            || last_pieces.any(|piece| piece.name.last > *self.revisions.end())
+    pub(super) fn of(plan: &RestorePlan) -> Self {
+        let follows = plan.extensions.follows.valid();
+        let stored_before = follows.and_then(|follows| follows.seen(plan.archive.uid()));
+        Self { revision: plan.revision, stored_before: stored_before.unwrap_or_default() }
+    }
+
+    /// Whether this backup of the same cluster has later data.
+    pub(super) fn lacks_backup(&self, id: BackupId) -> bool {
+        let was_stored_before = self.stored_before.backup.is_some_and(|newest| id <= newest);
+        id.revision() > self.revision && !was_stored_before
+    }
+
+    /// Whether this piece of the same cluster's change log has later data.
+    pub(super) fn lacks_piece(&self, step: Step) -> bool {
+        let position = (step.run, Some(step.piece.last));
+        let was_stored_before =
+            self.stored_before.log.is_some_and(|end| position <= (end.run, end.revision));
+        step.piece.last > self.revision && !was_stored_before
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use archive::log::{Listed, PieceName, RunId};
+    use archive::log::{PieceName, RunId};
+    use jiff::Timestamp;
+    use serde_json::json;
 
     use super::*;
 
@@ -41,31 +48,32 @@ mod tests {
         Timestamp::from_second(1_800_000_000 + second).unwrap()
     }
 
-    fn copied() -> CopiedData {
-        CopiedData { backup_start: at(10), revisions: 150..=160 }
-    }
-
-    fn run(start: i64, last: u64) -> Run {
-        let name = PieceName { first: last, last, time: at(start) };
-        let pieces = vec![Listed { name, size: 1, modified: at(start) }];
-        Run { id: RunId::new(at(start), 0), info: None, pieces }
+    /// Ends at revision 160. An abandoned history has a backup at revision 180, and a log up to 200.
+    fn after_a_reverted_volume() -> CopiedData {
+        let stored_before = json!({
+            "backup": BackupId::new(180, at(1)),
+            "revision": 200,
+            "log": {"run": RunId::new(at(0), 0), "revision": 200},
+        });
+        CopiedData { revision: 160, stored_before: serde_json::from_value(stored_before).unwrap() }
     }
 
     #[test]
-    fn only_a_later_backup_that_the_copy_does_not_reach_counts() {
-        for (revision, start, is_behind) in
-            [(161, 20, true), (149, 20, true), (160, 20, false), (150, 10, false), (200, 0, false)]
-        {
-            let backups = [BackupId::new(revision, at(start))];
-            assert_eq!(copied().is_behind(&backups, &[]), is_behind, "{revision}");
+    fn a_backup_counts_if_it_is_higher_and_was_not_stored_before() {
+        let copied = after_a_reverted_volume();
+        // The second is from a clock that was ahead.
+        for (revision, start, is_lacking) in [(180, 1, false), (50, 99, false), (181, 20, true)] {
+            assert_eq!(copied.lacks_backup(BackupId::new(revision, at(start))), is_lacking);
         }
     }
 
     #[test]
-    fn the_last_run_counts_whatever_an_abandoned_one_has_reached() {
-        assert!(!copied().is_behind(&[], &[run(0, 200), run(10, 160)]));
-        assert!(copied().is_behind(&[], &[run(0, 200), run(10, 161)]));
-        let just_begun = Run { pieces: Vec::new(), ..run(20, 0) };
-        assert!(copied().is_behind(&[], &[run(10, 161), just_begun]));
+    fn an_abandoned_log_neither_counts_nor_hides_later_changes() {
+        let copied = after_a_reverted_volume();
+        for (start, last, is_lacking) in [(0, 200, false), (10, 160, false), (10, 161, true)] {
+            let piece = PieceName { first: last, last, time: at(start) };
+            let step = Step { piece, run: RunId::new(at(start), 0) };
+            assert_eq!(copied.lacks_piece(step), is_lacking, "{last}");
+        }
     }
 }

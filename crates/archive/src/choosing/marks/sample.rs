@@ -135,8 +135,8 @@ impl<'a> Sample<'a> {
                 .map(|sampled| sampled.mark)
         };
         // If the clock jumped ahead over the requested time and later back, it has shown that time only once. The marks
-        // from while it was ahead then cause no ambiguity. Only a mark near `subject`, and so near that time, shows that
-        // the clock passed through it again.
+        // from while it was ahead then cause no ambiguity. Only a mark near `subject`, and so near that time, shows
+        // that the clock passed through it again.
         let clock_skipped_time = self.clock_skipped_time(subject);
         let is_relevant = |mark: &Mark| {
             !clock_skipped_time || mark.answered.duration_since(subject.mark.answered).abs() <= NEAR
