@@ -40,7 +40,8 @@ const MAX_SEARCHED_BYTES: u64 = 32 << 20;
 ///
 /// - If other marks show that the clock went back, `asked` is set to `answered` plus the size of that jump.
 ///   [`Log::clock_error`](super::timeline::Log::clock_error) reads the jump from there.
-/// - Otherwise, if the next mark shows that nothing changed until `time`, `answered` is set to `time`.
+/// - Otherwise, if the next mark shows that nothing changed until `time`, and no other mark casts doubt on its time,
+///   `answered` is set to `time`.
 pub(super) async fn at_time(
     source: &dyn Source,
     runs: &[Run],
@@ -87,7 +88,8 @@ pub(super) async fn at_time(
 fn is_idle(last: &SampledMark, next: &SampledMark, time: Timestamp) -> bool {
     // If the writer's clock jumped ahead between the marks, `next` may really be from before `time`. The log does not
     // record a jump during a restart of the writer, and earlier releases record none, so only the store's clock shows
-    // it. A mark is ahead of the store if it is dated clearly later than the store dates its piece.
+    // it. A mark is ahead of the store if it is dated clearly later than the store dates its piece. If `last` is ahead
+    // too, the two clocks already differed, which is no sign of a jump.
     let has_jumped = next.is_ahead_of_store() && !last.is_ahead_of_store();
     // A read may return the revision of any moment since it was asked, so `next` must not be asked before `time`.
     (next.cluster, next.mark.revision) == (last.cluster, last.mark.revision)

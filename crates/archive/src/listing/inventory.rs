@@ -119,7 +119,8 @@ impl Follows {
             let revision = contents.runs.iter().filter_map(last_changed_revision).max();
             let log = contents.log_end();
             let has_backup = follows.seen(archive.uid()).is_some();
-            // A log without changes holds no data, so its end is only recorded beside a backup.
+            // An archive with neither changes nor a backup holds no data, and is left out. With a backup, even a log
+            // without changes is recorded, or a reader would take that log for one that was written later.
             if revision.is_some() || (log.is_some() && has_backup) {
                 let revision = revision.unwrap_or_default();
                 let last = contents.last_dated();

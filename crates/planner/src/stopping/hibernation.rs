@@ -63,7 +63,8 @@ pub(crate) fn plan(
             Ok(Some(stop_members(inputs, hibernation, purpose, view.as_ref())))
         }
         (Some(hibernation), Some(view)) => Ok(Some(save(view, hibernation, purpose, preflight))),
-        // Unlike `record.served`, `has_served` also counts other signs of data, such as backups.
+        // Unlike `record.served`, `has_served` also counts other signs of data, such as backups. So a cluster that has
+        // only lost its status is not reported as new.
         (None, _) if desired.hibernated && !observed.has_served() => {
             Err("a new cluster must start once before it can hibernate".to_owned())
         }

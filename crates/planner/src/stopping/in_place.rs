@@ -26,7 +26,8 @@ use crate::values::record::{InPlaceRestore, Record, Restore, RestoreStage};
 /// How long the restore waits for the backup of the present data to start. It is short because clients cannot write
 /// meanwhile.
 const START_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
-/// The limit that applies instead once that backup is uploading. Both count from the start of the restore.
+/// The limit that applies instead while that backup is uploading, or is stored but not yet confirmed to hold all data.
+/// Both limits count from the start of the restore.
 const SAVE_TIMEOUT: SignedDuration = SignedDuration::from_hours(1);
 /// How long etcd may crash on the restored data.
 const CRASH_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
@@ -264,8 +265,8 @@ fn why_target_failed(
         PodState::CrashLooping(since) if now.duration_since(*since) >= CRASH_TIMEOUT => {
             Some("etcd crashes on the restored data".into())
         }
-        // Each attempt takes the next member number, starting at `restore.first`. Only the last attempt's failure
-        // counts.
+        // Each attempt takes the next member number, starting at `restore.first`. Before the last attempt,
+        // `restore::plan` replaces a member that cannot start, so the restore goes on.
         _ if number - restore.first < ATTEMPTS - 1 => None,
         _ => create::why_cannot_start(desired, pod, now).map(|why| {
             format!("{ATTEMPTS} members did not start on the restored data; the last: {why}")

@@ -62,9 +62,9 @@ pub struct InPlace {
 
 impl InPlace {
     /// Returns the spec with `hibernated` overridden, because a restore stops the members by the rules of hibernation.
-    /// It is true while a restore is under way, which does not keep the restored member from starting. It is false once
-    /// the restore has failed, even if the spec asks for a hibernation by then. Without a recorded restore, the spec is
-    /// unchanged.
+    /// It is true while a restore is under way. The restored member starts anyway, because other rules plan it. It is
+    /// false once the restore has failed, even if the spec asks for a hibernation by then, because the cluster must
+    /// first return to the data that it had. Without a recorded restore, the spec is unchanged.
     pub fn desired(&self, desired: &Desired) -> Desired {
         let hibernated = self.recorded.as_ref().map(|recorded| recorded.failure.is_none());
         Desired { hibernated: hibernated.unwrap_or(desired.hibernated), ..desired.clone() }

@@ -116,6 +116,7 @@ pub struct MemberVolume {
     /// Since when every node that can use the volume has been not ready or gone, if a pod waits for it.
     pub node_away: Option<Timestamp>,
     /// The volume's node is cordoned, or became ready so recently that the scheduler may not have retried the pod.
+    /// A rollout then does not blame its new template for an unschedulable pod.
     pub is_closed: bool,
 }
 

@@ -110,15 +110,15 @@ mod tests {
 
     #[test]
     fn an_image_that_was_built_anew_holds_the_release_that_its_tag_begins_with() {
-        for (says, message, is_so) in [
+        for (reported, tag, is_so) in [
             ("3.6.16", "3.6.16", true),
             ("3.6.16", "3.6.16-r1", true),
             ("3.7.0-rc.1", "3.7.0-rc.1", true),
             ("3.7.0-rc.1", "3.7.0", false),
             ("3.6.16", "3.6.17-r1", false),
         ] {
-            let [says, message] = [says, message].map(|text| text.parse::<Version>().unwrap());
-            assert_eq!(says.is_of(&message), is_so, "{says} {message}");
+            let [reported, tag] = [reported, tag].map(|text| text.parse::<Version>().unwrap());
+            assert_eq!(reported.is_of(&tag), is_so, "{reported} {tag}");
         }
     }
 
