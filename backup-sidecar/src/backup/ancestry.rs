@@ -122,6 +122,7 @@ impl NewBackup<'_> {
         let began_alone =
             provenance.start == Start::Empty && provenance.others == Others::Undecided;
         let has_new_choices = !is_recorded(provenance, &previous.clone().unwrap_or_default());
+        // A previous record already has what the cluster's start implies, so only a new choice needs the other UIDs.
         if (previous.is_some() || began_alone) && !has_new_choices {
             return Ok(records.next(writer));
         }

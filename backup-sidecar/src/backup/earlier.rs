@@ -227,7 +227,7 @@ fn dropped_files(previous: &Backup, new_backup: &Manifest) -> Option<String> {
             previous.id,
             dropped.join(", ")
         )
-})
+    })
 }
 
 /// Returns a warning if the new backup sorts before the `previous` backup of its archive. That is harmless if both have

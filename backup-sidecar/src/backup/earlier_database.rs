@@ -39,9 +39,9 @@ impl<'a> DatabaseLookup<'a> {
     }
 
     /// Whether the backup lacks one of etcd's `keys`, or has it in a conflicting state. All `keys` must have been
-    /// created up to the backup's revision. False if the backup cannot be read within `TIMEOUT`, so that it does not
-    /// hold up all later backups. Fails if the next backup can try again: the store is unavailable, or the process is
-    /// stopping.
+    /// created up to the backup's revision. Fails if the next backup can try again: the store is unavailable or
+    /// throttling, or the process is stopping. False after any other error, such as damage or exceeding `TIMEOUT`, so
+    /// that this backup does not hold up all later ones.
     pub(super) async fn contradicts(
         &self,
         store: &Arc<dyn Store>,

@@ -101,8 +101,8 @@ pub(crate) async fn stream(
     let checked = checking.await.map_err(|error| StreamError::Thread(error.to_string()))?;
     match (checked, done) {
         (Ok(streamed), Ok(_)) => Ok(streamed),
-        // A failed upload ends `try_join!` with its own error, and the encryption only writes to memory. So the stage
-        // that has ended is the check, and its error is the cause.
+        // With `Ok`, the check has failed after all bytes were sent. With `NextStageEnded`, the stage that has ended is
+        // the check: a failed upload ends `try_join!` with its own error, and the encryption only writes to memory.
         (Err(error), Ok(_) | Err(Stop::NextStageEnded)) => Err(error.into()),
         (_, Err(Stop::Error(error))) => Err(error),
         (Ok(_), Err(Stop::NextStageEnded)) => {

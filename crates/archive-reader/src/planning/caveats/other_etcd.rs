@@ -58,7 +58,8 @@ impl Reader {
         let last_verdict = inventory.catalog.backups.iter().find_map(|later| verdict_of(later));
         // With these verdicts, the new etcd does not continue the planned one: it lacks the data, ran beside it, or was
         // accepted by the user without the data. `Accepted` settles the loss, but the revisions are still unrelated.
-        // There is no warning until the two are compared (`None`), or if the planned etcd ended without keys (`Empty`).
+        // There is no warning if the new etcd was restored from the planned one (`Restored`), if the planned one ended
+        // without keys (`Empty`), or until the two are compared (`None`).
         if matches!(
             last_verdict,
             Some(Verdict::Unrelated | Verdict::Concurrent | Verdict::Accepted)

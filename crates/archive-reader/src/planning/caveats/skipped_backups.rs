@@ -12,8 +12,8 @@ use crate::listing::newest_backup::passed_over;
 use crate::planning::restore_plan::{RestorePlan, missing_after};
 use crate::planning::warning::{Code, Warning};
 
-/// For `latest`: reports the damaged backups that were skipped. `catalog` has no others before `chosen`, and none at
-/// all if the user has named that backup. Each makes the plan inexact, unless the change log reaches its revision
+/// For `latest`: reports the damaged backups that were skipped, which are all that `catalog` lists before `chosen`. If
+/// the user has named `chosen`, there are none. Each makes the plan inexact, unless the change log reaches its revision
 /// anyway. A plan holds only one reason for being inexact, so further ones become warnings.
 pub(crate) fn note_damaged(plan: &mut RestorePlan, catalog: &Catalog, chosen: &Arc<Backup>) {
     for newer in catalog.backups.iter().take_while(|backup| !Arc::ptr_eq(backup, chosen)) {

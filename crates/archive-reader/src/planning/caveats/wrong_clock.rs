@@ -82,8 +82,8 @@ fn contradiction(catalog: &Catalog, timeline: &Timeline, plan: &RestorePlan) -> 
         }
         earliest_newer_start = earliest_newer_start.min(backup.id.start());
     }
-    // If a clock went back from the wanted time or later, the dates around that time cannot be trusted. The message
-    // names the closest of the jumps found.
+    // A clock that went back may have been ahead for any length of time before. So if it jumped from the wanted time or
+    // later, the dates around the wanted time cannot be trusted. The message names the closest such jump.
     let runs = timeline.logs.iter().flat_map(|log| &log.runs);
     let in_logs = runs.filter_map(jump_back_in_run);
     let in_backups = catalog.backups.iter().filter_map(|backup| jump_back_before_backup(backup));
