@@ -62,8 +62,8 @@ pub(super) fn location(
     let copy = policy.and_then(|policy| restored::second_store(cluster, policy));
     let first_similarity = first.as_ref().and_then(|first| similarity(first, &from_flag));
     let copy_similarity = copy.as_ref().and_then(|copy| similarity(copy, &from_flag));
-    // The more similar store wins, and `None` is less than any similarity. After a tie, neither store's settings are
-    // used, because the wrong choice would restore from another store than the one that was read.
+    // The more similar store wins, and `None` is less than any similarity. The last arm uses only the URL: there is no
+    // policy, neither store matches, or both match equally well and a guess could pick the one that was not read.
     match (first, copy) {
         (Some(first), _) if first_similarity > copy_similarity => (first, None),
         (Some(first), Some(copy)) if copy_similarity > first_similarity => {

@@ -65,8 +65,8 @@ pub(super) fn last_write(inventory: &Inventory, archive: &ArchivePath) -> Option
 pub(super) struct RetiredArchives {
     /// When each archive was retired, by the clock of the first store.
     retired_at: BTreeMap<ArchivePath, Timestamp>,
-    /// The retired archives that may expire in either store. The first store can tell what is still needed of an
-    /// archive only if it has a backup of that archive, and a readable one of the present archive.
+    /// The retired archives that may expire in either store. This requires that the first store has a backup of that
+    /// archive and a readable one of the present archive, because `unsettled` is derived from those backups.
     expirable: BTreeSet<ArchivePath>,
     /// The earlier etcds whose data the present etcd may lack. Each keeps its last backup and the log after it.
     unsettled: Vec<Unsettled>,

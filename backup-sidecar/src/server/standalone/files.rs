@@ -58,6 +58,7 @@ pub(super) async fn watch(
             BackupError::new("AttachmentUnreadable", message)
         });
         // Until the store is listed, files cannot be compared with the newest backup, so the check must not pass yet.
+        // Without attachments there is nothing to compare, and a file that cannot be read fails the check either way.
         if is_listed || files.is_empty() || problem.is_some() {
             reporter.report(Subject::Attachments, problem);
         }

@@ -65,8 +65,9 @@ impl BackupRunner for Runner {
         }
         let job = BackupJob { cluster: Some(self.cluster), ..job };
         let is_first = !self.first_success.is_done();
-        // The log has read etcd's users at its start, which raised the Raft index. The first backup may ignore that
-        // index only if the log follows etcd, because the log then requests a backup when users really change.
+        // A higher Raft index normally calls for a backup, because a change of users does not raise the revision. But
+        // the log has raised that index by reading etcd's users at its start. The first job may ignore the index only
+        // if the log follows etcd, because the log then requests a backup when users really change.
         let mut outcome = if is_first && self.log.as_ref().is_some_and(State::is_following) {
             self.backup.run_beside_new_log(store.clone(), job.clone(), progress.clone()).await?
         } else {

@@ -49,8 +49,10 @@ pub(super) fn warnings(cluster: &Cluster, selected: &Selected, intent: Intent) -
         | Finding::OtherVersion { .. }
         | Finding::NoUsers
         | Finding::NoClientPassword => intent == Intent::Rebuild,
-        // The rest are not warnings here. A missing key or Secret holds a rebuild back instead, and the first member
-        // refuses a version that cannot be used.
+        // The rest are not warnings here. `NoKey`, `NotEncrypted` and a missing `Secret` hold a rebuild back instead,
+        // and the first member refuses a version that cannot be used (`VersionUnfit`). `VersionFromBackup`,
+        // `OwnCertificates` and `NewCa` only describe steps of a rebuild. `OtherKey` and `NoLogin` are reported only by
+        // the checks of whether a rebuild would work.
         _ => false,
     };
     let findings = compare(&cluster.name_any(), &cluster.spec, &backup_facts(selected));
