@@ -155,7 +155,7 @@ fn build(
         }
         manifests.add_cluster(spec);
         // Without `--at` or with `--at latest`, the user wants the latest data, so the operator should report any later
-        // revision that it finds. A user who names a backup has chosen the data, even if the whole log follows it.
+        // revision that it finds. A user who names a revision, a time or a backup has chosen the data.
         if args.at.is_none_or(|at| at.is_latest() && at.backup.is_none()) {
             manifests.mark_as_latest(plan.revision);
         }

@@ -176,8 +176,8 @@ impl EtcdBackup {
             return Ok(BackupOutcome::Unchanged);
         }
         // If etcd has gone back, a boundary in the change log keeps a restore from applying the old changes to this
-        // backup. An operator needs none, because its restores change the cluster ID. Nor does a log that requests a
-        // backup, because it has already begun a new run.
+        // backup. An operator needs none: its restores change the cluster ID, and the changes of another cluster ID are
+        // never applied. Nor does a log that requests a backup, because it has already begun a new run.
         if !continues_log && !self.has_operator() && !job.is_for_log() {
             Box::pin(log_boundary::store_if_etcd_is_behind(&*store, &archive, &chosen, self.lock))
                 .await?;

@@ -185,7 +185,7 @@ struct Comparisons<'a> {
     last_backups: BTreeMap<usize, Arc<Backup>>,
     /// The histories that have themselves left an older history unsettled, so that a restore from them does not bring
     /// the real data back. Excludes a history that the user has accepted in place of its predecessors, and all older
-    /// ones.
+    /// ones, because the user has given up what they lack.
     lacking_data: BTreeSet<usize>,
     results: BTreeMap<usize, Result<Likeness, String>>,
 }

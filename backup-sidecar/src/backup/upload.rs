@@ -10,8 +10,8 @@ use super::job::Progress;
 use super::pipeline::{self, Rate, StreamError, Streamed};
 
 /// Streams `snapshot` into the folder that `attempt` has reserved. On success the data object is complete, and the
-/// store locks it until `lock_until`. After an error the caller must give up the attempt.
-/// `rate` limits the bytes per second.
+/// store locks it until `lock_until`. After an error the reserved folder is left, and the caller must remove it with
+/// `Attempt::give_up`. `rate` limits the bytes per second.
 pub(super) async fn run(
     attempt: &Attempt,
     snapshot: impl Stream<Item = Result<Bytes, StreamError>>,

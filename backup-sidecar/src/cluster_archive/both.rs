@@ -125,6 +125,7 @@ impl<'a> Stores<'a> {
                 let in_first = first.ok().map(|(plan, _)| plan);
                 Box::pin(self.choose_latest(in_first, copied, copy)).await
             }
+            // The copy's plan is exact, gets further, or is the only one. Or the copy fails, or lacks the data too.
             (_, copied) => copied.map(|plan| (plan, copy)),
         }
     }

@@ -48,8 +48,8 @@ fn smaller_than_expected(
 }
 
 /// Finds truncated pieces, and marks them as damaged in `inventory`, but not in the store. A piece that is smaller than
-/// expected is read, and counts as intact if it decodes to its end. `expected` has the sizes that this process
-/// remembers from its uploads and from earlier listings.
+/// expected is read, and counts as intact if it decodes to its end. For the first store, `expected` has the sizes that
+/// this process remembers from its uploads and from earlier listings. For the copy, it has those in the first store.
 pub(crate) async fn note_truncated(
     store: &dyn Store,
     inventory: &mut Inventory,
@@ -95,7 +95,8 @@ pub(crate) fn only_in(copy: &Inventory, first: &Inventory) -> Option<u64> {
     let mut recovered = Held::of_backup(backup);
     recovered.revision = revision;
     let unreached = later(&recovered, std::slice::from_ref(copy));
-    // If the log has changes that the recovery does not reach, as after a gap, all of its pieces count.
+    // `steps` omits the changes that the recovery does not reach, as after a gap. `first` may lack those too, so if
+    // there are any, all pieces are compared.
     if unreached.iter().any(|data| data.kind == LaterKind::Log) {
         steps = all_steps();
     }
@@ -126,7 +127,7 @@ impl ClusterArchive {
     }
 
     /// Returns the key of the backup's data or manifest if the store lists it but does not return it, as in S3 Glacier,
-    /// with the store's error. Attachments are left to the caller.
+    /// with the store's error. Attachments are not checked.
     pub(crate) async fn withheld(&self, backup: &Backup) -> Result<Option<(Key, Error)>> {
         for key in [self.data_key(backup)?, self.path.manifest(backup.id)?] {
             match self.read_first_byte(&key).await {

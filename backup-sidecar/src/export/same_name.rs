@@ -39,7 +39,7 @@ impl SameNameClusters {
             backups.map(|backup| backup.id.start()).max()
         };
         let last_related_backup = related.iter().filter_map(last_backup_time).max();
-        // `None`, for no backup, is less than any time.
+        // An older cluster with another key is in neither group. `None`, for no backup, is less than any time.
         with_other_key.retain(|archive| last_backup_time(archive) > last_related_backup);
         with_other_key.sort_by_key(|archive| last_backup_time(archive));
         let newer = with_other_key.into_iter().map(|archive| NewerCluster {
