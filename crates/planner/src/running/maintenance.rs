@@ -144,7 +144,8 @@ fn obstacle(view: &ClusterView<'_>) -> Option<String> {
     if view.learners().next().is_some() {
         return Some("a member is joining".into());
     }
-    // This asks whether a member's image is being changed right now, not whether a rollout is recorded.
+    // Only a change of image that is under way counts. A recorded rollout does not, so that a full database need not
+    // wait for the whole rollout.
     if is_changing(view) {
         return Some("a member is being upgraded".into());
     }

@@ -176,6 +176,8 @@ fn can_join(view: &ClusterView<'_>, pod: &MemberPod) -> bool {
         PodState::Pending(_) | PodState::Gated => true,
         PodState::Failed(since) => within(*since, FAILED_POD_DELAY),
         PodState::CrashLooping(since) => within(*since, view.desired.replace_after),
+        // In the first three states, the pod has an old template, has lost its data, or could not restore its backup.
+        // In the others etcd already runs, so the pod is not waiting to join.
         PodState::Outdated
         | PodState::DataLost
         | PodState::RestoreRefused(_)

@@ -76,8 +76,8 @@ pub(crate) fn plan(inputs: Inputs<'_>, members: &Members) -> Plan {
         .or_else(|| step_of(maintenance::next(&view)))
         .or_else(|| step_of(rollout::next(&view, is_healthy)));
     if let Some((step, mut why)) = step {
-        // An older etcd refuses learners while any voter is down, so this step may fail until the user acts. Say what
-        // to do.
+        // Earlier etcd versions refuse learners while any voter is down. If that voter is an old member of an adopted
+        // etcd, the operator cannot repair it, so the step fails until the user acts. Say what to do.
         if matches!(step, Step::AddLearner { .. })
             && let Some(cause) = needs_user(&view)
         {

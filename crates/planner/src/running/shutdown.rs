@@ -50,9 +50,9 @@ pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
     remove_member_without_volume(view).or_else(|| stop_member_on_volume(view))
 }
 
-/// Removes a leaving member without a volume from etcd, once its successor votes or cannot be created. Without a
-/// successor, only a cluster that has its full size and at least three voters gives up a member. Three is the smallest
-/// number of voters that has a quorum without one of them.
+/// Removes a leaving member without a volume from etcd, once its successor votes, or cannot be created or scheduled.
+/// Without a successor, only a cluster that has its full size and at least three voters gives up a member. Three is the
+/// smallest number of voters that has a quorum without one of them.
 ///
 /// The others need only be a quorum of the membership after the removal. The pod ends anyway, and a dead member that
 /// stays listed would only raise the quorum: two healthy voters are a quorum of three, but not of four.

@@ -43,7 +43,8 @@ pub(crate) fn plan(inputs: Inputs<'_>, restore: &Restore, saving: SurvivorOrder)
     }
     let member = desired.cluster.member(saving.survivor);
     if !loss.survivors.iter().any(|survivor| survivor.number == saving.survivor) {
-        // If the sidecar does not answer, the upload may be running too. `recovery::begin` waits in that case.
+        // The survivor is gone, but its backup may still be uploading. `wait_for_upload` sees that only if the sidecar
+        // answers. If it does not, `recovery::begin` waits for the sidecar.
         return wait_for_upload(observed, &member)
             .unwrap_or_else(|| recovery::begin(inputs, &loss));
     }

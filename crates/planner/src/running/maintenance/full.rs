@@ -40,7 +40,7 @@ pub(super) fn next(view: &ClusterView<'_>) -> Decision {
         let why = format!("compacting up to revision {revision}, as auto-compaction would");
         return Ok(Some((Step::Compact { revision }, why)));
     }
-    // One such database keeps the alarm active, so defragmenting the others would not help either.
+    // One database that cannot shrink enough keeps the alarm active, so defragmenting the others would not help.
     if let Some((number, database)) = full_of_live_data(view) {
         return Err(format!(
             "{} % of the quota of {} is in use, so defragmentation will not help: delete keys{}, or raise \
@@ -72,8 +72,8 @@ pub(super) fn next(view: &ClusterView<'_>) -> Decision {
 fn clear_alarm(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let databases = &view.observed.space.databases;
     let has_room = |number| databases.get(&number).is_some_and(Database::has_room);
-    // `all` is etcd's whole member list. A member that the operator did not add has no `number`, so it keeps the alarm
-    // active.
+    // `all` is etcd's whole member list. A member that the operator did not add has no `number`, so its database is
+    // never observed, and the alarm stays.
     let all_have_room = view.all().all(|member| member.number.is_some_and(has_room));
     let why = "clearing the NOSPACE alarm: there is free space again";
     all_have_room.then_some((Step::ClearAlarm(alarm(view)?), why.to_owned()))

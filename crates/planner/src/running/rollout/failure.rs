@@ -64,7 +64,8 @@ impl<'a> ChangedMember<'a> {
     /// Returns the member if it has yet to show that its new image works.
     ///
     /// `None` if the image was not changed, or was rolled back to one that can still run. Also `None` if the member's
-    /// silence has another cause: its node, the scheduler, or an etcd that refuses the operator's login.
+    /// silence has another cause: its pod is missing, interrupted or unschedulable, or etcd refuses the operator's
+    /// login.
     pub(super) fn of(
         desired: &Desired,
         observed: &'a Observed,

@@ -159,14 +159,16 @@ pub(crate) fn being_replaced<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
     // No successor can be created while the API server refuses new pods. A refusal expires after a minute.
     let number = rollout.recreating.filter(|_| view.observed.pod_refusal.is_none())?;
     let old = view.managed().find(|member| member.number == Some(number) && !member.learner)?;
-    // A missing member is replaced first. All voters count, because no rollout begins during an adoption.
+    // A missing member is replaced first. The old members of an adopted etcd would not count toward the size, but
+    // there are none, because no rollout begins during an adoption.
     if view.voters().count() < view.desired.size {
         return None;
     }
     // Unlike `voters`, `count` includes learners.
     let has_successor_joined = view.count() > view.desired.size;
     let is_restarting = has_volume(view.observed, number) && !view.is_healthy(old);
-    // A member that restarts on its volume must return before its successor joins.
+    // A member with a volume first restarts with any new template, because its old pod's anti-affinity may keep the
+    // successor from being scheduled. It must be back before the successor joins.
     if is_restarting && !has_successor_joined {
         return None;
     }
