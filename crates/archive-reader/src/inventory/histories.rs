@@ -28,7 +28,8 @@ pub(super) struct History {
 pub(super) enum Pieces {
     /// Those that a restore can use now.
     Usable,
-    /// Also unreadable and damaged ones, which a missing key or a repair from another store may make usable again.
+    /// Also unreadable and damaged ones, and those of a run that lacks its `run.json` (`Incomplete`). The right key or
+    /// a repair from another store may make them usable again.
     Stored,
 }
 

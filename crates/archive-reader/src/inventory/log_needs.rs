@@ -131,6 +131,8 @@ impl Inventory {
                     let has_older_backup = oldest.is_some_and(|time| time <= stored.run.id.start());
                     may_follow_hidden_restore |= has_older_backup && !is_continuation;
                 }
+                // A usable run shows a restore in its `info`. The other two have no `info`, so they are added below.
+                // They do not affect later runs, because no key or access will reveal a restore in them.
                 Usability::Usable | Usability::Damaged | Usability::Incomplete => {}
             }
             if may_follow_hidden_restore || info.is_none() {

@@ -186,7 +186,8 @@ impl Thresholds {
         let has_values = newcomer.has_values_of(earlier);
         let last_shared = earlier.last_shared(newcomer);
         let has_same_origin = if newcomer.was_restored {
-            // After a known restore, a few shared changes show the origin.
+            // After a known restore, a shared change shows the origin if it is past the first revisions, which may be
+            // equal by coincidence. An earlier one counts only together with half of the values.
             let shares_enough_changes =
                 last_shared.is_some_and(|revision| revision > self.first_revisions || has_values);
             // So does a single shared create revision, so that a restore of any point counts, even one with only one

@@ -52,6 +52,7 @@ impl fmt::Display for Unsettled {
             Some(Verdict::Concurrent) => {
                 "began while the earlier etcd of this name was still running"
             }
+            // This is `Unrelated`, because the remaining verdicts settle a history.
             Some(_) => "does not have the data of the earlier etcd of this name",
             None => "may lack the data of the earlier etcd of this name",
         })?;

@@ -76,7 +76,8 @@ fn is_later(compared: &ComparedArchive<'_>, piece: PieceName) -> bool {
         // The held backup's writer lists the logs of the first store, but not those of the copy. So the piece may have
         // been there all along, and another sign is needed.
         let was_log_in_first_store = seen.log.is_some();
-        // That listing dates from the backup's start, while `is_dated_later` compares with the end of the held data.
+        // If the writer has listed a part of the log, a piece dated after that listing shows that the log has grown.
+        // `is_dated_later` can miss that: it compares with the end of the held data, not with the backup's start.
         let is_after_listing = was_log_in_first_store
             && compared.held.backup.is_some_and(|id| piece.time > id.start());
         // An etcd that the held one is known to have replaced is expected to have higher revisions.
