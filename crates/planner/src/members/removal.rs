@@ -1,7 +1,8 @@
 //! Decides whether a member may be removed from etcd, and which member leads afterwards.
 //!
-//! A member is *healthy* if its etcd answers and its pod is not terminating. It may still have a problem, such as a
-//! node that is not Ready. Only members that the operator added have a `number`.
+//! A member is *healthy* if its etcd answers and its pod is not about to end. It may still have a problem, such as a
+//! node that is not Ready, or a deleted pod whose `preStop` hook keeps etcd running. Only members that the operator
+//! added have a `number`.
 
 use crate::members::cluster_view::ClusterView;
 use crate::members::health::MemberHealth;
@@ -37,7 +38,7 @@ impl<'a> ClusterView<'a> {
     }
 
     /// Removes the member. A leader hands over leadership first, so that no write waits for an election. `None` for a
-    /// leader without a successor, and for any voter while the leader is unknown, since that voter may lead. Also
+    /// leader if nobody can take over, and for any voter while the leader is unknown, since that voter may lead. Also
     /// `None` for an unmanaged member that does not lead, because `RemoveMember` needs a number.
     pub(crate) fn remove(&self, member: &Member, why: &str) -> Option<PlannedStep> {
         let name = self.name(member);

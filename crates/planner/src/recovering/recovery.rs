@@ -113,12 +113,13 @@ pub(crate) fn describe_awaited_members(
 /// pod, and its node has not been away for long.
 fn is_terminating_normally(observed: &Observed, number: u32, now: Timestamp) -> bool {
     let pod = observed.pods.get(&number);
-    let is_deleted = pod.is_none_or(|pod| pod.terminating);
+    // `terminating` excludes a deleted pod whose `preStop` hook still keeps etcd running.
+    let is_ending = pod.is_none_or(|pod| pod.terminating);
     // A volume that stays holds the data until a person deletes it. A member that is `still_running` answers although
     // its pod is gone.
-    let is_held = has_volume(observed, number) || observed.still_running.contains(&number);
+    let has_data_left = has_volume(observed, number) || observed.still_running.contains(&number);
     let is_late = observed.node_of(number).is_some_and(|node| node.is_long_away(now));
-    is_deleted && !is_held && !is_late
+    is_ending && !has_data_left && !is_late
 }
 
 /// Chooses how the recovery starts, and describes that for the status. `None` if there is neither a survivor nor a

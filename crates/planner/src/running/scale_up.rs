@@ -109,7 +109,7 @@ fn add_learner(view: &ClusterView<'_>, waiting: &BTreeSet<u32>) -> Option<Planne
 fn etcd_accepts_learner(view: &ClusterView<'_>) -> bool {
     let voters = view.voters().count();
     // A single voter is exempt, or the cluster could never grow.
-    // `healthy_voters` counts those that answer, unless their pod is terminating.
+    // `healthy_voters` counts those that answer, unless their pod is deleted and no `preStop` hook holds it any more.
     voters == 1 || view.healthy_voters() >= quorum(voters + 1)
 }
 

@@ -5,7 +5,7 @@
 //!
 //! A restore in place stops all members, and restores earlier data into a new member. Members numbered from
 //! `restore.first` on were created by the restore. The stop is recorded as a [`Hibernation`], whose `backup` holds the
-//! data from before the restore. `record.members` are still the old members.
+//! data from before the restore, and is passed in as `saved`. `record.members` are still the old members.
 
 use jiff::SignedDuration;
 
@@ -82,8 +82,8 @@ fn make_room(
     Some(Plan::act(Phase::Recovering, Step::DeleteVolume { number }, why))
 }
 
-/// Takes the next step back to the old volumes after the restore was given up: deletes the new pod, cancels the
-/// recorded restore, and drops the backup from the record.
+/// Takes the next step back to the old volumes after the restore was given up: deletes the new pod and its volume,
+/// cancels the recorded restore, and drops the backup from the record.
 ///
 /// What remains is the record of a hibernation on volumes, from which the members wake as usual. `None` once that is
 /// reached, or if too few volumes are left.
@@ -101,6 +101,7 @@ pub(crate) fn go_back(desired: &Desired, observed: &Observed) -> Option<Plan> {
         let step = Step::SaveRecord(RecordChange::Hibernation(Some(on_volumes)));
         return act(step, "the members return on their volumes");
     };
+    // A deleted pod is not `terminating` while its `preStop` hook holds it. `DeletePod` ends such a pod too.
     match observed.pods.range(restore.first..).find(|(_, pod)| !pod.terminating) {
         Some((&number, _)) => {
             let name = desired.cluster.member(number);

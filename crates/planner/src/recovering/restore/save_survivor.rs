@@ -58,13 +58,13 @@ pub(crate) fn plan(inputs: Inputs<'_>, restore: &Restore, saving: SurvivorOrder)
     match &observed.archive {
         Archive::NoPolicy => wait("the backup policy was removed: set spec.backup again"),
         Archive::Unknown(why) => wait(&format!("the backup sidecar does not answer: {why}")),
-        Archive::Known { order, .. } => match OrderStep::next(Some(order), &retry, now) {
+        Archive::Known { order: state, .. } => match OrderStep::next(Some(state), &retry, now) {
             OrderStep::Order => order_snapshot(observed, saving, &member)
                 .unwrap_or_else(|| wait("the status does not say for which recovery")),
             OrderStep::TryAgain => {
                 order_again(restore, saving, &format!("requesting the snapshot of {member} again"))
             }
-            OrderStep::Wait | OrderStep::GiveUp => wait(&order.message()),
+            OrderStep::Wait | OrderStep::GiveUp => wait(&state.message()),
             OrderStep::Done(backup) => choose_backup(observed, restore, saving, backup),
         },
     }
