@@ -5,8 +5,8 @@
 //! removed. A member with a volume returns on it. It ends as soon as the others hold a quorum without it, so several
 //! pods that are deleted together end one after the other.
 //!
-//! Such a member is *leaving*, and its pod is `shutting_down`. The pod counts as `terminating` once it may end at any
-//! moment. Until then, the member still counts as healthy. The new member is the *successor*.
+//! Such a member is *leaving*, and still counts as healthy. Its pod is `shutting_down` while the hook holds it, and
+//! `terminating` instead once it may end at any moment. The new member is the *successor*.
 //!
 //! While a running etcd is being adopted, its original members vote too. `is_old` is true for those, and
 //! `voters_toward_size` counts all other voters.
@@ -81,7 +81,8 @@ fn remove_member_without_volume(view: &ClusterView<'_>) -> Option<PlannedStep> {
     view.remove(member, &format!("its pod is being deleted, and {why}"))
 }
 
-/// Deletes the pod of a member that returns on its volume.
+/// Stops a leaving member that returns on its volume. Even if its pod is deleted already, `RecreatePod` deletes it
+/// again and tells its etcd to end, so that the `preStop` hook no longer holds it.
 fn stop_member_on_volume(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let member = leaving_voters(view, DataLocation::Volume)
         .into_iter()
@@ -132,7 +133,8 @@ fn leaving_voters<'a>(view: &ClusterView<'a>, location: DataLocation) -> Vec<&'a
     leaving
 }
 
-/// Returns the numbers of the leaving members that their `preStop` hook must keep running for now.
+/// Returns the numbers of the leaving members that their `preStop` hook must keep running for now. The operator
+/// tells every other member whose pod is `shutting_down` to end.
 ///
 /// With a quorum, all voters stay to preserve it, except the one whose turn it is. Without a quorum, only members
 /// without a volume stay, because they may hold the only copy of some data.

@@ -5,6 +5,8 @@
 //!
 //! The first member starts etcd alone, and the others join it later. A pod is *marked* with an annotation once its
 //! member holds data. The *guard*, an init container, then refuses to start etcd on an empty directory.
+//!
+//! A pod is `terminating` only if it may end at any moment. A deleted pod that its `preStop` hook still holds is not.
 
 use jiff::{SignedDuration, Timestamp};
 

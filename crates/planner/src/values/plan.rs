@@ -115,7 +115,7 @@ pub enum Step {
         /// The member to back up after a quorum loss. `None` leaves the choice to the sidecar.
         member: Option<u32>,
     },
-    /// Delete the pod of a member and keep its volume, on which it returns.
+    /// Delete the pod of a member and keep its volume. A later `CreatePod` brings it back on that volume.
     RecreatePod {
         /// The member's number.
         number: u32,

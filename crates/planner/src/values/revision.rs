@@ -67,7 +67,8 @@ pub struct StartFailure {
     pub why: String,
     /// Since when.
     pub since: Timestamp,
-    /// etcd started and then exited. Otherwise its container never started.
+    /// etcd started and then exited, the guard (an init container) has failed, or the node has forbidden the pod. A
+    /// rollout then does not wait before it blames the template. Otherwise a container could not be started.
     pub ended: bool,
 }
 

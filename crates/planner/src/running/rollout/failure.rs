@@ -17,7 +17,8 @@
 //! A member's *revision* is its image and its pod template. Its `change` describes a change of the image that is not
 //! confirmed yet: `from` is the image before, `started` says that the container has restarted since, and `back` that
 //! the change is a rollback. A recreated pod has a `change` even if its image stays, and `from` is then that same
-//! image. A pod *is interrupted* if it is being deleted or its node is not ready.
+//! image. A pod *is interrupted* if its node is not ready, or if it is being deleted and may end at any moment. A
+//! deleted pod that its `preStop` hook still holds does not count.
 //!
 //! `change.failure` says why the container does not run since the change of its image. `revision.failure` says why the
 //! pod has not started, whatever the cause. Both set the flag `ended` if etcd started and then exited.
@@ -116,14 +117,14 @@ impl<'a> ChangedMember<'a> {
     pub(super) fn failure(&self, desired: &Desired, now: Timestamp) -> Option<ImageFailure> {
         let longest = desired.replace_after;
         let limit = if self.is_unwanted { longest.min(UNWANTED_AFTER) } else { longest };
-        let is_late = now.duration_since(self.since) >= limit;
+        let has_timed_out = now.duration_since(self.since) >= limit;
         let late = || ImageFailure { why: format!("not ready after {limit:#}"), ended: false };
         let other = |version: &Version| ImageFailure {
             why: format!("its etcd reports version {version}"),
             ended: false,
         };
         let failure = self.change.failure.clone().or_else(|| self.other_version.map(other));
-        failure.or_else(|| is_late.then(late))
+        failure.or_else(|| has_timed_out.then(late))
     }
 }
 
