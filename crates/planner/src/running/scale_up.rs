@@ -1,7 +1,7 @@
 //! Adds members: first a pod that waits, then a learner, then a voter.
 //!
-//! The pod's name must be published before etcd knows the member. The leader connects to a new member at once, and a name
-//! that does not resolve stays so for as long as DNS caches that (`docs/architecture.md`).
+//! The pod's name must be published before etcd knows the member. The leader connects to a new member at once, and a
+//! name that does not resolve stays so for as long as DNS caches that (`docs/architecture.md`).
 //!
 //! A waiting pod is `Gated`: an init container holds etcd back until its member is added. Its `initial` membership,
 //! etcd's `--initial-cluster`, is fixed when it is created. A pod is *marked* once its member has held data. A rule's
@@ -47,8 +47,8 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     waiting.first().and_then(|number| message(view, *number)).map_or(Ok(None), Err)
 }
 
-/// Adds another learner before the first one gets its vote. etcd refuses new learners for five seconds after a promotion
-/// (`unhealthy cluster`), since the new voter was not connected for long enough.
+/// Adds another learner before the first one gets its vote. etcd refuses new learners for five seconds after a
+/// promotion (`unhealthy cluster`), since the new voter was not connected for long enough.
 pub(crate) fn add_parallel_learner(view: &ClusterView<'_>) -> Option<PlannedStep> {
     add_learner(view, &parallel_joiners(view))
 }
