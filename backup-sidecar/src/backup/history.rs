@@ -24,7 +24,8 @@ use crate::members::source::ReachableMember;
 
 /// How etcd relates to what its archive holds. Each text says in what respect etcd is behind.
 pub(super) enum History {
-    /// Nothing was compared: the job does not need it, there is no readable backup, or the check has failed.
+    /// Nothing was compared: the job does not need it, there is no readable backup, or the check has failed. The caller
+    /// then takes the backup.
     Unknown,
     /// etcd is not behind the archive's newest backup.
     Continues { newest: Box<Manifest> },
@@ -166,7 +167,7 @@ impl Comparison<'_> {
             return false;
         }
         // Another cluster with the same ID can also have the same revision and Raft index, so compare a hash of the
-        // keys. It covers all keys if the UID is derived, and otherwise the first few.
+        // keys in etcd. It covers all keys if the UID is derived, and otherwise the first few.
         if has_derived_uid {
             return compare::has_same_keys(newest, members).await;
         }

@@ -46,7 +46,8 @@ pub(super) async fn choose(
         .find_within(expected_cluster(cluster_info, job).await, window, discovery_timeout)
         .await;
     let mut all = found.map_err(|problem| {
-        // A retry cannot help if the job names a member of another cluster.
+        // A retry cannot help if the job names a member of another cluster. `is_final`, which `BackupError::permanent`
+        // also sets, makes the job fail at once.
         let is_final = problem.reason == "OtherCluster" && job.member.is_some();
         BackupError { is_final, ..problem }
     })?;

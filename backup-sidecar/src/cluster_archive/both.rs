@@ -10,6 +10,9 @@
 //! name. Unless a method says otherwise, `None` means this cluster. *Newest first* means by revision within one
 //! cluster. Between clusters it means by time, unless their manifests record another order.
 //!
+//! An *archive* is the folder with one cluster's backups and change log. A `ClusterArchive` reads it in one store, so
+//! returning one tells the caller which store to read.
+//!
 //! [`is_absent`] means that an object or its bucket does not exist. [`empty_if_gone`] treats a missing bucket as empty,
 //! so that the other store can still answer.
 

@@ -64,7 +64,7 @@ impl From<&Manifest> for Snapshot {
             // `log` ties the backup to the run that was being written, by a revision and the log's running hash there.
             run: manifest.log.as_ref().map(|place| place.run),
             position: manifest.log.as_ref().map(Place::position),
-            // The ID of the backup request says whether a change of etcd's users triggered the backup.
+            // `of_order` parses the ID of the backup request, which says whether a change of etcd's users triggered it.
             users_changed: manifest.request.as_deref().and_then(UsersChanged::of_order),
             auth_enabled: manifest.auth_enabled,
             is_sound: true,

@@ -93,7 +93,9 @@ impl<'a> ClusterView<'a> {
         self.observed.pods.get(&member.number?)
     }
 
-    /// Whether the member answers and follows the leader (`healthy`), and its pod, if it has one, is not terminating.
+    /// Whether the member answers and follows the leader (`healthy`), and its pod, if it has one, is not `terminating`.
+    /// That means that the pod may end at any moment. A deleted pod that its `preStop` hook still keeps running is
+    /// `shutting_down` instead, and its member can be healthy.
     pub(crate) fn is_healthy(&self, member: &Member) -> bool {
         let stays = self.pod(member).is_none_or(|pod| !pod.terminating);
         member.healthy && stays
@@ -148,7 +150,7 @@ pub fn template_for_new_pods<'a>(desired: &'a Desired, observed: &'a Observed) -
     record.last_good_template.as_ref().filter(|_| has_failed).unwrap_or(&desired.template)
 }
 
-/// Whether the member's data stays when its pod is deleted.
+/// Whether the member's data stays when its pod is deleted: it has a PVC that is not being deleted.
 pub(crate) fn has_volume(observed: &Observed, number: u32) -> bool {
     observed.volumes.get(&number).is_some_and(|volume| !volume.terminating)
 }
@@ -196,7 +198,7 @@ fn must_recreate(view: &ClusterView<'_>, number: u32) -> bool {
 }
 
 /// Whether the member still answers although its pod is shutting down. The pod's `preStop` hook keeps etcd running
-/// until the operator releases it. The pod counts as `terminating` only once it may end at any moment.
+/// until the operator releases it, or the grace period is over.
 pub(crate) fn is_leaving(view: &ClusterView<'_>, member: &Member) -> bool {
     member.healthy && view.pod(member).is_some_and(|pod| pod.shutting_down && !pod.terminating)
 }

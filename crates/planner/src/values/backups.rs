@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use jiff::{SignedDuration, Timestamp};
 
-/// The backups of this cluster. [`RestoreSource`] is a backup of another one.
+/// The backups of this cluster. [`RestoreSource`] is the one backup, usually another cluster's, that its data is from.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Archive {
     /// The cluster has no backup policy.
@@ -57,7 +57,8 @@ pub struct UnusableBackup {
     pub finished: Timestamp,
     /// The reason.
     pub why: String,
-    /// It may be intact, but reading it needs a later release or another encryption key.
+    /// It may be intact, but reading it needs a later release or another encryption key. A recovery then waits
+    /// instead of restoring an older backup.
     pub is_unread: bool,
 }
 

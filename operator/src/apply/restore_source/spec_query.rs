@@ -55,6 +55,7 @@ pub(super) async fn without_missing_parts(
         query.place = copy;
         query.claim = None;
     }
+    // A key that exists is also marked as not generated, so that the operator never creates its Secret.
     query.place.key = start::existing_key(query.place.key.take(), ctx).await?;
     Ok(query)
 }

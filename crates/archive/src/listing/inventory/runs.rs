@@ -160,16 +160,16 @@ async fn infer_missing_infos(
     archive: &ArchivePath,
     all: &mut [StoredRun],
 ) -> Result<()> {
-    let signed: Vec<_> =
+    let trusted: Vec<_> =
         all.iter_mut().filter(|stored| stored.usability != Usability::Unsigned).collect();
-    if signed.iter().all(|stored| stored.run.info.is_some()) {
+    if trusted.iter().all(|stored| stored.run.info.is_some()) {
         return Ok(());
     }
-    let mut runs: Vec<_> = signed.iter().map(|stored| stored.run.clone()).collect();
+    let mut runs: Vec<_> = trusted.iter().map(|stored| stored.run.clone()).collect();
     let source = KnownRuns { store, archive, runs: runs.clone() };
     // Fills in the `info` of those `runs` for which it can be inferred.
     missing_infos(&source, archive.uid(), &mut runs).await?;
-    for stored in signed.into_iter().filter(|stored| stored.run.info.is_none()) {
+    for stored in trusted.into_iter().filter(|stored| stored.run.info.is_none()) {
         let inferred = runs.iter().find(|run| run.id == stored.run.id);
         stored.run.info = inferred.and_then(|run| run.info.clone());
         if stored.run.info.is_some() {

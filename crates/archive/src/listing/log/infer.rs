@@ -3,7 +3,7 @@
 //! The change log consists of *runs*, one for each start of a writer, and a run consists of stored objects called
 //! *pieces*. `run.json` names the run's etcd cluster and the earlier run that it continues. The header of every piece
 //! repeats the cluster ID, and has the [`Position`] before its first change: a revision, and the running hash of all
-//! changes up to it.
+//! changes up to it. A `Place` is such a position together with the ID of its run.
 
 use super::source::{self, Source};
 use crate::{

@@ -70,7 +70,8 @@ impl<'a> StartFacts<'a> {
     }
 
     /// Waits until `status.currentVersion` has the backup's etcd version, which the new cluster then runs. This applies
-    /// only if `spec.version` is unset and the operator supports the backup's version.
+    /// only if `spec.version` is unset and the operator supports the backup's version. `RecordVersion` has the
+    /// reconcile write that field, which ends the wait.
     pub(super) fn wait_for_version_record(&self) -> Option<StartDecision<'a>> {
         let version = self.findings.iter().find_map(|finding| match finding {
             Finding::VersionFromBackup(version) => Some(version.to_string()),
