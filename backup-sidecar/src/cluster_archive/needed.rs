@@ -3,7 +3,8 @@
 //! A recovery restores the newest backup that is not known to be damaged (`catalog.latest()`), and replays the change
 //! log after it. The change log consists of *runs* (unbroken recordings of etcd's changes), which are stored as objects
 //! called *pieces*. A [`Step`] names a piece together with its run. An [`Inventory`] is the listing of one store. An
-//! *archive* is the folder with the backups and the change log of one cluster UID.
+//! *archive* is the folder with the backups and the change log of one cluster UID. The sidecar writes to the *first*
+//! store, and may mirror it to a second one, the *copy*.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -47,9 +48,12 @@ fn smaller_than_expected(
     actual.into_keys().collect()
 }
 
-/// Finds truncated pieces, and marks them as damaged in `inventory`, but not in the store. A piece that is smaller than
-/// expected is read, and counts as intact if it decodes to its end. For the first store, `expected` has the sizes that
-/// this process remembers from its uploads and from earlier listings. For the copy, it has those in the first store.
+/// Finds truncated pieces, and marks them as damaged in `inventory`, so that `latest` and `only_in` plan the recovery
+/// without them. The store is not changed.
+///
+/// A piece that is smaller than expected is read, and counts as intact if it decodes to its end. For the first store,
+/// `expected` has the sizes that this process remembers from its uploads and from earlier listings. For the copy, it
+/// has those in the first store.
 pub(crate) async fn note_truncated(
     store: &dyn Store,
     inventory: &mut Inventory,

@@ -1,4 +1,5 @@
-//! Tells which of the first store's backups and pieces a restore from the copy would lack.
+//! Tells which backups and pieces (stored objects of the change log) a restore from the copy would lack. The copy
+//! mirrors the *first store*, to which the sidecar writes.
 //!
 //! A higher revision alone does not show later data, because after a reverted volume it may belong to the history that
 //! etcd has left. So whatever was already stored when the restored backup began does not count. No clock is needed.
@@ -10,7 +11,8 @@ use archive_reader::RestorePlan;
 pub(super) struct CopiedData {
     /// Its last revision.
     revision: u64,
-    /// The end of its archive when its backup began. Empty if the manifest does not record that.
+    /// The cluster's newest backup and the end of its change log, as they were when the plan's backup began. Empty if
+    /// the manifest does not record that.
     stored_before: Seen,
 }
 

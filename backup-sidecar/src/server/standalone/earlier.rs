@@ -1,8 +1,8 @@
 //! Applies retention to the archives that `serve --standalone` no longer writes.
 //!
 //! An *archive* is the folder of one UID, with its backups and its change log, which consists of *runs* of *pieces*.
-//! After a restore the service moves to a new archive. The old one is *retired*, and holds the writes that the restore
-//! undid. The *first store* gets the backups, and the *copy* mirrors them.
+//! After a restore the service moves to a new archive, the *current* one. The old one is *retired*, and holds the
+//! writes that the restore undid. The *first store* gets the backups, and the *copy* mirrors them.
 //!
 //! The service puts a marker into each archive that it writes. A marked archive is retired by the first marker that
 //! another archive gets after this one's last write. So an archive that only the commands `follow` or `once` have
@@ -66,7 +66,7 @@ pub(super) struct RetiredArchives {
     /// When each archive was retired, by the clock of the first store.
     retired_at: BTreeMap<ArchivePath, Timestamp>,
     /// The retired archives that may expire in either store. This requires that the first store has a backup of that
-    /// archive and a readable one of the present archive, because `unsettled` is derived from those backups.
+    /// archive and a readable one of the current archive, because `unsettled` is derived from those backups.
     expirable: BTreeSet<ArchivePath>,
     /// The earlier etcds whose data the present etcd may lack. Each keeps its last backup and the log after it.
     unsettled: Vec<Unsettled>,
@@ -76,7 +76,7 @@ pub(super) struct RetiredArchives {
 
 impl RetiredArchives {
     /// Finds the retired archives in `inventory`, which lists the cluster's name in the first store. `first` is the
-    /// archive in use there. `keep` is the retention of the log, if one is written. Otherwise retired logs stay
+    /// current archive there. `keep` is the retention of the log, if one is written. Otherwise retired logs stay
     /// for a day.
     pub(super) async fn find(
         first: &ClusterArchive,
@@ -101,12 +101,12 @@ impl RetiredArchives {
         };
         let earlier = marked.keys().filter(|it| **it != first.path() && !concurrent.contains(**it));
         // `last_taken` is the readable backup that was taken last, even if etcd has gone back to a lower revision.
-        let present = last_taken(inventory.backups_of(first.path()));
-        let unsettled = present.map(|backup| inventory.unsettled(backup)).unwrap_or_default();
+        let last_backup = last_taken(inventory.backups_of(first.path()));
+        let unsettled = last_backup.map(|backup| inventory.unsettled(backup)).unwrap_or_default();
         let retired_at: BTreeMap<_, _> =
             earlier.filter_map(|it| Some(((*it).clone(), retirement_of(it)?))).collect();
         let has_backup = |archive: &ArchivePath| inventory.backups_of(archive).next().is_some();
-        let expirable = retired_at.keys().filter(|it| present.is_some() && has_backup(it));
+        let expirable = retired_at.keys().filter(|it| last_backup.is_some() && has_backup(it));
         let expirable = expirable.cloned().collect();
         Ok(Self { retired_at, expirable, unsettled, keep: keep.unwrap_or(DAY).max(SHORTEST_KEEP) })
     }

@@ -39,9 +39,10 @@ pub(super) struct Runner {
     /// The state of the change log, if one is written.
     pub(super) log: Option<State>,
     pub(super) reporter: Reporter,
-    /// Done once a job of this session has stored a backup, or has found etcd unchanged.
+    /// Done once a job of this session has stored a backup, or has found etcd unchanged. The checks of the other
+    /// archives wait for this, and so do the backups that a changed attachment triggers.
     pub(super) first_success: Latch,
-    /// Wakes the task that checks whether this etcd has the data of the earlier histories.
+    /// Wakes the task for the *review*, which checks whether this etcd has the data of the earlier histories.
     pub(super) review_due: Arc<Notify>,
     pub(super) stop: CancellationToken,
 }
@@ -63,6 +64,7 @@ impl BackupRunner for Runner {
         if let Err(error) = earlier::mark(&*store, &self.archive).await {
             tracing::info!("cannot mark the archive: {error}");
         }
+        // With `cluster` set, the backup takes its snapshot only from a member of that etcd cluster.
         let job = BackupJob { cluster: Some(self.cluster), ..job };
         let is_first = !self.first_success.is_done();
         // A higher Raft index normally calls for a backup, because a change of users does not raise the revision. But
@@ -82,10 +84,10 @@ impl BackupRunner for Runner {
             let job = BackupJob { reason: Reason::OnDemand, ..job };
             outcome = self.backup.run(store.clone(), job, progress).await?;
         }
-        // A *review* compares this etcd with earlier histories. It is needed if the manifest lists one whose data this
-        // etcd is not known to have, or if that list is incomplete.
+        // A review is needed if the manifest lists an earlier history whose data this etcd is not known to have, or if
+        // that list is incomplete.
         if matches!(&outcome, BackupOutcome::Stored { manifest, .. } if needs_review(manifest)) {
-            // The status shows the `Succession` check as unknown until the review reports its result.
+            // `Succession` is the review's check in the status. It shows as unknown until the review reports a result.
             self.reporter.checks().begin(Subject::Succession);
             self.review_due.notify_one();
         }

@@ -12,7 +12,8 @@
 //! those sizes, the alarms, and the running or failed *task*, which is a compaction or a defragmentation.
 //!
 //! A rule's [`Decision`] is a step with its message, `Ok(None)` if there is nothing to do, or `Err` with what it waits
-//! for.
+//! for. An `Err` does not stop the planner's other rules. Its text becomes part of the status message if none of them
+//! has a step.
 
 mod defragment;
 mod full;
@@ -126,9 +127,9 @@ pub(crate) fn phase(view: &ClusterView<'_>, phase: Phase) -> Phase {
 /// Whether the member is being defragmented, and its health is `Waiting`: it has a problem, such as not answering, but
 /// none for which it would be replaced or get a new pod.
 pub(crate) fn is_defragmenting(view: &ClusterView<'_>, member: &Member) -> bool {
-    let is_defragmented =
+    let has_defragment_task =
         member.number.is_some_and(|number| view.observed.space.is_defragmenting(number));
-    is_defragmented && matches!(view.health(member), MemberHealth::Waiting(_))
+    has_defragment_task && matches!(view.health(member), MemberHealth::Waiting(_))
 }
 
 /// Whether a task is running.
