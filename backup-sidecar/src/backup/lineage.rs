@@ -56,9 +56,9 @@ impl NewBackup<'_> {
         // `began` is the first backup of the history.
         let repeats_complete_record = !lineage.is_provisional && lineage.began != self.manifest.id;
         if sample.is_err() && repeats_complete_record {
-            // The record becomes provisional, and the next backup completes it from the last complete record. That
-            // one replaces an empty record, `began` included. It would be appended to any other, and each earlier
-            // history would then be listed twice.
+            // Store an empty record, although this backup begins no history. It is marked provisional below, so the
+            // next backup's `search` passes the last complete record to `completed_by`. That replaces an empty record,
+            // `began` included, but appends to one that has earlier histories, which would then be listed twice.
             lineage = Lineage::first(self.manifest.id);
         }
         lineage.sample = sample.as_ref().ok().copied().flatten();

@@ -4,6 +4,8 @@
 //! restored, and the data that the user has declined. A branch *supersedes* another if choosing it loses nothing that
 //! the user still wants. It *lacks* another if the records show that choosing it would lose such data. Backups from
 //! earlier releases have no ancestry, so for their branches neither may be known.
+//!
+//! A *rebuild* creates a lost Cluster again from its backups. The *copy* is the optional second store.
 
 use api::internal::provenance::Data;
 use archive::Result;
@@ -22,9 +24,9 @@ pub(crate) fn of_stores(first: &Inventory, copy: &Inventory) -> Vec<Branch> {
     Branch::all(first.catalog.backups.iter().chain(&copy.catalog.backups), &[first, copy])
 }
 
-/// Returns the UID and the last revision of each branch that keeps a rebuild from restoring this cluster: the rebuild
-/// would restore that branch instead, or wait for the user's choice. Returns nothing if the stores have no branch of
-/// this cluster yet.
+/// Returns the UID and the last revision of each *rival*, a branch that keeps a rebuild from restoring this cluster:
+/// the rebuild would restore that branch instead, or wait for the user's choice. Returns nothing if the stores have no
+/// branch of this cluster yet.
 ///
 /// A copy that cannot be listed is an error only if the first store has this cluster's branch and no rival, because the
 /// copy might hold one.

@@ -147,8 +147,8 @@ impl KeyRing {
                 match recovered {
                     // The current keys come last, so that the removed key does not encrypt new backups.
                     Ok(current) => current.keys = joined([&old.keys, &current.keys])?,
-                    // `export` chooses among the archives whose keys were recovered. The user means the cluster that
-                    // still has this key, so keep this archive's error.
+                    // Another archive's key file still has this key, so the user means that cluster. Keeping the error
+                    // rules this one out, because `export` chooses among the archives whose keys were recovered.
                     Err(_) if is_current_in_selected => {}
                     // No newer key file of this archive was accepted, so the old one is used alone.
                     Err(_) => *recovered = Ok(old),

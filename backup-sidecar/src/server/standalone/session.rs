@@ -204,8 +204,8 @@ async fn or_never<T>(future: Option<impl Future<Output = T>>) -> T {
 /// Stores the changes received so far, and stops the log.
 async fn end_log(log: &SharedLog, ending: &Ending) {
     if let Some(writer) = log.writer() {
-        // `stop` flushes too, but waits less long, as suits a process that exits. After a restore, etcd no longer has
-        // these changes, so they could not be read again.
+        // `writer.stop` only flushes, with a short timeout that suits a process that exits. Wait longer after a
+        // restore, because etcd no longer has these changes, so they could not be read again.
         if matches!(ending, Ending::Moved(..)) {
             writer.flush(FLUSH_TIMEOUT).await;
         }

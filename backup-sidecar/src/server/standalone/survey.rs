@@ -143,7 +143,7 @@ impl Survey<'_> {
         let recent = retired.recent(now());
         self.reporter.report(Subject::EarlierKey, missing_key(&inventory, &recent));
         self.note_provisional(&inventory);
-        // The service's readiness waits for the checks above.
+        // This process does not report itself ready before this call, so that the checks above have run by then.
         self.reporter.set_surveyed();
         Box::pin(self.review(&mut inventory)).await;
         // After a provisional backup it is unknown which data must be kept.

@@ -41,7 +41,7 @@ const MAX_SEARCHED_BYTES: u64 = 32 << 20;
 /// - If other marks show that the clock went back, `asked` is set to `answered` plus the size of that jump.
 ///   [`Log::clock_error`](super::timeline::Log::clock_error) reads the jump from there.
 /// - Otherwise, if the next mark shows that nothing changed until `time`, and no other mark casts doubt on its time,
-///   `answered` is set to `time`.
+///   `answered` is set to `time`. Callers take a mark's age from `answered`, so they then treat it as current.
 pub(super) async fn at_time(
     source: &dyn Source,
     runs: &[Run],

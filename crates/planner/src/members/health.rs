@@ -6,7 +6,7 @@
 //!
 //! `member.healthy` only means that its etcd answers and follows the leader. A pod is `shutting_down` if its node shuts
 //! down or someone other than the operator has deleted it, while its `preStop` hook still keeps etcd running. It is
-//! `terminating` once it may end at any moment.
+//! `terminating` once it may end at any moment. A volume is `terminating` as soon as its PVC is deleted.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -256,7 +256,7 @@ pub(crate) fn shutdown_message(view: &ClusterView<'_>, member: &Member) -> Strin
 pub(crate) enum ReturnStep {
     /// Create its pod.
     CreatePod,
-    /// Delete its pod, which has ended or has an outdated template.
+    /// Delete its pod, which has ended or has an outdated template. Unlike `Step::DeletePod`, this keeps the volume.
     DeletePod,
 }
 

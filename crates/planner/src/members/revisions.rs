@@ -54,7 +54,7 @@ pub(crate) fn has_caught_up(view: &ClusterView<'_>, member: &Member) -> bool {
 /// `is_of` compares two versions, but accepts a suffix that only the image's tag has, as in `3.6.16-r1`.
 pub(crate) fn serves_with_image(view: &ClusterView<'_>, member: &Member) -> bool {
     revision(view, member).is_some_and(|revision| {
-        // Unlike `health`, `is_healthy` says only that etcd answers and that its pod is not terminating.
+        // Unlike `health`, `is_healthy` says only that etcd answers and that its pod is not about to end.
         revision.change.as_ref().is_none_or(|change| change.started)
             && view.is_healthy(member)
             && revision
@@ -64,8 +64,9 @@ pub(crate) fn serves_with_image(view: &ClusterView<'_>, member: &Member) -> bool
     })
 }
 
-/// Whether the pod is deleted or its node is not ready. If its etcd then stops answering, a new image is not to blame.
-/// `Unknown` does not count, because it only means that the operator may not read nodes.
+/// Whether the pod may end at any moment (`terminating`) or its node is not ready. If its etcd then stops answering, a
+/// new image or template is not to blame. A deleted pod does not count while its `preStop` hook keeps etcd running.
+/// Nor does an `Unknown` node, which only means that the operator may not read nodes.
 pub(crate) fn is_interrupted(pod: &MemberPod) -> bool {
     pod.terminating || !matches!(pod.node, NodeState::Ready | NodeState::Unknown)
 }

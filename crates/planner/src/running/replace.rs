@@ -2,7 +2,8 @@
 //!
 //! Each rule returns a step with its message. A pod is *marked* once its member has held data. On a volume, `holds` is
 //! that mark. Only `managed` members, those that the operator added, are replaced. Each has a *number*, which is also
-//! that of its pod and its volume.
+//! that of its pod and its volume. A deleted pod is `terminating` only once its `preStop` hook no longer keeps etcd
+//! running.
 
 use crate::members::cluster_view::{ClusterView, differs_from_new_pods};
 use crate::members::health::MemberHealth;
@@ -27,8 +28,8 @@ pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
     })
 }
 
-/// Deletes one pod that is not a member and is not waiting to join. That is safe because the healthy quorum holds all
-/// data.
+/// Deletes one pod that is not a member and is not waiting to join. The step `DeletePod` also deletes its PVC. That is
+/// safe because the healthy quorum holds all data.
 ///
 /// While a running etcd is being adopted, a pod with data stays. If that etcd was restarted empty, it has the same
 /// cluster and member IDs as before, so its quorum does not prove that the data exists.

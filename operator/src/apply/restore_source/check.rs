@@ -149,6 +149,7 @@ pub async fn check(
     // Warn of differences between this cluster and the one that was backed up.
     let warnings = differences::warnings(cluster, &selected, Intent::Restore);
     let message = differences::with_warnings(checked.message, &warnings);
+    // Unlike `pins::pin`, `pinned` only converts the reference to the type that the status uses.
     let backup_for_status = pinned(&backup);
     let mut data = SelectedData::new(backup_for_status, checked.point.revision, message);
     // The restored cluster continues above its source's revisions and its own, so that clients never see one revision

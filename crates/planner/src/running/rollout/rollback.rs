@@ -92,6 +92,7 @@ fn restarting_member(observed: &Observed, modes: &Modes) -> Option<u32> {
     let rollout = observed.record.rollout.as_ref();
     let number =
         rollout.filter(|rollout| rollout.rolling && rollout.stopped.is_none())?.recreating?;
+    // A deleted pod still runs while its `preStop` hook holds it. It is `terminating` only after that.
     let runs = |pod: &MemberPod| {
         !pod.terminating && matches!(pod.state, PodState::Running { ready: true, .. })
     };
