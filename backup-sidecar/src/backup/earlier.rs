@@ -217,8 +217,8 @@ fn dropped_files(previous: &Backup, new_backup: &Manifest) -> Option<String> {
     // The manifest's index of attached files: `files` were stored, and `missing` could not be read.
     let attached = Extensions::of(new_backup).attachments.into_valid();
     let mut dropped: Vec<_> = previous.attachments.as_ref()?.names().collect();
-    if let Some(now) = &attached {
-        dropped.retain(|name| !now.files.contains_key(*name) && !now.missing.contains_key(*name));
+    if let Some(new) = &attached {
+        dropped.retain(|name| !new.files.contains_key(*name) && !new.missing.contains_key(*name));
     }
     (!dropped.is_empty()).then(|| {
         format!(

@@ -2,7 +2,8 @@
 //!
 //! The process runs one *session* at a time, which backs up etcd into one *archive* (the folder of one UID). Its tasks
 //! report *checks*, one for each [`Subject`]. A check is unknown after `begin`, and then either holds or is broken. The
-//! status combines the checks with the scheduler's state.
+//! status combines the checks with the scheduler's state. It lists an unknown check as pending, which can become a
+//! problem if the check stays unknown.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -132,6 +133,7 @@ impl Reporter {
         let mut content = self.lock();
         content.health = health(registry, metrics, &content.problem_metric);
         content.session = None;
+        // The status shows this check as pending until the next session's archive is chosen, or that fails.
         content.checks.begin(Subject::Archive);
     }
 

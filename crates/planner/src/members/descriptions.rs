@@ -27,15 +27,15 @@ pub(crate) fn describe_members(
 ) -> String {
     let mut groups: Vec<(WaitReason<'_>, Vec<String>)> = Vec::new();
     for number in numbers {
-        let state = wait_reason(observed, number);
+        let reason = wait_reason(observed, number);
         let name = desired.cluster.member(number);
-        match groups.iter_mut().find(|(other, _)| *other == state) {
+        match groups.iter_mut().find(|(other, _)| *other == reason) {
             Some((_, names)) => names.push(name),
-            None => groups.push((state, vec![name])),
+            None => groups.push((reason, vec![name])),
         }
     }
     let descriptions =
-        groups.iter().map(|(state, names)| format!("{} ({})", list(names), state.words(names)));
+        groups.iter().map(|(reason, names)| format!("{} ({})", list(names), reason.words(names)));
     descriptions.collect::<Vec<_>>().join(", ")
 }
 
@@ -52,6 +52,7 @@ fn wait_reason(observed: &Observed, number: u32) -> WaitReason<'_> {
     let Some(pod) = observed.pods.get(&number) else { return without_pod(observed, number) };
     // `node_away` is set if every node that can use the volume is not ready or is gone.
     let is_volume_unreachable = volume.is_some_and(|volume| volume.node_away.is_some());
+    // A deleted pod is not `terminating` while its `preStop` hook keeps etcd running, so it is described by its state.
     match (&pod.node, &pod.state) {
         (_, PodState::Pending(_)) if !pod.terminating && is_volume_unreachable => {
             WaitReason::VolumeUnreachable

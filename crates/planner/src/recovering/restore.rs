@@ -5,7 +5,8 @@
 //!
 //! The *first member* starts a new etcd cluster, which the others join later. A *survivor* is an old member that may
 //! still hold data. Members numbered from `restore.first` on were created by the restore. A pod is *marked* once its
-//! member has held data.
+//! member has held data. Its *guard*, an init container, then refuses to start etcd on an empty directory. A pod is
+//! `terminating` if it may end at any moment, which excludes a deleted pod that its `preStop` hook still holds.
 //!
 //! The cause `Manual` means `spec.restore`. The other cause is a *recovery*: from a lost quorum, or after the operator
 //! has stopped all members for a hibernation or a restore in place. In the record, `saved` is the backup of the old
@@ -177,6 +178,7 @@ impl<'a> RestoreContext<'a> {
             return None;
         }
         let Some((&number, _)) = new_pods.find(|(_, pod)| !pod.terminating) else {
+            // `begin` replaces the record once the other backup is found. Pods that are still ending then count as old.
             return Some(begin(observed));
         };
         let name = self.inputs.desired.cluster.member(number);

@@ -27,7 +27,7 @@ pub struct AncestryWriter<'a> {
     /// How the Cluster got its data, and which data the user has given up.
     pub provenance: &'a Provenance,
     /// What the stores hold under the name. The cluster that was backed up last comes first, whatever its revision.
-    /// Clusters that only the copy has follow those of the first store.
+    /// Clusters that only the optional second store (the *copy*) has follow those of the first store.
     pub stored: &'a [Branch],
 }
 

@@ -73,8 +73,8 @@ fn is_later(compared: &ComparedArchive<'_>, piece: PieceName) -> bool {
         return is_higher;
     }
     if seen.is_log_unknown {
-        // The held backup's writer lists the logs of the first store, but not those of the copy. So the piece may have
-        // been there all along, and another sign is needed.
+        // The held backup's writer lists the logs of the first store, to which it writes, but not those of the second
+        // store, the copy. So the piece may have been there all along, and another sign is needed.
         let was_log_in_first_store = seen.log.is_some();
         // If the writer has listed a part of the log, a piece dated after that listing shows that the log has grown.
         // `is_dated_later` can miss that: it compares with the end of the held data, not with the backup's start.

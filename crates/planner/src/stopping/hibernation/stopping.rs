@@ -3,7 +3,8 @@
 //! The status records both as a [`Hibernation`]. If that has a `backup`, the cluster will depend on the backup, which
 //! is therefore checked again before each member stops. Otherwise the data stays on the volumes.
 //!
-//! A *freeze* is an alarm by which the operator makes etcd refuse writes.
+//! A *freeze* is an alarm by which the operator makes etcd refuse writes. A pod is `terminating` if it may end at any
+//! moment. A deleted pod whose `preStop` hook still keeps etcd running is not, so it is stopped like any other.
 
 use std::collections::BTreeSet;
 
@@ -67,7 +68,8 @@ pub(super) fn stop_members(
     let may_stop = |number: &&u32| hibernation.backup.is_some() || has_volume(observed, **number);
     if let Some(number) = running().find(may_stop) {
         // A restore in place keeps the volumes, to return to them if it fails. `DeletePod` also deletes the volume,
-        // whereas `RecreatePod` deletes only the pod. Its `image: None` leaves the image unchanged.
+        // whereas `RecreatePod` deletes only the pod. Creating the next pod is a separate step, which this function
+        // never plans, so the member stays stopped. `image: None` leaves the image unchanged.
         let restore_needs_volume = has_volume(observed, *number) && purpose == Purpose::Restore;
         let (step, place) = match &hibernation.backup {
             Some(backup) if !restore_needs_volume => {
