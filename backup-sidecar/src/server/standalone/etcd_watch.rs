@@ -81,8 +81,8 @@ pub(super) async fn read(member: &ReachableMember) -> Result<Present, BackupErro
     })
 }
 
-/// Waits until etcd has another cluster ID or has gone back, and returns its cluster ID. `last` and `term` are etcd's
-/// state when the archive was chosen.
+/// Waits until etcd has another cluster ID or has gone back, and returns its cluster ID. The caller then chooses the
+/// archive again. `last` and `term` are etcd's state when the current archive was chosen.
 pub(super) async fn until_replaced(
     members: &EtcdConnection,
     reporter: &Reporter,

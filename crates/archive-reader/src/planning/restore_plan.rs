@@ -66,7 +66,8 @@ pub struct RestorePlan {
     pub revision: u64,
     /// A time at which this was etcd's last revision, if one is known.
     pub time: Option<Timestamp>,
-    /// Whether the change log has a mark at or before the time that was asked for.
+    /// Whether the change log has a mark at or before the time that was asked for. If not, the log cannot say which
+    /// revision etcd had at that time.
     pub is_marked: bool,
     /// Why this is not exactly what was asked for. Callers must tell users, and write nothing without their consent.
     pub inexact: Option<String>,

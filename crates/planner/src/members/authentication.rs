@@ -2,6 +2,9 @@
 //!
 //! Authentication came back with a restored backup, or a user has enabled it. Clients that log in are served, so the
 //! operator changes nothing. It goes on when it can log in.
+//!
+//! A pod is `terminating` once it may end at any moment. A deleted pod is not, as long as it waits in its `preStop`
+//! hook for the operator to release it.
 
 use crate::members::quorum_loss::QuorumLoss;
 use crate::values::desired::Desired;

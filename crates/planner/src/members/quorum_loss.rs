@@ -32,7 +32,7 @@ pub(crate) struct QuorumLoss {
     /// At least one voter is only presumed gone: its pod is deleted, but the operator has no right to read its node.
     /// It counts among the `gone`, but a recovery then needs a person's approval.
     pub(crate) is_presumed: bool,
-    /// The managed members that may hold data.
+    /// The managed members that may hold data. Unlike `left`, this includes learners and unrecorded members.
     pub(crate) survivors: Vec<Survivor>,
     /// The unmanaged members. Each counts as *left*, and so may hold data, until a person declares it lost.
     pub(crate) unmanaged: UnmanagedMembers,

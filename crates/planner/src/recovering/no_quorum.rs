@@ -44,7 +44,8 @@ pub(crate) fn plan(inputs: Inputs<'_>, why: &str) -> Plan {
     }
 }
 
-/// Records the etcd cluster ID from the only volume, if the status has none.
+/// Records the etcd cluster ID from the only volume, if the status has none. The same step records that the cluster has
+/// *served*, which means that it may hold data.
 ///
 /// A new cluster's first member may lose its pod after the ID was noted on its PVC (`holds`), but before it reached the
 /// status. The member can restart on that volume only once the two agree.

@@ -27,7 +27,7 @@ pub(crate) fn why_give_up(inputs: Inputs<'_>, recorded: &InPlaceRestore) -> Opti
     }
     // There is no trusted membership unless a quorum of this cluster answers.
     let members = observed.trusted_membership().ok()?;
-    // The members are stopped by a hibernation, so that record has the last backup.
+    // A restore in place stops the members by hibernating the cluster, so the hibernation's record has the last backup.
     let saved =
         observed.record.hibernation.as_ref().and_then(|hibernation| hibernation.backup.as_ref());
     // Members are stopped only after `saved` is recorded. Once the healthy voters that are not shutting down are no

@@ -37,7 +37,7 @@ impl<'a> Inputs<'a> {
             desired,
             observed,
             in_place: &circumstances.in_place,
-            // `way` is the public name of the same value.
+            // `Circumstances` calls its `Preflight` field `way`.
             preflight: &circumstances.way,
             modes: &circumstances.modes,
             certificates: circumstances.certificates.as_ref(),

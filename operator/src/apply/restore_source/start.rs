@@ -138,7 +138,8 @@ pub(super) async fn select(
             Err(NoData::Waiting(why))
         }
         StartDecision::StartEmpty(note) => {
-            // The decision holds only for this generation, because a changed spec may name other stores.
+            // Once the status has this field, a later reconcile starts the cluster empty. The decision holds only for
+            // this generation, because a changed spec may name other stores.
             record.empty_generation = cluster.metadata.generation;
             let reason = "StartingEmpty";
             check.event = Some(ClusterEvent { warning: false, reason, note, pod: None });

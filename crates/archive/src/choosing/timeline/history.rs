@@ -7,7 +7,7 @@
 //! The change log consists of *runs*, one for each start of a writer, and a run consists of stored objects called
 //! *pieces*. A run may continue an earlier run without a gap, and the first run of such a sequence is the *origin* of
 //! them all. A backup is *sound* if no damage is known. Backup IDs sort by revision, then by start time, and *newest*,
-//! *earlier* and *later* backups refer to that order.
+//! *earlier* and *later* backups refer to that order. A `Snapshot` is a backup as the timeline describes it.
 
 use std::collections::BTreeMap;
 

@@ -134,6 +134,7 @@ fn wait_for_storage_version(view: &ClusterView<'_>, rollout: &Rollout) -> Option
     Some(format!("waiting until the storage version of {name} is {}.{}", from.major, from.minor))
 }
 
+/// Whether a change of the image is not enough: the member's pod must be recreated, or the member needs a successor.
 fn needs_new_pod(view: &ClusterView<'_>, member: &Member) -> bool {
     member.number.is_some_and(|number| is_outdated(view, number))
 }

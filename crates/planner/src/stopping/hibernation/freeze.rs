@@ -2,7 +2,7 @@
 //!
 //! A *freeze* is an alarm by which the operator makes etcd refuse writes. It travels through the Raft log, so a member
 //! that has applied it has all earlier writes. A member is `healthy` if it answers and follows the leader.
-//! `view.is_healthy` also requires that its pod is not terminating.
+//! `view.is_healthy` also requires that its pod is not `terminating`, which here means that it may end at any moment.
 
 use crate::members::cluster_view::ClusterView;
 use crate::values::backups::BackupRef;
@@ -52,7 +52,8 @@ pub(super) fn holds_all(
 /// Whether the healthy voters whose pods are not shutting down are a quorum. Only then may writes resume, because a
 /// write could be lost with the members that are about to stop.
 pub(crate) fn has_staying_quorum(view: &ClusterView<'_>) -> bool {
-    // A pod that is `shutting_down` does not count as terminating yet, because a `preStop` hook keeps its etcd running.
+    // A pod is `shutting_down` if it was deleted or its node shuts down, but a `preStop` hook still keeps its etcd
+    // running. It is not `terminating` yet, so `is_healthy` alone would count it.
     let stays = |voter: &&Member| {
         view.is_healthy(voter) && view.pod(voter).is_some_and(|pod| !pod.shutting_down)
     };

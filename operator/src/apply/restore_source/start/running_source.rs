@@ -17,8 +17,9 @@ const TERMINATION_GRACE: SignedDuration = SignedDuration::from_mins(2);
 /// Updates the status's record of whether a source is still running.
 ///
 /// `first_listed` is the time of the first survey that showed recent writes. A source that writes more than
-/// [`TERMINATION_GRACE`] after that becomes the `running_source`. Later silence does not clear that field, because
-/// the source may only be cut off from the store. Only the final backup of the source's deletion clears it.
+/// [`TERMINATION_GRACE`] after that becomes the `running_source`, which blocks the restore until the user confirms that
+/// the source is stopped. Later silence does not clear that field, because the source may only be cut off from the
+/// store. Only the final backup of the source's deletion clears it.
 pub(super) fn track_running_source(
     mut record: StartRecord,
     survey: &Survey,
