@@ -42,7 +42,7 @@ pub(super) struct NewBackup<'a> {
     pub(super) manifest: &'a Manifest,
     /// The member that sent the snapshot.
     pub(super) source: &'a ReachableMember,
-    /// The keys that were picked from the snapshot for its fingerprints.
+    /// The keys that were picked from the snapshot for its fingerprints. The manifest's sample does not use them.
     pub(super) sampled_keys: &'a SampledKeys,
     /// Looks keys up in the database of an earlier backup.
     pub(super) lookup: &'a DatabaseLookup<'a>,
@@ -238,8 +238,8 @@ async fn sample(
     let (from_first_key, no_end) = (b"", None);
     let first = pages.between(from_first_key, no_end, SAMPLED_KEYS).next().await;
     let Some(first) = unless_refused(first)? else { return Ok(None) };
-    let fingerprints = first.into_iter().flatten().map(Fingerprint::from);
-    let bytes: Vec<u8> = fingerprints.flat_map(|it| [it.key, it.hash]).flatten().collect();
+    let key_hashes = first.into_iter().flatten().map(Fingerprint::from);
+    let bytes: Vec<u8> = key_hashes.flat_map(|it| [it.key, it.hash]).flatten().collect();
     Ok(match key {
         Some(key) => store.keys().sign(key, "lineage/sample", &bytes).map(Digest::from),
         None => Some(Digest::of(&bytes)),

@@ -80,12 +80,12 @@ pub(crate) async fn check(
     let is_good = problem.is_none();
     let record = async {
         // `Structure` says that the snapshot was decompressed and checked, but no etcd was started on it.
-        let found = Verification::new(id, digest, Depth::Structure, [started, finished], problem);
-        let found = Verification { hash, ..found };
+        let result = Verification::new(id, digest, Depth::Structure, [started, finished], problem);
+        let result = Verification { hash, ..result };
         let key = archive.verification(id, finished, is_good)?;
         let lock_until = None;
         // Another process may have verified the backup in the same second.
-        store.put_if_absent(&key, found.to_bytes()?, lock_until).await
+        store.put_if_absent(&key, result.to_bytes()?, lock_until).await
     };
     (finding, record.await.err())
 }

@@ -1,7 +1,8 @@
 //! Reads a cluster's backups from its backup sidecar, and converts them to the planner's [`Archive`].
 //!
 //! An *order* is a backup that the operator has requested and waits for, before a recovery, a hibernation or a
-//! rollout goes on. The *record* is the operator's memory in the Cluster's status, and has the ID of that order.
+//! rollout goes on. The sidecar's API calls it a *request*. The *record* is the operator's memory in the Cluster's
+//! status, and has the ID of that order.
 //!
 //! A background task polls each sidecar, and most reconciles use its last *report*. The list is fetched directly
 //! only while an order is open, or if [`needs_fresh_list`] says so.

@@ -32,8 +32,8 @@ const PAUSE: Duration = Duration::from_secs(20);
 pub(crate) struct CopyArchive {
     /// Set once the store is open.
     pub(crate) archive: OnceLock<Arc<ClusterArchive>>,
-    /// Asks the task that copies for another pass. Set if a backup was added or deleted since the last pass began, or
-    /// its state has changed, as by a drill or a request to keep it. Otherwise the task may skip a pass.
+    /// Asks the task that copies for another round. Set if a backup was added or deleted since the last round began, or
+    /// its state has changed, as by a drill or a request to keep it. Otherwise the task may skip a round.
     pub(crate) needs_round: AtomicBool,
     last: Mutex<LastListing>,
     /// Done when nobody should wait for the first listing any longer.

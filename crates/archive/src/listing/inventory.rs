@@ -193,10 +193,10 @@ pub async fn list_names(
     for (archive, (contents, runs)) in collected {
         archives.insert(archive, Contents { runs: runs.sorted(), ..contents });
     }
-    for ((archive, start), folder) in &folders {
-        let has_data = folder.entries.iter().any(|(kind, _)| *kind == Kind::Data);
+    for ((archive, start), backup_folder) in &folders {
+        let has_data = backup_folder.entries.iter().any(|(kind, _)| *kind == Kind::Data);
         if has_data
-            && !folder.is_committed()
+            && !backup_folder.is_committed()
             && let Some(contents) = archives.get_mut(archive)
         {
             contents.incomplete.push(*start);

@@ -67,8 +67,8 @@ pub(crate) fn is_too_many(view: &ClusterView<'_>) -> bool {
 
 /// Ranks a member for removal. `None` for a healthy leader that is expected to stay, since a follower can go instead.
 fn rank(view: &ClusterView<'_>, member: &Member) -> Option<RemovalRank> {
-    // `is_healthy` says that the member answers now, and that its pod is not about to end. That includes a deleted
-    // pod whose `preStop` hook still keeps etcd running (`is_leaving`). `health` says whether the member must be
+    // `is_healthy` says that the member answers now, and that its pod is not about to end. It stays true while the
+    // `preStop` hook of a deleted pod keeps etcd running (`is_leaving`). `health` says whether the member must be
     // replaced: now (`Replace`), or at a deadline (`ReplaceAt`).
     let is_healthy = view.is_healthy(member);
     match view.health(member) {

@@ -4,7 +4,8 @@
 //! lost.
 //!
 //! The operator picks the member when it observes the nodes (`sharing.moves`). A member with a volume moves by getting
-//! a new pod. One without a volume is replaced by a new member.
+//! a new pod. One without a volume is replaced by a new member. No step here names a node: the anti-affinity of the
+//! new pod steers the scheduler to a node without a member.
 
 use crate::members::cluster_view::{ClusterView, has_volume};
 use crate::members::health::MemberHealth;

@@ -7,6 +7,9 @@
 //!
 //! The *target* is the backup that the user asked for. A *frozen* etcd refuses writes. The *first member* is restored
 //! alone, and the others join it later. `preflight` says whether Kubernetes would accept its pod and PVC.
+//!
+//! Two restores can be in the status. `recorded`, an `InPlaceRestore`, is the whole operation. `restore`, a `Restore`,
+//! exists only while a recovery is under way, such as the one that restores the target.
 
 use jiff::SignedDuration;
 
@@ -34,7 +37,7 @@ const CRASH_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 /// How many first members may fail to start.
 const ATTEMPTS: u32 = 3;
 
-/// How far a recorded restore has come. `saved` is the backup with all data that the cluster had before.
+/// How far the restore in place has come. `saved` is the backup with all data that the cluster had before.
 #[derive(Clone, Copy)]
 enum Stage<'a> {
     /// No hibernation is recorded: it has not begun, or was called off.
@@ -169,7 +172,7 @@ pub(crate) fn plan(
                 "all members are stopped: restoring the requested data from backup {}",
                 target.id
             );
-            // The restore cannot be recorded if the member numbers are used up.
+            // This records the recovery, which is impossible if the member numbers are used up.
             hibernation::record_restore(observed, target, saved, why).unwrap_or(stopping)
         }
         // If `saved` is the target, the restore under way already brings back the previous data.
@@ -177,7 +180,7 @@ pub(crate) fn plan(
             restore_previous_data(restore, saved)
         }
         Stage::RestoringTarget { restore, saved } | Stage::RestoringOther { restore, saved } => {
-            // Continue the recorded restore. The old volumes stay, unless a quota needs the room.
+            // Continue `restore`. The old volumes stay, unless a quota needs the room.
             kept_volumes::restore_beside(inputs, restore, saved)
         }
         Stage::Recovering { restore } => restore::plan(inputs, restore),
@@ -200,7 +203,8 @@ fn why_give_up(inputs: Inputs<'_>, recorded: &InPlaceRestore, stage: Stage<'_>) 
         Stage::Running | Stage::Saving => unstoppable_member(inputs)
             .or_else(|| preflight.why_no_new_member())
             .or_else(|| why_saving_failed(observed, now.duration_since(recorded.began))),
-        // No member is stopped while Kubernetes would refuse its replacement.
+        // No member is stopped while Kubernetes would refuse its replacement. A deleted pod counts as `terminating`
+        // only once its `preStop` hook no longer waits for the operator.
         Stage::Stopping { .. } if observed.pods.values().any(|pod| !pod.terminating) => {
             preflight.why_no_new_member()
         }

@@ -1,4 +1,4 @@
-//! What the status records. The operator writes it before it acts and remembers nothing else.
+//! What the status records. The operator writes it before it acts, so that it can continue after a restart.
 //!
 //! An *order* asks the backup sidecar for one backup, under an ID that makes the request safe to repeat. A *rollout*
 //! gives the members a new image or pod template, one at a time. An *unmanaged* member was not added by the operator.
@@ -62,7 +62,8 @@ pub struct Hibernation {
     pub auth_revision: Option<u64>,
 }
 
-/// A restore of a running cluster to an earlier moment.
+/// A restore of a running cluster to an earlier moment. It runs as a `Hibernation` that stops the members, followed by
+/// a `Restore` of `target`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct InPlaceRestore {

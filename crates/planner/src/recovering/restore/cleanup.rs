@@ -4,6 +4,7 @@
 //! that data. Its `position` is its revision and Raft index, or `None` if it does not answer or still sees a leader.
 //! The cause `Manual` means `spec.restore` of a new cluster, which has no survivors. Members numbered from
 //! `restore.first` on were created by the restore. A pod is *marked* once its member has held data.
+//! A deleted pod counts as `terminating` only once its `preStop` hook no longer waits for the operator.
 
 use crate::members::descriptions::describe_members;
 use crate::members::quorum_loss::{QuorumLoss, Survivor};
@@ -151,7 +152,7 @@ fn finish_cleanup(restoring: RestoreContext<'_>) -> Option<Plan> {
     Some(Plan::wait(restoring.phase(), Requeue::Soon, message))
 }
 
-/// Whether the member's pod is being deleted or, if it has none, its volume.
+/// Whether the member's pod is `terminating` or, if it has none, its volume is being deleted.
 fn is_being_deleted(observed: &Observed, number: u32) -> bool {
     let volume = observed.volumes.get(&number);
     let pod = observed.pods.get(&number).map(|pod| pod.terminating);
