@@ -2,9 +2,6 @@
 //!
 //! Authentication came back with a restored backup, or a user has enabled it. Clients that log in are served, so the
 //! operator changes nothing. It goes on when it can log in.
-//!
-//! A pod is `terminating` once it may end at any moment. A deleted pod is not, as long as it waits in its `preStop`
-//! hook for the operator to release it.
 
 use crate::members::quorum_loss::QuorumLoss;
 use crate::values::desired::Desired;
@@ -23,7 +20,7 @@ pub(crate) fn wait_if_quorum_refuses(
     loss: &QuorumLoss,
 ) -> Option<Plan> {
     let serves = |number: &u32| {
-        observed.pods.get(number).is_some_and(|pod| pod.state == READY && !pod.terminating)
+        observed.pods.get(number).is_some_and(|pod| pod.state == READY && !pod.is_about_to_end())
     };
     let mut refusing = loss.left.iter().copied().filter(serves);
     let first = refusing.next()?;
@@ -78,16 +75,15 @@ pub(crate) fn advice(desired: &Desired, observed: &Observed, unreachable: &[u32]
 
 /// Whether the member's etcd runs, ready or not. One that refuses the operator is `AuthRequired` instead.
 fn is_running(observed: &Observed, number: u32) -> bool {
-    let pod = observed.pods.get(&number).filter(|pod| !pod.terminating);
+    let pod = observed.pods.get(&number).filter(|pod| !pod.is_about_to_end());
     pod.is_some_and(|pod| matches!(pod.state, PodState::Running { .. }))
 }
 
 /// Whether this member refuses the operator's requests.
 pub(crate) fn is_required(observed: &Observed, number: u32) -> bool {
-    observed
-        .pods
-        .get(&number)
-        .is_some_and(|pod| matches!(pod.state, PodState::AuthRequired { .. }) && !pod.terminating)
+    observed.pods.get(&number).is_some_and(|pod| {
+        matches!(pod.state, PodState::AuthRequired { .. }) && !pod.is_about_to_end()
+    })
 }
 
 /// Changes nothing, and tells the user how to let the operator in. `consequence` says what clients experience

@@ -93,11 +93,10 @@ impl<'a> ClusterView<'a> {
         self.observed.pods.get(&member.number?)
     }
 
-    /// Whether the member answers and follows the leader (`healthy`), and its pod, if it has one, is not `terminating`.
-    /// That means that the pod may end at any moment. A deleted pod that its `preStop` hook still keeps running is
-    /// `shutting_down` instead, and its member can be healthy.
+    /// Whether the member answers and follows the leader (`healthy`), and its pod, if it has one, is not about to end.
+    /// So a member can be healthy although its pod is deleted, as long as a `preStop` hook keeps etcd running.
     pub(crate) fn is_healthy(&self, member: &Member) -> bool {
-        let stays = self.pod(member).is_none_or(|pod| !pod.terminating);
+        let stays = self.pod(member).is_none_or(|pod| !pod.is_about_to_end());
         member.healthy && stays
     }
 
@@ -200,5 +199,6 @@ fn must_recreate(view: &ClusterView<'_>, number: u32) -> bool {
 /// Whether the member still answers although its pod is shutting down. The pod's `preStop` hook keeps etcd running
 /// until the operator releases it, or the grace period is over.
 pub(crate) fn is_leaving(view: &ClusterView<'_>, member: &Member) -> bool {
-    member.healthy && view.pod(member).is_some_and(|pod| pod.shutting_down && !pod.terminating)
+    member.healthy
+        && view.pod(member).is_some_and(|pod| pod.shutting_down && !pod.is_about_to_end())
 }

@@ -52,9 +52,8 @@ fn wait_reason(observed: &Observed, number: u32) -> WaitReason<'_> {
     let Some(pod) = observed.pods.get(&number) else { return without_pod(observed, number) };
     // `node_away` is set if every node that can use the volume is not ready or is gone.
     let is_volume_unreachable = volume.is_some_and(|volume| volume.node_away.is_some());
-    // A deleted pod is not `terminating` while its `preStop` hook keeps etcd running, so it is described by its state.
     match (&pod.node, &pod.state) {
-        (_, PodState::Pending(_)) if !pod.terminating && is_volume_unreachable => {
+        (_, PodState::Pending(_)) if !pod.is_about_to_end() && is_volume_unreachable => {
             WaitReason::VolumeUnreachable
         }
         // As long as its volume exists, the member is assumed to hold data, so the user must declare it lost.
@@ -62,7 +61,7 @@ fn wait_reason(observed: &Observed, number: u32) -> WaitReason<'_> {
         (NodeState::Away(_), _) => {
             WaitReason::Text("its node is not ready", "their nodes are not ready")
         }
-        (_, _) if pod.terminating => {
+        (_, _) if pod.is_about_to_end() => {
             WaitReason::Text("its pod is being deleted", "their pods are being deleted")
         }
         (_, PodState::Pending(why)) => WaitReason::Pending(why),

@@ -6,7 +6,7 @@
 //!
 //! `member.healthy` only means that its etcd answers and follows the leader. A pod is `shutting_down` if its node shuts
 //! down or someone other than the operator has deleted it, while its `preStop` hook still keeps etcd running. It is
-//! `terminating` once it may end at any moment. A volume is `terminating` as soon as its PVC is deleted.
+//! *about to end* once nothing holds it back any more. A volume is `terminating` as soon as its PVC is deleted.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -129,7 +129,7 @@ impl ClusterView<'_> {
             let why = "its node is gone; it will return on its volume once its pod is gone";
             return Some(MemberHealth::Waiting(why.into()));
         }
-        let waits = matches!(pod.state, PodState::Pending(_)) && !pod.terminating;
+        let waits = matches!(pod.state, PodState::Pending(_)) && !pod.is_about_to_end();
         // `node_away` is the time since which no node that can use the volume has been ready.
         let since = volume.node_away.filter(|_| waits)?;
         // A volume's node has as much time to return as a pod's node.
@@ -181,7 +181,7 @@ impl ClusterView<'_> {
 
     fn health_by_pod(&self, member: &Member, pod: &MemberPod) -> MemberHealth {
         match &pod.state {
-            _ if pod.terminating || pod.shutting_down => {
+            _ if pod.is_about_to_end() || pod.shutting_down => {
                 MemberHealth::Waiting("its pod is being deleted".into())
             }
             // `RestoreRefused`: the pod could not restore its backup, so it never had data.
@@ -256,8 +256,8 @@ pub(crate) fn shutdown_message(view: &ClusterView<'_>, member: &Member) -> Strin
 pub(crate) enum ReturnStep {
     /// Create its pod.
     CreatePod,
-    /// Delete its pod, which has ended or has an outdated template. Unlike `Step::DeletePod`, this keeps the volume.
-    DeletePod,
+    /// Delete its pod, which has ended or has an outdated template. The volume stays.
+    RecreatePod,
 }
 
 /// The next step to let this member return on its volume; `None` if it has no volume that stays, or its old pod may
@@ -280,5 +280,5 @@ pub(crate) fn return_step(observed: &Observed, number: u32, now: Timestamp) -> O
         (_, PodState::Failed(since)) => now.duration_since(*since) >= FAILED_POD_DELAY,
         _ => false,
     };
-    (has_ended && !pod.terminating).then_some(ReturnStep::DeletePod)
+    (has_ended && !pod.is_about_to_end()).then_some(ReturnStep::RecreatePod)
 }

@@ -64,11 +64,10 @@ pub(crate) fn serves_with_image(view: &ClusterView<'_>, member: &Member) -> bool
     })
 }
 
-/// Whether the pod may end at any moment (`terminating`) or its node is not ready. If its etcd then stops answering, a
-/// new image or template is not to blame. A deleted pod does not count while its `preStop` hook keeps etcd running.
-/// Nor does an `Unknown` node, which only means that the operator may not read nodes.
+/// Whether the pod is about to end or its node is not ready. If its etcd then stops answering, a new image or template
+/// is not to blame. An `Unknown` node does not count, because it only means that the operator may not read nodes.
 pub(crate) fn is_interrupted(pod: &MemberPod) -> bool {
-    pod.terminating || !matches!(pod.node, NodeState::Ready | NodeState::Unknown)
+    pod.is_about_to_end() || !matches!(pod.node, NodeState::Ready | NodeState::Unknown)
 }
 
 /// Whether the member reports the version of its image's tag, which a rollout requires before it changes the member.

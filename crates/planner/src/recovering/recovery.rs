@@ -113,8 +113,7 @@ pub(crate) fn describe_awaited_members(
 /// pod, and its node has not been away for long.
 fn is_terminating_normally(observed: &Observed, number: u32, now: Timestamp) -> bool {
     let pod = observed.pods.get(&number);
-    // `terminating` excludes a deleted pod whose `preStop` hook still keeps etcd running.
-    let is_ending = pod.is_none_or(|pod| pod.terminating);
+    let is_ending = pod.is_none_or(|pod| pod.is_about_to_end());
     // A volume that stays holds the data until a person deletes it. A member that is `still_running` answers although
     // its pod is gone.
     let has_data_left = has_volume(observed, number) || observed.still_running.contains(&number);

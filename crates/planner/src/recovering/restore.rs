@@ -5,8 +5,7 @@
 //!
 //! The *first member* starts a new etcd cluster, which the others join later. A *survivor* is an old member that may
 //! still hold data. Members numbered from `restore.first` on were created by the restore. A pod is *marked* once its
-//! member has held data. Its *guard*, an init container, then refuses to start etcd on an empty directory. A pod is
-//! `terminating` if it may end at any moment, which excludes a deleted pod that its `preStop` hook still holds.
+//! member has held data. Its *guard*, an init container, then refuses to start etcd on an empty directory.
 //!
 //! The cause `Manual` means `spec.restore`. The other cause is a *recovery*: from a lost quorum, or after the operator
 //! has stopped all members for a hibernation or a restore in place. In the record, `saved` is the backup of the old
@@ -177,7 +176,7 @@ impl<'a> RestoreContext<'a> {
         if is_recovery || is_same_backup || is_marked {
             return None;
         }
-        let Some((&number, _)) = new_pods.find(|(_, pod)| !pod.terminating) else {
+        let Some((&number, _)) = new_pods.find(|(_, pod)| !pod.is_about_to_end()) else {
             // `begin` replaces the record once the other backup is found. Pods that are still ending then count as old.
             return Some(begin(observed));
         };
@@ -221,7 +220,7 @@ impl<'a> RestoreContext<'a> {
         let is_from_backup =
             |pod: &MemberPod| pod.role == PodRole::Restored(self.backup.id.clone());
         let new_pods = self.inputs.observed.pods.range(self.restore.first..);
-        let candidates = new_pods.filter(|(_, pod)| !pod.terminating && is_from_backup(pod));
+        let candidates = new_pods.filter(|(_, pod)| !pod.is_about_to_end() && is_from_backup(pod));
         let rank = |number, pod: &MemberPod| {
             (pod.marked, self.restored_membership(number).is_some(), Reverse(number))
         };

@@ -2,8 +2,7 @@
 //!
 //! Each rule returns a step with its message. A pod is *marked* once its member has held data. On a volume, `holds` is
 //! that mark. Only `managed` members, those that the operator added, are replaced. Each has a *number*, which is also
-//! that of its pod and its volume. A deleted pod is `terminating` only once its `preStop` hook no longer keeps etcd
-//! running.
+//! that of its pod and its volume.
 
 use crate::members::cluster_view::{ClusterView, differs_from_new_pods};
 use crate::members::health::MemberHealth;
@@ -42,7 +41,7 @@ pub(crate) fn leftover_pod(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let (number, pod) = view.observed.pods.iter().find(|(number, pod)| {
         let may_be_last_copy = pod.marked && view.is_adopting();
         let is_needed = members.contains(number) || waiting.contains(number) || may_be_last_copy;
-        !pod.terminating && !is_needed
+        !pod.is_about_to_end() && !is_needed
     })?;
     // This compares the pod with one that would be created now, whatever `PodState` it is in.
     let is_outdated = !pod.marked && differs_from_new_pods(view, *number);

@@ -79,7 +79,7 @@ fn build_step(
             let why = format!("creating pod {name} on its volume");
             (Step::CreatePod { number, data: PodData::Volume { initial, marked } }, why)
         }
-        ReturnStep::DeletePod => {
+        ReturnStep::RecreatePod => {
             let is_outdated =
                 observed.pods.get(&number).is_some_and(|pod| pod.state == PodState::Outdated);
             let what = if is_outdated { "was created from an earlier spec" } else { "has ended" };

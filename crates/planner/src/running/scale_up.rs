@@ -109,7 +109,7 @@ fn add_learner(view: &ClusterView<'_>, waiting: &BTreeSet<u32>) -> Option<Planne
 fn etcd_accepts_learner(view: &ClusterView<'_>) -> bool {
     let voters = view.voters().count();
     // A single voter is exempt, or the cluster could never grow.
-    // `healthy_voters` counts those that answer, unless their pod is deleted and no `preStop` hook holds it any more.
+    // `healthy_voters` counts those that answer, unless their pod is about to end.
     voters == 1 || view.healthy_voters() >= quorum(voters + 1)
 }
 
@@ -188,7 +188,7 @@ fn can_join(view: &ClusterView<'_>, pod: &MemberPod) -> bool {
     };
     // `Unknown` means that the operator may not read nodes, which must not keep the cluster from growing.
     let node = matches!(pod.node, NodeState::Ready | NodeState::Unknown);
-    node && waits && !pod.terminating && !pod.marked
+    node && waits && !pod.is_about_to_end() && !pod.marked
 }
 
 /// What this waiting pod waits for.

@@ -102,8 +102,8 @@ fn record_served(view: &ClusterView<'_>) -> Option<PlannedStep> {
 fn mark(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let is_unmarked = |member: &&Member| {
         // A pod that is being deleted never restarts, so it needs no mark. It is `shutting_down` while its `preStop`
-        // hook keeps etcd running, and `terminating` once it may end at any moment.
-        let pod = view.pod(member).filter(|pod| !pod.terminating && !pod.shutting_down);
+        // hook keeps etcd running, and about to end after that.
+        let pod = view.pod(member).filter(|pod| !pod.is_about_to_end() && !pod.shutting_down);
         let volume = member.number.and_then(|number| view.observed.volumes.get(&number));
         let volume = volume.filter(|volume| !volume.terminating);
         // A volume's mark is `holds`: the ID of the etcd cluster whose data it has.

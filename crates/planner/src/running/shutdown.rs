@@ -6,7 +6,7 @@
 //! pods that are deleted together end one after the other.
 //!
 //! Such a member is *leaving*, and still counts as healthy. Its pod is `shutting_down` while the hook holds it, and
-//! `terminating` instead once it may end at any moment. The new member is the *successor*.
+//! *about to end* once it is released. The new member is the *successor*.
 //!
 //! While a running etcd is being adopted, its original members vote too. `is_old` is true for those, and
 //! `voters_toward_size` counts all other voters.
@@ -143,8 +143,8 @@ fn leaving_voters<'a>(view: &ClusterView<'a>, location: DataLocation) -> Vec<&'a
 /// stays, because the new cluster starts from it. A hibernation keeps none once the data is safe and it is `ending` the
 /// members. If the cluster is to resume, the usual rules apply again.
 pub fn must_keep_running(desired: &Desired, observed: &Observed, now: Timestamp) -> BTreeSet<u32> {
-    // The operator never sets both flags. If a caller does, `terminating` counts, as in `is_leaving`.
-    let pods = observed.pods.iter().filter(|(_, pod)| pod.shutting_down && !pod.terminating);
+    // The operator never reports a pod as both. If another caller does, it is about to end, as in `is_leaving`.
+    let pods = observed.pods.iter().filter(|(_, pod)| pod.shutting_down && !pod.is_about_to_end());
     let leaving = pods.map(|(number, _)| *number);
     // A cluster that has never served clients has no data to protect.
     if !observed.has_served() {

@@ -6,7 +6,7 @@
 //! If the user removes `spec.adopt` meanwhile, none counts as old, so none is removed.
 //!
 //! A member is `healthy` if it answers and follows the leader. `view.is_healthy` also requires that its pod, if it has
-//! one, is not about to end. A deleted pod passes that test while its `preStop` hook waits for the operator.
+//! one, is not about to end.
 //!
 //! A rule's [`Decision`] is a step with its message, `Ok(None)` if there is nothing to do, or `Err` with what it waits
 //! for.

@@ -5,8 +5,6 @@
 //!
 //! The first member starts etcd alone, and the others join it later. A pod is *marked* with an annotation once its
 //! member holds data. The *guard*, an init container, then refuses to start etcd on an empty directory.
-//!
-//! A pod is `terminating` only if it may end at any moment. A deleted pod that its `preStop` hook still holds is not.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -25,7 +23,7 @@ const HANGS_AFTER: SignedDuration = SignedDuration::from_secs(15);
 /// cluster with a marked pod or volume counts as having served, and does not get here.
 pub(crate) fn plan(inputs: Inputs<'_>) -> Plan {
     let Inputs { desired, observed, now, .. } = inputs;
-    let mut alive = observed.pods.iter().filter(|(_, pod)| !pod.terminating);
+    let mut alive = observed.pods.iter().filter(|(_, pod)| !pod.is_about_to_end());
     let Some((&number, pod)) = alive.next() else {
         return delete_unused_volume(desired, observed)
             .unwrap_or_else(|| create(desired, observed, PodData::Empty));
@@ -94,11 +92,11 @@ pub(crate) fn describe_pod(pod: &MemberPod) -> String {
 /// the cluster serves.
 ///
 /// Two first members would be two clusters. The client Service is created only after the record, so no client can write
-/// to a member that is not marked. At least one of `members` has a pod that is not terminating, or the list would not
+/// to a member that is not marked. At least one of `members` has a pod that is not about to end, or the list would not
 /// be trusted.
 pub(crate) fn finish(desired: &Desired, observed: &Observed, members: &Members) -> Plan {
     let numbers = members.numbers();
-    let mut alive = observed.pods.iter().filter(|(_, pod)| !pod.terminating);
+    let mut alive = observed.pods.iter().filter(|(_, pod)| !pod.is_about_to_end());
     if let Some((&other, _)) = alive.clone().find(|(number, _)| !numbers.contains(number)) {
         return delete_pod(desired, other, "another first member is serving");
     }

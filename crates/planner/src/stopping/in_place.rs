@@ -203,9 +203,8 @@ fn why_give_up(inputs: Inputs<'_>, recorded: &InPlaceRestore, stage: Stage<'_>) 
         Stage::Running | Stage::Saving => unstoppable_member(inputs)
             .or_else(|| preflight.why_no_new_member())
             .or_else(|| why_saving_failed(observed, now.duration_since(recorded.began))),
-        // No member is stopped while Kubernetes would refuse its replacement. A deleted pod counts as `terminating`
-        // only once its `preStop` hook no longer waits for the operator.
-        Stage::Stopping { .. } if observed.pods.values().any(|pod| !pod.terminating) => {
+        // No member is stopped while Kubernetes would refuse its replacement.
+        Stage::Stopping { .. } if observed.pods.values().any(|pod| !pod.is_about_to_end()) => {
             preflight.why_no_new_member()
         }
         // All pods are going away. Giving up would not help, because going back needs new pods too.

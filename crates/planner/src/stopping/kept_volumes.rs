@@ -101,8 +101,7 @@ pub(crate) fn go_back(desired: &Desired, observed: &Observed) -> Option<Plan> {
         let step = Step::SaveRecord(RecordChange::Hibernation(Some(on_volumes)));
         return act(step, "the members return on their volumes");
     };
-    // A deleted pod is not `terminating` while its `preStop` hook holds it. `DeletePod` ends such a pod too.
-    match observed.pods.range(restore.first..).find(|(_, pod)| !pod.terminating) {
+    match observed.pods.range(restore.first..).find(|(_, pod)| !pod.is_about_to_end()) {
         Some((&number, _)) => {
             let name = desired.cluster.member(number);
             act(

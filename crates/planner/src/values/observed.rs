@@ -142,6 +142,14 @@ pub struct MemberPod {
     pub state: PodState,
 }
 
+impl MemberPod {
+    /// Whether the pod may end at any moment. The rules use this name instead of `terminating`, because Kubernetes also
+    /// calls a deleted pod terminating while its `preStop` hook keeps etcd running.
+    pub(crate) fn is_about_to_end(&self) -> bool {
+        self.terminating
+    }
+}
+
 /// How the etcd in a pod starts. It cannot change, since a pod's arguments are immutable.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum PodRole {
@@ -259,7 +267,7 @@ fn why_untrusted(observed: &Observed, members: &Members) -> Option<String> {
 }
 
 /// Whether this member list may be this cluster's, when no cluster ID is recorded. One listed member must have a pod of
-/// the cluster that is not terminating. If Kubernetes objects or backups show that the cluster has served, that pod
+/// the cluster that is not about to end. If Kubernetes objects or backups show that the cluster has served, that pod
 /// must be marked, or its volume must hold data of the etcd cluster that answers. Otherwise it may be an empty
 /// first member that a second operator has created.
 fn is_ours(observed: &Observed, members: &Members) -> bool {
@@ -273,7 +281,7 @@ fn is_ours(observed: &Observed, members: &Members) -> bool {
     observed.pods.iter().any(|(number, pod)| {
         let volume = observed.volumes.get(number).and_then(|volume| volume.holds);
         let is_marked = pod.marked || volume == Some(members.cluster_id);
-        numbers.contains(number) && !pod.terminating && (is_marked || !needs_mark)
+        numbers.contains(number) && !pod.is_about_to_end() && (is_marked || !needs_mark)
     })
 }
 

@@ -4,7 +4,6 @@
 //! that data. Its `position` is its revision and Raft index, or `None` if it does not answer or still sees a leader.
 //! The cause `Manual` means `spec.restore` of a new cluster, which has no survivors. Members numbered from
 //! `restore.first` on were created by the restore. A pod is *marked* once its member has held data.
-//! A deleted pod counts as `terminating` only once its `preStop` hook no longer waits for the operator.
 
 use crate::members::descriptions::describe_members;
 use crate::members::quorum_loss::{QuorumLoss, Survivor};
@@ -37,7 +36,7 @@ pub(crate) fn delete_pod_without_data(
         // Old members are left alone while their quorum may still return.
         RestoreCause::Recovery(_) => loss.is_lost() && !is_survivor(number),
     };
-    let mut alive = observed.pods.iter().filter(|(_, pod)| !pod.terminating);
+    let mut alive = observed.pods.iter().filter(|(_, pod)| !pod.is_about_to_end());
     let (&number, _) = alive.find(|(number, pod)| is_leftover(**number, pod))?;
     let why = format!("deleting pod {}, which holds no data", desired.cluster.member(number));
     Some(Plan::act(restoring.phase(), Step::DeletePod { number }, why))
@@ -152,10 +151,10 @@ fn finish_cleanup(restoring: RestoreContext<'_>) -> Option<Plan> {
     Some(Plan::wait(restoring.phase(), Requeue::Soon, message))
 }
 
-/// Whether the member's pod is `terminating` or, if it has none, its volume is being deleted.
+/// Whether the member's pod is about to end or, if it has none, its volume is being deleted.
 fn is_being_deleted(observed: &Observed, number: u32) -> bool {
     let volume = observed.volumes.get(&number);
-    let pod = observed.pods.get(&number).map(|pod| pod.terminating);
+    let pod = observed.pods.get(&number).map(|pod| pod.is_about_to_end());
     pod.unwrap_or_else(|| volume.is_some_and(|volume| volume.terminating))
 }
 

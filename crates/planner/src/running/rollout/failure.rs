@@ -17,8 +17,7 @@
 //! A member's *revision* is its image and its pod template. Its `change` describes a change of the image that is not
 //! confirmed yet: `from` is the image before, `started` says that the container has restarted since, and `back` that
 //! the change is a rollback. A recreated pod has a `change` even if its image stays, and `from` is then that same
-//! image. A pod *is interrupted* if its node is not ready, or if it is being deleted and may end at any moment. A
-//! deleted pod that its `preStop` hook still holds does not count.
+//! image. A pod *is interrupted* if its node is not ready, or if it is about to end.
 //!
 //! `change.failure` says why the container does not run since the change of its image. `revision.failure` says why the
 //! pod has not started, whatever the cause. Both set the flag `ended` if etcd started and then exited.

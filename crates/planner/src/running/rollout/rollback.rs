@@ -92,9 +92,8 @@ fn restarting_member(observed: &Observed, modes: &Modes) -> Option<u32> {
     let rollout = observed.record.rollout.as_ref();
     let number =
         rollout.filter(|rollout| rollout.rolling && rollout.stopped.is_none())?.recreating?;
-    // A deleted pod still runs while its `preStop` hook holds it. It is `terminating` only after that.
     let runs = |pod: &MemberPod| {
-        !pod.terminating && matches!(pod.state, PodState::Running { ready: true, .. })
+        !pod.is_about_to_end() && matches!(pod.state, PodState::Running { ready: true, .. })
     };
     let is_down = !observed.pods.get(&number).is_some_and(runs);
     // A member that is being replaced for its storage or TLS may crash because it was already removed from etcd. That

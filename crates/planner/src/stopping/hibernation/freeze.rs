@@ -2,7 +2,7 @@
 //!
 //! A *freeze* is an alarm by which the operator makes etcd refuse writes. It travels through the Raft log, so a member
 //! that has applied it has all earlier writes. A member is `healthy` if it answers and follows the leader.
-//! `view.is_healthy` also requires that its pod is not `terminating`, which here means that it may end at any moment.
+//! `view.is_healthy` also requires that its pod is not about to end.
 
 use crate::members::cluster_view::ClusterView;
 use crate::values::backups::BackupRef;
@@ -53,7 +53,7 @@ pub(super) fn holds_all(
 /// write could be lost with the members that are about to stop.
 pub(crate) fn has_staying_quorum(view: &ClusterView<'_>) -> bool {
     // A pod is `shutting_down` if it was deleted or its node shuts down, but a `preStop` hook still keeps its etcd
-    // running. It is not `terminating` yet, so `is_healthy` alone would count it.
+    // running. It is not yet about to end, so `is_healthy` alone would count it.
     let stays = |voter: &&Member| {
         view.is_healthy(voter) && view.pod(voter).is_some_and(|pod| !pod.shutting_down)
     };

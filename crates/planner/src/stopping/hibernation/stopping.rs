@@ -3,8 +3,7 @@
 //! The status records both as a [`Hibernation`]. If that has a `backup`, the cluster will depend on the backup, which
 //! is therefore checked again before each member stops. Otherwise the data stays on the volumes.
 //!
-//! A *freeze* is an alarm by which the operator makes etcd refuse writes. A pod is `terminating` if it may end at any
-//! moment. A deleted pod whose `preStop` hook still keeps etcd running is not, so it is stopped like any other.
+//! A *freeze* is an alarm by which the operator makes etcd refuse writes.
 
 use std::collections::BTreeSet;
 
@@ -32,7 +31,7 @@ pub(super) fn stop_members(
     let wait = |why: String| purpose.wait(&why);
     let name = |number: &u32| desired.cluster.member(*number);
     let running =
-        || observed.pods.iter().filter(|(_, pod)| !pod.terminating).map(|(number, _)| number);
+        || observed.pods.iter().filter(|(_, pod)| !pod.is_about_to_end()).map(|(number, _)| number);
     if let Some(backup) = hibernation.backup.as_ref().filter(|_| running().next().is_some()) {
         // `holds` looks only at usable backups, so a damaged one counts as missing.
         let is_stored = observed.archive.holds(backup);
@@ -113,6 +112,6 @@ pub(super) fn stop_members(
 /// operator.
 fn may_have_quorum(observed: &Observed) -> bool {
     let voters = || observed.record.members.iter().filter(|(_, member)| member.voter);
-    let stays = |number: &u32| observed.pods.get(number).is_some_and(|pod| !pod.terminating);
+    let stays = |number: &u32| observed.pods.get(number).is_some_and(|pod| !pod.is_about_to_end());
     voters().filter(|(number, _)| stays(number)).count() >= quorum(voters().count())
 }
