@@ -115,8 +115,8 @@ impl Review<'_> {
                 break;
             }
             // `last_of` finds the last stored backup of the earlier history. If that history has no good backup left,
-            // the result may be from an even older one in the same archive. The warning would suggest restoring that
-            // same backup, so its data is what the verdict is about.
+            // the result may be from an even older history in the same archive. The problem that `run` reports suggests
+            // restoring that same backup, so its data is what the verdict is about.
             let verdict = match inventory.last_of(newcomer, &earlier.uid, earlier.backup) {
                 // The user's acceptance needs no comparison, and overrides an earlier verdict such as `Unrelated`.
                 _ if is_accepted => Ok(Verdict::Accepted),

@@ -270,7 +270,7 @@ pub enum Requeue {
     Soon,
     /// In seconds: something slow is under way.
     Later,
-    /// In minutes: nothing has to be done, or a person has to do it.
+    /// At the slowest pace: nothing has to be done, or a person has to do it.
     AtRest,
 }
 
