@@ -72,13 +72,17 @@ fn in_other_archive(compared: &ComparedArchive<'_>, contents: &Contents) -> Opti
     // to be that etcd's, with no write since the held data.
     let by_log_end =
         other.log_end_after(seen).filter(|revision| *revision != compared.held.revision);
-    // The other searches cover the revisions above `seen.revision`. That revision itself is new only if the archive had
-    // gone down to a lower one, because merging small objects of the log also gives it a later date.
-    let was_lower_before = last_seen.revision < seen.revision;
-    let is_missed_by_other_searches = |revision: &u64| {
-        *revision < seen.revision || (*revision == seen.revision && was_lower_before)
-    };
-    by_date.into_iter().chain(by_log_end).find(is_missed_by_other_searches)
+    // The other searches cover the revisions above `seen.revision`. That revision itself is new only if the archive has
+    // gone down to a lower one, before or after the writer listed it, because merging small objects of the log also
+    // gives it a later date.
+    let has_gone_down = last_seen.revision < seen.revision
+        || other.backup_after(last_seen).is_some_and(|revision| revision < seen.revision);
+    let is_missed_by_other_searches =
+        |revision: &u64| *revision < seen.revision || (*revision == seen.revision && has_gone_down);
+    // A merge stays within its run, so the changes of a run that began since are new, even at that same revision.
+    let by_new_run =
+        other.last_change_in_new_runs(seen).filter(|revision| *revision <= seen.revision);
+    by_date.into_iter().chain(by_log_end).find(is_missed_by_other_searches).or(by_new_run)
 }
 
 /// An archive with a backup, other than the held one.
@@ -100,6 +104,13 @@ impl OtherArchive<'_> {
     fn backup_after(&self, seen: Dated) -> Option<u64> {
         let backup = self.contents.last_started?;
         (Dated::from(backup) > seen).then_some(backup.revision())
+    }
+
+    /// The highest changed revision in the runs that began after the last run of `seen`. `None` if `seen` has no run.
+    fn last_change_in_new_runs(&self, seen: Seen) -> Option<u64> {
+        let last_seen_run = seen.log?.run;
+        let new_runs = self.contents.runs.iter().filter(|stored| stored.run.id > last_seen_run);
+        last_piece(new_runs).map(|piece| piece.last)
     }
 
     /// The revision at which the log ends, if that end has moved since `seen`: to a run that began later, or to a

@@ -291,6 +291,30 @@ fn an_etcd_with_lower_revisions_in_another_archive_is_later_unless_the_writer_ha
 }
 
 #[test]
+fn a_new_etcd_that_has_reached_exactly_the_seen_revision_is_later() {
+    let replaced = backup("served", 2, 10, Some(&[]));
+    let log = serde_json::json!({"run": RunId::new(at(11), 1), "revision": 3});
+    let last = serde_json::json!({"time": at(11), "revision": 3});
+    // The new etcd takes a backup at `second`, and logs revision 3 at `logged`.
+    for (situation, seen_log, second, logged, is_later) in [
+        ("its backup shows it", None, 30, 31, true),
+        ("its backup is dated too early, but its run is new", Some(&log), 5, 31, true),
+        ("the run is the one that was seen", Some(&log), 5, 11, false),
+    ] {
+        let mut held = backup("other", 3, 20, None);
+        let seen = serde_json::json!({"backup": replaced.id, "revision": 3, "last": last, "log": seen_log});
+        held.follows = Some(serde_json::from_value(serde_json::json!({"served": seen})).unwrap());
+        let lower = backup("served", 1, second, Some(&[&replaced]));
+        let last_started = [replaced.id, lower.id].into_iter().max_by_key(BackupId::start);
+        let mut inventory = store(&[&replaced, &lower, &held]);
+        inventory.archives.get_mut(&path("served")).unwrap().last_started = last_started;
+        add_log(&mut inventory, "served", 3, logged, Usability::Usable);
+        let expected = Vec::from_iter(is_later.then_some(LaterKind::LowerRevisions(last_started)));
+        assert_eq!(kinds(&held, &[inventory]), expected, "{situation}");
+    }
+}
+
+#[test]
 fn an_etcd_with_lower_revisions_in_the_own_archive_is_later_but_a_backup_from_the_future_is_not() {
     let with = |held: &Backup, last: &Backup| {
         let mut inventory = store(&[held, last]);
