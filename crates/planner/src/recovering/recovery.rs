@@ -26,7 +26,7 @@ use crate::recovering::unusable_backups;
 use crate::values::backups::{Archive, BackupRef, RestoreSource};
 use crate::values::desired::{APPROVAL, Desired, QuorumLossPolicy};
 use crate::values::inputs::Inputs;
-use crate::values::observed::Observed;
+use crate::values::observed::{MemberPod, Observed};
 use crate::values::plan::{Phase, Plan, RecordChange, Requeue, Step};
 use crate::values::record::{Restore, RestoreCause, RestoreStage};
 
@@ -88,7 +88,7 @@ fn no_answer_message(inputs: Inputs<'_>, loss: &QuorumLoss) -> String {
 }
 
 /// Completes a message that ends in "until": which members must report their revision, and what the user can do if they
-/// do not. Pods that are simply terminating get no advice.
+/// do not. Pods that are simply about to end get no advice.
 pub(crate) fn describe_awaited_members(
     inputs: Inputs<'_>,
     loss: &QuorumLoss,
@@ -98,7 +98,7 @@ pub(crate) fn describe_awaited_members(
     let managed = (!unreachable.is_empty()).then(|| {
         let states = describe_members(desired, observed, unreachable.iter().copied());
         let managed = format!("these members report their revision: {states}");
-        if unreachable.iter().all(|number| is_terminating_normally(observed, *number, now)) {
+        if unreachable.iter().all(|number| is_ending_normally(observed, *number, now)) {
             return managed;
         }
         format!("{managed}; {}", authentication::advice(desired, observed, unreachable))
@@ -111,9 +111,9 @@ pub(crate) fn describe_awaited_members(
 
 /// Whether the member should soon count as gone without a person's help: its pod was deleted, its data goes with the
 /// pod, and its node has not been away for long.
-fn is_terminating_normally(observed: &Observed, number: u32, now: Timestamp) -> bool {
+fn is_ending_normally(observed: &Observed, number: u32, now: Timestamp) -> bool {
     let pod = observed.pods.get(&number);
-    let is_ending = pod.is_none_or(|pod| pod.is_about_to_end());
+    let is_ending = pod.is_none_or(MemberPod::is_about_to_end);
     // A volume that stays holds the data until a person deletes it. A member that is `still_running` answers although
     // its pod is gone.
     let has_data_left = has_volume(observed, number) || observed.still_running.contains(&number);

@@ -154,7 +154,7 @@ fn finish_cleanup(restoring: RestoreContext<'_>) -> Option<Plan> {
 /// Whether the member's pod is about to end or, if it has none, its volume is being deleted.
 fn is_being_deleted(observed: &Observed, number: u32) -> bool {
     let volume = observed.volumes.get(&number);
-    let pod = observed.pods.get(&number).map(|pod| pod.is_about_to_end());
+    let pod = observed.pods.get(&number).map(MemberPod::is_about_to_end);
     pod.unwrap_or_else(|| volume.is_some_and(|volume| volume.terminating))
 }
 
