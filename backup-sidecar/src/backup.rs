@@ -29,6 +29,7 @@ pub(crate) mod import;
 pub(crate) mod job;
 mod lineage;
 mod log_boundary;
+pub(crate) mod log_end;
 mod manifest;
 mod member;
 mod owner;

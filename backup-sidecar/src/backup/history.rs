@@ -11,6 +11,7 @@ use archive::{
     catalogue,
     internal::Extensions,
     layout::ArchivePath,
+    log,
     manifest::{Encryption, Manifest, Reason},
     store::Store,
 };
@@ -18,7 +19,7 @@ use archive::{
 use super::continuity::has_other_keys;
 use super::job::BackupJob;
 use super::saved_spec::MemberSettings;
-use super::{attachments, compare};
+use super::{attachments, compare, log_end};
 use crate::error::BackupError;
 use crate::members::source::ReachableMember;
 
@@ -29,6 +30,8 @@ pub(super) enum History {
     Unknown,
     /// etcd is not behind the archive's newest backup.
     Continues { newest: Box<Manifest> },
+    /// etcd has passed the end of the change log, but with other changes. Its backup begins another history.
+    OtherChanges,
     /// etcd has a lower revision under a UID that the user chose. A new backup would count as an older one.
     LowerRevision(String),
     /// etcd is behind, and only its cluster ID ties it to the archive. Two clusters can have the same ID.
@@ -95,13 +98,31 @@ impl Comparison<'_> {
             && !job.is_for_log()
             && let Some(member) = members.first()
         {
-            let checked = compare::retried(|| compare::why_behind_log(store, archive, member));
-            let Some(why_behind) = checked.await else { return Ok(History::Unknown) };
-            if let Some(why) = why_behind {
-                return Ok(self.behind(why));
+            let checked = compare::retried(|| self.contradiction_in_log(member, &newest));
+            if let Some(history) = checked.await.unwrap_or(Some(History::Unknown)) {
+                return Ok(history);
             }
         }
         Ok(History::Continues { newest: Box::new(newest) })
+    }
+
+    /// Compares etcd with the end of the change log. `None` if nothing there contradicts it. A log that may not be
+    /// listed counts as empty.
+    async fn contradiction_in_log(
+        &self,
+        member: &ReachableMember,
+        newest: &Manifest,
+    ) -> Result<Option<History>, BackupError> {
+        let Self { store, archive, .. } = *self;
+        let runs = compare::readable(log::list(store, archive).await)?.unwrap_or_default();
+        if let Some(why) = compare::why_behind_runs(&runs, member).await? {
+            return Ok(Some(self.behind(why)));
+        }
+        // Up to the newest backup, the new backup's keys are compared instead (see `continuity`).
+        let has_later_changes = log::tip(&runs).is_some_and(|tip| tip.piece.last > newest.revision);
+        let has_other_changes =
+            has_later_changes && log_end::has_other_changes(store, archive, &runs, member).await?;
+        Ok(has_other_changes.then_some(History::OtherChanges))
     }
 
     /// Classifies an etcd that is behind its archive. The caller refuses the backup for `MaybeOtherCluster`, and only

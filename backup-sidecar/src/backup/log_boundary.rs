@@ -3,7 +3,8 @@
 //! The *change log* stores etcd's writes between backups, in *runs*. After a restore or a loss of data, etcd uses the
 //! log's revision numbers again for other changes. A log that is running notices that, and begins a run that is marked
 //! as another history. If none has done so, the backup stores such a run itself, without any changes: a *boundary*.
-//! Otherwise a restore would apply the earlier etcd's changes to this backup.
+//! Otherwise a restore would apply the earlier etcd's changes to this backup, or this backup would hide that they are
+//! lost.
 
 use archive::{
     Error,
@@ -14,23 +15,23 @@ use archive::{
 };
 use jiff::SignedDuration;
 
-use super::compare;
+use super::{compare, log_end};
 use crate::clock::{now, run_id::new_id};
 use crate::error::BackupError;
 use crate::members::source::ReachableMember;
 
-/// Stores a boundary if etcd is behind the end of the archive's change log. The manifest of the next backup then names
-/// that run. `lock` is the time for which the store locks each backup. The boundary is locked as long, because a
-/// restore of that backup needs it.
+/// Stores a boundary if etcd is behind the end of the archive's change log, or has other changes there. The manifest of
+/// the next backup then names that run. `lock` is the time for which the store locks each backup. The boundary is
+/// locked as long, because a restore of that backup needs it.
 ///
 /// A failed check only gets a warning, because it needs a quorum, which a backup before a recovery lacks.
-pub(super) async fn store_if_etcd_is_behind(
+pub(super) async fn store_if_etcd_has_left_log(
     store: &dyn Store,
     archive: &ArchivePath,
     member: &ReachableMember,
     lock: Option<SignedDuration>,
 ) -> Result<(), Error> {
-    let checked = compare::retried(|| last_run_if_behind(store, archive, member)).await;
+    let checked = compare::retried(|| last_run_if_left(store, archive, member)).await;
     // The outer `None` means that the check failed twice, and the inner one that no boundary is needed.
     let Some(Some(last_run)) = checked else { return Ok(()) };
     // The ID sorts after `last_run` even if a clock is wrong, because the order of runs tells the histories apart.
@@ -46,14 +47,15 @@ pub(super) async fn store_if_etcd_is_behind(
     boundary.write_locked(store, archive, lock_until).await
 }
 
-/// The last run of the whole change log, if etcd is behind the last run that has its cluster ID. A log that these
-/// credentials may not read is an error, so that the caller warns: a restore may still apply that log.
-async fn last_run_if_behind(
+/// The last run of the whole change log, if etcd has not written the log's end. A log that these credentials may not
+/// list is an error, so that the caller warns: a restore may still apply that log.
+async fn last_run_if_left(
     store: &dyn Store,
     archive: &ArchivePath,
     member: &ReachableMember,
 ) -> Result<Option<RunId>, BackupError> {
     let runs = log::list(store, archive).await?;
     let is_behind = compare::why_behind_runs(&runs, member).await?.is_some();
-    Ok(runs.last().filter(|_| is_behind).map(|run| run.id))
+    let has_left = is_behind || log_end::has_other_changes(store, archive, &runs, member).await?;
+    Ok(runs.last().filter(|_| has_left).map(|run| run.id))
 }

@@ -146,7 +146,7 @@ impl EtcdBackup {
                     ))
                     .await
             }
-            History::Continues { .. } | History::Unknown => false,
+            History::Continues { .. } | History::OtherChanges | History::Unknown => false,
             // etcd is behind the backups of a UID that the user has chosen.
             History::LowerRevision(why) => {
                 let advice = "was it restored from an earlier backup? Pass a new --uid NAME, so that its backups count \
@@ -179,8 +179,10 @@ impl EtcdBackup {
         // backup. An operator needs none: its restores change the cluster ID, and the changes of another cluster ID are
         // never applied. Nor does a log that requests a backup, because it has already begun a new run.
         if !continues_log && !self.has_operator() && !job.is_for_log() {
-            Box::pin(log_boundary::store_if_etcd_is_behind(&*store, &archive, &chosen, self.lock))
-                .await?;
+            Box::pin(log_boundary::store_if_etcd_has_left_log(
+                &*store, &archive, &chosen, self.lock,
+            ))
+            .await?;
         }
         let mut failed = Vec::new();
         let Written { manifest, digest, before } = loop {

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use archive::log::{Change, Mark, Position, Row};
+use archive::log::{Mark, Position};
 use etcd::{Error, MemberClient, Revision, Watch, WatchEnd};
 use futures::future::{BoxFuture, FutureExt};
 use tokio::sync::mpsc;
@@ -17,7 +17,11 @@ use super::{
     pack::Event,
     state::{Stage, State},
 };
+use crate::backup::log_end::change;
 use crate::clock::now;
+use recent::Recent;
+
+mod recent;
 
 /// How often the time is marked.
 const MARK_INTERVAL: Duration = Duration::from_millis(500);
@@ -67,6 +71,8 @@ pub(super) struct Follower {
     /// New revisions that arrived during the comparison.
     ahead: Vec<Revision>,
     pub(super) written: Written,
+    /// The revisions from [`Written::before`] on.
+    recent: Recent,
     /// Marks whose revisions the watch has not delivered yet, each with its arrival time.
     marks: VecDeque<(Mark, Instant)>,
     /// When the watch last delivered changes.
@@ -83,7 +89,7 @@ impl Follower {
     /// Watches from the end of the log, without a comparison.
     pub(super) async fn begin(client: MemberClient, written: Written) -> Result<Self, WatchEnd> {
         let watch = client.watch(written.end.revision.saturating_add(1)).await?;
-        Ok(Self::new(client, watch, Vec::new(), written))
+        Ok(Self::new(client, watch, Vec::new(), written, Recent::new(written.end)))
     }
 
     /// Watches from a position before the end. If the resent changes differ from the log, etcd has another history.
@@ -98,11 +104,13 @@ impl Follower {
             Err(WatchEnd::Compacted { oldest }) if oldest <= written.end.revision => oldest,
             compared => return compared,
         };
-        let before = positions.iter().find(|at| at.revision.saturating_add(1) == oldest);
+        // Before 3.5.18 etcd may not resend the deletions of the compacted revision, so skip it unless it is the last.
+        let is_last = oldest == written.end.revision;
+        let start = if is_last { oldest.saturating_sub(1) } else { oldest };
+        let before = positions.iter().find(|at| at.revision == start);
         let before = *before.ok_or(WatchEnd::Compacted { oldest })?;
         match Self::compare(client, Written { before, ..written }, late).await {
-            // Before 3.5.18 etcd may not resend the deletions of the compacted revision.
-            Err(WatchEnd::Missing { .. } | WatchEnd::Failed(Error::Timeout(_))) => {
+            Err(WatchEnd::Missing { .. } | WatchEnd::Failed(Error::Timeout(_))) if is_last => {
                 Err(WatchEnd::Compacted { oldest })
             }
             compared => compared,
@@ -117,6 +125,7 @@ impl Follower {
         let mut at = written.before;
         let mut watch = client.watch(at.revision.saturating_add(1)).await?;
         let mut ahead = Vec::new();
+        let mut recent = Recent::new(at);
         while at.revision < written.end.revision {
             // etcd first has to read the changes from its database.
             let Ok(next) = timeout(late.0 * 2, watch.next()).await else {
@@ -127,19 +136,27 @@ impl Follower {
                     ahead.push(revision);
                     continue;
                 }
-                let Some(next) = at.after(&change(&revision)) else {
+                let change = change(&revision);
+                let Some(next) = at.after(&change) else {
                     return Ok(Err(RestartReason::Missing));
                 };
+                recent.push(&change, next);
                 at = next;
             }
         }
         if at != written.end {
             return Ok(Err(RestartReason::OtherChanges));
         }
-        Ok(Ok(Self::new(client, watch, ahead, written)))
+        Ok(Ok(Self::new(client, watch, ahead, written, recent)))
     }
 
-    fn new(client: MemberClient, watch: Watch, ahead: Vec<Revision>, written: Written) -> Self {
+    fn new(
+        client: MemberClient,
+        watch: Watch,
+        ahead: Vec<Revision>,
+        written: Written,
+        recent: Recent,
+    ) -> Self {
         let mut interval = interval(MARK_INTERVAL);
         interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (marks, asking, answered) = (VecDeque::new(), None, Instant::now());
@@ -147,7 +164,8 @@ impl Follower {
             client,
             watch,
             ahead,
-            written,
+            written: Written { before: recent.before, ..written },
+            recent,
             marks,
             delivered: answered,
             answered,
@@ -155,6 +173,11 @@ impl Follower {
             patience: SLOW_READ,
             interval,
         }
+    }
+
+    /// The positions from [`Written::before`] on, for the next call of [`Self::go_on`].
+    pub(super) fn positions(&self) -> Vec<Position> {
+        self.recent.positions()
     }
 
     pub(super) fn expect_latency(&mut self, latency: Duration) {
@@ -205,9 +228,10 @@ impl Follower {
                 size += change.stored.len();
             }
             let change = change(&revision);
-            written.before = written.end;
             // The watch has already checked that the revisions are consecutive.
             written.end = written.end.after(&change).unwrap_or(written.end);
+            self.recent.push(&change, written.end);
+            written.before = self.recent.before;
             changes.push(change);
             is_large |= size >= BATCH_SIZE;
             if size >= BATCH_SIZE || revisions.peek().is_none() {
@@ -269,13 +293,6 @@ async fn mark(client: MemberClient) -> Result<Mark, Error> {
     let asked = now();
     let moment = client.moment(MARK_TIMEOUT).await?;
     Ok(Mark { asked, answered: now(), revision: moment.revision })
-}
-
-/// Converts a revision without copying its values.
-fn change(revision: &Revision) -> Change {
-    let rows = revision.changes.iter();
-    let rows = rows.map(|change| Row { deletes: change.deletes, value: change.stored.clone() });
-    Change { revision: revision.revision, rows: rows.collect(), more: false }
 }
 
 /// The initial state of a new run that starts after the complete revision at `end`.

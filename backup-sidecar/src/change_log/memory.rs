@@ -23,7 +23,7 @@ pub(super) enum LaterBackup {
 pub(super) struct Memory {
     /// Where the log ends, and in which run.
     pub(super) end: Option<(RunId, Written)>,
-    /// The last positions of the log that an earlier process wrote.
+    /// The positions from [`Written::before`] to the end of the log.
     pub(super) positions: Vec<Position>,
     /// The run of this process, once it has one.
     pub(super) run: Option<RunId>,
@@ -47,7 +47,8 @@ impl Memory {
     }
 
     /// Moves the end to what a watch has received. Only opening a watch reads a new Raft index.
-    pub(super) fn note_received(&mut self, received: Written) {
+    pub(super) fn note_received(&mut self, received: Written, positions: Vec<Position>) {
+        self.positions = positions;
         if let Some((_, written)) = &mut self.end {
             *written = Written { raft_index: written.raft_index, ..received };
         }

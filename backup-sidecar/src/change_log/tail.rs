@@ -1,18 +1,14 @@
 //! Reads where the stored log ends, so that a new process can continue there.
 
-use std::collections::VecDeque;
-
 use archive::{
     layout::ArchivePath,
-    log::{self, PieceReader, Position, Run, RunId, RunInfo, Step},
+    log::{self, Position, Run, RunId, RunInfo},
     store::Store,
 };
 use jiff::Timestamp;
 
 use super::begin::{Present, Written};
-
-/// The most revisions that are compared when a watch continues the log.
-const COMPARED: usize = 1000;
+use crate::backup::log_end::LastChanges;
 
 /// The end of the stored log.
 pub(super) struct Tail {
@@ -20,6 +16,15 @@ pub(super) struct Tail {
     pub(super) written: Written,
     /// The positions from [`Written::before`] to the end.
     pub(super) positions: Vec<Position>,
+}
+
+impl Tail {
+    fn new(last: LastChanges, runs: &[Run]) -> Self {
+        let LastChanges { run, cluster, before, end, positions } = last;
+        let info = runs.iter().find(|one| one.id == run).and_then(|one| one.info.as_ref());
+        let raft_index = info.map_or(0, |info| info.raft_index);
+        Self { run, written: Written { before, end, cluster, raft_index }, positions }
+    }
 }
 
 /// The newest stored run.
@@ -69,7 +74,8 @@ pub(super) async fn read(
             has_changes: run.pieces.iter().any(|piece| !piece.name.is_empty()),
             until: runs.iter().flat_map(|run| &run.pieces).map(|piece| piece.name.time).max(),
         });
-        read_last_piece(store, archive, present_history(&runs)).await
+        let last = LastChanges::read(store, archive, &runs).await?;
+        log::Result::Ok(last.map(|last| Tail::new(last, &runs)))
     };
     let tail = match reading.await {
         Err(log::Error::Damaged { piece, problem }) => {
@@ -83,37 +89,4 @@ pub(super) async fn read(
         tail => tail?,
     };
     Ok((newest, tail))
-}
-
-/// The runs since etcd was last restored or replaced. A new run belongs to that history, so it cannot continue an
-/// earlier one, even if that etcd has returned.
-fn present_history(runs: &[Run]) -> &[Run] {
-    let begins_history = |run: &Run| run.info.as_ref().is_some_and(RunInfo::is_other_history);
-    runs.iter().rposition(begins_history).and_then(|first| runs.get(first..)).unwrap_or(runs)
-}
-
-async fn read_last_piece(
-    store: &dyn Store,
-    archive: &ArchivePath,
-    runs: &[Run],
-) -> log::Result<Option<Tail>> {
-    let Some(Step { run, piece }) = log::tip(runs) else { return Ok(None) };
-    let bytes = log::read_piece(store, archive, &Step { piece, run }).await?;
-    let mut reader = PieceReader::open(run, piece, &bytes[..])?;
-    let mut last: VecDeque<Position> = [reader.position()].into();
-    while reader.next()?.is_some() {
-        let at = reader.position();
-        if last.back() != Some(&at) {
-            last.push_back(at);
-        }
-        if last.len() > COMPARED {
-            last.pop_front();
-        }
-    }
-    let (Some(before), Some(end)) = (last.front(), last.back()) else { return Ok(None) };
-    let info = runs.iter().find(|one| one.id == run).and_then(|one| one.info.as_ref());
-    let raft_index = info.map_or(0, |info| info.raft_index);
-    let (before, end, cluster) = (*before, *end, reader.etcd_cluster());
-    let written = Written { before, end, cluster, raft_index };
-    Ok(Some(Tail { run, written, positions: last.into() }))
 }

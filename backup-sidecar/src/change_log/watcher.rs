@@ -141,7 +141,7 @@ impl Watcher {
                 () = self.queue.full() => None,
                 never = keep_signed_in(members) => match never {},
             };
-            self.opener.memory.note_received(follower.written);
+            self.opener.memory.note_received(follower.written, follower.positions());
             let (why, is_unreachable) = match end {
                 None => return Err(Interruption::Full),
                 Some(End::Closed) => return Err(Interruption::End(Ending::Crashed)),

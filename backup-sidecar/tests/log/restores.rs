@@ -5,7 +5,7 @@ use archive::{
     manifest::EtcdId,
 };
 use jiff::SignedDuration;
-use testbed::until;
+use testbed::{TIMEOUT, until};
 
 use crate::{
     harness::{Run, output},
@@ -133,6 +133,65 @@ async fn revisions_that_are_written_twice_start_another_history() {
             assert_eq!(scene.archive.run(&named).await.stdout, value);
         }
     }
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn another_etcd_with_the_same_last_write_starts_another_history() {
+    let (mut scene, follow) = followed(&[]).await;
+    follow.signal("STOP");
+    restore_saved(&mut scene, &[]).await;
+    for value in ["undone", "undone", "other", "other", "last undone"] {
+        scene.put(value).await;
+    }
+    follow.signal("CONT");
+    scene.is_protected("after").await;
+    follow.stop().await;
+    assert_eq!(other_histories(&scene).await, [false, true]);
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_compaction_among_the_compared_changes_does_not_restart_the_log() {
+    let (mut scene, follow) = followed(&[]).await;
+    scene.client.compact(5, TIMEOUT).await.unwrap();
+    scene.cluster.members[0].kill();
+    start(&mut scene).await;
+    scene.is_protected("after").await;
+    follow.stop().await;
+    assert_eq!(other_histories(&scene).await, [false]);
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_backup_does_not_hide_that_etcd_has_lost_what_only_the_log_has() {
+    let mut scene = Scene::new().await;
+    save(&scene);
+    let follow = scene.follow(&[]).await;
+    scene.client.put(b"/orders", b"real").await.unwrap();
+    scene.is_protected("last undone").await;
+    follow.stop().await;
+    restore_saved(&mut scene, &[]).await;
+    for _ in 0..5 {
+        scene.put("restored").await;
+    }
+    let once = Run::of(scene.archive.once(&scene.cluster, &[]).spawn().unwrap()).await;
+    assert!(once.stderr.contains("does not have the data of the earlier etcd"), "{once:?}");
+    assert_eq!(other_histories(&scene).await, [false, true]);
+    let file = scene.archive.scratch("latest.db");
+    let fetch =
+        scene.archive.run(&["fetch", "latest", "--strict", "-o", file.to_str().unwrap()]).await;
+    assert!(fetch.fails(1).contains("--strict refuses"), "{fetch:?}");
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_backup_of_the_etcd_that_wrote_the_log_continues_its_history() {
+    let (scene, follow) = followed(&[]).await;
+    follow.stop().await;
+    scene.put("later").await;
+    scene.archive.take(&scene.cluster, &[]).await;
+    assert_eq!(other_histories(&scene).await, [false]);
 }
 
 #[tokio::test]

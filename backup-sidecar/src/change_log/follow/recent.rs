@@ -1,0 +1,73 @@
+//! Remembers the last revisions of a watch, which the next watch has etcd resend.
+//!
+//! One revision would not be enough: an application that fills an emptied etcd again may end with the same write.
+
+use std::collections::VecDeque;
+
+use archive::log::{Change, Position};
+
+/// These limits keep a change of the watched member quick. The last revision is remembered whatever its size.
+const MOST_REVISIONS: usize = 100;
+const MOST_BYTES: usize = 1 << 20;
+
+#[derive(Debug)]
+pub(super) struct Recent {
+    /// The position before the first remembered revision.
+    pub(super) before: Position,
+    /// The position after each revision, with the size of its changes.
+    revisions: VecDeque<(Position, usize)>,
+    bytes: usize,
+}
+
+impl Recent {
+    pub(super) fn new(before: Position) -> Self {
+        Self { before, revisions: VecDeque::new(), bytes: 0 }
+    }
+
+    /// Adds a change that leads to the position `after`, and forgets the oldest ones beyond the limits.
+    pub(super) fn push(&mut self, change: &Change, after: Position) {
+        let size = change.rows.iter().map(|row| row.value.len()).sum();
+        self.revisions.push_back((after, size));
+        self.bytes += size;
+        while self.is_over_limit()
+            && let Some((position, size)) = self.revisions.pop_front()
+        {
+            self.before = position;
+            self.bytes -= size;
+        }
+    }
+
+    fn is_over_limit(&self) -> bool {
+        let count = self.revisions.len();
+        count > MOST_REVISIONS || count > 1 && self.bytes > MOST_BYTES
+    }
+
+    /// All positions from `before` on.
+    pub(super) fn positions(&self) -> Vec<Position> {
+        let later = self.revisions.iter().map(|(position, _)| *position);
+        std::iter::once(self.before).chain(later).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use archive::log::{Row, RunId};
+    use jiff::Timestamp;
+
+    use super::*;
+
+    #[test]
+    fn the_number_and_the_size_are_limited_but_the_last_revision_stays() {
+        for (size, expected) in [(1, 100), (MOST_BYTES / 4, 4), (MOST_BYTES + 1, 1)] {
+            let mut at = Position::begin(RunId::new(Timestamp::UNIX_EPOCH, 0), 0);
+            let mut recent = Recent::new(at);
+            let row = Row { deletes: false, value: vec![0; size].into() };
+            for revision in 1..=150 {
+                at.revision = revision;
+                recent.push(&Change { revision, rows: vec![row.clone()], more: false }, at);
+            }
+            let revisions: Vec<_> = recent.positions().iter().map(|at| at.revision).collect();
+            assert_eq!(revisions, (150 - expected..=150).collect::<Vec<_>>(), "{size}");
+        }
+    }
+}
