@@ -10,8 +10,7 @@
 //! `last_started` and [`Dated`] go by the writer's clock, and by revision only on a tie.
 
 use archive::{
-    inventory::{Contents, Dated, StoredRun},
-    log::RunInfo,
+    inventory::{Contents, Dated},
     manifest::Seen,
 };
 
@@ -22,19 +21,15 @@ use super::{
 use crate::inventory::items::last_piece;
 
 /// Reports data in the compared archive that is later than the held data, but does not raise the archive's highest
-/// revision. The finding names the backup that started last as the one to restore, if it can be trusted.
+/// revision. The finding names the backup that started last as the one to restore.
 pub(super) fn find(compared: &ComparedArchive<'_>) -> Option<Later> {
     let contents = compared.inventory.archives.get(compared.archive)?;
     let revision = if compared.is_held_archive() {
-        in_held_archive(compared, contents)
+        in_held_archive(compared, contents)?
     } else {
-        in_other_archive(compared, contents)
+        in_other_archive(compared, contents)?
     };
-    if let Some(revision) = revision {
-        return Some(compared.finding(LaterKind::LowerRevisions(contents.last_started), revision));
-    }
-    // If only the log shows the new etcd, a clock has gone back, and `last_started` may be a backup of the old one.
-    Some(compared.finding(LaterKind::LowerRevisions(None), in_new_history(compared)?))
+    Some(compared.finding(LaterKind::LowerRevisions(contents.last_started), revision))
 }
 
 /// The revision of the backup that started last, if it sorts before the held backup and yet was taken after it. The
@@ -85,20 +80,6 @@ fn in_other_archive(compared: &ComparedArchive<'_>, contents: &Contents) -> Opti
     let is_missed_by_other_searches =
         |revision: &u64| *revision < seen.revision || (*revision == seen.revision && has_gone_down);
     by_date.into_iter().chain(by_log_end).find(is_missed_by_other_searches)
-}
-
-/// The last revision that another cluster's log has for an etcd that went back after the held backup began. Only changes
-/// up to the highest seen revision count, because the other searches cover the rest. This does not depend on a clock.
-fn in_new_history(compared: &ComparedArchive<'_>) -> Option<u64> {
-    let seen = compared.seen_by_held().filter(|_| !compared.is_held_archive())?;
-    let last_seen_run = seen.log?.run;
-    // Any other new run may only be catching up with data that the held backup has.
-    let begins_new_history = |stored: &&StoredRun| {
-        stored.run.id > last_seen_run
-            && stored.run.info.as_ref().is_some_and(RunInfo::is_other_history)
-    };
-    let runs = compared.runs().iter().skip_while(|stored| !begins_new_history(stored));
-    last_piece(runs).map(|piece| piece.last).filter(|revision| *revision <= seen.revision)
 }
 
 /// An archive with a backup, other than the held one.

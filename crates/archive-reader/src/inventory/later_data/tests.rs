@@ -6,8 +6,8 @@ use archive::{
     inventory::{Contents, StoredRun, Usability},
     layout::{ArchivePath, BackupId},
     lineage::{Lineage, Verdict},
-    log::{Listed, PieceName, Run, RunId, RunInfo},
-    manifest::{EtcdId, Follows, Manifest},
+    log::{Listed, PieceName, Run, RunId},
+    manifest::{Follows, Manifest},
     retention::{Fate, Policy},
 };
 use jiff::Timestamp;
@@ -292,34 +292,13 @@ fn an_etcd_with_lower_revisions_in_another_archive_is_later_unless_the_writer_ha
 
 #[test]
 fn a_new_etcd_that_has_reached_exactly_the_seen_revision_is_later() {
-    let replaced = backup("served", 2, 10, Some(&[]));
-    let log = serde_json::json!({"run": RunId::new(at(11), 1), "revision": 3});
-    let last = serde_json::json!({"time": at(11), "revision": 3});
-    let lower = |second| backup("served", 1, second, Some(&[&replaced]));
-    let named = LaterKind::LowerRevisions(Some(lower(30).id));
-    let unnamed = LaterKind::LowerRevisions(None);
-    // The archive gets a backup of revision 1 at `second`, and a run with revision 3 at `logged`.
-    for (situation, seen_log, second, logged, is_other_history, expected) in [
-        ("its backup shows it", None, 30, 31, false, Some(named)),
-        ("only its run shows it", Some(&log), 5, 31, true, Some(unnamed)),
-        ("the run is the one that was seen", Some(&log), 5, 11, true, None),
-        ("the new run only catches up", Some(&log), 5, 31, false, None),
-    ] {
-        let mut held = backup("other", 3, 20, None);
-        let seen = serde_json::json!({"backup": replaced.id, "revision": 3, "last": last, "log": seen_log});
-        held.follows = Some(serde_json::from_value(serde_json::json!({"served": seen})).unwrap());
-        let lower = lower(second);
-        let mut inventory = store(&[&replaced, &lower, &held]);
-        add_log(&mut inventory, "served", 3, logged, Usability::Usable);
-        let contents = inventory.archives.get_mut(&path("served")).unwrap();
-        contents.last_started = [replaced.id, lower.id].into_iter().max_by_key(BackupId::start);
-        let run = &mut contents.runs[0].run;
-        let info = run.info.insert(RunInfo::new(run.id, &path("served"), EtcdId(7)));
-        if is_other_history {
-            info.set_other_history();
-        }
-        assert_eq!(kinds(&held, &[inventory]), Vec::from_iter(expected), "{situation}");
-    }
+    let replaced = backup("served", 3, 10, Some(&[]));
+    let held = backup("other", 3, 20, Some(&[&replaced]));
+    let lower = backup("served", 1, 30, Some(&[&replaced, &held]));
+    let mut inventory = store(&[&replaced, &lower, &held]);
+    inventory.archives.get_mut(&path("served")).unwrap().last_started = Some(lower.id);
+    add_log(&mut inventory, "served", 3, 31, Usability::Usable);
+    assert_eq!(kinds(&held, &[inventory]), [LaterKind::LowerRevisions(Some(lower.id))]);
 }
 
 #[test]
