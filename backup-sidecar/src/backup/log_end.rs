@@ -13,17 +13,25 @@ use archive::{
     store::Store,
 };
 use etcd::{Error, MAX_BEHIND, MemberClient, Revision, WatchEnd};
+use futures::future::join_all;
 use tokio::time::timeout;
 
 use super::compare::readable;
 use crate::error::BackupError;
 use crate::members::source::ReachableMember;
 
-/// The most revisions of the last piece that are compared with etcd.
-const COMPARED: usize = 1000;
+/// How many of the last revisions should be compared with etcd. One would not be enough: an application that fills an
+/// emptied etcd again may end with the same write.
+pub(crate) const WANTED_REVISIONS: usize = 100;
+/// Fewer are compared if they are larger than this, so that the comparison stays quick.
+pub(crate) const WANTED_BYTES: usize = 1 << 20;
+/// A quiet etcd has a piece for each revision, and each piece costs a request.
+const MOST_PIECES: usize = 8;
+/// The most revisions that are compared, however many the pieces have.
+const MOST_REVISIONS: usize = 1000;
 const RESEND_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The end of the log's last piece with changes.
+/// The changes in the log's last pieces.
 pub(crate) struct LastChanges {
     pub(crate) run: RunId,
     /// The cluster ID of the etcd that made them.
@@ -42,26 +50,34 @@ impl LastChanges {
         archive: &ArchivePath,
         runs: &[Run],
     ) -> log::Result<Option<Self>> {
-        let Some(Step { run, piece }) = log::tip(present_history(runs)) else { return Ok(None) };
-        let bytes = log::read_piece(store, archive, &Step { piece, run }).await?;
-        let mut reader = PieceReader::open(run, piece, &bytes[..])?;
-        let mut last: VecDeque<Position> = [reader.position()].into();
-        while reader.next()?.is_some() {
-            let at = reader.position();
-            if last.back() != Some(&at) {
-                last.push_back(at);
+        let runs = present_history(runs);
+        let Some(tip) = log::tip(runs) else { return Ok(None) };
+        let earlier_steps = steps_before(tip, runs);
+        let earlier = earlier_steps.iter().map(|step| read_positions(store, archive, *step));
+        let (last, earlier) = tokio::join!(read_positions(store, archive, tip), join_all(earlier));
+        let (cluster, mut positions) = last?;
+        // An earlier piece only improves the comparison, so one that fails or does not fit is no error.
+        for (_, mut earlier) in earlier.into_iter().map_while(Result::ok) {
+            if earlier.pop_back().as_ref() != positions.front() {
+                break;
             }
-            if last.len() > COMPARED {
-                last.pop_front();
-            }
+            earlier.append(&mut positions);
+            positions = earlier;
         }
-        let (Some(&before), Some(&end)) = (last.front(), last.back()) else { return Ok(None) };
-        Ok(Some(Self { run, cluster: reader.etcd_cluster(), before, end, positions: last.into() }))
+        positions.drain(..positions.len().saturating_sub(MOST_REVISIONS));
+        let (Some(&before), Some(&end)) = (positions.front(), positions.back()) else {
+            return Ok(None);
+        };
+        Ok(Some(Self { run: tip.run, cluster, before, end, positions: positions.into() }))
     }
 
     /// Whether etcd has other changes at these revisions. Those that it has compacted are left out.
     async fn differ_in(&self, client: &MemberClient) -> Result<bool, WatchEnd> {
-        let oldest = match self.differ_after(self.before, client).await {
+        let comparing_all = async {
+            ensure_not_compacted(client, self.before).await?;
+            self.differ_after(self.before, client).await
+        };
+        let oldest = match comparing_all.await {
             Err(WatchEnd::Compacted { oldest }) => oldest,
             compared => return compared,
         };
@@ -89,7 +105,73 @@ impl LastChanges {
     }
 }
 
-/// Whether the member has passed the end of the log with other changes than the log has. False if they cannot be
+/// The pieces that lead up to `tip`, last first, as far as they are worth reading.
+fn steps_before(tip: Step, runs: &[Run]) -> Vec<Step> {
+    let (mut steps, mut first, mut bytes) = (Vec::new(), tip.piece.first, 0);
+    let is_below = |count: u64, limit: usize| usize::try_from(count).is_ok_and(|it| it < limit);
+    while steps.len() + 1 < MOST_PIECES
+        && is_below(tip.piece.last.saturating_sub(first), WANTED_REVISIONS)
+    {
+        let pieces = runs.iter().flat_map(|run| run.pieces.iter().map(|piece| (run.id, piece)));
+        let mut with_changes = pieces.filter(|(_, piece)| !piece.name.is_empty());
+        let previous = with_changes.rfind(|(_, piece)| piece.name.last.saturating_add(1) == first);
+        let Some((run, piece)) = previous else { break };
+        bytes = piece.size.saturating_add(bytes);
+        if !is_below(bytes, WANTED_BYTES) {
+            break;
+        }
+        steps.push(Step { piece: piece.name, run });
+        first = piece.name.first;
+    }
+    steps
+}
+
+/// Returns the cluster ID of a piece, and its last positions.
+async fn read_positions(
+    store: &dyn Store,
+    archive: &ArchivePath,
+    step: Step,
+) -> log::Result<(u64, VecDeque<Position>)> {
+    let bytes = log::read_piece(store, archive, &step).await?;
+    let mut reader = PieceReader::open(step.run, step.piece, &bytes[..])?;
+    let mut positions: VecDeque<Position> = [reader.position()].into();
+    while reader.next()?.is_some() {
+        let at = reader.position();
+        if positions.back() != Some(&at) {
+            positions.push_back(at);
+        }
+        if positions.len() > MOST_REVISIONS {
+            positions.pop_front();
+        }
+    }
+    Ok((reader.etcd_cluster(), positions))
+}
+
+/// Fails with [`WatchEnd::Compacted`] if etcd has compacted a revision after `before`.
+///
+/// A watch alone would not show that: it may start at the compacted revision itself, and early releases of etcd 3.5
+/// then omit that revision's deletions. Other errors are left to the caller's watch.
+pub(crate) async fn ensure_not_compacted(
+    client: &MemberClient,
+    before: Position,
+) -> Result<(), WatchEnd> {
+    let any_key = [0];
+    if !matches!(
+        client.get_at(&any_key, before.revision.cast_signed()).await,
+        Err(Error::Compacted)
+    ) {
+        return Ok(());
+    }
+    // Only the refusal of a watch names the compacted revision.
+    let refusal = async { client.watch(before.revision).await?.next().await.map(drop) };
+    timeout(RESEND_TIMEOUT, refusal).await.unwrap_or_else(|_| Err(timed_out()))
+}
+
+fn timed_out() -> WatchEnd {
+    Error::Timeout("etcd did not resend the end of the log".to_owned()).into()
+}
+
+/// Whether a member that is not behind the log has made other changes than its last ones. False if they cannot be
 /// compared, in the cases in which the log's writer could not compare them either.
 pub(super) async fn has_other_changes(
     store: &dyn Store,
@@ -107,13 +189,11 @@ pub(super) async fn has_other_changes(
     let status = &member.status;
     let revision = status.revision.unsigned_abs();
     // A watch needs a leader, and one that starts far back would slow etcd's writes down.
-    let can_resend = status.leader.is_some()
-        && revision >= last.end.revision
-        && revision - last.before.revision <= MAX_BEHIND;
+    let can_resend =
+        status.leader.is_some() && revision.saturating_sub(last.before.revision) <= MAX_BEHIND;
     if status.cluster_id.0 != last.cluster || !can_resend {
         return Ok(false);
     }
-    let timed_out = || Error::Timeout("etcd did not resend the end of the log".to_owned()).into();
     let compared = timeout(RESEND_TIMEOUT, Box::pin(last.differ_in(&member.client))).await;
     match compared.unwrap_or_else(|_| Err(timed_out())) {
         Ok(differ) => Ok(differ),

@@ -17,7 +17,7 @@ use super::{
     pack::Event,
     state::{Stage, State},
 };
-use crate::backup::log_end::change;
+use crate::backup::log_end::{change, ensure_not_compacted};
 use crate::clock::now;
 use recent::Recent;
 
@@ -100,7 +100,13 @@ impl Follower {
         positions: &[Position],
         late: &mut Late,
     ) -> Result<Result<Self, RestartReason>, WatchEnd> {
-        let oldest = match Self::compare(client.clone(), written, late).await {
+        let comparing_all = async {
+            if written.has_changes_to_compare() {
+                ensure_not_compacted(&client, written.before).await?;
+            }
+            Self::compare(client.clone(), written, late).await
+        };
+        let oldest = match Box::pin(comparing_all).await {
             Err(WatchEnd::Compacted { oldest }) if oldest <= written.end.revision => oldest,
             compared => return compared,
         };
@@ -136,11 +142,10 @@ impl Follower {
                     ahead.push(revision);
                     continue;
                 }
-                let change = change(&revision);
-                let Some(next) = at.after(&change) else {
+                let Some(next) = at.after(&change(&revision)) else {
                     return Ok(Err(RestartReason::Missing));
                 };
-                recent.push(&change, next);
+                recent.push(next, stored_size(&revision));
                 at = next;
             }
         }
@@ -220,24 +225,29 @@ impl Follower {
 
     async fn forward(&mut self, revisions: Vec<Revision>, output: &mut Output) -> Result<(), End> {
         let start = Instant::now();
-        let (mut changes, mut size, mut written) = (Vec::new(), 0, self.written);
+        let (mut changes, mut size, mut end) = (Vec::new(), 0, self.written.end);
+        let mut unsent = Vec::new();
         let (mut revisions, mut is_large) = (revisions.into_iter().peekable(), false);
         while let Some(revision) = revisions.next() {
             for change in &revision.changes {
                 output.leases.see(&self.client, change.lease);
-                size += change.stored.len();
             }
+            size += stored_size(&revision);
             let change = change(&revision);
             // The watch has already checked that the revisions are consecutive.
-            written.end = written.end.after(&change).unwrap_or(written.end);
-            self.recent.push(&change, written.end);
-            written.before = self.recent.before;
+            end = end.after(&change).unwrap_or(end);
+            unsent.push((end, stored_size(&revision)));
             changes.push(change);
             is_large |= size >= BATCH_SIZE;
             if size >= BATCH_SIZE || revisions.peek().is_none() {
                 let batch = Event::Changes(std::mem::take(&mut changes));
                 output.events.send(batch).await.map_err(|_| End::Closed)?;
-                (self.written, size) = (written, 0);
+                // This future may be dropped while it sends, so only now do the revisions count as written.
+                for (position, bytes) in unsent.drain(..) {
+                    self.recent.push(position, bytes);
+                }
+                self.written = Written { before: self.recent.before, end, ..self.written };
+                size = 0;
             }
         }
         if is_large {
@@ -293,6 +303,11 @@ async fn mark(client: MemberClient) -> Result<Mark, Error> {
     let asked = now();
     let moment = client.moment(MARK_TIMEOUT).await?;
     Ok(Mark { asked, answered: now(), revision: moment.revision })
+}
+
+/// The bytes of a revision's keys and values.
+fn stored_size(revision: &Revision) -> usize {
+    revision.changes.iter().map(|change| change.stored.len()).sum()
 }
 
 /// The initial state of a new run that starts after the complete revision at `end`.

@@ -168,12 +168,15 @@ async fn a_backup_does_not_hide_that_etcd_has_lost_what_only_the_log_has() {
     let mut scene = Scene::new().await;
     save(&scene);
     let follow = scene.follow(&[]).await;
+    // The last piece has only a write that the new etcd repeats.
     scene.client.put(b"/orders", b"real").await.unwrap();
-    scene.is_protected("last undone").await;
+    scene.is_logged("starting").await;
+    scene.is_protected("ready").await;
     follow.stop().await;
     restore_saved(&mut scene, &[]).await;
-    for _ in 0..5 {
-        scene.put("restored").await;
+    scene.client.put(b"/other", b"new").await.unwrap();
+    for value in ["starting", "ready", "more"] {
+        scene.put(value).await;
     }
     let once = Run::of(scene.archive.once(&scene.cluster, &[]).spawn().unwrap()).await;
     assert!(once.stderr.contains("does not have the data of the earlier etcd"), "{once:?}");

@@ -1,14 +1,10 @@
 //! Remembers the last revisions of a watch, which the next watch has etcd resend.
-//!
-//! One revision would not be enough: an application that fills an emptied etcd again may end with the same write.
 
 use std::collections::VecDeque;
 
-use archive::log::{Change, Position};
+use archive::log::Position;
 
-/// These limits keep a change of the watched member quick. The last revision is remembered whatever its size.
-const MOST_REVISIONS: usize = 100;
-const MOST_BYTES: usize = 1 << 20;
+use crate::backup::log_end::{WANTED_BYTES, WANTED_REVISIONS};
 
 #[derive(Debug)]
 pub(super) struct Recent {
@@ -24,9 +20,9 @@ impl Recent {
         Self { before, revisions: VecDeque::new(), bytes: 0 }
     }
 
-    /// Adds a change that leads to the position `after`, and forgets the oldest ones beyond the limits.
-    pub(super) fn push(&mut self, change: &Change, after: Position) {
-        let size = change.rows.iter().map(|row| row.value.len()).sum();
+    /// Adds a revision of `size` bytes that leads to the position `after`. Forgets the oldest ones beyond the limits,
+    /// but never the last.
+    pub(super) fn push(&mut self, after: Position, size: usize) {
         self.revisions.push_back((after, size));
         self.bytes += size;
         while self.is_over_limit()
@@ -39,7 +35,7 @@ impl Recent {
 
     fn is_over_limit(&self) -> bool {
         let count = self.revisions.len();
-        count > MOST_REVISIONS || count > 1 && self.bytes > MOST_BYTES
+        count > WANTED_REVISIONS || count > 1 && self.bytes > WANTED_BYTES
     }
 
     /// All positions from `before` on.
@@ -51,20 +47,19 @@ impl Recent {
 
 #[cfg(test)]
 mod tests {
-    use archive::log::{Row, RunId};
+    use archive::log::RunId;
     use jiff::Timestamp;
 
     use super::*;
 
     #[test]
     fn the_number_and_the_size_are_limited_but_the_last_revision_stays() {
-        for (size, expected) in [(1, 100), (MOST_BYTES / 4, 4), (MOST_BYTES + 1, 1)] {
+        for (size, expected) in [(1, 100), (WANTED_BYTES / 4, 4), (WANTED_BYTES + 1, 1)] {
             let mut at = Position::begin(RunId::new(Timestamp::UNIX_EPOCH, 0), 0);
             let mut recent = Recent::new(at);
-            let row = Row { deletes: false, value: vec![0; size].into() };
             for revision in 1..=150 {
                 at.revision = revision;
-                recent.push(&Change { revision, rows: vec![row.clone()], more: false }, at);
+                recent.push(at, size);
             }
             let revisions: Vec<_> = recent.positions().iter().map(|at| at.revision).collect();
             assert_eq!(revisions, (150 - expected..=150).collect::<Vec<_>>(), "{size}");
