@@ -304,6 +304,8 @@ async fn a_change_that_the_log_lacks_is_found_by_the_next_backup() {
     both.put(b"/fig", b"leaf", 2);
     both.put(b"/plum", b"lost", 0);
     both.commit().await.unwrap();
+    // A log misses changes only at a compacted revision. At any other, the backup would find another history.
+    log.client.compact(3, testbed::TIMEOUT).await.unwrap();
     log.archive.take(&log.cluster, &[]).await;
 
     let run = log.archive.run(&words).await;
