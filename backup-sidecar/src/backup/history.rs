@@ -30,8 +30,9 @@ pub(super) enum History {
     Unknown,
     /// etcd is not behind the archive's newest backup.
     Continues { newest: Box<Manifest> },
-    /// etcd has passed the end of the change log, but with other changes. Its backup begins another history.
-    OtherChanges,
+    /// etcd has passed the end of the change log, but with other changes. Its backup begins another history, after
+    /// the log's `last_run`.
+    OtherChanges { last_run: log::RunId },
     /// etcd has a lower revision under a UID that the user chose. A new backup would count as an older one.
     LowerRevision(String),
     /// etcd is behind, and only its cluster ID ties it to the archive. Two clusters can have the same ID.
@@ -94,9 +95,11 @@ impl Comparison<'_> {
         // The change log's writer compares its end with etcd itself. It has done so before it requests a backup
         // (`is_for_log`), and a Cluster's sidecar leaves the comparison to it. For `once --member`, the runner compares
         // before it writes. If etcd is behind, it records a restore in the log instead of refusing the backup.
+        // Only a member with a leader can resend its changes.
+        let with_leader = members.iter().find(|member| member.status.leader.is_some());
         if !is_etcd_identified
             && !job.is_for_log()
-            && let Some(member) = members.first()
+            && let Some(member) = with_leader.or(members.first())
         {
             let checked = compare::retried(|| self.contradiction_in_log(member, &newest));
             if let Some(history) = checked.await.unwrap_or(Some(History::Unknown)) {
@@ -122,7 +125,8 @@ impl Comparison<'_> {
         let has_later_changes = log::tip(&runs).is_some_and(|tip| tip.piece.last > newest.revision);
         let has_other_changes =
             has_later_changes && log_end::has_other_changes(store, archive, &runs, member).await?;
-        Ok(has_other_changes.then_some(History::OtherChanges))
+        let last_run = runs.last().filter(|_| has_other_changes);
+        Ok(last_run.map(|run| History::OtherChanges { last_run: run.id }))
     }
 
     /// Classifies an etcd that is behind its archive. The caller refuses the backup for `MaybeOtherCluster`, and only

@@ -20,9 +20,7 @@ use crate::clock::{now, run_id::new_id};
 use crate::error::BackupError;
 use crate::members::source::ReachableMember;
 
-/// Stores a boundary if etcd is behind the end of the archive's change log, or has other changes there. The manifest of
-/// the next backup then names that run. `lock` is the time for which the store locks each backup. The boundary is
-/// locked as long, because a restore of that backup needs it.
+/// Stores a boundary if etcd is behind the end of the archive's change log, or has other changes there.
 ///
 /// A failed check only gets a warning, because it needs a quorum, which a backup before a recovery lacks.
 pub(super) async fn store_if_etcd_has_left_log(
@@ -34,6 +32,19 @@ pub(super) async fn store_if_etcd_has_left_log(
     let checked = compare::retried(|| last_run_if_left(store, archive, member)).await;
     // The outer `None` means that the check failed twice, and the inner one that no boundary is needed.
     let Some(Some(last_run)) = checked else { return Ok(()) };
+    store_after(last_run, store, archive, member, lock).await
+}
+
+/// Stores a boundary after the log's `last_run`. The manifest of the next backup then names the boundary. `lock` is the
+/// time for which the store locks each backup. The boundary is locked as long, because a restore of that backup needs
+/// it.
+pub(super) async fn store_after(
+    last_run: RunId,
+    store: &dyn Store,
+    archive: &ArchivePath,
+    member: &ReachableMember,
+    lock: Option<SignedDuration>,
+) -> Result<(), Error> {
     // The ID sorts after `last_run` even if a clock is wrong, because the order of runs tells the histories apart.
     let (id, status) = (new_id(now(), Some(last_run)), &member.status);
     let mut boundary = RunInfo {

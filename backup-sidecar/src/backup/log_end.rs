@@ -172,7 +172,7 @@ fn timed_out() -> WatchEnd {
 }
 
 /// Whether a member that is not behind the log has made other changes than its last ones. False if they cannot be
-/// compared, in the cases in which the log's writer could not compare them either.
+/// compared for a reason that a retry would not change.
 pub(super) async fn has_other_changes(
     store: &dyn Store,
     archive: &ArchivePath,

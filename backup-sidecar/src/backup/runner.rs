@@ -131,6 +131,10 @@ impl EtcdBackup {
         // This decides below whether the change log may need a boundary. For a job that names its member, `Continues`
         // says nothing about the log, because the comparison leaves it out.
         let continues_log = matches!(history, History::Continues { .. }) && job.member.is_none();
+        let left_run = match history {
+            History::OtherChanges { last_run } => Some(last_run),
+            _ => None,
+        };
         let is_unchanged = match history {
             History::Continues { newest } if job.reason == Reason::Scheduled => {
                 let info = self.cluster_info.read().await;
@@ -146,7 +150,7 @@ impl EtcdBackup {
                     ))
                     .await
             }
-            History::Continues { .. } | History::OtherChanges | History::Unknown => false,
+            History::Continues { .. } | History::OtherChanges { .. } | History::Unknown => false,
             // etcd is behind the backups of a UID that the user has chosen.
             History::LowerRevision(why) => {
                 let advice = "was it restored from an earlier backup? Pass a new --uid NAME, so that its backups count \
@@ -178,7 +182,9 @@ impl EtcdBackup {
         // If etcd has gone back, a boundary in the change log keeps a restore from applying the old changes to this
         // backup. An operator needs none: its restores change the cluster ID, and the changes of another cluster ID are
         // never applied. Nor does a log that requests a backup, because it has already begun a new run.
-        if !continues_log && !self.has_operator() && !job.is_for_log() {
+        if let Some(run) = left_run {
+            Box::pin(log_boundary::store_after(run, &*store, &archive, &chosen, self.lock)).await?;
+        } else if !continues_log && !self.has_operator() && !job.is_for_log() {
             Box::pin(log_boundary::store_if_etcd_has_left_log(
                 &*store, &archive, &chosen, self.lock,
             ))

@@ -104,7 +104,8 @@ impl Follower {
             if written.has_changes_to_compare() {
                 ensure_not_compacted(&client, written.before).await?;
             }
-            Self::compare(client.clone(), written, late).await
+            let watch = client.watch(written.before.revision.saturating_add(1)).await?;
+            Self::compare(client.clone(), watch, written, late).await
         };
         let oldest = match Box::pin(comparing_all).await {
             Err(WatchEnd::Compacted { oldest }) if oldest <= written.end.revision => oldest,
@@ -115,7 +116,8 @@ impl Follower {
         let start = if is_last { oldest.saturating_sub(1) } else { oldest };
         let before = positions.iter().find(|at| at.revision == start);
         let before = *before.ok_or(WatchEnd::Compacted { oldest })?;
-        match Self::compare(client, Written { before, ..written }, late).await {
+        let watch = client.watch(start.saturating_add(1)).await?;
+        match Self::compare(client, watch, Written { before, ..written }, late).await {
             Err(WatchEnd::Missing { .. } | WatchEnd::Failed(Error::Timeout(_))) if is_last => {
                 Err(WatchEnd::Compacted { oldest })
             }
@@ -123,13 +125,14 @@ impl Follower {
         }
     }
 
+    /// Compares what `watch` resends after [`Written::before`] with the log.
     async fn compare(
         client: MemberClient,
+        mut watch: Watch,
         written: Written,
         late: &mut Late,
     ) -> Result<Result<Self, RestartReason>, WatchEnd> {
         let mut at = written.before;
-        let mut watch = client.watch(at.revision.saturating_add(1)).await?;
         let mut ahead = Vec::new();
         let mut recent = Recent::new(at);
         while at.revision < written.end.revision {
