@@ -47,6 +47,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use crate::backup::Owner;
+use crate::backup::log_end::resend::DeliveryLimit;
 use crate::checks::{Checks, Subject};
 use crate::clock::Clock;
 use crate::members::EtcdConnection;
@@ -216,7 +217,7 @@ impl Work {
             memory: Memory::default(),
             overloads: Overloads::default(),
             allowed_lag: lag::allowed(max_loss),
-            late: follow::Late::default(),
+            delivery_limit: DeliveryLimit::default(),
         };
         let mut main = Watcher { members, cluster_info, opener, queue, watched };
         let mut stages = JoinSet::new();

@@ -5,20 +5,21 @@
 //! before anything sees it. It then has other changes under the same revision numbers.
 
 use std::collections::VecDeque;
-use std::time::Duration;
 
 use archive::{
     layout::ArchivePath,
-    log::{self, Change, PieceReader, Position, Row, Run, RunId, RunInfo, Step},
+    log::{self, PieceReader, Position, Run, RunId, RunInfo, Step},
     store::Store,
 };
-use etcd::{Error, MAX_BEHIND, MemberClient, Revision, WatchEnd};
+use etcd::{MAX_BEHIND, WatchEnd};
 use futures::future::join_all;
-use tokio::time::timeout;
 
 use super::compare::readable;
 use crate::error::BackupError;
 use crate::members::source::ReachableMember;
+use resend::{DeliveryLimit, Logged};
+
+pub(crate) mod resend;
 
 /// How many of the last revisions should be compared with etcd. One would not be enough: an application that fills an
 /// emptied etcd again may end with the same write.
@@ -29,7 +30,6 @@ pub(crate) const WANTED_BYTES: usize = 1 << 20;
 const MOST_PIECES: usize = 8;
 /// The most revisions that are compared, however many the pieces have.
 const MOST_REVISIONS: usize = 1000;
-const RESEND_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The changes in the log's last pieces.
 pub(crate) struct LastChanges {
@@ -69,39 +69,6 @@ impl LastChanges {
             return Ok(None);
         };
         Ok(Some(Self { run: tip.run, cluster, before, end, positions: positions.into() }))
-    }
-
-    /// Whether etcd has other changes at these revisions. Those that it has compacted are left out.
-    async fn differ_in(&self, client: &MemberClient) -> Result<bool, WatchEnd> {
-        let comparing_all = async {
-            ensure_not_compacted(client, self.before).await?;
-            self.differ_after(self.before, client).await
-        };
-        let oldest = match comparing_all.await {
-            Err(WatchEnd::Compacted { oldest }) => oldest,
-            compared => return compared,
-        };
-        match self.positions.iter().find(|at| at.revision == oldest) {
-            Some(&start) => self.differ_after(start, client).await,
-            None => Ok(false),
-        }
-    }
-
-    /// Has etcd resend its changes from `at` to the end, and compares their hash with the log's.
-    async fn differ_after(
-        &self,
-        mut at: Position,
-        client: &MemberClient,
-    ) -> Result<bool, WatchEnd> {
-        let mut watch = client.watch(at.revision.saturating_add(1)).await?;
-        while at.revision < self.end.revision {
-            let resent = watch.next().await?;
-            for revision in resent.iter().filter(|it| it.revision <= self.end.revision) {
-                // The watch has already checked that the revisions are consecutive.
-                at = at.after(&change(revision)).unwrap_or(at);
-            }
-        }
-        Ok(at != self.end)
     }
 }
 
@@ -147,30 +114,6 @@ async fn read_positions(
     Ok((reader.etcd_cluster(), positions))
 }
 
-/// Fails with [`WatchEnd::Compacted`] if etcd has compacted a revision after `before`.
-///
-/// A watch alone would not show that: it may start at the compacted revision itself, and early releases of etcd 3.5
-/// then omit that revision's deletions. Other errors are left to the caller's watch.
-pub(crate) async fn ensure_not_compacted(
-    client: &MemberClient,
-    before: Position,
-) -> Result<(), WatchEnd> {
-    let any_key = [0];
-    if !matches!(
-        client.get_at(&any_key, before.revision.cast_signed()).await,
-        Err(Error::Compacted)
-    ) {
-        return Ok(());
-    }
-    // Only the refusal of a watch names the compacted revision.
-    let refusal = async { client.watch(before.revision).await?.next().await.map(drop) };
-    timeout(RESEND_TIMEOUT, refusal).await.unwrap_or_else(|_| Err(timed_out()))
-}
-
-fn timed_out() -> WatchEnd {
-    Error::Timeout("etcd did not resend the end of the log".to_owned()).into()
-}
-
 /// Whether a member that is not behind the log has made other changes than its last ones. False if they cannot be
 /// compared for a reason that a retry would not change.
 pub(super) async fn has_other_changes(
@@ -194,9 +137,9 @@ pub(super) async fn has_other_changes(
     if status.cluster_id.0 != last.cluster || !can_resend {
         return Ok(false);
     }
-    let compared = timeout(RESEND_TIMEOUT, Box::pin(last.differ_in(&member.client))).await;
-    match compared.unwrap_or_else(|_| Err(timed_out())) {
-        Ok(differ) => Ok(differ),
+    let logged = Logged { before: last.before, end: last.end, positions: &last.positions };
+    match Box::pin(logged.compare(&member.client, &mut DeliveryLimit::default())).await {
+        Ok(matched) => Ok(matched.is_none()),
         Err(WatchEnd::Failed(error)) => Err(BackupError::new(error.reason(), error)),
         // etcd no longer has these revisions, or they are too many or too large.
         Err(_) => Ok(false),
@@ -208,11 +151,4 @@ pub(super) async fn has_other_changes(
 fn present_history(runs: &[Run]) -> &[Run] {
     let begins_history = |run: &Run| run.info.as_ref().is_some_and(RunInfo::is_other_history);
     runs.iter().rposition(begins_history).and_then(|first| runs.get(first..)).unwrap_or(runs)
-}
-
-/// Converts a revision to the log's form, without copying its values.
-pub(crate) fn change(revision: &Revision) -> Change {
-    let rows = revision.changes.iter();
-    let rows = rows.map(|change| Row { deletes: change.deletes, value: change.stored.clone() });
-    Change { revision: revision.revision, rows: rows.collect(), more: false }
 }

@@ -8,7 +8,7 @@ use archive::log::{Mark, Position};
 use etcd::{Error, MemberClient, Revision, Watch, WatchEnd};
 use futures::future::{BoxFuture, FutureExt};
 use tokio::sync::mpsc;
-use tokio::time::{Instant, Interval, MissedTickBehavior, interval, sleep_until, timeout};
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval, sleep_until};
 
 use super::{
     begin::{RestartReason, Written},
@@ -17,7 +17,7 @@ use super::{
     pack::Event,
     state::{Stage, State},
 };
-use crate::backup::log_end::{change, ensure_not_compacted};
+use crate::backup::log_end::resend::{DeliveryLimit, Logged, Matched, change, stored_size};
 use crate::clock::now;
 use recent::Recent;
 
@@ -29,29 +29,8 @@ const MARK_INTERVAL: Duration = Duration::from_millis(500);
 pub(super) const SLOW_READ: Duration = Duration::from_millis(500);
 /// The read goes on meanwhile, because all members may be as slow.
 const MARK_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long the watch may deliver nothing although a read has seen a later revision, at first and at most.
-const FIRST_LATE: Duration = Duration::from_secs(5);
-const LONGEST_LATE: Duration = Duration::from_secs(160);
 /// Changes go to the packer in batches of about this size, so that its channel holds little memory.
 const BATCH_SIZE: usize = 1 << 20;
-
-/// How long the watch may take for a revision. A busy etcd needs minutes for the deletion of a million keys, and starts
-/// over with each new watch. So the limit doubles each time it is exceeded.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Late(Duration);
-
-impl Default for Late {
-    fn default() -> Self {
-        Self(FIRST_LATE)
-    }
-}
-
-impl Late {
-    fn exceeded(&mut self, what: String) -> WatchEnd {
-        self.0 = LONGEST_LATE.min(self.0 * 2);
-        Error::Timeout(what).into()
-    }
-}
 
 /// Why following a member has stopped or paused.
 #[derive(Debug)]
@@ -98,62 +77,16 @@ impl Follower {
         client: MemberClient,
         written: Written,
         positions: &[Position],
-        late: &mut Late,
+        limit: &mut DeliveryLimit,
     ) -> Result<Result<Self, RestartReason>, WatchEnd> {
-        let comparing_all = async {
-            if written.has_changes_to_compare() {
-                ensure_not_compacted(&client, written.before).await?;
-            }
-            let watch = client.watch(written.before.revision.saturating_add(1)).await?;
-            Self::compare(client.clone(), watch, written, late).await
-        };
-        let oldest = match Box::pin(comparing_all).await {
-            Err(WatchEnd::Compacted { oldest }) if oldest <= written.end.revision => oldest,
-            compared => return compared,
-        };
-        // Before 3.5.18 etcd may not resend the deletions of the compacted revision, so skip it unless it is the last.
-        let is_last = oldest == written.end.revision;
-        let start = if is_last { oldest.saturating_sub(1) } else { oldest };
-        let before = positions.iter().find(|at| at.revision == start);
-        let before = *before.ok_or(WatchEnd::Compacted { oldest })?;
-        let watch = client.watch(start.saturating_add(1)).await?;
-        match Self::compare(client, watch, Written { before, ..written }, late).await {
-            Err(WatchEnd::Missing { .. } | WatchEnd::Failed(Error::Timeout(_))) if is_last => {
-                Err(WatchEnd::Compacted { oldest })
-            }
-            compared => compared,
-        }
-    }
-
-    /// Compares what `watch` resends after [`Written::before`] with the log.
-    async fn compare(
-        client: MemberClient,
-        mut watch: Watch,
-        written: Written,
-        late: &mut Late,
-    ) -> Result<Result<Self, RestartReason>, WatchEnd> {
-        let mut at = written.before;
-        let mut ahead = Vec::new();
-        let mut recent = Recent::new(at);
-        while at.revision < written.end.revision {
-            // etcd first has to read the changes from its database.
-            let Ok(next) = timeout(late.0 * 2, watch.next()).await else {
-                return Err(late.exceeded("etcd did not resend the end of the log".to_owned()));
-            };
-            for revision in next? {
-                if revision.revision > written.end.revision {
-                    ahead.push(revision);
-                    continue;
-                }
-                let Some(next) = at.after(&change(&revision)) else {
-                    return Ok(Err(RestartReason::Missing));
-                };
-                recent.push(next, stored_size(&revision));
-                at = next;
-            }
-        }
-        if at != written.end {
+        let logged = Logged { before: written.before, end: written.end, positions };
+        let Some(matched) = Box::pin(logged.compare(&client, limit)).await? else {
             return Ok(Err(RestartReason::OtherChanges));
+        };
+        let Matched { before, revisions, ahead, watch } = matched;
+        let mut recent = Recent::new(before);
+        for (after, size) in revisions {
+            recent.push(after, size);
         }
         Ok(Ok(Self::new(client, watch, ahead, written, recent)))
     }
@@ -193,12 +126,16 @@ impl Follower {
     }
 
     /// Follows until the member does not answer or the watch ends. May be called again after [`End::Unreachable`].
-    pub(super) async fn run(&mut self, output: &mut Output, late: &mut Late) -> End {
-        let Err(end) = self.follow(output, late).await;
+    pub(super) async fn run(&mut self, output: &mut Output, limit: &mut DeliveryLimit) -> End {
+        let Err(end) = self.follow(output, limit).await;
         end
     }
 
-    async fn follow(&mut self, output: &mut Output, late: &mut Late) -> Result<Infallible, End> {
+    async fn follow(
+        &mut self,
+        output: &mut Output,
+        limit: &mut DeliveryLimit,
+    ) -> Result<Infallible, End> {
         let ahead = std::mem::take(&mut self.ahead);
         self.forward(ahead, output).await?;
         let mut slow_at = Instant::now() + self.patience;
@@ -222,7 +159,7 @@ impl Follower {
                     self.marks.push_back((output.jumps.check(mark), self.answered));
                 }
             }
-            self.forward_marks(output, late).await?;
+            self.forward_marks(output, limit).await?;
         }
     }
 
@@ -267,20 +204,24 @@ impl Follower {
 
     /// Forwards each mark after the changes up to its revision. If these changes do not arrive, the watch has lost
     /// them.
-    async fn forward_marks(&mut self, output: &Output, late: &mut Late) -> Result<(), End> {
+    async fn forward_marks(
+        &mut self,
+        output: &Output,
+        limit: &mut DeliveryLimit,
+    ) -> Result<(), End> {
         while let Some((mark, came)) = self.marks.front().copied() {
             if mark.revision > self.written.end.revision {
-                if came.max(self.delivered).elapsed() <= late.0 {
+                if came.max(self.delivered).elapsed() <= limit.duration() {
                     return Ok(());
                 }
                 let what = format!("the watch did not deliver revision {}", mark.revision);
-                return Err(End::Watch(late.exceeded(what)));
+                return Err(End::Watch(limit.exceeded(what)));
             }
             output.events.send(Event::Mark(mark)).await.map_err(|_| End::Closed)?;
             self.marks.pop_front();
             // An open watch proves nothing. Only now has it caught up.
             output.state.works(Stage::Watch);
-            *late = Late::default();
+            *limit = DeliveryLimit::default();
         }
         Ok(())
     }
@@ -306,11 +247,6 @@ async fn mark(client: MemberClient) -> Result<Mark, Error> {
     let asked = now();
     let moment = client.moment(MARK_TIMEOUT).await?;
     Ok(Mark { asked, answered: now(), revision: moment.revision })
-}
-
-/// The bytes of a revision's keys and values.
-fn stored_size(revision: &Revision) -> usize {
-    revision.changes.iter().map(|change| change.stored.len()).sum()
 }
 
 /// The initial state of a new run that starts after the complete revision at `end`.

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use super::{
     begin::{Present, RestartReason, Written},
     destination::{Destination, is_superseded, later_backup},
-    follow::{Follower, Late, Output, begin_at},
+    follow::{Follower, Output, begin_at},
     idle,
     interruption::{Ending, Interruption},
     lag::Backlog,
@@ -29,7 +29,7 @@ use super::{
     snapshots::BackupRequests,
     tail,
 };
-use crate::backup::Owner;
+use crate::backup::{Owner, log_end::resend::DeliveryLimit};
 use crate::checks::Subject;
 use crate::clock::{now, run_id::new_id};
 use crate::members::source::ReachableMember;
@@ -45,7 +45,7 @@ pub(super) struct Opener {
     pub(super) memory: Memory,
     pub(super) overloads: Overloads,
     pub(super) allowed_lag: Duration,
-    pub(super) late: Late,
+    pub(super) delivery_limit: DeliveryLimit,
 }
 
 impl Opener {
@@ -103,8 +103,12 @@ impl Opener {
         client: &MemberClient,
         written: Written,
     ) -> Result<Result<Follower, RestartReason>, Interruption> {
-        let comparing =
-            Follower::go_on(client.clone(), written, &self.memory.positions, &mut self.late);
+        let comparing = Follower::go_on(
+            client.clone(),
+            written,
+            &self.memory.positions,
+            &mut self.delivery_limit,
+        );
         match Box::pin(comparing).await {
             Ok(compared) => Ok(compared),
             Err(end) => match RestartReason::after(&end) {

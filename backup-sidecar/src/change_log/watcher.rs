@@ -137,7 +137,7 @@ impl Watcher {
                     self.opener.memory.note_boundary(boundary);
                     return Ok(chosen.clone());
                 }
-                end = follower.run(&mut self.opener.output, &mut self.opener.late) => Some(end),
+                end = follower.run(&mut self.opener.output, &mut self.opener.delivery_limit) => Some(end),
                 () = self.queue.full() => None,
                 never = keep_signed_in(members) => match never {},
             };

@@ -31,7 +31,7 @@ async fn what_comes_again_must_be_what_the_log_has() {
     }
     let written = written(&client).await;
     let go_on = async |written| {
-        Box::pin(Follower::go_on(client.clone(), written, &[], &mut Late::default())).await
+        Box::pin(Follower::go_on(client.clone(), written, &[], &mut DeliveryLimit::default())).await
     };
     client.put(b"fig", b"d").await.unwrap();
     let follower = go_on(written).await.unwrap().unwrap();
@@ -44,14 +44,4 @@ async fn what_comes_again_must_be_what_the_log_has() {
     client.compact(4, TIMEOUT).await.unwrap();
     let compacted = go_on(written).await.err().unwrap();
     assert_eq!(compacted, WatchEnd::Compacted { oldest: 4 });
-}
-
-#[test]
-fn the_time_for_a_revision_doubles_up_to_a_limit() {
-    let mut late = Late::default();
-    let next = |_| {
-        drop(late.exceeded(String::new()));
-        late.0.as_secs()
-    };
-    assert_eq!((0..6).map(next).collect::<Vec<_>>(), [10, 20, 40, 80, 160, 160]);
 }

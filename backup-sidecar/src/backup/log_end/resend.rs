@@ -1,0 +1,167 @@
+//! Has etcd resend the last changes of the change log, and compares them with the log.
+//!
+//! A [`Position`] is a revision with a hash of all changes up to it. So etcd has made the same changes if they lead from
+//! one of the log's positions to its end.
+
+use std::time::Duration;
+
+use archive::log::{Change, Position, Row};
+use etcd::{Error, MemberClient, Revision, Watch, WatchEnd};
+use tokio::time::timeout;
+
+const FIRST_LIMIT: Duration = Duration::from_secs(5);
+const LONGEST_LIMIT: Duration = Duration::from_secs(160);
+
+/// How long a watch may take for a revision that etcd is known to have. A busy etcd needs minutes for the deletion of a
+/// million keys, and starts over with each new watch. So the limit doubles each time it is exceeded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct DeliveryLimit(Duration);
+
+impl Default for DeliveryLimit {
+    fn default() -> Self {
+        Self(FIRST_LIMIT)
+    }
+}
+
+impl DeliveryLimit {
+    pub(crate) fn duration(self) -> Duration {
+        self.0
+    }
+
+    /// Raises the limit for the next watch, and returns the timeout that ends this one.
+    pub(crate) fn exceeded(&mut self, what: String) -> WatchEnd {
+        self.0 = LONGEST_LIMIT.min(self.0 * 2);
+        Error::Timeout(what).into()
+    }
+
+    /// Waits for past revisions. They get twice the limit, because etcd has to read them from its database.
+    async fn next_resent(&mut self, watch: &mut Watch) -> Result<Vec<Revision>, WatchEnd> {
+        let resent = timeout(self.0 * 2, watch.next()).await;
+        resent.map_err(|_| self.exceeded("etcd did not resend the end of the log".to_owned()))?
+    }
+}
+
+/// Changes that etcd has resent, and that match the log.
+pub(crate) struct Matched {
+    /// The position before the first of them.
+    pub(crate) before: Position,
+    /// The position after each revision, with the size of its changes.
+    pub(crate) revisions: Vec<(Position, usize)>,
+    /// Revisions after the log's end that arrived with them.
+    pub(crate) ahead: Vec<Revision>,
+    /// Delivers the revisions after `ahead`.
+    pub(crate) watch: Watch,
+}
+
+/// The end of a change log.
+#[derive(Clone, Copy)]
+pub(crate) struct Logged<'a> {
+    /// The position before the first change to compare.
+    pub(crate) before: Position,
+    pub(crate) end: Position,
+    /// Later starting points, in case etcd has compacted `before`.
+    pub(crate) positions: &'a [Position],
+}
+
+impl Logged<'_> {
+    /// Compares the changes that etcd has not compacted. `None` if they differ, so that etcd has another history. Fails
+    /// with [`WatchEnd::Compacted`] if none are left to compare.
+    pub(crate) async fn compare(
+        self,
+        client: &MemberClient,
+        limit: &mut DeliveryLimit,
+    ) -> Result<Option<Matched>, WatchEnd> {
+        let comparing_all = async {
+            if self.before != self.end {
+                self.ensure_not_compacted(client, limit).await?;
+            }
+            let watch = client.watch(self.before.revision.saturating_add(1)).await?;
+            self.compare_after(self.before, watch, limit).await
+        };
+        let oldest = match Box::pin(comparing_all).await {
+            Err(WatchEnd::Compacted { oldest }) if oldest <= self.end.revision => oldest,
+            compared => return compared,
+        };
+        // Before 3.5.18 etcd may not resend the deletions of the compacted revision, so skip it unless it is the last.
+        let is_last = oldest == self.end.revision;
+        let start = if is_last { oldest.saturating_sub(1) } else { oldest };
+        let before = self.positions.iter().find(|at| at.revision == start);
+        let before = *before.ok_or(WatchEnd::Compacted { oldest })?;
+        let watch = client.watch(start.saturating_add(1)).await?;
+        match self.compare_after(before, watch, limit).await {
+            Err(WatchEnd::Missing { .. } | WatchEnd::Failed(Error::Timeout(_))) if is_last => {
+                Err(WatchEnd::Compacted { oldest })
+            }
+            compared => compared,
+        }
+    }
+
+    /// Reads `watch`, which starts after `before`, up to the log's end. `None` if it arrives at another hash.
+    async fn compare_after(
+        self,
+        before: Position,
+        mut watch: Watch,
+        limit: &mut DeliveryLimit,
+    ) -> Result<Option<Matched>, WatchEnd> {
+        let (mut at, mut revisions, mut ahead) = (before, Vec::new(), Vec::new());
+        while at.revision < self.end.revision {
+            for revision in limit.next_resent(&mut watch).await? {
+                if revision.revision > self.end.revision {
+                    ahead.push(revision);
+                    continue;
+                }
+                let expected = at.revision.saturating_add(1);
+                let missing = WatchEnd::Missing { expected, came: revision.revision };
+                at = at.after(&change(&revision)).ok_or(missing)?;
+                revisions.push((at, stored_size(&revision)));
+            }
+        }
+        Ok((at == self.end).then_some(Matched { before, revisions, ahead, watch }))
+    }
+
+    /// Fails with [`WatchEnd::Compacted`] if etcd has compacted a revision after `before`.
+    ///
+    /// A watch alone would not show that: it may start at the compacted revision itself, and early releases of etcd 3.5
+    /// then omit that revision's deletions. Other errors of the read are left to the caller's watch.
+    async fn ensure_not_compacted(
+        self,
+        client: &MemberClient,
+        limit: &mut DeliveryLimit,
+    ) -> Result<(), WatchEnd> {
+        let any_key = [0];
+        let read = client.get_at(&any_key, self.before.revision.cast_signed()).await;
+        if !matches!(read, Err(Error::Compacted)) {
+            return Ok(());
+        }
+        // Only the refusal of a watch names the compacted revision.
+        let mut refused = client.watch(self.before.revision).await?;
+        limit.next_resent(&mut refused).await.map(drop)
+    }
+}
+
+/// Converts a revision to the log's form, without copying its values.
+pub(crate) fn change(revision: &Revision) -> Change {
+    let rows = revision.changes.iter();
+    let rows = rows.map(|change| Row { deletes: change.deletes, value: change.stored.clone() });
+    Change { revision: revision.revision, rows: rows.collect(), more: false }
+}
+
+/// The bytes of a revision's keys and values.
+pub(crate) fn stored_size(revision: &Revision) -> usize {
+    revision.changes.iter().map(|change| change.stored.len()).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_time_for_a_revision_doubles_up_to_a_limit() {
+        let mut limit = DeliveryLimit::default();
+        let next = |_| {
+            drop(limit.exceeded(String::new()));
+            limit.duration().as_secs()
+        };
+        assert_eq!((0..6).map(next).collect::<Vec<_>>(), [10, 20, 40, 80, 160, 160]);
+    }
+}
