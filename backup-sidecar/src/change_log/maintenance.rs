@@ -33,6 +33,8 @@ const INTERVAL: Duration = Duration::from_mins(10);
 const RETRY: Duration = Duration::from_secs(30);
 /// Timeout for one round. Thousands of pieces take minutes.
 const TIMEOUT: Duration = Duration::from_mins(10);
+/// A backup up to this age can make another one unnecessary after a deletion.
+const NEW_BACKUP_AGE: SignedDuration = SignedDuration::from_mins(2);
 /// The most compressed bytes of log that a restore should read. That is about 4 GiB uncompressed.
 const LARGEST: u64 = 1 << 30;
 /// The pieces of another writer are merged after that writer has been idle for this long.
@@ -85,8 +87,31 @@ impl Maintenance {
     async fn back_up_after_deletions(&self) -> Infallible {
         loop {
             self.state.next_deletion().await;
-            self.snapshots.order_now("deleted");
+            if !self.has_new_backup_that_reaches_the_end().await {
+                self.snapshots.order_now("deleted");
+            }
         }
+    }
+
+    /// Whether a scheduler has just taken a backup from which the rest of the log can be restored, as it does when it
+    /// finds the store emptied. An older backup does not count, because a lifecycle rule may delete it next. False if
+    /// the store does not answer.
+    async fn has_new_backup_that_reaches_the_end(&self) -> bool {
+        let is_new = |id: &BackupId| now().duration_since(id.start()).abs() <= NEW_BACKUP_AGE;
+        let newest = *self.state.newest_backup.borrow();
+        let Some(id) = newest.filter(is_new) else { return false };
+        let Some(stored_revision) = self.state.status().revision else { return false };
+        let Ok(Ok(mut inventory)) = timeout(RETRY, self.reader.inventory()).await else {
+            return false;
+        };
+        // The last report may be from while `run.json` was missing.
+        self.state.set_reach(&inventory.reach(&self.archive));
+        inventory.catalog.backups.retain(|backup| backup.id == id && backup.is_good());
+        let Some(backup) = inventory.catalog.backups.first() else { return false };
+        // `reach` checks that the run which is being written continues this backup, but sees only the remaining pieces.
+        let is_continued = inventory.reach(&self.archive).since.is_some();
+        let restored = inventory.latest_from(backup);
+        is_continued && restored.is_some_and(|(revision, _)| revision >= stored_revision)
     }
 
     async fn repeat(&self) -> Infallible {

@@ -17,6 +17,7 @@ use super::*;
 use crate::change_log::merge::tests::Mortal;
 use crate::scheduler::tests::world;
 
+mod deleted;
 mod locked;
 mod restorable;
 
