@@ -24,7 +24,7 @@ use crate::inventory::items::Inventory;
 
 /// Finds the data in these stores that is, or may be, later than `held`. One finding may stand for several: a later
 /// backup also covers its archive's change log, and each archive of a store has only the newest finding of a
-/// [`LaterKind`]. So the inventories may omit the older backups of an archive.
+/// [`LaterKind`]. So an [overview](crate::Reader::overview), which omits most older backups, is enough.
 pub fn later(held: &Held, inventories: &[Inventory]) -> Vec<Later> {
     let mut findings = Vec::new();
     for inventory in inventories {

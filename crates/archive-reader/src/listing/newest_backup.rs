@@ -149,7 +149,8 @@ impl Reader {
 
     /// The newest backup of each archive. An archive has all its backups if the newest cannot be used, or if an unsigned
     /// log goes further, because an older backup then matters. Beside another archive of its name, it has all backups of
-    /// its last revision: if a clock went back, any of them may be the last one taken.
+    /// its last revision: if a clock went back, any of them may be the last one taken. It then also has the lower ones
+    /// that [`may_be_later`] selects.
     async fn newest_of_each(
         &self,
         mut rows: Vec<Row>,
@@ -169,13 +170,50 @@ impl Reader {
         let shares_its_name = |archive: &ArchivePath| {
             archives.iter().any(|other| other != archive && has_same_name(other, archive))
         };
+        let suspects = may_be_later(&rows, &newest, logs);
         rows.retain(|row| match enough.get(row.archive()) {
-            Some(id) if id.revision() != row.id().revision() => false,
+            Some(id) if id.revision() != row.id().revision() => {
+                suspects.contains(&(row.archive().clone(), row.id()))
+            }
             Some(id) => *id == row.id() || shares_its_name(row.archive()),
             None => true,
         });
         self.describe_all(rows).await
     }
+}
+
+/// The backups that may have been taken after the newest one of their name, although that is in another archive, and
+/// their IDs do not show it. That happens if etcd was emptied and the clock went back. Only their manifests can tell.
+///
+/// These are all backups of an archive whose log has got a new run since the newest backup began. Of any other
+/// archive, it is the backup that the store has received last. `newest` has one backup of each archive, newest first.
+fn may_be_later(
+    rows: &[Row],
+    newest: &Catalog,
+    logs: &Inventory,
+) -> BTreeSet<(ArchivePath, BackupId)> {
+    let mut by_archive: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for row in rows {
+        if let Row::Listed(listed) = row {
+            by_archive.entry(&listed.archive).or_default().push(listed);
+        }
+    }
+    let mut suspects = BTreeSet::new();
+    for (archive, mut backups) in by_archive {
+        let newest_of_name = newest.backups.iter().find(|one| has_same_name(&one.archive, archive));
+        let Some(latest) = newest_of_name.filter(|one| one.archive != *archive) else { continue };
+        let seen = latest.follows.as_ref().and_then(|follows| follows.seen(archive.uid()));
+        let last_run = logs.runs_of(archive).last().map(|stored| stored.run.id);
+        // If the writer has not listed this log, every run would count, and each call would read all manifests.
+        let has_unseen_run =
+            seen.is_some_and(|seen| !seen.is_log_unknown && last_run > seen.log.map(|end| end.run));
+        if !has_unseen_run {
+            let received_last = backups.into_iter().max_by_key(|one| (one.committed, one.id));
+            backups = Vec::from_iter(received_last);
+        }
+        suspects.extend(backups.iter().map(|one| (archive.clone(), one.id)));
+    }
+    suspects
 }
 
 impl Inventory {
@@ -212,3 +250,6 @@ pub(crate) fn passed_over(backup: &Backup) -> String {
     let flaw = backup.stored.damaged.as_deref().unwrap_or_default();
     format!("the newer backup {} was skipped: {flaw}", backup.id)
 }
+
+#[cfg(test)]
+mod tests;

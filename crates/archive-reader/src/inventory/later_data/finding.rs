@@ -43,7 +43,7 @@ pub enum LaterKind {
     /// Changes in a log whose archive has no backup.
     LogWithoutBackup,
     /// Data of another etcd, in an archive that already had higher revisions. The backup to restore it from is the one
-    /// that started last, or `None` if none is known.
+    /// that was taken last, or `None` if none is known.
     LowerRevisions(Option<BackupId>),
     /// Changes in an unencrypted log while encryption keys are in use. The backup to restore them from is the archive's
     /// newest unencrypted one, if it has one.

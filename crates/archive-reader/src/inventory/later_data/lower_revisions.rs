@@ -11,25 +11,58 @@
 
 use archive::{
     inventory::{Contents, Dated},
-    manifest::Seen,
+    manifest::{Follows, Seen},
 };
 
 use super::{
     compared_archive::ComparedArchive,
     finding::{Later, LaterKind},
 };
+use crate::inventory::backup::Backup;
 use crate::inventory::items::last_piece;
 
 /// Reports data in the compared archive that is later than the held data, but does not raise the archive's highest
-/// revision. The finding names the backup that started last as the one to restore.
+/// revision. The finding names the backup to restore: one that is known to be later, or else the one that started last.
 pub(super) fn find(compared: &ComparedArchive<'_>) -> Option<Later> {
     let contents = compared.inventory.archives.get(compared.archive)?;
-    let revision = if compared.is_held_archive() {
-        in_held_archive(compared, contents)?
+    let (revision, backup) = if compared.is_held_archive() {
+        (in_held_archive(compared, contents)?, contents.last_started)
+    } else if let Some(backup) = recorded_as_later(compared) {
+        (last_revision_from(backup, contents), Some(backup.id))
     } else {
-        in_other_archive(compared, contents)?
+        (in_other_archive(compared, contents)?, contents.last_started)
     };
-    Some(compared.finding(LaterKind::LowerRevisions(contents.last_started), revision))
+    Some(compared.finding(LaterKind::LowerRevisions(backup), revision))
+}
+
+/// A backup in the other archive whose writer has seen the held backup, and a higher revision in its own archive. This
+/// needs no clock, except to choose the last of several.
+fn recorded_as_later<'a>(compared: &'a ComparedArchive<'_>) -> Option<&'a Backup> {
+    let held = compared.held;
+    let held_backup = held.backup?;
+    let seen_in_held_archive =
+        |follows: Option<&Follows>| follows?.seen(held.archive.uid())?.backup;
+    // A record names only the highest backup. That proves nothing if it was already there before the held one.
+    let before_held = seen_in_held_archive(held.follows.as_ref());
+    let has_seen_held = |backup: &Backup| {
+        let seen = seen_in_held_archive(backup.follows.as_ref());
+        seen >= Some(held_backup) && seen > before_held
+    };
+    let has_gone_down = |backup: &Backup| {
+        let highest = backup.follows.as_ref().and_then(|it| it.seen(backup.archive.uid())?.backup);
+        highest.is_some_and(|highest| backup.id.revision() < highest.revision())
+    };
+    let backups = compared.inventory.backups_of(compared.archive).map(AsRef::as_ref);
+    let later = backups.filter(|backup| has_gone_down(backup) && has_seen_held(backup));
+    later.max_by_key(|backup| backup.id.start())
+}
+
+/// The last revision of the etcd that `backup` was taken from. The log's end counts only if it has moved since that
+/// backup began, because it may otherwise be the earlier etcd's.
+fn last_revision_from(backup: &Backup, contents: &Contents) -> u64 {
+    let seen = backup.follows.as_ref().and_then(|follows| follows.seen(backup.archive.uid())?.log);
+    let moved_end = contents.log_end().filter(|end| Some(*end) > seen);
+    moved_end.and_then(|end| end.revision).unwrap_or_default().max(backup.id.revision())
 }
 
 /// The revision of the backup that started last, if it sorts before the held backup and yet was taken after it. The

@@ -302,6 +302,37 @@ fn a_new_etcd_that_has_reached_exactly_the_seen_revision_is_later() {
 }
 
 #[test]
+fn after_the_clock_went_back_a_lower_backup_is_later_if_its_writer_has_seen_the_held_one() {
+    let replaced = backup("served", 3, 9000, Some(&[]));
+    let held = backup("other", 3, 9010, Some(&[&replaced]));
+    let with = |held: &Backup, others: &[&Backup]| {
+        let mut inventory = store(&[&[&replaced, held], others].concat());
+        // The backups of an archive are listed by revision.
+        inventory.catalog.backups.sort_by_key(|one| std::cmp::Reverse(one.id));
+        inventory.archives.get_mut(&path("served")).unwrap().last_started = Some(replaced.id);
+        inventory
+    };
+    let earlier = backup("served", 1, 20, Some(&[]));
+    assert_eq!(kinds(&held, &[with(&held, &[&earlier])]), []);
+
+    let lower = backup("served", 1, 30, Some(&[&replaced, &held]));
+    let mut inventory = with(&held, &[&earlier, &lower]);
+    add_log(&mut inventory, "served", 3, 31, Usability::Usable);
+    let found = later(&Held::of_backup(&held), &[inventory]);
+    let found: Vec<_> = found.iter().map(|one| (one.kind, one.revision)).collect();
+    assert_eq!(found, [(LaterKind::LowerRevisions(Some(lower.id)), 3)]);
+
+    let emptied_again = backup("served", 0, 40, Some(&[&replaced, &held, &lower]));
+    let found = kinds(&held, &[with(&held, &[&lower, &emptied_again])]);
+    assert_eq!(found, [LaterKind::LowerRevisions(Some(emptied_again.id))]);
+
+    // Its record names a higher ID than that of `last`, but one that is older.
+    let last = backup("other", 2, 9020, Some(&[&replaced, &held, &lower]));
+    let found = kinds(&last, &[with(&last, &[&held, &lower])]);
+    assert!(!found.contains(&LaterKind::LowerRevisions(Some(lower.id))), "{found:?}");
+}
+
+#[test]
 fn an_etcd_with_lower_revisions_in_the_own_archive_is_later_but_a_backup_from_the_future_is_not() {
     let with = |held: &Backup, last: &Backup| {
         let mut inventory = store(&[held, last]);
