@@ -35,7 +35,7 @@ const HASH_TIMEOUT: Duration = Duration::from_mins(1);
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Turns an error that a retry would not fix, such as a damaged object or a missing key, into `Ok(None)`.
-pub(super) fn readable<T>(read: archive::Result<T>) -> archive::Result<Option<T>> {
+pub(crate) fn readable<T>(read: archive::Result<T>) -> archive::Result<Option<T>> {
     match read {
         // `Usability::of` classifies only such errors, and returns `None` for all others.
         Err(error) if Usability::of(&error).is_some() => Ok(None),
@@ -44,7 +44,7 @@ pub(super) fn readable<T>(read: archive::Result<T>) -> archive::Result<Option<T>
 }
 
 /// Runs a check that must not prevent a backup, and retries it once. `None` if it fails again.
-pub(super) async fn retried<T, F: Future<Output = Result<T, BackupError>>>(
+pub(crate) async fn retried<T, F: Future<Output = Result<T, BackupError>>>(
     check: impl Fn() -> F,
 ) -> Option<T> {
     if let Ok(found) = Box::pin(check()).await {
@@ -242,7 +242,7 @@ pub(crate) async fn why_behind_log(
 /// Explains how etcd is behind the last of the `runs` that have its cluster ID. A new backup would join that run's
 /// *history* (one etcd between two restores), and a restore never applies the runs of another history or cluster ID
 /// to it.
-pub(super) async fn why_behind_runs(
+pub(crate) async fn why_behind_runs(
     runs: &[log::Run],
     member: &ReachableMember,
 ) -> Result<Option<String>, BackupError> {

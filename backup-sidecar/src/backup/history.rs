@@ -122,7 +122,7 @@ impl Comparison<'_> {
             return Ok(Some(self.behind(why)));
         }
         // Up to the newest backup, the new backup's keys are compared instead (see `continuity`).
-        let has_later_changes = log::tip(&runs).is_some_and(|tip| tip.piece.last > newest.revision);
+        let has_later_changes = log_end::last_revision(&runs) > Some(newest.revision);
         let has_other_changes =
             has_later_changes && log_end::has_other_changes(store, archive, &runs, member).await?;
         let last_run = runs.last().filter(|_| has_other_changes);

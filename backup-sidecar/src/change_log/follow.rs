@@ -79,7 +79,13 @@ impl Follower {
         positions: &[Position],
         limit: &mut DeliveryLimit,
     ) -> Result<Result<Self, RestartReason>, WatchEnd> {
-        let logged = Logged { before: written.before, end: written.end, positions };
+        // An idle etcd is often compacted up to its last revision, which must not restart the log each time.
+        let logged = Logged {
+            before: written.before,
+            end: written.end,
+            positions,
+            compares_compacted_end: true,
+        };
         let Some(matched) = Box::pin(logged.compare(&client, limit)).await? else {
             return Ok(Err(RestartReason::OtherChanges));
         };

@@ -193,8 +193,55 @@ async fn a_backup_of_the_etcd_that_wrote_the_log_continues_its_history() {
     let (scene, follow) = followed(&[]).await;
     follow.stop().await;
     scene.put("later").await;
-    scene.archive.take(&scene.cluster, &[]).await;
+    let once = Run::of(scene.archive.once(&scene.cluster, &[]).spawn().unwrap()).await;
+    assert_eq!((once.code, once.stderr.contains("cannot check")), (Some(0), false), "{once:?}");
     assert_eq!(other_histories(&scene).await, [false]);
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_backup_compares_the_last_change_of_an_idle_etcd_that_has_compacted_it() {
+    for (last_value, expected) in [("last undone", &[false][..]), ("other", &[false, true])] {
+        let (mut scene, follow) = followed(&[]).await;
+        follow.stop().await;
+        restore_saved(&mut scene, &[]).await;
+        for value in ["undone", "undone", "undone", "undone", last_value] {
+            scene.put(value).await;
+        }
+        scene.client.compact(6, TIMEOUT).await.unwrap();
+        let once = Run::of(scene.archive.once(&scene.cluster, &[]).spawn().unwrap()).await;
+        assert!(!once.stderr.contains("cannot check"), "{once:?}");
+        assert_eq!(other_histories(&scene).await, expected, "{once:?}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_backup_warns_once_if_etcd_has_compacted_what_only_the_log_has() {
+    let (mut scene, follow) = followed(&[]).await;
+    follow.stop().await;
+    restore_saved(&mut scene, &[]).await;
+    let mut last = 0;
+    for _ in 0..8 {
+        last = scene.put("undone").await;
+    }
+    scene.client.compact(last.cast_signed(), TIMEOUT).await.unwrap();
+    let once = async |flags: &[&str]| {
+        let once = Run::of(scene.archive.once(&scene.cluster, flags).spawn().unwrap()).await;
+        assert_eq!(once.code, Some(0), "{once:?}");
+        once.stderr
+    };
+    let first = once(&[]).await;
+    assert!(first.contains("because etcd has compacted them"), "{first}");
+    let advice = first.split_once("can be read with ").unwrap().1.split_whitespace().take(4);
+    let get: Vec<_> = ["get", "/fig"].into_iter().chain(advice).collect();
+    assert_eq!(scene.archive.run(&get).await.stdout, "last undone");
+
+    let member = scene.cluster.members[0].place.client_url.clone();
+    for flags in [&[][..], &["--member", &member]] {
+        let later = once(flags).await;
+        assert!(!later.contains("cannot check"), "{later}");
+    }
 }
 
 #[tokio::test]

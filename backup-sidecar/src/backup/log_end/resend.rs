@@ -61,6 +61,8 @@ pub(crate) struct Logged<'a> {
     pub(crate) end: Position,
     /// Later starting points, in case etcd has compacted `before`.
     pub(crate) positions: &'a [Position],
+    /// Whether to compare the last revision even if etcd has compacted it. See [`resends_compacted_deletions`].
+    pub(crate) compares_compacted_end: bool,
 }
 
 impl Logged<'_> {
@@ -82,8 +84,11 @@ impl Logged<'_> {
             Err(WatchEnd::Compacted { oldest }) if oldest <= self.end.revision => oldest,
             compared => return compared,
         };
-        // Before 3.5.18 etcd may not resend the deletions of the compacted revision, so skip it unless it is the last.
+        // etcd may not resend the deletions of the compacted revision, so skip it unless it is the last.
         let is_last = oldest == self.end.revision;
+        if is_last && !self.compares_compacted_end {
+            return Err(WatchEnd::Compacted { oldest });
+        }
         let start = if is_last { oldest.saturating_sub(1) } else { oldest };
         let before = self.positions.iter().find(|at| at.revision == start);
         let before = *before.ok_or(WatchEnd::Compacted { oldest })?;
@@ -139,6 +144,12 @@ impl Logged<'_> {
     }
 }
 
+/// Whether a watch of this etcd version that starts at the compacted revision also delivers its deletions.
+pub(super) fn resends_compacted_deletions(version: &str) -> bool {
+    let patch = version.strip_prefix("3.5.").and_then(|patch| patch.parse::<u32>().ok());
+    patch.is_none_or(|patch| patch >= 18)
+}
+
 /// Converts a revision to the log's form, without copying its values.
 pub(crate) fn change(revision: &Revision) -> Change {
     let rows = revision.changes.iter();
@@ -154,6 +165,12 @@ pub(crate) fn stored_size(revision: &Revision) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_early_releases_of_3_5_omit_compacted_deletions() {
+        let versions = ["3.5.11", "3.5.17", "3.5.18", "3.6.0"];
+        assert_eq!(versions.map(resends_compacted_deletions), [false, false, true, true]);
+    }
 
     #[test]
     fn the_time_for_a_revision_doubles_up_to_a_limit() {

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use archive::{
     layout::ArchivePath,
+    log,
     store::{Keyed, Store},
 };
 use tokio::time::{sleep, timeout};
@@ -17,7 +18,7 @@ use tokio::time::{sleep, timeout};
 use super::etcd_watch;
 use super::options::Options;
 use super::reporter::Reporter;
-use crate::backup::compare;
+use crate::backup::{compare, log_end};
 use crate::change_log::{Destination, Present};
 use crate::checks::Subject;
 use crate::error::BackupError;
@@ -33,6 +34,8 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(10);
 const TIMEOUT: Duration = Duration::from_mins(5);
 /// A copy that does not answer must not delay the backups for long.
 const COPY_TIMEOUT: Duration = Duration::from_secs(10);
+/// The limit for comparing etcd with the log in a copy that has answered. etcd may need 10 seconds to resend changes.
+const ROLLBACK_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Where the backups of the etcd that answers belong.
 pub(super) struct ChosenArchive {
@@ -140,17 +143,43 @@ async fn choose_in_copy(
         );
     };
     let (archive, copy) = chosen.inspect_err(warn).ok()?;
-    // If etcd is behind only the copy's log, the first store was rolled back with etcd. The change log reads only the
-    // first store and would not notice, so move to the next archive here.
-    let is_rolled_back = Box::pin(async {
-        matches!(compare::why_behind_log(&copy, &archive, member).await, Ok(Some(_)))
-            && matches!(compare::why_behind_log(first, &archive, member).await, Ok(None))
+    // The change log reads only the first store and would not notice a rollback, so move to the next archive here.
+    let checking = compare::retried(|| is_rolled_back(first, &copy, &archive, member));
+    // After an error or a timeout the archive stays. `retried` has warned of an error.
+    let checked = timeout(ROLLBACK_TIMEOUT, Box::pin(checking)).await.unwrap_or_else(|_| {
+        tracing::warn!(
+            target: LOG_TARGET,
+            "cannot check whether etcd has gone back: timed out comparing it with the change log in the copy"
+        );
+        None
     });
-    // After an error or a timeout the archive stays. The status later reports data that only the copy has.
-    if timeout(COPY_TIMEOUT, is_rolled_back).await == Ok(true) {
+    if checked == Some(true) {
         return owner.next_archive(member.status.cluster_id, &archive).ok()?;
     }
     Some(archive)
+}
+
+/// Whether only the copy's log shows that etcd has gone back, because the first store was rolled back or lost with it.
+async fn is_rolled_back(
+    first: &dyn Store,
+    copy: &dyn Store,
+    archive: &ArchivePath,
+    member: &ReachableMember,
+) -> Result<bool, BackupError> {
+    let in_copy = compare::readable(log::list(copy, archive).await)?.unwrap_or_default();
+    if in_copy.is_empty() {
+        return Ok(false);
+    }
+    let in_first = compare::readable(log::list(first, archive).await)?.unwrap_or_default();
+    if compare::why_behind_runs(&in_first, member).await?.is_some() {
+        return Ok(false);
+    }
+    if compare::why_behind_runs(&in_copy, member).await?.is_some() {
+        return Ok(true);
+    }
+    // etcd may already have passed the end of the copy's log. The first store's log is compared with etcd anyway.
+    let has_copy_more = log_end::last_revision(&in_copy) > log_end::last_revision(&in_first);
+    Ok(has_copy_more && log_end::has_other_changes(copy, archive, &in_copy, member).await?)
 }
 
 /// Opens the store at `url`, with the encryption keys.

@@ -349,6 +349,30 @@ async fn an_etcd_that_is_emptied_together_with_the_first_store_is_compared_with_
 
 #[tokio::test]
 #[ignore = "needs etcd"]
+async fn an_emptied_etcd_that_has_passed_the_log_in_the_copy_is_compared_with_it() {
+    let mut scene = Scene::new().await;
+    let copy = Archive::in_a_folder();
+    let flags = ["--copy-to", copy.url()];
+    let running = Standalone::start(&scene, WITH_LOG, &flags).await;
+    // Only the log has data.
+    scene.client.put(b"/orders", b"real").await.unwrap();
+    scene.is_logged("real").await;
+    running.stop().await;
+
+    empty(&mut scene).await;
+    for _ in 0..30 {
+        scene.put("stray").await;
+    }
+    scene.archive = Archive::in_a_folder();
+    let running = Standalone::start(&scene, WITH_LOG, &flags).await;
+    let message = reports_data_in(&running, &copy).await;
+    running.stop().await;
+    assert_eq!(earlier_value(&copy, &message).await, "real");
+    fetch_strictly(&copy).await.fails(1);
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_copy_that_was_unreachable_at_the_first_backup_is_compared_when_it_answers() {
     for is_emptied in [true, false] {
         let mut scene = Scene::new().await;
