@@ -2,10 +2,11 @@
 //!
 //! A *history* is one etcd for as long as its revisions continue. A restore or a loss of data begins a new history, but
 //! can keep the cluster ID. So the members, the revision and the change log (the writes stored between backups) are
-//! checked too. Without an operator, keys are also compared, in two ways:
+//! checked too. Without an operator, keys are also compared, in three ways:
 //!
 //! - A manifest's *sample* is one hash of the first keys. It can be checked until etcd compacts that revision.
 //! - Its [`Fingerprints`] are hashes of single keys, which can still be checked after a compaction.
+//! - [`logged_keys`] looks single keys up in the change log, if etcd can no longer resend its last changes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,6 +28,7 @@ use etcd::{Error, Fingerprint, MemberId};
 use super::compare::readable;
 use super::earlier_database::DatabaseLookup;
 use super::fingerprints::{Evidence, ReadKeys, SampledKeys};
+use super::logged_keys;
 use crate::cluster_archive::both::CopyArchive;
 use crate::members::source::ReachableMember;
 
@@ -86,7 +88,8 @@ impl NewBackup<'_> {
             || self.compares_sample()
                 && has_other_keys(&**self.store, self.source, previous).await?
             || self.has_log_restarted_since(previous, &extensions, stored).await?
-            || Box::pin(self.contradicts(backup, previous)).await?;
+            || Box::pin(self.contradicts(backup, previous)).await?
+            || Box::pin(self.contradicts_log(backup, stored)).await?;
         Ok(!has_broken)
     }
 
@@ -191,6 +194,17 @@ impl NewBackup<'_> {
             }
             Some(Evidence::NoContradiction) | None => Ok(false),
         }
+    }
+
+    /// Whether etcd has a key that cannot be from the history of the change log after the earlier `backup`. That log may
+    /// have all the data, because the first backup is often taken before the application starts.
+    async fn contradicts_log(&self, backup: &Backup, stored: &Inventory) -> Result<bool> {
+        let mut pieces = stored.runs_of(&backup.archive).iter().flat_map(|it| &it.run.pieces);
+        if pieces.all(|piece| piece.name.last <= backup.id.revision()) {
+            return Ok(false);
+        }
+        let Some(keys) = self.live_keys().await? else { return Ok(false) };
+        Ok(logged_keys::contradict_log(&**self.store, backup, self.manifest, &keys.live).await?)
     }
 
     /// The fingerprints for this backup's manifest. They are absent if the keys were not read.

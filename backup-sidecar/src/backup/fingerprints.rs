@@ -61,7 +61,7 @@ pub(super) struct SampledKeys {
 pub(super) struct ReadKeys {
     asked: KeySample,
     /// Those of the `asked` keys that exist.
-    live: Vec<LiveKey>,
+    pub(super) live: Vec<LiveKey>,
 }
 
 impl SampledKeys {

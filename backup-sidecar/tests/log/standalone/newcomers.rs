@@ -349,26 +349,36 @@ async fn an_etcd_that_is_emptied_together_with_the_first_store_is_compared_with_
 
 #[tokio::test]
 #[ignore = "needs etcd"]
-async fn an_emptied_etcd_that_has_passed_the_log_in_the_copy_is_compared_with_it() {
-    let mut scene = Scene::new().await;
-    let copy = Archive::in_a_folder();
-    let flags = ["--copy-to", copy.url()];
-    let running = Standalone::start(&scene, WITH_LOG, &flags).await;
-    // Only the log has data.
-    scene.client.put(b"/orders", b"real").await.unwrap();
-    scene.is_logged("real").await;
-    running.stop().await;
+async fn an_emptied_etcd_that_has_passed_the_log_is_compared_with_it() {
+    for (is_store_lost, is_compacted) in [(true, false), (true, true), (false, true)] {
+        let mut scene = Scene::new().await;
+        let copy = Archive::in_a_folder();
+        let flags = ["--copy-to", copy.url()];
+        let running = Standalone::start(&scene, WITH_LOG, &flags).await;
+        // Only the log has data.
+        scene.client.put(b"/orders", b"real").await.unwrap();
+        scene.is_logged("real").await;
+        running.stop().await;
 
-    empty(&mut scene).await;
-    for _ in 0..30 {
-        scene.put("stray").await;
+        empty(&mut scene).await;
+        let mut last = 0;
+        for _ in 0..30 {
+            last = scene.put("stray").await;
+        }
+        if is_compacted {
+            scene.client.compact(last.cast_signed(), testbed::TIMEOUT).await.unwrap();
+        }
+        if is_store_lost {
+            scene.archive = Archive::in_a_folder();
+        }
+        let running = Standalone::start(&scene, WITH_LOG, &flags).await;
+        let store = if is_store_lost { &copy } else { &scene.archive };
+        let message = reports_data_in(&running, store).await;
+        running.stop().await;
+        let flags = [vec!["get", "/fig", "--allow-inexact"], words(&message, "--uid", 6)].concat();
+        assert_eq!(store.run(&flags).await.stdout, "real");
+        fetch_strictly(&copy).await.fails(1);
     }
-    scene.archive = Archive::in_a_folder();
-    let running = Standalone::start(&scene, WITH_LOG, &flags).await;
-    let message = reports_data_in(&running, &copy).await;
-    running.stop().await;
-    assert_eq!(earlier_value(&copy, &message).await, "real");
-    fetch_strictly(&copy).await.fails(1);
 }
 
 #[tokio::test]
