@@ -6,7 +6,7 @@
 //!
 //! - A manifest's *sample* is one hash of the first keys. It can be checked until etcd compacts that revision.
 //! - Its [`Fingerprints`] are hashes of single keys, which can still be checked after a compaction.
-//! - [`logged_keys`] looks single keys up in the change log, if etcd can no longer resend its last changes.
+//! - [`super::logged_keys`] looks single keys up in the change log, if etcd can no longer resend its last changes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +28,6 @@ use etcd::{Error, Fingerprint, MemberId};
 use super::compare::readable;
 use super::earlier_database::DatabaseLookup;
 use super::fingerprints::{Evidence, ReadKeys, SampledKeys};
-use super::logged_keys;
 use crate::cluster_archive::both::CopyArchive;
 use crate::members::source::ReachableMember;
 
@@ -196,17 +195,6 @@ impl NewBackup<'_> {
         }
     }
 
-    /// Whether etcd has a key that cannot be from the history of the change log after the earlier `backup`. That log may
-    /// have all the data, because the first backup is often taken before the application starts.
-    async fn contradicts_log(&self, backup: &Backup, stored: &Inventory) -> Result<bool> {
-        let mut pieces = stored.runs_of(&backup.archive).iter().flat_map(|it| &it.run.pieces);
-        if pieces.all(|piece| piece.name.last <= backup.id.revision()) {
-            return Ok(false);
-        }
-        let Some(keys) = self.live_keys().await? else { return Ok(false) };
-        Ok(logged_keys::contradict_log(&**self.store, backup, self.manifest, &keys.live).await?)
-    }
-
     /// The fingerprints for this backup's manifest. They are absent if the keys were not read.
     pub(super) async fn fingerprints(&self) -> Field<Fingerprints> {
         let Ok(Some(live)) = self.live_keys().await else { return Field::Absent };
@@ -262,7 +250,7 @@ async fn sample(
 
 /// Turns a lasting refusal by etcd into `Ok(None)`, because the next backup would get the same. Temporary errors stay,
 /// including those for which `is_wait` is true, such as a missing leader or a busy etcd.
-fn unless_refused<T>(read: Result<T, Error>) -> Result<Option<T>, Error> {
+pub(super) fn unless_refused<T>(read: Result<T, Error>) -> Result<Option<T>, Error> {
     match read {
         Err(error)
             if error.is_wait()

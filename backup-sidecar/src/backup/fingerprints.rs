@@ -9,6 +9,7 @@
 //! limit: `cover_value` tells whether a key's value can be checked, and `cover_name` whether at least its creation can.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 
 use archive::{
     digest::Digest,
@@ -85,6 +86,20 @@ impl SampledKeys {
             ReadKeys::of(self.sample.narrowed(MOST_READ_KEYS), client, revision).await
         });
         Box::pin(reading).await.as_ref().map_err(Clone::clone)
+    }
+
+    /// Reads some of the sampled keys that one of these `revisions` has created, as they are at the snapshot's revision.
+    pub(super) async fn created_in(
+        &self,
+        revisions: &RangeInclusive<u64>,
+        client: &MemberClient,
+        snapshot_revision: u64,
+    ) -> Result<Vec<LiveKey>, Error> {
+        // `creations` and `keys` list the same keys in the same order.
+        let sampled = self.sample.creations().zip(self.sample.keys());
+        let created = sampled.filter(|((_, created), _)| revisions.contains(created));
+        let keys: Vec<_> = created.map(|(_, key)| key).take(READ_KEYS).collect();
+        read_at_or_now(client, &keys, snapshot_revision).await
     }
 
     /// Builds the fingerprints for the new backup's manifest. `None` if [`hash_or_mac`] lacks the encryption key.

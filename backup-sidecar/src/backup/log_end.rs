@@ -19,7 +19,7 @@ use futures::future::join_all;
 use super::compare::readable;
 use crate::error::BackupError;
 use crate::members::source::ReachableMember;
-use resend::{DeliveryLimit, Logged, resends_compacted_deletions};
+use resend::{DeliveryLimit, LoggedChanges, resends_compacted_deletions};
 
 pub(crate) mod resend;
 
@@ -204,7 +204,7 @@ async fn compare(
     if status.revision.unsigned_abs().saturating_sub(last.before.revision) > MAX_BEHIND {
         return Ok(too_far);
     }
-    let logged = Logged {
+    let logged = LoggedChanges {
         before: last.before,
         end: last.end,
         positions: &last.positions,

@@ -5,13 +5,15 @@
 //! still says which revision created it and which one last changed it. If the log has that revision without such a
 //! write, the log is from another etcd.
 
+use std::ops::RangeInclusive;
+
+use anyhow::Result;
 use archive::{
     digest::Digest,
     internal::LiveKey,
     inventory,
     layout::ArchivePath,
     log::{self, Entry, PieceReader, Step},
-    manifest::Manifest,
     store::Store,
 };
 use archive_reader::{Backup, Inventory};
@@ -19,6 +21,7 @@ use etcd::MAX_BEHIND;
 use snapshot::{Record, build};
 
 use super::compare::readable;
+use super::continuity::{NewBackup, unless_refused};
 use super::log_end::MOST_REVISIONS;
 
 /// The most pieces that are read.
@@ -32,66 +35,90 @@ struct ExpectedWrite<'a> {
 }
 
 impl<'a> ExpectedWrite<'a> {
-    /// The last known write of `key` after revision `after` and up to `end`.
-    fn of(key: &'a LiveKey, after: u64, end: u64) -> Option<Self> {
-        let known = [key.mod_revision, key.create_revision];
-        let revision = known.into_iter().find(|it| after < *it && *it <= end)?;
+    /// A key tells the revisions of two writes: its last change and its creation. This is the later one that is among
+    /// the `logged` revisions.
+    fn of(key: &'a LiveKey, logged: &RangeInclusive<u64>) -> Option<Self> {
+        let latest_first = [key.mod_revision, key.create_revision];
+        let revision = latest_first.into_iter().find(|it| logged.contains(it))?;
         Some(Self { key, revision })
     }
 
-    fn is(&self, record: &Record) -> bool {
+    fn matches(&self, record: &Record) -> bool {
         let key = self.key;
-        // etcd has only the value of the last change.
-        let value = key.value.filter(|_| self.revision == key.mod_revision);
+        // Only the value of the last change is known, and only if it was small enough to read.
+        let value_hash = key.value.filter(|_| self.revision == key.mod_revision);
         record.mod_revision == self.revision
             && record.key == key.name
             && record.create_revision == key.create_revision
-            && value.is_none_or(|value| value == Digest::of(&record.value))
+            && value_hash.is_none_or(|hash| hash == Digest::of(&record.value))
     }
 }
 
-/// Whether one of the `keys` of the `new` backup contradicts the log that continues the `previous` backup. False if
-/// etcd can still resend that log's last changes, because those are compared instead.
-pub(super) async fn contradict_log(
-    store: &dyn Store,
-    previous: &Backup,
-    new: &Manifest,
-    keys: &[LiveKey],
-) -> archive::Result<bool> {
-    let after = previous.id.revision();
-    // The log ends at `after` at the earliest, so this may save the listing.
-    if can_resend(new, after) {
-        return Ok(false);
+impl NewBackup<'_> {
+    /// Whether etcd has a key that cannot be from the history of the change log after the `earlier` backup. That log may
+    /// have all the data, because the first backup is often taken before the application starts.
+    ///
+    /// False if etcd can resend the log's last changes. The log's writer, or else `history`, has then compared those.
+    pub(super) async fn contradicts_log(
+        &self,
+        earlier: &Backup,
+        stored: &Inventory,
+    ) -> Result<bool> {
+        let after = earlier.id.revision();
+        let mut listed = stored.runs_of(&earlier.archive).iter().flat_map(|it| &it.run.pieces);
+        // Both checks only save a listing. If etcd can resend the changes up to `after`, it can resend later ones too.
+        if listed.all(|piece| piece.name.last <= after) || self.can_resend_up_to(after) {
+            return Ok(false);
+        }
+        let Some(read) = self.live_keys().await? else { return Ok(false) };
+        let Some((end, pieces)) = log_after(&**self.store, earlier).await? else {
+            return Ok(false);
+        };
+        if self.can_resend_up_to(end) {
+            return Ok(false);
+        }
+        let logged = after.saturating_add(1)..=end;
+        // The few keys in `read` may all be newer than the log, so add some that are not.
+        let client = &self.source.client;
+        let created = self.sampled_keys.created_in(&logged, client, self.manifest.revision).await;
+        let created = unless_refused(created)?.unwrap_or_default();
+        let keys = read.live.iter().chain(&created);
+        let expected: Vec<_> = keys.filter_map(|key| ExpectedWrite::of(key, &logged)).collect();
+        for (step, writes) in by_piece(&expected, &pieces) {
+            if lacks_any(&**self.store, &earlier.archive, step, writes).await? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
-    let Some((end, pieces)) = log_after(store, previous).await? else { return Ok(false) };
-    if can_resend(new, end) {
-        return Ok(false);
+
+    /// Whether etcd can resend the last changes of a log that ends at revision `end`. The comparison starts up to
+    /// [`MOST_REVISIONS`] before that, and a watch must not start more than [`MAX_BEHIND`] revisions in the past.
+    fn can_resend_up_to(&self, end: u64) -> bool {
+        let first = end.saturating_sub(u64::try_from(MOST_REVISIONS).unwrap_or(u64::MAX));
+        self.source.status.leader.is_some()
+            && self.manifest.compact_revision < end
+            && self.manifest.revision.saturating_sub(first) <= MAX_BEHIND
     }
-    let expected: Vec<_> =
-        keys.iter().filter_map(|key| ExpectedWrite::of(key, after, end)).collect();
-    // Start at the end, because a restored etcd shares the log's first changes.
+}
+
+/// The pieces to read, each with the writes that it must have. These are the last ones that have any, because a
+/// restored etcd shares the log's first changes.
+fn by_piece<'a>(
+    expected: &'a [ExpectedWrite<'a>],
+    pieces: &[Step],
+) -> Vec<(Step, Vec<&'a ExpectedWrite<'a>>)> {
     let with_writes = pieces.iter().rev().filter_map(|step| {
         let revisions = step.piece.first..=step.piece.last;
         let writes: Vec<_> =
             expected.iter().filter(|it| revisions.contains(&it.revision)).collect();
         (!writes.is_empty()).then_some((*step, writes))
     });
-    let with_writes: Vec<_> = with_writes.take(MOST_PIECES).collect();
-    for (step, writes) in with_writes {
-        if lacks_any(store, &previous.archive, step, writes).await? {
-            return Ok(true);
-        }
-    }
-    Ok(false)
+    with_writes.take(MOST_PIECES).collect()
 }
 
-/// Whether the etcd of the `new` backup can resend the changes that end at revision `end`.
-fn can_resend(new: &Manifest, end: u64) -> bool {
-    let first = end.saturating_sub(u64::try_from(MOST_REVISIONS).unwrap_or(u64::MAX));
-    new.compact_revision < end && new.revision.saturating_sub(first) <= MAX_BEHIND
-}
-
-/// The revision that a restore of `latest` reaches from this backup, and the pieces that it reads.
+/// The revision that a restore of `latest` reaches from this backup, and the pieces that it reads. `None` if the backup
+/// cannot be used, or if listing its log is denied.
 async fn log_after(
     store: &dyn Store,
     backup: &Backup,
@@ -120,14 +147,16 @@ async fn lacks_any(
                 continue;
             }
             for log::Row { deletes, value } in rows {
+                // `sub`, the row's number within its revision, is not compared. A row that is invalid counts as damage.
                 let row = build::Change { revision, sub: 0, deletes, value: value.into() };
                 let Some(record) = row.record() else { return Ok(false) };
-                writes.retain(|write| !write.is(&record));
+                writes.retain(|write| !write.matches(&record));
             }
         }
         log::Result::Ok(!writes.is_empty())
     };
     match searching.await {
+        // `readable` passes only temporary errors on.
         Err(log::Error::Store(error)) => Ok(readable(Err(error))?.unwrap_or(false)),
         searched => Ok(searched.unwrap_or(false)),
     }
@@ -148,12 +177,12 @@ mod tests {
             mod_revision,
             ..Record::default()
         };
-        let changed = ExpectedWrite::of(&key, 1, 7).unwrap();
-        assert!(changed.is(&write(7, "ripe")));
-        assert!(!changed.is(&write(7, "green")));
-        assert!(!changed.is(&Record { create_revision: 3, ..write(7, "ripe") }));
-        assert!(!changed.is(&Record { key: "/plum".into(), ..write(7, "ripe") }));
-        assert!(ExpectedWrite::of(&key, 1, 6).unwrap().is(&write(4, "green")));
-        assert!(ExpectedWrite::of(&key, 4, 6).is_none());
+        let changed = ExpectedWrite::of(&key, &(2..=7)).unwrap();
+        assert!(changed.matches(&write(7, "ripe")));
+        assert!(!changed.matches(&write(7, "green")));
+        assert!(!changed.matches(&Record { create_revision: 3, ..write(7, "ripe") }));
+        assert!(!changed.matches(&Record { key: "/plum".into(), ..write(7, "ripe") }));
+        assert!(ExpectedWrite::of(&key, &(2..=6)).unwrap().matches(&write(4, "green")));
+        assert!(ExpectedWrite::of(&key, &(5..=6)).is_none());
     }
 }

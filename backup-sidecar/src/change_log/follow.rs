@@ -17,7 +17,7 @@ use super::{
     pack::Event,
     state::{Stage, State},
 };
-use crate::backup::log_end::resend::{DeliveryLimit, Logged, Matched, change, stored_size};
+use crate::backup::log_end::resend::{DeliveryLimit, LoggedChanges, Matched, change, stored_size};
 use crate::clock::now;
 use recent::Recent;
 
@@ -80,7 +80,7 @@ impl Follower {
         limit: &mut DeliveryLimit,
     ) -> Result<Result<Self, RestartReason>, WatchEnd> {
         // An idle etcd is often compacted up to its last revision, which must not restart the log each time.
-        let logged = Logged {
+        let logged = LoggedChanges {
             before: written.before,
             end: written.end,
             positions,

@@ -201,11 +201,12 @@ async fn after_a_compaction_the_keys_show_whether_etcd_has_written_the_log() {
             restore_saved(&mut scene, &[]).await;
         }
         scene.client.put(b"/other", b"new").await.unwrap();
+        // Most keys are newer than the log.
         let mut last = 0;
-        for _ in 0..6 {
-            last = scene.put("more").await;
+        for number in 0..500 {
+            last = scene.client.put(format!("/more/{number}").as_bytes(), b"new").await.unwrap();
         }
-        scene.client.compact(last.cast_signed(), TIMEOUT).await.unwrap();
+        scene.client.compact(last, TIMEOUT).await.unwrap();
         let once = Run::of(scene.archive.once(&scene.cluster, &[]).spawn().unwrap()).await;
         let is_reported = once.stderr.contains("does not have the data of the earlier etcd");
         assert_eq!(is_reported, is_emptied, "{once:?}");

@@ -1,4 +1,4 @@
-//! Has etcd resend the last changes of the change log, and compares them with the log.
+//! Asks etcd to resend the last changes of the change log, and compares them with the log.
 //!
 //! A [`Position`] is a revision with a hash of all changes up to it. So etcd has made the same changes if they lead from
 //! one of the log's positions to its end.
@@ -53,10 +53,10 @@ pub(crate) struct Matched {
     pub(crate) watch: Watch,
 }
 
-/// The end of a change log.
+/// The last changes of a change log.
 #[derive(Clone, Copy)]
-pub(crate) struct Logged<'a> {
-    /// The position before the first change to compare.
+pub(crate) struct LoggedChanges<'a> {
+    /// The position before the first change to compare. It equals `end` if the log's run has no change yet.
     pub(crate) before: Position,
     pub(crate) end: Position,
     /// Later starting points, in case etcd has compacted `before`.
@@ -65,7 +65,7 @@ pub(crate) struct Logged<'a> {
     pub(crate) compares_compacted_end: bool,
 }
 
-impl Logged<'_> {
+impl LoggedChanges<'_> {
     /// Compares the changes that etcd has not compacted. `None` if they differ, so that etcd has another history. Fails
     /// with [`WatchEnd::Compacted`] if none are left to compare.
     pub(crate) async fn compare(
@@ -80,22 +80,25 @@ impl Logged<'_> {
             let watch = client.watch(self.before.revision.saturating_add(1)).await?;
             self.compare_after(self.before, watch, limit).await
         };
-        let oldest = match Box::pin(comparing_all).await {
-            Err(WatchEnd::Compacted { oldest }) if oldest <= self.end.revision => oldest,
+        let compacted = match Box::pin(comparing_all).await {
+            Err(WatchEnd::Compacted { oldest: compacted }) if compacted <= self.end.revision => {
+                compacted
+            }
             compared => return compared,
         };
         // etcd may not resend the deletions of the compacted revision, so skip it unless it is the last.
-        let is_last = oldest == self.end.revision;
+        let is_last = compacted == self.end.revision;
         if is_last && !self.compares_compacted_end {
-            return Err(WatchEnd::Compacted { oldest });
+            return Err(WatchEnd::Compacted { oldest: compacted });
         }
-        let start = if is_last { oldest.saturating_sub(1) } else { oldest };
+        let start = if is_last { compacted.saturating_sub(1) } else { compacted };
         let before = self.positions.iter().find(|at| at.revision == start);
-        let before = *before.ok_or(WatchEnd::Compacted { oldest })?;
+        let before = *before.ok_or(WatchEnd::Compacted { oldest: compacted })?;
         let watch = client.watch(start.saturating_add(1)).await?;
         match self.compare_after(before, watch, limit).await {
+            // If etcd omits all changes of the compacted revision, it sends the next one or nothing.
             Err(WatchEnd::Missing { .. } | WatchEnd::Failed(Error::Timeout(_))) if is_last => {
-                Err(WatchEnd::Compacted { oldest })
+                Err(WatchEnd::Compacted { oldest: compacted })
             }
             compared => compared,
         }
