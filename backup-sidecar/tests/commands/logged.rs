@@ -304,9 +304,11 @@ async fn a_change_that_the_log_lacks_is_found_by_the_next_backup() {
     both.put(b"/fig", b"leaf", 2);
     both.put(b"/plum", b"lost", 0);
     both.commit().await.unwrap();
-    // A log misses changes only at a compacted revision. At any other, the backup would find another history.
-    log.client.compact(3, testbed::TIMEOUT).await.unwrap();
+    // The piece arrives after the backup, which would otherwise compare it with etcd and begin another history.
+    let (piece, under_way) = (log.pieces(3).remove(0), log.archive.scratch("piece"));
+    std::fs::rename(&piece, &under_way).unwrap();
     log.archive.take(&log.cluster, &[]).await;
+    std::fs::rename(&under_way, &piece).unwrap();
 
     let run = log.archive.run(&words).await;
 
