@@ -6,7 +6,7 @@
 //!
 //! - A manifest's *sample* is one hash of the first keys. It can be checked until etcd compacts that revision.
 //! - Its [`Fingerprints`] are hashes of single keys, which can still be checked after a compaction.
-//! - [`super::logged_keys`] looks single keys up in the change log, if etcd can no longer resend its last changes.
+//! - [`super::logged_keys`] looks single keys up in the change log.
 
 use std::sync::Arc;
 use std::time::Duration;

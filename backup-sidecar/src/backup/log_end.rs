@@ -31,7 +31,7 @@ pub(crate) const WANTED_BYTES: usize = 1 << 20;
 /// A quiet etcd has a piece for each revision, and each piece costs a request.
 const MOST_PIECES: usize = 8;
 /// The most revisions that are compared, however many the pieces have.
-pub(super) const MOST_REVISIONS: usize = 1000;
+const MOST_REVISIONS: usize = 1000;
 /// The start of the warnings about a comparison that is not possible.
 const UNCHECKED: &str = "cannot check whether etcd still has the writes that only the change log";
 

@@ -1,9 +1,11 @@
 //! Detects that etcd was emptied or restored, by looking up some of its keys in the change log.
 //!
-//! The *change log* stores etcd's writes between backups, in objects called *pieces*. Normally etcd resends the log's
-//! last changes to show that it has made them (see [`super::log_end`]). It cannot do so after a compaction. But each key
-//! still says which revision created it and which one last changed it. If the log has that revision without such a
-//! write, the log is from another etcd.
+//! The *change log* stores etcd's writes between backups, in objects called *pieces*. Each key says which revision
+//! created it and which one last changed it. If the log has that revision without such a write, the log is from another
+//! etcd.
+//!
+//! [`super::log_end`] compares the log's last changes completely, but not the earlier ones, and not after a compaction.
+//! This check has neither limit, so it runs whatever that comparison has found.
 
 use std::ops::RangeInclusive;
 
@@ -17,15 +19,16 @@ use archive::{
     store::Store,
 };
 use archive_reader::{Backup, Inventory};
-use etcd::MAX_BEHIND;
+use futures::future::try_join_all;
 use snapshot::{Record, build};
 
 use super::compare::readable;
 use super::continuity::{NewBackup, unless_refused};
-use super::log_end::MOST_REVISIONS;
 
 /// The most pieces that are read.
 const MOST_PIECES: usize = 8;
+/// More would save time with a slow store, but each piece is held in memory.
+const PARALLEL_READS: usize = 4;
 
 /// A write that etcd must have made to have one of its keys.
 struct ExpectedWrite<'a> {
@@ -57,8 +60,6 @@ impl<'a> ExpectedWrite<'a> {
 impl NewBackup<'_> {
     /// Whether etcd has a key that cannot be from the history of the change log after the `earlier` backup. That log may
     /// have all the data, because the first backup is often taken before the application starts.
-    ///
-    /// False if etcd can resend the log's last changes. The log's writer, or else `history`, has then compared those.
     pub(super) async fn contradicts_log(
         &self,
         earlier: &Backup,
@@ -66,17 +67,14 @@ impl NewBackup<'_> {
     ) -> Result<bool> {
         let after = earlier.id.revision();
         let mut listed = stored.runs_of(&earlier.archive).iter().flat_map(|it| &it.run.pieces);
-        // Both checks only save a listing. If etcd can resend the changes up to `after`, it can resend later ones too.
-        if listed.all(|piece| piece.name.last <= after) || self.can_resend_up_to(after) {
+        // This only saves a listing.
+        if listed.all(|piece| piece.name.last <= after) {
             return Ok(false);
         }
         let Some(read) = self.live_keys().await? else { return Ok(false) };
         let Some((end, pieces)) = log_after(&**self.store, earlier).await? else {
             return Ok(false);
         };
-        if self.can_resend_up_to(end) {
-            return Ok(false);
-        }
         let logged = after.saturating_add(1)..=end;
         // The few keys in `read` may all be newer than the log, so add some that are not.
         let client = &self.source.client;
@@ -84,21 +82,16 @@ impl NewBackup<'_> {
         let created = unless_refused(created)?.unwrap_or_default();
         let keys = read.live.iter().chain(&created);
         let expected: Vec<_> = keys.filter_map(|key| ExpectedWrite::of(key, &logged)).collect();
-        for (step, writes) in by_piece(&expected, &pieces) {
-            if lacks_any(&**self.store, &earlier.archive, step, writes).await? {
+        for batch in by_piece(&expected, &pieces).chunks(PARALLEL_READS) {
+            let mut searches = Vec::new();
+            for (step, writes) in batch {
+                searches.push(lacks_any(&**self.store, &earlier.archive, *step, writes.clone()));
+            }
+            if try_join_all(searches).await?.contains(&true) {
                 return Ok(true);
             }
         }
         Ok(false)
-    }
-
-    /// Whether etcd can resend the last changes of a log that ends at revision `end`. The comparison starts up to
-    /// [`MOST_REVISIONS`] before that, and a watch must not start more than [`MAX_BEHIND`] revisions in the past.
-    fn can_resend_up_to(&self, end: u64) -> bool {
-        let first = end.saturating_sub(u64::try_from(MOST_REVISIONS).unwrap_or(u64::MAX));
-        self.source.status.leader.is_some()
-            && self.manifest.compact_revision < end
-            && self.manifest.revision.saturating_sub(first) <= MAX_BEHIND
     }
 }
 

@@ -16,6 +16,7 @@ mod failures;
 mod following;
 mod handover;
 mod large;
+mod logged_keys;
 mod members;
 mod reading;
 mod restores;

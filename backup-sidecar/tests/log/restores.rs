@@ -189,36 +189,6 @@ async fn a_backup_does_not_hide_that_etcd_has_lost_what_only_the_log_has() {
 
 #[tokio::test]
 #[ignore = "needs etcd"]
-async fn after_a_compaction_the_keys_show_whether_etcd_has_written_the_log() {
-    for is_emptied in [false, true] {
-        let mut scene = Scene::new().await;
-        save(&scene);
-        let follow = scene.follow(&[]).await;
-        scene.client.put(b"/orders", b"real").await.unwrap();
-        scene.is_protected("ready").await;
-        follow.stop().await;
-        if is_emptied {
-            restore_saved(&mut scene, &[]).await;
-        }
-        scene.client.put(b"/other", b"new").await.unwrap();
-        // Most keys are newer than the log.
-        let mut last = 0;
-        for number in 0..500 {
-            last = scene.client.put(format!("/more/{number}").as_bytes(), b"new").await.unwrap();
-        }
-        scene.client.compact(last, TIMEOUT).await.unwrap();
-        let once = Run::of(scene.archive.once(&scene.cluster, &[]).spawn().unwrap()).await;
-        let is_reported = once.stderr.contains("does not have the data of the earlier etcd");
-        assert_eq!(is_reported, is_emptied, "{once:?}");
-        let file = scene.archive.scratch("latest.db");
-        let fetch = ["fetch", "latest", "--strict", "-o", file.to_str().unwrap()];
-        let fetched = scene.archive.run(&fetch).await;
-        assert_eq!(fetched.code, Some(is_emptied.into()), "{fetched:?}");
-    }
-}
-
-#[tokio::test]
-#[ignore = "needs etcd"]
 async fn a_backup_of_the_etcd_that_wrote_the_log_continues_its_history() {
     let (scene, follow) = followed(&[]).await;
     follow.stop().await;
