@@ -4,9 +4,10 @@
 //! created it and which one last changed it. If the log has that revision without such a write, the log is from another
 //! etcd.
 //!
-//! [`super::log_end`] compares the log's last changes completely, but not the earlier ones, and not after a compaction.
-//! This check has neither limit, so it runs whatever that comparison has found.
+//! [`super::log_end`] compares only the log's last changes, and cannot do so after a compaction. So this check always
+//! runs too. It reads only a few pieces, and so can miss a difference.
 
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
 
 use anyhow::Result;
@@ -27,8 +28,8 @@ use super::continuity::{NewBackup, unless_refused};
 
 /// The most pieces that are read.
 const MOST_PIECES: usize = 8;
-/// More would save time with a slow store, but each piece is held in memory.
-const PARALLEL_READS: usize = 4;
+/// Fewer are read if they are larger than this, because the backup waits for them and holds them in memory.
+const ENOUGH_BYTES: u64 = 4 << 20;
 
 /// A write that etcd must have made to have one of its keys.
 struct ExpectedWrite<'a> {
@@ -72,56 +73,75 @@ impl NewBackup<'_> {
             return Ok(false);
         }
         let Some(read) = self.live_keys().await? else { return Ok(false) };
-        let Some((end, pieces)) = log_after(&**self.store, earlier).await? else {
-            return Ok(false);
-        };
-        let logged = after.saturating_add(1)..=end;
+        let Some(log) = LogAfter::list(&**self.store, earlier).await? else { return Ok(false) };
+        let logged = after.saturating_add(1)..=log.end;
         // The few keys in `read` may all be newer than the log, so add some that are not.
         let client = &self.source.client;
         let created = self.sampled_keys.created_in(&logged, client, self.manifest.revision).await;
         let created = unless_refused(created)?.unwrap_or_default();
         let keys = read.live.iter().chain(&created);
         let expected: Vec<_> = keys.filter_map(|key| ExpectedWrite::of(key, &logged)).collect();
-        for batch in by_piece(&expected, &pieces).chunks(PARALLEL_READS) {
-            let mut searches = Vec::new();
-            for (step, writes) in batch {
-                searches.push(lacks_any(&**self.store, &earlier.archive, *step, writes.clone()));
-            }
-            if try_join_all(searches).await?.contains(&true) {
-                return Ok(true);
-            }
+        let size_of = |(step, _): &(Step, _)| log.sizes.get(step).copied().unwrap_or_default();
+        let mut searches = Vec::new();
+        for (step, writes) in from_both_ends(by_piece(&expected, &log.pieces), size_of) {
+            searches.push(lacks_any(&**self.store, &earlier.archive, step, writes));
         }
-        Ok(false)
+        Ok(try_join_all(searches).await?.contains(&true))
     }
 }
 
-/// The pieces to read, each with the writes that it must have. These are the last ones that have any, because a
-/// restored etcd shares the log's first changes.
+/// The part of the log that a restore of `latest` applies to a backup.
+struct LogAfter {
+    /// The last revision.
+    end: u64,
+    pieces: Vec<Step>,
+    /// The stored size of each piece.
+    sizes: BTreeMap<Step, u64>,
+}
+
+impl LogAfter {
+    /// `None` if the backup cannot be used, or if listing its log is denied.
+    async fn list(store: &dyn Store, backup: &Backup) -> archive::Result<Option<Self>> {
+        let is_selected = |archive: &ArchivePath| *archive == backup.archive;
+        let listing = inventory::list(store, &backup.archive.folder()?, &is_selected).await;
+        let Some(listing) = readable(listing)? else { return Ok(None) };
+        let mut logs = Inventory::default();
+        logs.archives = listing.archives;
+        let mut sizes = BTreeMap::new();
+        for run in logs.runs_of(&backup.archive).iter().map(|stored| &stored.run) {
+            for piece in &run.pieces {
+                sizes.insert(Step { run: run.id, piece: piece.name }, piece.size);
+            }
+        }
+        Ok(logs.latest_from(backup).map(|(end, pieces)| Self { end, pieces, sizes }))
+    }
+}
+
+/// The pieces that must have any of the `expected` writes, each with those writes.
 fn by_piece<'a>(
     expected: &'a [ExpectedWrite<'a>],
     pieces: &[Step],
-) -> Vec<(Step, Vec<&'a ExpectedWrite<'a>>)> {
-    let with_writes = pieces.iter().rev().filter_map(|step| {
+) -> VecDeque<(Step, Vec<&'a ExpectedWrite<'a>>)> {
+    let with_writes = pieces.iter().filter_map(|step| {
         let revisions = step.piece.first..=step.piece.last;
         let writes: Vec<_> =
             expected.iter().filter(|it| revisions.contains(&it.revision)).collect();
         (!writes.is_empty()).then_some((*step, writes))
     });
-    with_writes.take(MOST_PIECES).collect()
+    with_writes.collect()
 }
 
-/// The revision that a restore of `latest` reaches from this backup, and the pieces that it reads. `None` if the backup
-/// cannot be used, or if listing its log is denied.
-async fn log_after(
-    store: &dyn Store,
-    backup: &Backup,
-) -> archive::Result<Option<(u64, Vec<Step>)>> {
-    let is_selected = |archive: &ArchivePath| *archive == backup.archive;
-    let listing = inventory::list(store, &backup.archive.folder()?, &is_selected).await;
-    let Some(listing) = readable(listing)? else { return Ok(None) };
-    let mut logs = Inventory::default();
-    logs.archives = listing.archives;
-    Ok(logs.latest_from(backup))
+/// Chooses the pieces to read, in pairs from both ends. A restored etcd shares the log's first changes, and an emptied
+/// one may have repeated its last ones.
+fn from_both_ends<T>(mut pieces: VecDeque<T>, size_of: impl Fn(&T) -> u64) -> Vec<T> {
+    let (mut chosen, mut bytes) = (Vec::new(), 0);
+    while !pieces.is_empty() && chosen.len() < MOST_PIECES && bytes < ENOUGH_BYTES {
+        for piece in [pieces.pop_front(), pieces.pop_back()].into_iter().flatten() {
+            bytes = size_of(&piece).saturating_add(bytes);
+            chosen.push(piece);
+        }
+    }
+    chosen
 }
 
 /// Whether the piece lacks one of these writes. A piece that is damaged or unreadable proves nothing.
@@ -158,6 +178,15 @@ async fn lacks_any(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn pieces_are_read_from_both_ends_up_to_a_number_or_a_size() {
+        let read = |count: u8, size: u64| from_both_ends((1..=count).collect(), |_| size);
+        assert_eq!(read(3, 10), [1, 3, 2]);
+        assert_eq!(read(20, 10), [1, 20, 2, 19, 3, 18, 4, 17]);
+        assert_eq!(read(20, 1 << 20), [1, 20, 2, 19]);
+        assert_eq!(read(20, 8 << 20), [1, 20]);
+    }
 
     #[test]
     fn a_key_is_looked_up_at_its_last_change_in_the_log_or_else_at_its_creation() {

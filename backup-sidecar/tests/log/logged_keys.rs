@@ -11,22 +11,24 @@ use crate::{
 /// As many as are read to compare the log's last changes.
 const COMPARED_PIECES: usize = 8;
 
-/// An empty backup, and a log with `/orders` and one piece for each of the `later` values. If `is_emptied`, a new etcd
-/// has `/other` in place of `/orders`, and repeats the later writes.
-async fn with_data_only_in_the_log(later: &[&str], is_emptied: bool) -> Scene {
+/// An empty backup, and a log with `/orders` and this many `later` keys, each in a piece of its own. If `is_emptied`, a
+/// new etcd has `/other` in place of `/orders`, and repeats the later writes.
+async fn with_data_only_in_the_log(later: usize, is_emptied: bool) -> Scene {
     let mut scene = Scene::new().await;
     save(&scene);
     let follow = scene.follow(&[]).await;
+    let keys: Vec<_> = (0..later).map(|number| format!("/default/{number}")).collect();
     scene.client.put(b"/orders", b"real").await.unwrap();
-    for value in later {
-        scene.is_logged(value).await;
+    for key in &keys {
+        let revision = scene.client.put(key.as_bytes(), b"same").await.unwrap();
+        scene.has_logged(revision.unsigned_abs()).await;
     }
     follow.stop().await;
     if is_emptied {
         restore_saved(&mut scene, &[]).await;
         scene.client.put(b"/other", b"new").await.unwrap();
-        for value in later {
-            scene.put(value).await;
+        for key in &keys {
+            scene.client.put(key.as_bytes(), b"same").await.unwrap();
         }
     }
     scene
@@ -47,7 +49,7 @@ async fn check_report(scene: &Scene, is_emptied: bool) {
 #[ignore = "needs etcd"]
 async fn after_a_compaction_the_keys_show_whether_etcd_has_written_the_log() {
     for is_emptied in [false, true] {
-        let scene = with_data_only_in_the_log(&["ready"], is_emptied).await;
+        let scene = with_data_only_in_the_log(1, is_emptied).await;
         // Most keys are newer than the log.
         let mut last = 0;
         for number in 0..500 {
@@ -62,7 +64,7 @@ async fn after_a_compaction_the_keys_show_whether_etcd_has_written_the_log() {
 #[ignore = "needs etcd"]
 async fn the_keys_show_it_if_the_last_piece_is_damaged() {
     for is_emptied in [false, true] {
-        let scene = with_data_only_in_the_log(&["starting", "ready"], is_emptied).await;
+        let scene = with_data_only_in_the_log(2, is_emptied).await;
         std::fs::write(scene.archive.file(&format!("{0:016x}-{0:016x}", 4)), "no gzip").unwrap();
         scene.put("later").await;
         check_report(&scene, is_emptied).await;
@@ -73,7 +75,7 @@ async fn the_keys_show_it_if_the_last_piece_is_damaged() {
 #[ignore = "needs etcd"]
 async fn the_keys_show_it_if_etcd_has_repeated_all_compared_changes() {
     for is_emptied in [false, true] {
-        let scene = with_data_only_in_the_log(&["ready"; COMPARED_PIECES + 1], is_emptied).await;
+        let scene = with_data_only_in_the_log(COMPARED_PIECES + 1, is_emptied).await;
         scene.put("later").await;
         check_report(&scene, is_emptied).await;
     }

@@ -72,12 +72,17 @@ impl Scene {
     /// Puts a value, and waits until the log has it. Returns the revision.
     pub async fn is_logged(&self, value: &str) -> u64 {
         let revision = self.put(value).await;
+        self.has_logged(revision).await;
+        revision
+    }
+
+    /// Waits for a piece that ends with this revision.
+    pub async fn has_logged(&self, revision: u64) {
         let has_it = |run: &Run| run.pieces.iter().any(|piece| piece.name.last == revision);
         eventually("the log has the put", async || {
             self.runs().await.iter().any(has_it).then_some(())
         })
         .await;
-        revision
     }
 
     /// Puts a value, and waits until it is what a restore of the latest state would return.
