@@ -103,7 +103,8 @@ impl World {
             })
         };
         let mut states = self.states_with_revision(&output);
-        states.retain(|it| is_put_back(&self.ledger[*it].data));
+        // After a rollback, the command's own write can get the revision that it has read.
+        states.retain(|it| *it <= before && is_put_back(&self.ledger[*it].data));
         self.judge_written_leases(before, &output, &states);
         self.judge_readability(before, AtRest::Missing, &output, &states);
         self.judge(selection, &output, &states);

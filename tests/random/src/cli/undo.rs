@@ -131,6 +131,8 @@ impl World {
             return Vec::new();
         }
         let mut states = self.states_with_revision(output);
+        // After a rollback, the command's own write can get the revision that it has read.
+        states.retain(|it| *it <= attempt.before);
         let faults: Vec<_> = states.iter().filter_map(|it| self.fault(attempt, *it)).collect();
         states.retain(|it| self.fault(attempt, *it).is_none());
         if states.is_empty() {
