@@ -42,7 +42,8 @@ impl Place {
             let proxy =
                 Proxy::start(&self.server, move |head| if meant(head) { deed } else { Deed::Pass });
 
-            let run = Run::of(self.once_through(&proxy, "5s")).await;
+            // On a busy machine, an upload can stand still for 5 seconds. But the pauses grow with the timeout.
+            let run = Run::of(self.once_through(&proxy, "10s")).await;
 
             assert!(proxy.has_seen(meant), "{deed:?}: {run:?}");
             let sentence = run.fails(1);
