@@ -9,6 +9,7 @@
 //! Each stage is a task. The watch is always read to its end, so that etcd never waits for the store. `archive::log`
 //! describes what is written.
 
+mod backup_keys;
 mod backups;
 mod begin;
 mod destination;

@@ -213,7 +213,7 @@ impl NewBackup<'_> {
 
 /// Whether etcd's first keys, at the revision of `previous`, differ from that backup's sample. This detects another
 /// etcd with the same IDs that has already reached that revision. False if either hash is unavailable.
-pub(super) async fn has_other_keys(
+pub(crate) async fn has_other_keys(
     store: &dyn Store,
     member: &ReachableMember,
     previous: &Manifest,

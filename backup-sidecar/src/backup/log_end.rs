@@ -5,6 +5,7 @@
 //! before anything sees it. It then has other changes under the same revision numbers.
 
 use std::collections::VecDeque;
+use std::fmt::Display;
 
 use archive::{
     catalogue,
@@ -23,15 +24,15 @@ use resend::{DeliveryLimit, LoggedChanges, resends_compacted_deletions};
 
 pub(crate) mod resend;
 
-/// How many of the last revisions should be compared with etcd. One would not be enough: an application that fills an
-/// emptied etcd again may end with the same write.
-pub(crate) const WANTED_REVISIONS: usize = 100;
+/// How many of the last revisions are compared with etcd. A few would not be enough: an application that fills an
+/// emptied etcd again may end with the same writes.
+pub(crate) const COMPARED_REVISIONS: u64 = 1000;
 /// Fewer are compared if they are larger than this, so that the comparison stays quick.
-pub(crate) const WANTED_BYTES: usize = 1 << 20;
-/// A quiet etcd has a piece for each revision, and each piece costs a request.
-const MOST_PIECES: usize = 8;
-/// The most revisions that are compared, however many the pieces have.
-const MOST_REVISIONS: usize = 1000;
+pub(crate) const COMPARED_BYTES: u64 = 1 << 20;
+/// If etcd is far ahead, this many are enough. See [`first_to_compare`].
+const ENOUGH_REVISIONS: u64 = 100;
+/// So many pieces right before the last one are all read. See [`thin_out`].
+const NEAR_PIECES: usize = 8;
 /// The start of the warnings about a comparison that is not possible.
 const UNCHECKED: &str = "cannot check whether etcd still has the writes that only the change log";
 
@@ -43,7 +44,8 @@ pub(crate) struct LastChanges {
     /// The position before the first of them.
     pub(crate) before: Position,
     pub(crate) end: Position,
-    /// The positions from `before` to `end`.
+    /// Some positions from `before` to `end`, including both. The more there are, the more changes can still be
+    /// compared after a compaction.
     pub(crate) positions: Vec<Position>,
 }
 
@@ -56,19 +58,22 @@ impl LastChanges {
     ) -> log::Result<Option<Self>> {
         let runs = present_history(runs);
         let Some(tip) = log::tip(runs) else { return Ok(None) };
-        let earlier_steps = steps_before(tip, runs);
+        let earlier_steps = thin_out(&steps_before(tip, runs));
         let earlier = earlier_steps.iter().map(|step| read_positions(store, archive, *step));
         let (last, earlier) = tokio::join!(read_positions(store, archive, tip), join_all(earlier));
         let (cluster, mut positions) = last?;
         // An earlier piece only improves the comparison, so one that fails or does not fit is no error.
-        for (_, mut earlier) in earlier.into_iter().map_while(Result::ok) {
-            if earlier.pop_back().as_ref() != positions.front() {
+        for (_, mut earlier) in earlier.into_iter().flatten() {
+            // Adjacent pieces share one position, which must match. If a piece in between is unread, there is none.
+            let next = positions.front().copied();
+            let shared = earlier.pop_back_if(|at| Some(at.revision) == next.map(|it| it.revision));
+            if shared.is_some() && shared != next {
                 break;
             }
             earlier.append(&mut positions);
             positions = earlier;
         }
-        positions.drain(..positions.len().saturating_sub(MOST_REVISIONS));
+        positions.retain(|at| at.revision.saturating_add(COMPARED_REVISIONS) >= tip.piece.last);
         let (Some(&before), Some(&end)) = (positions.front(), positions.back()) else {
             return Ok(None);
         };
@@ -76,25 +81,52 @@ impl LastChanges {
     }
 }
 
-/// The pieces that lead up to `tip`, last first, as far as they are worth reading.
+/// The pieces that lead up to `tip`, last first, until they cover [`COMPARED_REVISIONS`] or [`COMPARED_BYTES`].
 fn steps_before(tip: Step, runs: &[Run]) -> Vec<Step> {
     let (mut steps, mut first, mut bytes) = (Vec::new(), tip.piece.first, 0);
-    let is_below = |count: u64, limit: usize| usize::try_from(count).is_ok_and(|it| it < limit);
-    while steps.len() + 1 < MOST_PIECES
-        && is_below(tip.piece.last.saturating_sub(first), WANTED_REVISIONS)
-    {
-        let pieces = runs.iter().flat_map(|run| run.pieces.iter().map(|piece| (run.id, piece)));
-        let mut with_changes = pieces.filter(|(_, piece)| !piece.name.is_empty());
-        let previous = with_changes.rfind(|(_, piece)| piece.name.last.saturating_add(1) == first);
-        let Some((run, piece)) = previous else { break };
+    // Only runs with the same origin continue each other's hashes.
+    let origin = log::origin(runs, tip.run);
+    let linked = runs.iter().rev().filter(|run| log::origin(runs, run.id) == origin);
+    let pieces = linked.flat_map(|run| run.pieces.iter().rev().map(|piece| (run.id, piece)));
+    for (run, piece) in pieces.filter(|(_, piece)| !piece.name.is_empty()) {
+        if piece.name.last.saturating_add(1) != first {
+            continue;
+        }
         bytes = piece.size.saturating_add(bytes);
-        if !is_below(bytes, WANTED_BYTES) {
+        let has_enough = first.saturating_add(COMPARED_REVISIONS) <= tip.piece.last;
+        if has_enough || bytes >= COMPARED_BYTES {
             break;
         }
         steps.push(Step { piece: piece.name, run });
         first = piece.name.first;
     }
     steps
+}
+
+/// Chooses which of the pieces to read, because a quiet etcd has a piece for each revision and each costs a request.
+///
+/// The comparison starts at the farthest piece, and the hash at the log's end covers all changes from there. The others
+/// are starting points in case etcd has compacted that one. Beyond the near ones, their distances double.
+fn thin_out(last_first: &[Step]) -> Vec<Step> {
+    let is_read = |distance: usize| {
+        distance <= NEAR_PIECES || distance.is_power_of_two() || distance == last_first.len()
+    };
+    (1..)
+        .zip(last_first)
+        .filter(|(distance, _)| is_read(*distance))
+        .map(|(_, step)| *step)
+        .collect()
+}
+
+/// Chooses the position after which etcd should resend its changes. `present` is etcd's revision.
+///
+/// A watch cannot start more than [`MAX_BEHIND`] revisions back. So if etcd is far ahead, fewer changes are compared.
+pub(crate) fn first_to_compare(positions: &[Position], present: u64) -> Option<Position> {
+    // Leaves room for the writes that arrive before the watch has caught up.
+    let within_reach = present.saturating_sub(MAX_BEHIND - COMPARED_REVISIONS);
+    // If even this is out of reach, the caller gives up, because too few changes would prove little.
+    let latest_start = positions.last()?.revision.saturating_sub(ENOUGH_REVISIONS);
+    positions.iter().copied().find(|at| at.revision >= within_reach.min(latest_start))
 }
 
 /// Returns the cluster ID of a piece, and its last positions.
@@ -111,15 +143,15 @@ async fn read_positions(
         if positions.back() != Some(&at) {
             positions.push_back(at);
         }
-        if positions.len() > MOST_REVISIONS {
-            positions.pop_front();
-        }
+        positions.pop_front_if(|it| it.revision.saturating_add(COMPARED_REVISIONS) < at.revision);
     }
     Ok((reader.etcd_cluster(), positions))
 }
 
-/// Whether a member that is not behind the log has made other changes than its last ones. False if they cannot be
-/// compared for a reason that a retry would not change. It then warns, unless a backup has these changes too.
+/// Whether the member's changes differ from the log's last ones. The member must not be behind the log.
+///
+/// False if they cannot be compared for a reason that a retry would not change. It then warns, unless a backup has
+/// these changes too.
 pub(crate) async fn has_other_changes(
     store: &dyn Store,
     archive: &ArchivePath,
@@ -131,11 +163,7 @@ pub(crate) async fn has_other_changes(
         Compared::Different => Ok(true),
         Compared::Impossible(obstacle) => {
             if let Some(revision) = end_without_backup(store, archive, runs).await? {
-                let (store, uid) = (store.name(), archive.uid());
-                tracing::warn!(
-                    "{UNCHECKED} in {store} holds, because {obstacle}; if etcd was emptied or restored, they can be \
-                     read with --uid {uid} --at {revision}"
-                );
+                warn_unchecked(store, archive, obstacle, revision);
             }
             Ok(false)
         }
@@ -146,6 +174,20 @@ pub(crate) async fn has_other_changes(
             Ok(false)
         }
     }
+}
+
+/// Warns that the log's changes up to `revision` were not compared with etcd, and that no backup has them.
+pub(crate) fn warn_unchecked(
+    store: &dyn Store,
+    archive: &ArchivePath,
+    obstacle: impl Display,
+    revision: u64,
+) {
+    let (store, uid) = (store.name(), archive.uid());
+    tracing::warn!(
+        "{UNCHECKED} in {store} holds, because {obstacle}; if etcd was emptied or restored, they can be read with \
+         --uid {uid} --at {revision}"
+    );
 }
 
 /// The revision of the log's last change, if the last undamaged backup does not reach it. That backup is chosen by its
@@ -200,12 +242,14 @@ async fn compare(
         return Ok(Compared::Impossible("etcd has no leader"));
     }
     let too_far = Compared::Impossible("etcd is too many revisions ahead of the log");
+    let present = status.revision.unsigned_abs();
+    let before = first_to_compare(&last.positions, present).unwrap_or(last.before);
     // A watch that starts far back would slow etcd's writes down.
-    if status.revision.unsigned_abs().saturating_sub(last.before.revision) > MAX_BEHIND {
+    if present.saturating_sub(before.revision) > MAX_BEHIND {
         return Ok(too_far);
     }
     let logged = LoggedChanges {
-        before: last.before,
+        before,
         end: last.end,
         positions: &last.positions,
         compares_compacted_end: resends_compacted_deletions(&status.version),
@@ -230,7 +274,11 @@ fn present_history(runs: &[Run]) -> &[Run] {
 
 #[cfg(test)]
 mod tests {
-    use archive::log::{Listed, PieceName};
+    use archive::{
+        digest::Digest,
+        log::{Listed, PieceName, Place},
+        manifest::EtcdId,
+    };
     use jiff::Timestamp;
 
     use super::*;
@@ -244,21 +292,53 @@ mod tests {
         Run { id: RunId::new(time, number), info: None, pieces }
     }
 
+    /// The two runs, with the second one continuing the first.
+    fn linked(first: Run, mut second: Run) -> [Run; 2] {
+        let archive = ArchivePath::new("default", "kv", "u1").unwrap();
+        let mut info = RunInfo::new(second.id, &archive, EtcdId(7));
+        info.continues = Some(Place::new(first.id, &position(0)));
+        second.info = Some(info);
+        [first, second]
+    }
+
+    fn position(revision: u64) -> Position {
+        Position { revision, chain: Digest::of(b"") }
+    }
+
+    fn single(revision: u64) -> (u64, u64) {
+        (revision, revision)
+    }
+
     /// The first revision of each piece that is read besides the last one.
     fn read_before_tip(runs: &[Run]) -> Vec<u64> {
-        steps_before(log::tip(runs).unwrap(), runs).iter().map(|step| step.piece.first).collect()
+        let steps = thin_out(&steps_before(log::tip(runs).unwrap(), runs));
+        steps.iter().map(|step| step.piece.first).collect()
     }
 
     #[test]
-    fn earlier_pieces_are_read_across_runs_up_to_a_limit_or_a_gap() {
-        let single = |revision| (revision, revision);
-        let quiet = [run(1, (2..=17).map(single), 10), run(2, (18..=20).map(single), 10)];
-        assert_eq!(read_before_tip(&quiet), [19, 18, 17, 16, 15, 14, 13]);
-        let busy = [run(1, [(2, 80), (81, 160), (161, 240)], 10)];
-        assert_eq!(read_before_tip(&busy), [81]);
+    fn ever_fewer_pieces_are_read_up_to_the_farthest_one_within_the_limits() {
+        let quiet = [run(1, (2..=2000).map(single), 10)];
+        let distances: Vec<_> = read_before_tip(&quiet).iter().map(|first| 2000 - first).collect();
+        assert_eq!(distances, [1, 2, 3, 4, 5, 6, 7, 8, 16, 32, 64, 128, 256, 512, 1000]);
+        let busy = [run(1, [(2, 800), (801, 1600), (1601, 2400)], 10)];
+        assert_eq!(read_before_tip(&busy), [801]);
         let large = [run(1, (2..=9).map(single), 400_000)];
         assert_eq!(read_before_tip(&large), [8, 7]);
-        let with_gap = [run(1, (2..=5).map(single), 10), run(2, (8..=9).map(single), 10)];
-        assert_eq!(read_before_tip(&with_gap), [8]);
+    }
+
+    #[test]
+    fn pieces_of_an_earlier_run_are_read_only_if_the_last_run_continues_it() {
+        let earlier = || run(1, (2..=5).map(single), 10);
+        let from = |first| run(2, (first..=8).map(single), 10);
+        assert_eq!(read_before_tip(&linked(earlier(), from(6))), [7, 6, 5, 4, 3, 2]);
+        assert_eq!(read_before_tip(&[earlier(), from(6)]), [7, 6]);
+        assert_eq!(read_before_tip(&linked(earlier(), from(7))), [7]);
+    }
+
+    #[test]
+    fn fewer_changes_are_compared_if_etcd_is_far_ahead() {
+        let positions: Vec<_> = (4000..=5000).map(position).collect();
+        let first = |present| first_to_compare(&positions, present).unwrap().revision;
+        assert_eq!([5000, 13_000, 13_500, 14_900].map(first), [4000, 4000, 4500, 4900]);
     }
 }

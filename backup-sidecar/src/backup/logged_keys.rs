@@ -14,7 +14,7 @@ use anyhow::Result;
 use archive::{
     digest::Digest,
     internal::LiveKey,
-    inventory,
+    inventory::{self, Usability},
     layout::ArchivePath,
     log::{self, Entry, PieceReader, Step},
     store::Store,
@@ -27,7 +27,7 @@ use super::compare::readable;
 use super::continuity::{NewBackup, unless_refused};
 
 /// The most pieces that are read.
-const MOST_PIECES: usize = 8;
+const MOST_PIECES: usize = 16;
 /// Fewer are read if they are larger than this, because the backup waits for them and holds them in memory.
 const ENOUGH_BYTES: u64 = 4 << 20;
 
@@ -68,22 +68,25 @@ impl NewBackup<'_> {
     ) -> Result<bool> {
         let after = earlier.id.revision();
         let mut listed = stored.runs_of(&earlier.archive).iter().flat_map(|it| &it.run.pieces);
-        // This only saves a listing.
+        // Skip the listing below if no piece is newer than the backup.
         if listed.all(|piece| piece.name.last <= after) {
             return Ok(false);
         }
-        let Some(read) = self.live_keys().await? else { return Ok(false) };
-        let Some(log) = LogAfter::list(&**self.store, earlier).await? else { return Ok(false) };
-        let logged = after.saturating_add(1)..=log.end;
-        // The few keys in `read` may all be newer than the log, so add some that are not.
+        let Some(sampled) = self.live_keys().await? else { return Ok(false) };
+        let Some(log_after) = LogAfter::list(&**self.store, earlier).await? else {
+            return Ok(false);
+        };
+        let logged = after.saturating_add(1)..=log_after.end;
+        // The few keys in `sampled` may all be newer than the log, so add some that are not.
         let client = &self.source.client;
         let created = self.sampled_keys.created_in(&logged, client, self.manifest.revision).await;
         let created = unless_refused(created)?.unwrap_or_default();
-        let keys = read.live.iter().chain(&created);
+        let keys = sampled.live.iter().chain(&created);
         let expected: Vec<_> = keys.filter_map(|key| ExpectedWrite::of(key, &logged)).collect();
-        let size_of = |(step, _): &(Step, _)| log.sizes.get(step).copied().unwrap_or_default();
+        let size_of =
+            |(step, _): &(Step, _)| log_after.sizes.get(step).copied().unwrap_or_default();
         let mut searches = Vec::new();
-        for (step, writes) in from_both_ends(by_piece(&expected, &log.pieces), size_of) {
+        for (step, writes) in from_both_ends(by_piece(&expected, &log_after.pieces), size_of) {
             searches.push(lacks_any(&**self.store, &earlier.archive, step, writes));
         }
         Ok(try_join_all(searches).await?.contains(&true))
@@ -169,9 +172,13 @@ async fn lacks_any(
         log::Result::Ok(!writes.is_empty())
     };
     match searching.await {
-        // `readable` passes only temporary errors on.
-        Err(log::Error::Store(error)) => Ok(readable(Err(error))?.unwrap_or(false)),
-        searched => Ok(searched.unwrap_or(false)),
+        // `Usability::of` classifies only the errors that a retry would not fix.
+        Err(log::Error::Store(error)) if Usability::of(&error).is_none() => Err(error),
+        Err(error) => {
+            tracing::warn!("cannot look etcd's keys up in the change log: {error}");
+            Ok(false)
+        }
+        Ok(lacks_any) => Ok(lacks_any),
     }
 }
 
@@ -183,7 +190,7 @@ mod tests {
     fn pieces_are_read_from_both_ends_up_to_a_number_or_a_size() {
         let read = |count: u8, size: u64| from_both_ends((1..=count).collect(), |_| size);
         assert_eq!(read(3, 10), [1, 3, 2]);
-        assert_eq!(read(20, 10), [1, 20, 2, 19, 3, 18, 4, 17]);
+        assert_eq!(read(20, 10), [1, 20, 2, 19, 3, 18, 4, 17, 5, 16, 6, 15, 7, 14, 8, 13]);
         assert_eq!(read(20, 1 << 20), [1, 20, 2, 19]);
         assert_eq!(read(20, 8 << 20), [1, 20]);
     }

@@ -83,6 +83,11 @@ impl RestartReason {
         matches!(self, Self::WentBack | Self::OtherChanges)
     }
 
+    /// Whether etcd cannot resend the log's last changes, so that it may have another history without showing it.
+    pub(super) fn prevents_comparison(self) -> bool {
+        matches!(self, Self::TooFar | Self::Compacted | Self::TooLarge | Self::Missing)
+    }
+
     /// The reason to restart after a watch has ended. `None` if a new watch can continue at the same position.
     pub(super) fn after(end: &WatchEnd) -> Option<Self> {
         match end {

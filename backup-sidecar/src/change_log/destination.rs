@@ -77,6 +77,10 @@ impl Destination {
         })
     }
 
+    pub(super) fn has_backup_of(&self, revision: u64) -> bool {
+        self.latest.is_some_and(|latest| latest.revision() >= revision)
+    }
+
     /// Whether etcd was restored since the newest backup and has kept its cluster ID.
     pub(super) fn is_other_history(&self, present: &Present) -> bool {
         self.newest.as_ref().is_some_and(|newest| {
@@ -86,6 +90,11 @@ impl Destination {
     }
 }
 
+/// How long a check of the backups may delay a watch.
+pub(super) fn store_timeout(memory: &Memory) -> Duration {
+    if memory.is_new_process() { FIRST_LIST_TIMEOUT } else { LIST_TIMEOUT }
+}
+
 /// Looks for a backup that was taken beyond the end of the log while etcd went unwatched.
 pub(super) async fn later_backup(
     store: &dyn Store,
@@ -93,8 +102,7 @@ pub(super) async fn later_backup(
     memory: &Memory,
 ) -> LaterBackup {
     let Some((run, written)) = memory.unwatched_since() else { return LaterBackup::None };
-    let limit = if memory.is_new_process() { FIRST_LIST_TIMEOUT } else { LIST_TIMEOUT };
-    match timeout(limit, backup_beyond(store, archive, run, &written)).await {
+    match timeout(store_timeout(memory), backup_beyond(store, archive, run, &written)).await {
         Ok(Ok(Some(revision))) => LaterBackup::AtRevision(revision),
         Ok(Ok(None)) => LaterBackup::None,
         Ok(Err(_)) | Err(_) => LaterBackup::Unknown,

@@ -3,11 +3,14 @@
 use api::internal::Progress;
 use archive::log::{Position, RunId};
 use etcd::WatchEnd;
+use jiff::Timestamp;
 
 use super::{
+    backup_keys::BackupKeys,
     begin::{Present, RestartReason, Written, begin},
     tail::{Newest, Tail},
 };
+use crate::backup::log_end::first_to_compare;
 
 /// Whether a backup went beyond the end of the log while no member was watched. An etcd below such a backup has gone
 /// back, although it agrees with the whole log.
@@ -33,6 +36,8 @@ pub(super) struct Memory {
     pub(super) newest_stored: Option<Newest>,
     /// The run by which a backup has begun another history while this process was writing.
     boundary: Option<RunId>,
+    /// The last run by which this process has begun another history.
+    history_start: Option<RunId>,
     /// Set if no watch can continue at the end of the log. Only a restart clears it.
     broken: Option<RestartReason>,
 }
@@ -74,9 +79,16 @@ impl Memory {
         self.boundary = boundary;
     }
 
+    /// The run of this process is the first one of another history.
+    pub(super) fn note_other_history(&mut self) {
+        self.history_start = self.run;
+    }
+
     /// A watch is open, and the run of this process goes on from `written`.
     pub(super) fn note_opened(&mut self, written: Written) {
         self.end = self.run.map(|run| (run, written));
+        // The watch has its own positions, and returns them when it ends.
+        self.positions.clear();
         self.broken = None;
         self.was_interrupted = false;
     }
@@ -94,6 +106,17 @@ impl Memory {
         self.end.filter(|_| self.was_interrupted || self.is_new_process())
     }
 
+    /// Whether a backup that started at this `time` is from an earlier history than the log's.
+    pub(super) fn has_begun_history_since(&self, time: Timestamp) -> bool {
+        self.history_start.is_some_and(|run| run.start() > time)
+    }
+
+    /// The log's last revision, if it restarts for a reason that has prevented the comparison with an unwatched etcd.
+    pub(super) fn uncompared_end(&self, why: RestartReason) -> Option<u64> {
+        let (_, written) = self.unwatched_since().filter(|_| why.prevents_comparison())?;
+        written.has_changes_to_compare().then_some(written.end.revision)
+    }
+
     /// A new run must sort after this one.
     pub(super) fn newest_run(&self) -> Option<RunId> {
         let stored = self.newest_stored.as_ref().map(|newest| newest.run);
@@ -105,8 +128,11 @@ impl Memory {
         if self.boundary > self.run {
             return Err(RestartReason::OtherChanges);
         }
-        let end = self.end.as_ref().map(|(_, written)| written);
-        let written = begin(end, present)?;
+        let end = self.end.map(|(_, written)| {
+            let before = first_to_compare(&self.positions, present.revision);
+            Written { before: before.unwrap_or(written.before), ..written }
+        });
+        let written = begin(end.as_ref(), present)?;
         self.broken.map_or(Ok(written), Err)
     }
 
@@ -115,9 +141,9 @@ impl Memory {
         &self,
         written: &Written,
         present: &Present,
-        later: LaterBackup,
+        keys: BackupKeys,
     ) -> bool {
-        if later == LaterBackup::Unknown {
+        if keys == BackupKeys::Unknown {
             return true;
         }
         let may_be_replaced = self.was_interrupted || present.revision > written.end.revision;
@@ -146,7 +172,6 @@ impl Memory {
 #[cfg(test)]
 mod tests {
     use archive::digest::Digest;
-    use jiff::Timestamp;
 
     use super::*;
     use crate::clock::run_id::new_id;
@@ -181,6 +206,27 @@ mod tests {
     }
 
     #[test]
+    fn the_compared_changes_hardly_count_towards_how_far_etcd_may_be_ahead() {
+        let position = |revision| Position { revision, chain: Digest::of(b"") };
+        let received = Written { before: position(1000), end: position(2000), ..written(0) };
+        let mut memory = watching(written(0));
+        memory.note_received(received, (1000..=2000).map(position).collect());
+        let start = |present| memory.continuation(&at(present)).map(|it| it.before.revision);
+        assert_eq!(start(2000), Ok(1000));
+        assert_eq!(start(11_900), Ok(1900));
+        assert_eq!(start(11_901), Err(RestartReason::TooFar));
+    }
+
+    #[test]
+    fn backups_from_before_another_history_are_not_compared_with_etcd() {
+        let second = |second| Timestamp::from_second(second).unwrap();
+        let mut memory = Memory { run: Some(new_id(second(10), None)), ..Memory::default() };
+        assert!(!memory.has_begun_history_since(second(9)));
+        memory.note_other_history();
+        assert_eq!([9, 10].map(|it| memory.has_begun_history_since(second(it))), [true, false]);
+    }
+
+    #[test]
     fn the_end_of_a_watch_restarts_the_log_only_if_another_watch_cannot_help() {
         let skipped = || WatchEnd::Missing { expected: 101, came: 103 };
         for (situation, changes, end, expected) in [
@@ -202,17 +248,17 @@ mod tests {
 
     #[test]
     fn a_backup_checks_what_neither_the_log_nor_the_store_can_show() {
-        use LaterBackup::{None, Unknown};
-        for (situation, changes, was_interrupted, revision, later, expected) in [
-            ("an idle etcd, and another member", 0, false, 100, None, false),
-            ("an outage, with changes to compare", 10, true, 110, None, false),
+        use BackupKeys::{NoDifference, Unknown};
+        for (situation, changes, was_interrupted, revision, keys, expected) in [
+            ("an idle etcd, and another member", 0, false, 100, NoDifference, false),
+            ("an outage, with changes to compare", 10, true, 110, NoDifference, false),
             ("an outage of etcd and the store", 10, true, 110, Unknown, true),
-            ("an outage during an empty run", 0, true, 100, None, true),
-            ("unseen writes during an empty run", 0, false, 101, None, true),
+            ("an outage during an empty run", 0, true, 100, NoDifference, true),
+            ("unseen writes during an empty run", 0, false, 101, NoDifference, true),
         ] {
             let memory = Memory { was_interrupted, ..watching(written(changes)) };
             assert_eq!(
-                memory.is_unchecked(&written(changes), &at(revision), later),
+                memory.is_unchecked(&written(changes), &at(revision), keys),
                 expected,
                 "{situation}"
             );

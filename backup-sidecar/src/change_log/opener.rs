@@ -15,6 +15,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::{
+    backup_keys::BackupKeys,
     begin::{Present, RestartReason, Written},
     destination::{Destination, is_superseded, later_backup},
     follow::{Follower, Output, begin_at},
@@ -29,7 +30,10 @@ use super::{
     snapshots::BackupRequests,
     tail,
 };
-use crate::backup::{Owner, log_end::resend::DeliveryLimit};
+use crate::backup::{
+    Owner,
+    log_end::{resend::DeliveryLimit, warn_unchecked},
+};
 use crate::checks::Subject;
 use crate::clock::{now, run_id::new_id};
 use crate::members::source::ReachableMember;
@@ -70,7 +74,9 @@ impl Opener {
         let present = present(client).await?;
         let latency = asked.elapsed();
         self.memory.note_later_backup(later, &present);
+        let keys = Box::pin(self.compare_keys(member, later)).await;
         let mut continued = match self.memory.continuation(&present) {
+            Ok(_) if keys == BackupKeys::Different => Err(RestartReason::OtherChanges),
             Ok(written) => self.watch_after(client, written).await?,
             Err(why) => Err(why),
         };
@@ -83,7 +89,7 @@ impl Opener {
             self.memory.note_opened(written);
         }
         let mut follower = match continued {
-            Ok(follower) => Box::pin(self.go_on(follower, &present, later)).await,
+            Ok(follower) => Box::pin(self.go_on(follower, &present, keys)).await,
             Err(why) => Box::pin(self.restart(client, ClusterId(present.cluster), why)).await,
         }?;
         follower.expect_latency(latency);
@@ -95,6 +101,18 @@ impl Opener {
         let (reply, answer) = oneshot::channel();
         self.output.events.send(Event::Flush(reply)).await.ok()?;
         answer.await.ok()
+    }
+
+    async fn compare_keys(&self, member: &ReachableMember, later: LaterBackup) -> BackupKeys {
+        // The operator's restores change the cluster ID, so its clusters need no such check.
+        if self.owner.is_none() {
+            return BackupKeys::NoDifference;
+        }
+        // The store has just failed, so do not wait for it again.
+        if later == LaterBackup::Unknown {
+            return BackupKeys::Unknown;
+        }
+        BackupKeys::compare(&*self.store, &self.archive, member, &self.memory).await
     }
 
     /// Watches from shortly before the end of the log, and compares the resent changes with it.
@@ -122,12 +140,12 @@ impl Opener {
         &mut self,
         follower: Follower,
         present: &Present,
-        later: LaterBackup,
+        keys: BackupKeys,
     ) -> Result<Follower, Interruption> {
         let written = Written { raft_index: present.raft_index, ..follower.written };
         // The operator's restores change the cluster ID, so its clusters need no such check.
         let is_unchecked =
-            self.owner.is_some() && self.memory.is_unchecked(&written, present, later);
+            self.owner.is_some() && self.memory.is_unchecked(&written, present, keys);
         if let Some((earlier, _)) = self.memory.end
             && self.memory.is_new_process()
         {
@@ -175,14 +193,22 @@ impl Opener {
         cluster: ClusterId,
         found: RestartReason,
     ) -> Result<Follower, Interruption> {
-        let (present, is_restored) = self.present_in_archive(client, cluster).await?;
+        let (present, destination) = self.present_in_archive(client, cluster).await?;
         let why = self.memory.reason_to_restart(found, &present);
         if why.is_overload()
             && let Some(pause) = self.overloads.pause()
         {
             return Err(Interruption::Overload(why, pause));
         }
+        let is_restored = destination.as_ref().is_some_and(|it| it.is_other_history(&present));
         let is_other_history = is_restored || why.is_other_history();
+        if let Some(destination) = destination
+            && let Some(end) = self.memory.uncompared_end(why)
+            && !is_other_history
+            && !destination.has_backup_of(end)
+        {
+            warn_unchecked(&*self.store, &self.archive, why, end);
+        }
 
         let run = new_id(now(), self.memory.newest_run());
         let at = Position::begin(run, present.revision);
@@ -197,6 +223,7 @@ impl Opener {
         self.note_restart(why);
 
         if is_other_history {
+            self.memory.note_other_history();
             // A manifest names the newest stored run, which must not be one of the earlier history.
             self.flush().await;
             self.output.state.forget_revisions_before(run);
@@ -221,21 +248,19 @@ impl Opener {
         }
     }
 
-    /// Reads etcd's state, and whether the newest backup shows that etcd was restored. Ends the log if etcd does not
-    /// belong into this archive.
+    /// Reads etcd's state and, without an operator, the archive's newest backup. Ends the log if etcd does not belong
+    /// into this archive.
     async fn present_in_archive(
         &self,
         client: &MemberClient,
         cluster: ClusterId,
-    ) -> Result<(Present, bool), Interruption> {
-        let Some(owner) = &self.owner else { return Ok((present(client).await?, false)) };
+    ) -> Result<(Present, Option<Destination>), Interruption> {
+        let Some(owner) = &self.owner else { return Ok((present(client).await?, None)) };
         let destination =
             Destination::read(owner, &*self.store, cluster, Some(&self.archive)).await?;
         let present = present(client).await?;
         match destination.archive(owner, &present) {
-            Ok(archive) if archive == self.archive => {
-                Ok((present, destination.is_other_history(&present)))
-            }
+            Ok(archive) if archive == self.archive => Ok((present, Some(destination))),
             Ok(archive) => Err(Interruption::End(Ending::Moved(archive, cluster))),
             Err(problem) if problem.is_final => Err(Interruption::End(Ending::Failed(problem))),
             Err(problem) => Err(problem.into()),

@@ -8,20 +8,25 @@ use crate::{
     scene::Scene,
 };
 
-/// As many as are read to compare the log's last changes.
-const COMPARED_PIECES: usize = 8;
+/// As many of the log's last revisions as are compared with etcd.
+const COMPARED_REVISIONS: usize = 1000;
+/// More pieces than are read for that.
+pub const MANY_PIECES: usize = 12;
 
-/// An empty backup, and a log with `/orders` and this many `later` keys, each in a piece of its own. If `is_emptied`, a
-/// new etcd has `/other` in place of `/orders`, and repeats the later writes.
-async fn with_data_only_in_the_log(later: usize, is_emptied: bool) -> Scene {
+/// An empty backup, and a log with `/orders` and this many `later` writes. The first [`MANY_PIECES`] of these have a key
+/// and a piece of their own. If `is_emptied`, a new etcd has `/other` in place of `/orders`, and repeats the later writes.
+pub async fn with_data_only_in_the_log(later: usize, is_emptied: bool) -> Scene {
     let mut scene = Scene::new().await;
     save(&scene);
     let follow = scene.follow(&[]).await;
-    let keys: Vec<_> = (0..later).map(|number| format!("/default/{number}")).collect();
+    let keys: Vec<_> =
+        (0..later).map(|number| format!("/default/{}", number.min(MANY_PIECES))).collect();
     scene.client.put(b"/orders", b"real").await.unwrap();
-    for key in &keys {
+    for (number, key) in keys.iter().enumerate() {
         let revision = scene.client.put(key.as_bytes(), b"same").await.unwrap();
-        scene.has_logged(revision.unsigned_abs()).await;
+        if number < MANY_PIECES || number + 1 == later {
+            scene.has_logged(revision.unsigned_abs()).await;
+        }
     }
     follow.stop().await;
     if is_emptied {
@@ -75,8 +80,19 @@ async fn the_keys_show_it_if_the_last_piece_is_damaged() {
 #[ignore = "needs etcd"]
 async fn the_keys_show_it_if_etcd_has_repeated_all_compared_changes() {
     for is_emptied in [false, true] {
-        let scene = with_data_only_in_the_log(COMPARED_PIECES + 1, is_emptied).await;
+        let scene = with_data_only_in_the_log(COMPARED_REVISIONS + 1, is_emptied).await;
         scene.put("later").await;
         check_report(&scene, is_emptied).await;
     }
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_damaged_piece_in_which_keys_are_looked_up_is_named() {
+    let scene = with_data_only_in_the_log(3, false).await;
+    let piece = format!("{0:016x}-{0:016x}", 4);
+    std::fs::write(scene.archive.file(&piece), "no gzip").unwrap();
+    let once = Run::of(scene.archive.once(&scene.cluster, &[]).spawn().unwrap()).await;
+    let warning = once.stderr.lines().find(|line| line.contains("cannot look etcd's keys up"));
+    assert!(once.code == Some(0) && warning.is_some_and(|it| it.contains(&piece)), "{once:?}");
 }

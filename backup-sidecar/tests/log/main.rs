@@ -20,6 +20,7 @@ mod logged_keys;
 mod members;
 mod reading;
 mod restores;
+mod resuming;
 mod scene;
 mod served;
 mod standalone;

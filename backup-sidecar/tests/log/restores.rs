@@ -70,7 +70,7 @@ async fn followed(flags: &[&str]) -> (Scene, Follow) {
     (scene, follow)
 }
 
-async fn other_histories(scene: &Scene) -> Vec<bool> {
+pub async fn other_histories(scene: &Scene) -> Vec<bool> {
     let runs = scene.runs().await;
     runs.iter().map(|run| run.info.as_ref().unwrap().is_other_history()).collect()
 }

@@ -92,9 +92,11 @@ impl LoggedChanges<'_> {
             return Err(WatchEnd::Compacted { oldest: compacted });
         }
         let start = if is_last { compacted.saturating_sub(1) } else { compacted };
-        let before = self.positions.iter().find(|at| at.revision == start);
+        // `positions` has gaps, so take the first one that etcd still has.
+        let usable = start..self.end.revision;
+        let before = self.positions.iter().find(|at| usable.contains(&at.revision));
         let before = *before.ok_or(WatchEnd::Compacted { oldest: compacted })?;
-        let watch = client.watch(start.saturating_add(1)).await?;
+        let watch = client.watch(before.revision.saturating_add(1)).await?;
         match self.compare_after(before, watch, limit).await {
             // If etcd omits all changes of the compacted revision, it sends the next one or nothing.
             Err(WatchEnd::Missing { .. } | WatchEnd::Failed(Error::Timeout(_))) if is_last => {
@@ -141,7 +143,7 @@ impl LoggedChanges<'_> {
         if !matches!(read, Err(Error::Compacted)) {
             return Ok(());
         }
-        // Only the refusal of a watch names the compacted revision.
+        // This watch is expected to fail with `Compacted`. Only that error names the compacted revision.
         let mut refused = client.watch(self.before.revision).await?;
         limit.next_resent(&mut refused).await.map(drop)
     }

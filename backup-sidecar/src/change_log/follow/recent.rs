@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use archive::log::Position;
 
-use crate::backup::log_end::{WANTED_BYTES, WANTED_REVISIONS};
+use crate::backup::log_end::{COMPARED_BYTES, COMPARED_REVISIONS};
 
 #[derive(Debug)]
 pub(super) struct Recent {
@@ -34,8 +34,9 @@ impl Recent {
     }
 
     fn is_over_limit(&self) -> bool {
+        let exceeds = |amount: usize, limit| u64::try_from(amount).is_ok_and(|it| it > limit);
         let count = self.revisions.len();
-        count > WANTED_REVISIONS || count > 1 && self.bytes > WANTED_BYTES
+        exceeds(count, COMPARED_REVISIONS) || count > 1 && exceeds(self.bytes, COMPARED_BYTES)
     }
 
     /// All positions from `before` on.
@@ -54,15 +55,15 @@ mod tests {
 
     #[test]
     fn the_number_and_the_size_are_limited_but_the_last_revision_stays() {
-        for (size, expected) in [(1, 100), (WANTED_BYTES / 4, 4), (WANTED_BYTES + 1, 1)] {
+        for (size, expected) in [(1, 1000), (1 << 18, 4), ((1 << 20) + 1, 1)] {
             let mut at = Position::begin(RunId::new(Timestamp::UNIX_EPOCH, 0), 0);
             let mut recent = Recent::new(at);
-            for revision in 1..=150 {
+            for revision in 1..=1500 {
                 at.revision = revision;
                 recent.push(at, size);
             }
             let revisions: Vec<_> = recent.positions().iter().map(|at| at.revision).collect();
-            assert_eq!(revisions, (150 - expected..=150).collect::<Vec<_>>(), "{size}");
+            assert_eq!(revisions, (1500 - expected..=1500).collect::<Vec<_>>(), "{size}");
         }
     }
 }

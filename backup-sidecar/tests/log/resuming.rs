@@ -1,0 +1,126 @@
+//! The log resumes on an etcd that may have been emptied, and that has passed the log's end again.
+
+use testbed::TIMEOUT;
+
+use crate::{
+    logged_keys::{MANY_PIECES, with_data_only_in_the_log},
+    restores::{other_histories, restore_saved, save},
+    scene::{Follow, Scene},
+};
+
+/// Checks that the log is joined to the present etcd unless `is_emptied`.
+async fn check_join(scene: &Scene, follow: Follow, is_emptied: bool) {
+    scene.is_protected("after").await;
+    follow.stop().await;
+    assert_eq!(other_histories(scene).await.contains(&true), is_emptied);
+    let latest = scene.archive.run(&["keys", "--at=latest"]).await;
+    assert_eq!(latest.stdout.contains("/orders"), !is_emptied, "{latest:?}");
+
+    let first = scene.backups().await.pop().unwrap().id.to_string();
+    let earlier = scene.archive.run(&["keys", "--at=latest", "--backup", &first]).await;
+    assert!(earlier.stdout.contains("/orders"), "{earlier:?}");
+    assert_eq!(earlier.stdout.contains("/fig"), !is_emptied, "{earlier:?}");
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_new_writer_compares_more_pieces_than_it_reads() {
+    for is_emptied in [false, true] {
+        let scene = with_data_only_in_the_log(MANY_PIECES, is_emptied).await;
+        check_join(&scene, scene.spawn(&[]), is_emptied).await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn after_a_compaction_among_the_unread_pieces_the_later_changes_are_compared() {
+    for is_emptied in [false, true] {
+        let mut scene = Scene::new().await;
+        save(&scene);
+        let follow = scene.follow(&[]).await;
+        let keys =
+            |middle| [vec!["/default"; 8], vec![middle], vec!["/default"; MANY_PIECES]].concat();
+        for key in keys("/orders") {
+            scene.has_logged(fill(&scene, key, 0).await).await;
+        }
+        follow.stop().await;
+        if is_emptied {
+            restore_saved(&mut scene, &[]).await;
+            for key in keys("/other") {
+                fill(&scene, key, 0).await;
+            }
+        }
+        scene.client.compact(3, TIMEOUT).await.unwrap();
+        check_join(&scene, scene.spawn(&[]), is_emptied).await;
+        assert_eq!(scene.backups().await.len(), if is_emptied { 2 } else { 1 });
+    }
+}
+
+/// Writes `key`, and then what an application writes into each new etcd. Returns the last revision.
+async fn fill(scene: &Scene, key: &str, defaults: usize) -> u64 {
+    let mut last = scene.client.put(key.as_bytes(), b"first").await.unwrap();
+    for _ in 0..defaults {
+        last = scene.client.put(b"/default", b"same").await.unwrap();
+    }
+    last.unsigned_abs()
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_running_writer_compares_hundreds_of_changes() {
+    let mut scene = Scene::new().await;
+    save(&scene);
+    let follow = scene.follow(&[]).await;
+    scene.has_logged(fill(&scene, "/orders", 300).await).await;
+    follow.signal("STOP");
+    restore_saved(&mut scene, &[]).await;
+    fill(&scene, "/other", 320).await;
+    follow.signal("CONT");
+    check_join(&scene, follow, true).await;
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn the_backup_shows_an_etcd_that_has_repeated_the_whole_log() {
+    for is_emptied in [false, true] {
+        let mut scene = Scene::new().await;
+        save(&scene);
+        scene.client.put(b"/orders", b"real").await.unwrap();
+        let follow = scene.follow(&[]).await;
+        scene.has_logged(fill(&scene, "/schema", 2).await).await;
+        follow.stop().await;
+        if is_emptied {
+            restore_saved(&mut scene, &[]).await;
+            scene.client.put(b"/other", b"new").await.unwrap();
+            // The additional writes raise the Raft index, which would otherwise show the loss.
+            fill(&scene, "/schema", 10).await;
+        }
+        check_join(&scene, scene.spawn(&[]), is_emptied).await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_writer_names_the_end_of_a_log_that_it_cannot_compare_unless_a_backup_has_it() {
+    for is_backed_up in [false, true] {
+        let scene = Scene::new().await;
+        let follow = scene.follow(&[]).await;
+        scene.is_protected("last logged").await;
+        follow.stop().await;
+        if is_backed_up {
+            scene.archive.take(&scene.cluster, &[]).await;
+        }
+        let last = fill(&scene, "/unlogged", 2).await;
+        scene.client.compact(last.cast_signed(), TIMEOUT).await.unwrap();
+
+        let follow = scene.follow(&[]).await;
+        let said = follow.said();
+        follow.stop().await;
+        assert_eq!(said.contains("cannot check whether etcd still"), !is_backed_up, "{said}");
+        if let Some((_, advice)) = said.split_once("can be read with ") {
+            let flags = advice.split_whitespace().take(4);
+            let get: Vec<_> = ["get", "/fig"].into_iter().chain(flags).collect();
+            assert_eq!(scene.archive.run(&get).await.stdout, "last logged");
+        }
+    }
+}
