@@ -29,8 +29,8 @@ pub(crate) mod resend;
 pub(crate) const COMPARED_REVISIONS: u64 = 1000;
 /// Fewer are compared if they are larger than this, so that the comparison stays quick.
 pub(crate) const COMPARED_BYTES: u64 = 1 << 20;
-/// If etcd is far ahead, this many are enough. See [`first_to_compare`].
-const ENOUGH_REVISIONS: u64 = 100;
+/// This many are enough if etcd is far ahead, or has compacted the earlier ones.
+pub(crate) const ENOUGH_REVISIONS: u64 = 100;
 /// So many pieces right before the last one are all read. See [`thin_out`].
 const NEAR_PIECES: usize = 8;
 /// The start of the warnings about a comparison that is not possible.

@@ -6,38 +6,29 @@
 use archive::{layout::ArchivePath, store::Store};
 use tokio::time::timeout;
 
-use super::{destination::store_timeout, memory::Memory};
+use super::{
+    destination::store_timeout,
+    memory::{BackupKeys, Memory},
+};
 use crate::backup::{compare, continuity::has_other_keys};
 use crate::members::source::ReachableMember;
 
-/// How etcd's keys relate to those of the newest backup.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum BackupKeys {
-    /// They match, or cannot be compared, as when etcd has compacted the backup's revision.
-    NoDifference,
-    Different,
-    /// The store or etcd did not answer.
-    Unknown,
-}
-
-impl BackupKeys {
-    pub(super) async fn compare(
-        store: &dyn Store,
-        archive: &ArchivePath,
-        member: &ReachableMember,
-        memory: &Memory,
-    ) -> Self {
-        let Some((_, written)) = memory.unwatched_since() else { return Self::NoDifference };
-        let comparing = async {
-            let Some(newest) = compare::newest(store, archive).await? else { return Ok(false) };
-            let belongs_to_log = newest.cluster.etcd_cluster_id.0 == written.cluster
-                && !memory.has_begun_history_since(newest.id.start());
-            anyhow::Ok(belongs_to_log && has_other_keys(store, member, &newest).await?)
-        };
-        match timeout(store_timeout(memory), comparing).await {
-            Ok(Ok(false)) => Self::NoDifference,
-            Ok(Ok(true)) => Self::Different,
-            Ok(Err(_)) | Err(_) => Self::Unknown,
-        }
+pub(super) async fn compare(
+    store: &dyn Store,
+    archive: &ArchivePath,
+    member: &ReachableMember,
+    memory: &Memory,
+) -> BackupKeys {
+    let Some((_, written)) = memory.unwatched_since() else { return BackupKeys::NoDifference };
+    let comparing = async {
+        let Some(newest) = compare::newest(store, archive).await? else { return Ok(false) };
+        let belongs_to_log = newest.cluster.etcd_cluster_id.0 == written.cluster
+            && !memory.has_begun_history_since(newest.id.start());
+        anyhow::Ok(belongs_to_log && has_other_keys(store, member, &newest).await?)
+    };
+    match timeout(store_timeout(memory), comparing).await {
+        Ok(Ok(false)) => BackupKeys::NoDifference,
+        Ok(Ok(true)) => BackupKeys::Different,
+        Ok(Err(_)) | Err(_) => BackupKeys::Unknown,
     }
 }

@@ -6,11 +6,10 @@ use etcd::WatchEnd;
 use jiff::Timestamp;
 
 use super::{
-    backup_keys::BackupKeys,
     begin::{Present, RestartReason, Written, begin},
     tail::{Newest, Tail},
 };
-use crate::backup::log_end::first_to_compare;
+use crate::backup::log_end::{ENOUGH_REVISIONS, first_to_compare};
 
 /// Whether a backup went beyond the end of the log while no member was watched. An etcd below such a backup has gone
 /// back, although it agrees with the whole log.
@@ -19,6 +18,16 @@ pub(super) enum LaterBackup {
     None,
     AtRevision(u64),
     /// The store could not be read.
+    Unknown,
+}
+
+/// How etcd's keys relate to those of the newest backup.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum BackupKeys {
+    /// They match, or cannot be compared, as when etcd has compacted the backup's revision.
+    NoDifference,
+    Different,
+    /// The store or etcd did not answer.
     Unknown,
 }
 
@@ -147,7 +156,15 @@ impl Memory {
             return true;
         }
         let may_be_replaced = self.was_interrupted || present.revision > written.end.revision;
-        may_be_replaced && !written.has_changes_to_compare() && !self.is_new_process()
+        let proves_little = !written.has_changes_to_compare() || self.is_cut_short(written);
+        may_be_replaced && proves_little && !self.is_new_process()
+    }
+
+    /// Whether a compaction has left too few of the log's last changes for the comparison.
+    fn is_cut_short(&self, compared: &Written) -> bool {
+        let start = compared.before.revision;
+        self.end.is_some_and(|(_, remembered)| remembered.before.revision < start)
+            && compared.end.revision.saturating_sub(start) < ENOUGH_REVISIONS
     }
 
     /// A stored log without changes has no end, but the start of its run can still show a restore.
@@ -224,6 +241,18 @@ mod tests {
         assert!(!memory.has_begun_history_since(second(9)));
         memory.note_other_history();
         assert_eq!([9, 10].map(|it| memory.has_begun_history_since(second(it))), [true, false]);
+    }
+
+    #[test]
+    fn a_backup_follows_an_outage_if_a_compaction_has_left_few_changes_to_compare() {
+        let long = |changes: u64| {
+            let position = |revision| Position { revision, chain: Digest::of(b"") };
+            Written { before: position(2000 - changes), end: position(2000), ..written(0) }
+        };
+        let memory = Memory { was_interrupted: true, ..watching(long(1000)) };
+        let is_unchecked =
+            |compared| memory.is_unchecked(&long(compared), &at(2000), BackupKeys::NoDifference);
+        assert_eq!([1000, 100, 99].map(is_unchecked), [false, false, true]);
     }
 
     #[test]

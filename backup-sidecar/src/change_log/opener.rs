@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::{
-    backup_keys::BackupKeys,
+    backup_keys,
     begin::{Present, RestartReason, Written},
     destination::{Destination, is_superseded, later_backup},
     follow::{Follower, Output, begin_at},
@@ -23,7 +23,7 @@ use super::{
     interruption::{Ending, Interruption},
     lag::Backlog,
     members::present,
-    memory::{LaterBackup, Memory},
+    memory::{BackupKeys, LaterBackup, Memory},
     overload::Overloads,
     pack::Event,
     run::Run,
@@ -112,7 +112,7 @@ impl Opener {
         if later == LaterBackup::Unknown {
             return BackupKeys::Unknown;
         }
-        BackupKeys::compare(&*self.store, &self.archive, member, &self.memory).await
+        backup_keys::compare(&*self.store, &self.archive, member, &self.memory).await
     }
 
     /// Watches from shortly before the end of the log, and compares the resent changes with it.

@@ -81,6 +81,26 @@ async fn a_running_writer_compares_hundreds_of_changes() {
 
 #[tokio::test]
 #[ignore = "needs etcd"]
+async fn a_running_writer_takes_a_backup_if_only_repeated_changes_are_left_to_compare() {
+    let mut scene = Scene::new().await;
+    save(&scene);
+    let follow = scene.follow(&[]).await;
+    let end = fill(&scene, "/orders", 20).await;
+    scene.has_logged(end).await;
+    follow.signal("STOP");
+    restore_saved(&mut scene, &[]).await;
+    fill(&scene, "/other", 30).await;
+    scene.client.compact(end.cast_signed() - 10, TIMEOUT).await.unwrap();
+    follow.signal("CONT");
+    follow.says("does not have the data of the earlier etcd").await;
+    scene.is_protected("after").await;
+    follow.stop().await;
+    let latest = scene.archive.run(&["keys", "--at=latest"]).await;
+    assert!(latest.stdout.contains("/other") && !latest.stdout.contains("/orders"), "{latest:?}");
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
 async fn the_backup_shows_an_etcd_that_has_repeated_the_whole_log() {
     for is_emptied in [false, true] {
         let mut scene = Scene::new().await;
