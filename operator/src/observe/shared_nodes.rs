@@ -206,7 +206,8 @@ fn members_by_node(current: &ClusterState) -> Nodes<'_> {
 /// The new member that is to replace this one.
 fn successor(current: &ClusterState, old: u32) -> Option<u32> {
     let name = current.name.member(old);
-    let mut pods = current.pods.iter();
+    // A failed rollout deletes the successor's pod. While that terminates, it must not pass for a move.
+    let mut pods = current.pods.iter().filter(|(_, pod)| pod.metadata.deletion_timestamp.is_none());
     let is_it = |pod: &Pod| pod.annotations().get(annotations::INSTEAD_OF) == Some(&name);
     pods.find(|(_, pod)| is_it(pod)).map(|(number, _)| *number)
 }
@@ -338,6 +339,18 @@ mod tests {
                 is_tried,
                 "{failed:?}, {has_volume}"
             );
+        }
+    }
+
+    #[test]
+    fn a_successor_that_is_being_deleted_begins_no_move() {
+        for (deleted, expected) in [(None, Some(3)), (Some(NOW), None)] {
+            let annotations = json!({annotations::INSTEAD_OF: "kv-0001"});
+            let pod =
+                json!({"metadata": {"annotations": annotations, "deletionTimestamp": deleted}});
+            let mut current = current(&json!({}));
+            current.pods.insert(3, Arc::new(serde_json::from_value(pod).unwrap()));
+            assert_eq!(successor(&current, 1), expected);
         }
     }
 
