@@ -9,7 +9,7 @@ use super::{
     begin::{Present, RestartReason, Written, begin},
     tail::{Newest, Tail},
 };
-use crate::backup::log_end::{ENOUGH_REVISIONS, first_to_compare};
+use crate::backup::log_end::last_changes::{ENOUGH_REVISIONS, first_to_compare};
 
 /// Whether a backup went beyond the end of the log while no member was watched. An etcd below such a backup has gone
 /// back, although it agrees with the whole log.

@@ -8,7 +8,7 @@ use archive::{
 use jiff::Timestamp;
 
 use super::begin::{Present, Written};
-use crate::backup::log_end::LastChanges;
+use crate::backup::log_end::last_changes::LastChanges;
 
 /// The end of the stored log.
 pub(super) struct Tail {

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use archive::log::Position;
 
-use crate::backup::log_end::{COMPARED_BYTES, COMPARED_REVISIONS};
+use crate::backup::log_end::last_changes::{COMPARED_BYTES, COMPARED_REVISIONS};
 
 #[derive(Debug)]
 pub(super) struct Recent {
