@@ -21,7 +21,7 @@ pub(crate) mod compare;
 pub(crate) mod continuity;
 mod earlier;
 mod earlier_database;
-mod fingerprints;
+pub(crate) mod fingerprints;
 mod folder;
 pub(crate) mod handling;
 mod history;

@@ -9,7 +9,6 @@
 //! Each stage is a task. The watch is always read to its end, so that etcd never waits for the store. `archive::log`
 //! describes what is written.
 
-mod backup_keys;
 mod backups;
 mod begin;
 mod destination;
@@ -32,6 +31,7 @@ mod run;
 mod ship;
 mod snapshots;
 mod state;
+mod stored_keys;
 mod tail;
 mod users;
 mod watcher;

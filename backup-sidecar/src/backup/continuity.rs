@@ -250,7 +250,7 @@ async fn sample(
 
 /// Turns a lasting refusal by etcd into `Ok(None)`, because the next backup would get the same. Temporary errors stay,
 /// including those for which `is_wait` is true, such as a missing leader or a busy etcd.
-pub(super) fn unless_refused<T>(read: Result<T, Error>) -> Result<Option<T>, Error> {
+pub(crate) fn unless_refused<T>(read: Result<T, Error>) -> Result<Option<T>, Error> {
     match read {
         Err(error)
             if error.is_wait()

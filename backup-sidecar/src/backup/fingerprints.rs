@@ -18,7 +18,7 @@ use archive::{
     store::Store,
 };
 use encryption::{KeyId, Keys};
-use etcd::{Error, MemberClient, internal::read_locally};
+use etcd::{Error, KeyValue, MemberClient, internal::read_locally};
 use futures::future::try_join_all;
 use snapshot::internal::KeySample;
 use tokio::sync::OnceCell;
@@ -36,6 +36,9 @@ const FEWEST_LIVE_KEYS: usize = 12;
 const MOST_READ_KEYS: usize = 384;
 /// With this many matching keys, an etcd that still has half its number of keys needs no further check.
 const CONVINCING_KEYS: usize = 12;
+/// Without a snapshot to sample, etcd's first keys are read until there are this many, or this many bytes.
+const FIRST_KEYS: usize = 512;
+const FIRST_BYTES: usize = 1 << 20;
 /// etcd reads its present state for this revision.
 const CURRENT_REVISION: u64 = 0;
 
@@ -196,6 +199,31 @@ impl SampledKeys {
     }
 }
 
+/// Whether one of etcd's first keys contradicts the fingerprints of the `previous` backup. This needs no new snapshot.
+/// False if that backup has no fingerprints.
+pub(crate) async fn contradict_first_keys(
+    store: &dyn Store,
+    client: &MemberClient,
+    previous: &Manifest,
+) -> Result<bool, Error> {
+    let Extensions { encryption, fingerprints, .. } = Extensions::of(previous);
+    let Some(stored) = fingerprints.valid() else { return Ok(false) };
+    let (mut live, mut bytes) = (Vec::new(), 0);
+    let mut pages = client.pages(b"", CURRENT_REVISION.cast_signed());
+    while live.len() < FIRST_KEYS
+        && bytes < FIRST_BYTES
+        && let Some(page) = pages.next().await?
+    {
+        bytes += page.iter().map(|it| it.key.len() + it.value.len()).sum::<usize>();
+        let with_value = true;
+        live.extend(page.into_iter().map(|key| live_key(key, with_value)));
+    }
+    let encryption_keys = store.keys();
+    let hash =
+        |bytes: &[u8]| hash_or_mac(&encryption_keys, encryption.valid().map(|it| it.key), bytes);
+    Ok(stored.contradict(previous.revision, &live, hash))
+}
+
 /// The number of keys in a backup. If they were not counted, the number of revisions in etcd's bucket `key` serves as
 /// an upper bound.
 fn key_count(manifest: &Manifest) -> u64 {
@@ -258,12 +286,16 @@ async fn read_key(
 ) -> Result<Option<LiveKey>, Error> {
     // The member answers from its own data, so this also works for a backup without a quorum.
     let found = read_locally(client, name, revision.cast_signed(), with_value).await?;
-    Ok(found.map(|found| LiveKey {
+    Ok(found.map(|found| live_key(found, with_value)))
+}
+
+fn live_key(found: KeyValue, with_value: bool) -> LiveKey {
+    LiveKey {
         value: with_value.then(|| Digest::of(&found.value)),
         name: found.key,
         create_revision: found.create_revision.cast_unsigned(),
         mod_revision: found.mod_revision.cast_unsigned(),
-    }))
+    }
 }
 
 /// Hashes `bytes`. With an encryption `key` the result is a MAC, so that nobody can test a guess against it. `None` if

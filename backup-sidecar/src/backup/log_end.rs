@@ -9,18 +9,20 @@ use archive::{
     catalogue,
     inventory::Usability,
     layout::{ArchivePath, BackupId},
-    log::{self, Run},
+    log::{self, Position, Run},
     store::Store,
 };
-use etcd::{MAX_BEHIND, WatchEnd};
+use etcd::{Error, MAX_BEHIND, WatchEnd};
 
 use super::compare::readable;
 use crate::error::BackupError;
 use crate::members::source::ReachableMember;
 use last_changes::{LastChanges, first_to_compare};
+use last_writes::LastWrites;
 use resend::{DeliveryLimit, LoggedChanges, resends_compacted_deletions};
 
 pub(crate) mod last_changes;
+pub(crate) mod last_writes;
 pub(crate) mod resend;
 
 /// The start of the warnings about a comparison that is not possible.
@@ -97,6 +99,8 @@ enum Compared {
     Unreadable(log::Error),
 }
 
+const COMPACTED: Compared = Compared::Impossible("etcd has compacted them");
+
 async fn compare(
     store: &dyn Store,
     archive: &ArchivePath,
@@ -106,11 +110,7 @@ async fn compare(
     let last = match LastChanges::read(store, archive, runs).await {
         Ok(Some(last)) => last,
         Ok(None) => return Ok(Compared::NoDifference),
-        // `Usability::of` classifies only the errors that a retry would not fix.
-        Err(log::Error::Store(error)) if Usability::of(&error).is_none() => {
-            return Err(error.into());
-        }
-        Err(error) => return Ok(Compared::Unreadable(error)),
+        Err(error) => return unreadable(error),
     };
     let status = &member.status;
     if status.cluster_id.0 != last.cluster {
@@ -133,12 +133,44 @@ async fn compare(
         compares_compacted_end: resends_compacted_deletions(&status.version),
     };
     Ok(match Box::pin(logged.compare(&member.client, &mut DeliveryLimit::default())).await {
-        Ok(Some(_)) => Compared::NoDifference,
+        Ok(Some(matched)) if matched.before == last.before => Compared::NoDifference,
+        // etcd has resent only the later changes.
+        Ok(Some(_)) => Box::pin(compare_keys(store, archive, runs, last.end, member)).await?,
         Ok(None) => Compared::Different,
-        Err(WatchEnd::Compacted { .. }) => Compared::Impossible("etcd has compacted them"),
+        Err(WatchEnd::Compacted { .. }) => COMPACTED,
         Err(WatchEnd::Behind { .. }) => too_far,
         Err(WatchEnd::TooLarge) => Compared::Impossible("a revision is too large to compare"),
         Err(WatchEnd::Missing { .. }) => Compared::Impossible("etcd has skipped revisions"),
         Err(WatchEnd::Failed(error)) => return Err(BackupError::new(error.reason(), error)),
     })
+}
+
+/// Compares the keys that the log's last changes have written with those that etcd has at the log's `end`.
+async fn compare_keys(
+    store: &dyn Store,
+    archive: &ArchivePath,
+    runs: &[Run],
+    end: Position,
+    member: &ReachableMember,
+) -> Result<Compared, BackupError> {
+    let writes = match LastWrites::read(store, archive, runs, end).await {
+        Ok(Some(writes)) => writes,
+        Ok(None) => return Ok(Compared::Impossible("the log has changed meanwhile")),
+        Err(error) => return unreadable(error),
+    };
+    match writes.differ_from(&member.client).await {
+        Ok(true) => Ok(Compared::Different),
+        Ok(false) => Ok(Compared::NoDifference),
+        Err(Error::Compacted) => Ok(COMPACTED),
+        Err(error) => Err(BackupError::new(error.reason(), error)),
+    }
+}
+
+/// Turns a lasting failure to read the log into a result. One that a retry may fix stays an error.
+fn unreadable(error: log::Error) -> Result<Compared, BackupError> {
+    match error {
+        // `Usability::of` classifies only the lasting errors.
+        log::Error::Store(error) if Usability::of(&error).is_none() => Err(error.into()),
+        error => Ok(Compared::Unreadable(error)),
+    }
 }

@@ -120,8 +120,14 @@ impl Review<'_> {
             let verdict = match inventory.last_of(newcomer, &earlier.uid, earlier.backup) {
                 // The user's acceptance needs no comparison, and overrides an earlier verdict such as `Unrelated`.
                 _ if is_accepted => Ok(Verdict::Accepted),
-                Some(_) if earlier.verdict.is_none() => {
-                    Box::pin(comparisons.verdict(&lineage, index)).await
+                Some(last) if earlier.verdict.is_none() => {
+                    let verdict = Box::pin(comparisons.verdict(&lineage, index)).await;
+                    if matches!(verdict, Ok(Verdict::Restored))
+                        && comparisons.has_lost_values(index)
+                    {
+                        warn_of_lost_values(last);
+                    }
+                    verdict
                 }
                 // The history has a verdict already, or has no backup in this store.
                 _ => continue,
@@ -175,6 +181,16 @@ impl Review<'_> {
             .context("cannot create a temporary folder; set TMPDIR to a writable folder")?;
         Ok(reader.sample(&mut plan, folder.path()).await?)
     }
+}
+
+/// A history that counts as restored is not reported and not kept, so this is the only notice of its missing writes.
+fn warn_of_lost_values(last: &Backup) {
+    tracing::warn!(
+        "etcd seems to have lost writes, as if its disk was reverted or emptied; until retention deletes them, they can \
+         be read with --uid {} --backup {} --at latest",
+        last.archive.uid(),
+        last.id
+    );
 }
 
 /// Compares a newcomer with each earlier history at most once. A history is identified by its index in
@@ -237,6 +253,11 @@ impl<'a> Comparisons<'a> {
         // This turns `Restored` into `Unrelated` if the closest history lacks the real data, and `Restored` would hide
         // that loss.
         Ok(verdict_by_origin(lineage, index, &all, &self.lacking_data))
+    }
+
+    /// See [`Likeness::has_lost_values`]. False if the history at `index` has not been compared.
+    fn has_lost_values(&self, index: usize) -> bool {
+        matches!(self.results.get(&index), Some(Ok(likeness)) if likeness.has_lost_values)
     }
 
     /// Returns what the newcomer has in common with the history at `index`. Results and errors are cached.

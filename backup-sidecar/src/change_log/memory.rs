@@ -21,10 +21,10 @@ pub(super) enum LaterBackup {
     Unknown,
 }
 
-/// How etcd's keys relate to those of the newest backup.
+/// How etcd's keys relate to those of the newest backup, or to those that the log's last changes have written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum BackupKeys {
-    /// They match, or cannot be compared, as when etcd has compacted the backup's revision.
+pub(super) enum StoredKeys {
+    /// They match, or there is nothing to compare.
     NoDifference,
     Different,
     /// The store or etcd did not answer.
@@ -150,9 +150,9 @@ impl Memory {
         &self,
         written: &Written,
         present: &Present,
-        keys: BackupKeys,
+        keys: StoredKeys,
     ) -> bool {
-        if keys == BackupKeys::Unknown {
+        if keys == StoredKeys::Unknown {
             return true;
         }
         let may_be_replaced = self.was_interrupted || present.revision > written.end.revision;
@@ -160,11 +160,16 @@ impl Memory {
         may_be_replaced && proves_little && !self.is_new_process()
     }
 
+    /// Whether etcd has resent only the later ones of the log's last changes, as after a compaction.
+    pub(super) fn has_uncompared_changes(&self, compared: &Written) -> bool {
+        self.end
+            .is_some_and(|(_, remembered)| remembered.before.revision < compared.before.revision)
+    }
+
     /// Whether a compaction has left too few of the log's last changes for the comparison.
     fn is_cut_short(&self, compared: &Written) -> bool {
-        let start = compared.before.revision;
-        self.end.is_some_and(|(_, remembered)| remembered.before.revision < start)
-            && compared.end.revision.saturating_sub(start) < ENOUGH_REVISIONS
+        let revisions = compared.end.revision.saturating_sub(compared.before.revision);
+        self.has_uncompared_changes(compared) && revisions < ENOUGH_REVISIONS
     }
 
     /// A stored log without changes has no end, but the start of its run can still show a restore.
@@ -251,7 +256,7 @@ mod tests {
         };
         let memory = Memory { was_interrupted: true, ..watching(long(1000)) };
         let is_unchecked =
-            |compared| memory.is_unchecked(&long(compared), &at(2000), BackupKeys::NoDifference);
+            |compared| memory.is_unchecked(&long(compared), &at(2000), StoredKeys::NoDifference);
         assert_eq!([1000, 100, 99].map(is_unchecked), [false, false, true]);
     }
 
@@ -277,7 +282,7 @@ mod tests {
 
     #[test]
     fn a_backup_checks_what_neither_the_log_nor_the_store_can_show() {
-        use BackupKeys::{NoDifference, Unknown};
+        use StoredKeys::{NoDifference, Unknown};
         for (situation, changes, was_interrupted, revision, keys, expected) in [
             ("an idle etcd, and another member", 0, false, 100, NoDifference, false),
             ("an outage, with changes to compare", 10, true, 110, NoDifference, false),

@@ -15,7 +15,6 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::{
-    backup_keys,
     begin::{Present, RestartReason, Written},
     destination::{Destination, is_superseded, later_backup},
     follow::{Follower, Output, begin_at},
@@ -23,12 +22,12 @@ use super::{
     interruption::{Ending, Interruption},
     lag::Backlog,
     members::present,
-    memory::{BackupKeys, LaterBackup, Memory},
+    memory::{LaterBackup, Memory, StoredKeys},
     overload::Overloads,
     pack::Event,
     run::Run,
     snapshots::BackupRequests,
-    tail,
+    stored_keys, tail,
 };
 use crate::backup::{
     Owner,
@@ -74,12 +73,20 @@ impl Opener {
         let present = present(client).await?;
         let latency = asked.elapsed();
         self.memory.note_later_backup(later, &present);
-        let keys = Box::pin(self.compare_keys(member, later)).await;
+        let mut keys = Box::pin(self.compare_with_backup(member, later)).await;
         let mut continued = match self.memory.continuation(&present) {
-            Ok(_) if keys == BackupKeys::Different => Err(RestartReason::OtherChanges),
+            Ok(_) if keys == StoredKeys::Different => Err(RestartReason::OtherChanges),
             Ok(written) => self.watch_after(client, written).await?,
             Err(why) => Err(why),
         };
+        if let Ok(Follower { written: compared, .. }) = continued
+            && keys == StoredKeys::NoDifference
+        {
+            keys = Box::pin(self.compare_with_log(client, compared)).await;
+            if keys == StoredKeys::Different {
+                continued = Err(RestartReason::OtherChanges);
+            }
+        }
         if let Err(why) = continued
             && let Some((run, written)) = idle::end(&self.memory, &present, why)
             && Box::pin(idle::is_backed_up(&*self.store, &self.archive, member, &present)).await
@@ -103,16 +110,31 @@ impl Opener {
         answer.await.ok()
     }
 
-    async fn compare_keys(&self, member: &ReachableMember, later: LaterBackup) -> BackupKeys {
+    async fn compare_with_backup(
+        &self,
+        member: &ReachableMember,
+        later: LaterBackup,
+    ) -> StoredKeys {
         // The operator's restores change the cluster ID, so its clusters need no such check.
         if self.owner.is_none() {
-            return BackupKeys::NoDifference;
+            return StoredKeys::NoDifference;
         }
         // The store has just failed, so do not wait for it again.
         if later == LaterBackup::Unknown {
-            return BackupKeys::Unknown;
+            return StoredKeys::Unknown;
         }
-        backup_keys::compare(&*self.store, &self.archive, member, &self.memory).await
+        stored_keys::compare_with_backup(&*self.store, &self.archive, member, &self.memory).await
+    }
+
+    /// Without an operator, compares keys in place of the changes that etcd could not resend. This must precede the
+    /// next change: once the log has changes of two etcds, a restore would return a mix of both.
+    async fn compare_with_log(&self, client: &MemberClient, compared: Written) -> StoredKeys {
+        if self.owner.is_none() || !self.memory.has_uncompared_changes(&compared) {
+            return StoredKeys::NoDifference;
+        }
+        let Self { store, archive, memory, .. } = self;
+        stored_keys::compare_with_log(&**store, archive, client, memory, compared.end, self.flush())
+            .await
     }
 
     /// Watches from shortly before the end of the log, and compares the resent changes with it.
@@ -140,7 +162,7 @@ impl Opener {
         &mut self,
         follower: Follower,
         present: &Present,
-        keys: BackupKeys,
+        keys: StoredKeys,
     ) -> Result<Follower, Interruption> {
         let written = Written { raft_index: present.raft_index, ..follower.written };
         // The operator's restores change the cluster ID, so its clusters need no such check.

@@ -3,8 +3,9 @@
 use testbed::TIMEOUT;
 
 use crate::{
+    harness::Run,
     logged_keys::{MANY_PIECES, with_data_only_in_the_log},
-    restores::{other_histories, restore_saved, save},
+    restores::{other_histories, restore_saved, save, start},
     scene::{Follow, Scene},
 };
 
@@ -81,39 +82,120 @@ async fn a_running_writer_compares_hundreds_of_changes() {
 
 #[tokio::test]
 #[ignore = "needs etcd"]
-async fn a_running_writer_takes_a_backup_if_only_repeated_changes_are_left_to_compare() {
+async fn a_running_writer_compares_the_keys_of_compacted_changes() {
+    for is_emptied in [false, true] {
+        let mut scene = Scene::new().await;
+        save(&scene);
+        let follow = scene.follow(&[]).await;
+        let end = fill(&scene, "/orders", 20).await;
+        scene.has_logged(end).await;
+        follow.signal("STOP");
+        if is_emptied {
+            restore_saved(&mut scene, &[]).await;
+            fill(&scene, "/other", 30).await;
+        } else {
+            scene.cluster.members[0].kill();
+            start(&mut scene).await;
+            fill(&scene, "/later", 30).await;
+        }
+        scene.client.compact(end.cast_signed() - 10, TIMEOUT).await.unwrap();
+        follow.signal("CONT");
+        check_join(&scene, follow, is_emptied).await;
+    }
+}
+
+/// A log that has `/orders`, and an etcd that has compacted all but its last change. If `is_emptied`, a new etcd has
+/// repeated only that change, and has none of the keys that would contradict the log.
+async fn compacted_up_to_a_repeated_change(is_emptied: bool) -> Scene {
     let mut scene = Scene::new().await;
     save(&scene);
     let follow = scene.follow(&[]).await;
-    let end = fill(&scene, "/orders", 20).await;
+    for key in ["/orders", "/orders"] {
+        scene.has_logged(fill(&scene, key, 0).await).await;
+    }
+    let end = fill(&scene, "/schema", 0).await;
     scene.has_logged(end).await;
-    follow.signal("STOP");
+    follow.stop().await;
+    if is_emptied {
+        restore_saved(&mut scene, &[]).await;
+        fill(&scene, "/lock", 0).await;
+        scene.client.delete(b"/lock").await.unwrap();
+        fill(&scene, "/schema", 0).await;
+    }
+    fill(&scene, "/later", 10).await;
+    scene.client.compact(end.cast_signed(), TIMEOUT).await.unwrap();
+    scene
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_new_writer_compares_the_keys_of_compacted_changes() {
+    for is_emptied in [false, true] {
+        let scene = compacted_up_to_a_repeated_change(is_emptied).await;
+        check_join(&scene, scene.spawn(&[]), is_emptied).await;
+        assert_eq!(scene.backups().await.len(), if is_emptied { 2 } else { 1 });
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_backup_compares_the_keys_of_compacted_changes() {
+    for is_emptied in [false, true] {
+        let scene = compacted_up_to_a_repeated_change(is_emptied).await;
+        let once = Run::of(scene.archive.once(&scene.cluster, &[]).spawn().unwrap()).await;
+        assert_eq!(once.stderr.is_empty(), !is_emptied, "{once:?}");
+        if is_emptied {
+            // It has one of the two keys, so it counts as restored.
+            assert!(once.stderr.contains("seems to have lost writes"), "{once:?}");
+            let (_, advice) = once.stderr.split_once("be read with ").unwrap();
+            let get: Vec<_> =
+                ["get", "/orders"].into_iter().chain(advice.split_whitespace()).collect();
+            assert_eq!(scene.archive.run(&get).await.stdout, "first");
+        }
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_compacted_key_must_have_the_value_that_the_log_has() {
+    let mut scene = Scene::new().await;
+    save(&scene);
+    let follow = scene.follow(&[]).await;
+    let end = fill(&scene, "/token", 1).await;
+    scene.has_logged(end).await;
+    follow.stop().await;
     restore_saved(&mut scene, &[]).await;
-    fill(&scene, "/other", 30).await;
-    scene.client.compact(end.cast_signed() - 10, TIMEOUT).await.unwrap();
-    follow.signal("CONT");
-    follow.says("does not have the data of the earlier etcd").await;
+    scene.client.put(b"/token", b"other").await.unwrap();
+    for _ in 0..10 {
+        scene.client.put(b"/default", b"same").await.unwrap();
+    }
+    scene.client.compact(end.cast_signed(), TIMEOUT).await.unwrap();
+
+    let follow = scene.spawn(&[]);
     scene.is_protected("after").await;
     follow.stop().await;
-    let latest = scene.archive.run(&["keys", "--at=latest"]).await;
-    assert!(latest.stdout.contains("/other") && !latest.stdout.contains("/orders"), "{latest:?}");
+    assert_eq!(scene.archive.run(&["get", "/token", "--at=latest"]).await.stdout, "other");
 }
 
 #[tokio::test]
 #[ignore = "needs etcd"]
 async fn the_backup_shows_an_etcd_that_has_repeated_the_whole_log() {
-    for is_emptied in [false, true] {
+    for (is_emptied, is_compacted) in [(false, false), (true, false), (false, true), (true, true)] {
         let mut scene = Scene::new().await;
         save(&scene);
         scene.client.put(b"/orders", b"real").await.unwrap();
         let follow = scene.follow(&[]).await;
-        scene.has_logged(fill(&scene, "/schema", 2).await).await;
+        let end = fill(&scene, "/schema", 2).await;
+        scene.has_logged(end).await;
         follow.stop().await;
         if is_emptied {
             restore_saved(&mut scene, &[]).await;
             scene.client.put(b"/other", b"new").await.unwrap();
             // The additional writes raise the Raft index, which would otherwise show the loss.
             fill(&scene, "/schema", 10).await;
+        }
+        if is_compacted {
+            scene.client.compact(end.cast_signed(), TIMEOUT).await.unwrap();
         }
         check_join(&scene, scene.spawn(&[]), is_emptied).await;
     }

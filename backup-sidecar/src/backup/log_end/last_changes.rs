@@ -69,7 +69,7 @@ impl LastChanges {
 }
 
 /// The pieces that lead up to `tip`, last first, until they cover [`COMPARED_REVISIONS`] or [`COMPARED_BYTES`].
-fn steps_before(tip: Step, runs: &[Run]) -> Vec<Step> {
+pub(super) fn steps_before(tip: Step, runs: &[Run]) -> Vec<Step> {
     let (mut steps, mut first, mut bytes) = (Vec::new(), tip.piece.first, 0);
     // Only runs with the same origin continue each other's hashes.
     let origin = log::origin(runs, tip.run);
@@ -137,7 +137,7 @@ async fn read_positions(
 
 /// The runs since etcd was last restored or replaced. A new run belongs to that history, so it cannot continue an
 /// earlier one, even if that etcd has returned.
-fn present_history(runs: &[Run]) -> &[Run] {
+pub(super) fn present_history(runs: &[Run]) -> &[Run] {
     let begins_history = |run: &Run| run.info.as_ref().is_some_and(RunInfo::is_other_history);
     runs.iter().rposition(begins_history).and_then(|first| runs.get(first..)).unwrap_or(runs)
 }

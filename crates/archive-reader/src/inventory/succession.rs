@@ -121,9 +121,9 @@ impl Sample {
             && self.changes.keys().all(|(revision, _)| !self.differs_at(earlier, *revision))
     }
 
-    /// Whether this etcd has, or once had, the last values of at least half of the sampled keys of `earlier`. A key
-    /// that was created again at another revision counts as missing.
-    fn has_values_of(&self, earlier: &Self) -> bool {
+    /// How many sampled keys of `earlier` have, or once had, their last value in this etcd. A key that was created
+    /// again at another revision counts as missing.
+    fn count_values_of(&self, earlier: &Self) -> usize {
         let last_values = self.live.values().map(|last| &last.digest);
         let values: HashSet<_> = self.changes.values().chain(last_values).collect();
         // An etcd that has run on may have overwritten a value, and compacted it. The same create revision is then
@@ -134,7 +134,7 @@ impl Sample {
                 || may_continue
                     && self.live.get(*name).is_some_and(|current| current.created == last.created)
         });
-        2 * kept.count() as u64 >= earlier.keys.min(SAMPLE_SIZE as u64)
+        kept.count()
     }
 
     /// The number of revisions at which both made the same change. A key's create revision counts too, because it
@@ -167,6 +167,8 @@ pub struct Likeness {
     pub verdict: Verdict,
     /// Whether the new etcd has, or once had, at least half of that history's last values.
     pub has_values: bool,
+    /// Whether it lacks any of them without a sign of a restore, so that nobody may have intended the loss.
+    pub has_lost_values: bool,
     /// The number of revisions at which both made the same change. The history with the most is the likeliest origin.
     pub(super) shared_revisions: usize,
 }
@@ -183,7 +185,9 @@ impl Thresholds {
         is_still_served: bool,
         is_settled: bool,
     ) -> Likeness {
-        let has_values = newcomer.has_values_of(earlier);
+        let kept_values = newcomer.count_values_of(earlier);
+        let has_values = 2 * kept_values as u64 >= earlier.keys.min(SAMPLE_SIZE as u64);
+        let has_lost_values = !newcomer.was_restored && kept_values < earlier.live.len();
         let last_shared = earlier.last_shared(newcomer);
         let has_same_origin = if newcomer.was_restored {
             // After a known restore, a shared change shows the origin if it is past the first revisions, which may be
@@ -213,7 +217,8 @@ impl Thresholds {
         } else {
             Verdict::Empty
         };
-        Likeness { verdict, has_values, shared_revisions: earlier.count_shared(newcomer) }
+        let shared_revisions = earlier.count_shared(newcomer);
+        Likeness { verdict, has_values, has_lost_values, shared_revisions }
     }
 }
 
