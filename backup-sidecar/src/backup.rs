@@ -30,7 +30,7 @@ pub(crate) mod job;
 mod lineage;
 mod log_boundary;
 pub(crate) mod log_end;
-mod logged_keys;
+pub(crate) mod logged_keys;
 mod manifest;
 mod member;
 mod owner;

@@ -268,7 +268,7 @@ pub(crate) fn has_lost_majority(earlier: &[MemberId], present: &[MemberId]) -> b
     earlier.iter().filter(|id| !present.contains(id)).count() > earlier.len() / 2
 }
 
-fn voters(manifest: &Manifest) -> Vec<MemberId> {
+pub(super) fn voters(manifest: &Manifest) -> Vec<MemberId> {
     let voters = manifest.members.iter().filter(|member| !member.is_learner);
     voters.map(|member| MemberId(member.id.0)).collect()
 }

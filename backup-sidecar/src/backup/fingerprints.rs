@@ -36,7 +36,7 @@ const FEWEST_LIVE_KEYS: usize = 12;
 const MOST_READ_KEYS: usize = 384;
 /// With this many matching keys, an etcd that still has half its number of keys needs no further check.
 const CONVINCING_KEYS: usize = 12;
-/// Without a snapshot to sample, etcd's first keys are read until there are this many, or this many bytes.
+/// [`read_first_keys`] stops once it has this many keys, or this many bytes.
 const FIRST_KEYS: usize = 512;
 const FIRST_BYTES: usize = 1 << 20;
 /// etcd reads its present state for this revision.
@@ -199,29 +199,27 @@ impl SampledKeys {
     }
 }
 
-/// Whether one of etcd's first keys contradicts the fingerprints of the `previous` backup. This needs no new snapshot.
-/// False if that backup has no fingerprints.
-pub(crate) async fn contradict_first_keys(
-    store: &dyn Store,
-    client: &MemberClient,
-    previous: &Manifest,
-) -> Result<bool, Error> {
-    let Extensions { encryption, fingerprints, .. } = Extensions::of(previous);
-    let Some(stored) = fingerprints.valid() else { return Ok(false) };
-    let (mut live, mut bytes) = (Vec::new(), 0);
+/// Reads etcd's first keys as they are now. They stand in for a sample if there is no new snapshot.
+pub(crate) async fn read_first_keys(client: &MemberClient) -> Result<Vec<LiveKey>, Error> {
+    let (mut live, mut bytes, with_value) = (Vec::new(), 0, true);
     let mut pages = client.pages(b"", CURRENT_REVISION.cast_signed());
     while live.len() < FIRST_KEYS
         && bytes < FIRST_BYTES
         && let Some(page) = pages.next().await?
     {
         bytes += page.iter().map(|it| it.key.len() + it.value.len()).sum::<usize>();
-        let with_value = true;
         live.extend(page.into_iter().map(|key| live_key(key, with_value)));
     }
+    Ok(live)
+}
+
+/// Whether the fingerprints of the `previous` backup contradict one of the `live` keys. False if it has none.
+pub(crate) fn contradict(store: &dyn Store, previous: &Manifest, live: &[LiveKey]) -> bool {
+    let Extensions { encryption, fingerprints, .. } = Extensions::of(previous);
     let encryption_keys = store.keys();
     let hash =
         |bytes: &[u8]| hash_or_mac(&encryption_keys, encryption.valid().map(|it| it.key), bytes);
-    Ok(stored.contradict(previous.revision, &live, hash))
+    fingerprints.valid().is_some_and(|stored| stored.contradict(previous.revision, live, hash))
 }
 
 /// The number of keys in a backup. If they were not counted, the number of revisions in etcd's bucket `key` serves as

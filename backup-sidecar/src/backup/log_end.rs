@@ -25,7 +25,7 @@ pub(crate) mod last_changes;
 pub(crate) mod last_writes;
 pub(crate) mod resend;
 
-/// The start of the warnings about a comparison that is not possible.
+/// The start of the warnings about a comparison that is not possible. They go on with "in STORE holds".
 const UNCHECKED: &str = "cannot check whether etcd still has the writes that only the change log";
 
 /// Whether the member's changes differ from the log's last ones. The member must not be behind the log.
@@ -71,7 +71,7 @@ pub(crate) fn warn_unchecked(
 }
 
 /// The revision of the log's last change, if the last undamaged backup does not reach it. That backup is chosen by its
-/// start, because a higher revision may be from an earlier history.
+/// start time, because a higher revision may be from an earlier history.
 async fn end_without_backup(
     store: &dyn Store,
     archive: &ArchivePath,
@@ -113,6 +113,7 @@ async fn compare(
         Err(error) => return unreadable(error),
     };
     let status = &member.status;
+    // A restore never applies this log to another cluster's backups.
     if status.cluster_id.0 != last.cluster {
         return Ok(Compared::NoDifference);
     }
@@ -133,8 +134,9 @@ async fn compare(
         compares_compacted_end: resends_compacted_deletions(&status.version),
     };
     Ok(match Box::pin(logged.compare(&member.client, &mut DeliveryLimit::default())).await {
+        // etcd has resent all of the last changes.
         Ok(Some(matched)) if matched.before == last.before => Compared::NoDifference,
-        // etcd has resent only the later changes.
+        // It has resent only the later ones.
         Ok(Some(_)) => Box::pin(compare_keys(store, archive, runs, last.end, member)).await?,
         Ok(None) => Compared::Different,
         Err(WatchEnd::Compacted { .. }) => COMPACTED,

@@ -4,8 +4,9 @@
 //! created it and which one last changed it. If the log has that revision without such a write, the log is from another
 //! etcd.
 //!
-//! [`super::log_end`] compares only the log's last changes, and cannot do so after a compaction. So this check always
-//! runs too. It reads only a few pieces, and so can miss a difference.
+//! [`super::log_end`] compares only the log's last changes, and cannot do so once etcd has compacted beyond them. So every
+//! backup without an operator also runs this check, and so does a log that resumes after a compaction. It reads only a
+//! few pieces, and so can miss a difference.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
@@ -16,7 +17,7 @@ use archive::{
     internal::LiveKey,
     inventory::{self, Usability},
     layout::ArchivePath,
-    log::{self, Entry, PieceReader, Step},
+    log::{self, Entry, PieceReader, Run, Step},
     store::Store,
 };
 use archive_reader::{Backup, Inventory};
@@ -25,10 +26,11 @@ use snapshot::{Record, build};
 
 use super::compare::readable;
 use super::continuity::{NewBackup, unless_refused};
+use super::log_end::last_changes::pieces_before;
 
 /// The most pieces that are read.
 const MOST_PIECES: usize = 16;
-/// Fewer are read if they are larger than this, because the backup waits for them and holds them in memory.
+/// Fewer are read if they are larger than this, because the caller waits for them and holds them in memory.
 const ENOUGH_BYTES: u64 = 4 << 20;
 
 /// A write that etcd must have made to have one of its keys.
@@ -59,8 +61,8 @@ impl<'a> ExpectedWrite<'a> {
 }
 
 impl NewBackup<'_> {
-    /// Whether etcd has a key that cannot be from the history of the change log after the `earlier` backup. That log may
-    /// have all the data, because the first backup is often taken before the application starts.
+    /// Whether etcd has a key that cannot be from the history of the change log after the `earlier` backup. That backup
+    /// may be almost empty, because it is often taken before the application starts. Only the log then has the data.
     pub(super) async fn contradicts_log(
         &self,
         earlier: &Backup,
@@ -73,51 +75,77 @@ impl NewBackup<'_> {
             return Ok(false);
         }
         let Some(sampled) = self.live_keys().await? else { return Ok(false) };
-        let Some(log_after) = LogAfter::list(&**self.store, earlier).await? else {
-            return Ok(false);
-        };
-        let logged = after.saturating_add(1)..=log_after.end;
+        let Some(log) = LogPart::after(&**self.store, earlier).await? else { return Ok(false) };
         // The few keys in `sampled` may all be newer than the log, so add some that are not.
-        let client = &self.source.client;
-        let created = self.sampled_keys.created_in(&logged, client, self.manifest.revision).await;
+        let (client, revision) = (&self.source.client, self.manifest.revision);
+        let created = self.sampled_keys.created_in(&log.revisions, client, revision).await;
+        // If etcd refuses the reads for good, go on without these keys.
         let created = unless_refused(created)?.unwrap_or_default();
-        let keys = sampled.live.iter().chain(&created);
-        let expected: Vec<_> = keys.filter_map(|key| ExpectedWrite::of(key, &logged)).collect();
-        let size_of =
-            |(step, _): &(Step, _)| log_after.sizes.get(step).copied().unwrap_or_default();
-        let mut searches = Vec::new();
-        for (step, writes) in from_both_ends(by_piece(&expected, &log_after.pieces), size_of) {
-            searches.push(lacks_any(&**self.store, &earlier.archive, step, writes));
-        }
-        Ok(try_join_all(searches).await?.contains(&true))
+        let keys = [sampled.live.as_slice(), &created].concat();
+        Ok(log.contradicts(&**self.store, &earlier.archive, &keys).await?)
     }
 }
 
-/// The part of the log that a restore of `latest` applies to a backup.
-struct LogAfter {
-    /// The last revision.
-    end: u64,
+/// Consecutive revisions of the log.
+pub(crate) struct LogPart {
+    revisions: RangeInclusive<u64>,
+    /// The pieces that have them, oldest first.
     pieces: Vec<Step>,
     /// The stored size of each piece.
     sizes: BTreeMap<Step, u64>,
 }
 
-impl LogAfter {
-    /// `None` if the backup cannot be used, or if listing its log is denied.
-    async fn list(store: &dyn Store, backup: &Backup) -> archive::Result<Option<Self>> {
+impl LogPart {
+    /// The part that a restore of `latest` applies to a backup. `None` if the backup cannot be used, or if listing its
+    /// log is denied.
+    async fn after(store: &dyn Store, backup: &Backup) -> archive::Result<Option<Self>> {
         let is_selected = |archive: &ArchivePath| *archive == backup.archive;
         let listing = inventory::list(store, &backup.archive.folder()?, &is_selected).await;
+        // `readable` turns a lasting error into `None`.
         let Some(listing) = readable(listing)? else { return Ok(None) };
         let mut logs = Inventory::default();
         logs.archives = listing.archives;
-        let mut sizes = BTreeMap::new();
-        for run in logs.runs_of(&backup.archive).iter().map(|stored| &stored.run) {
-            for piece in &run.pieces {
-                sizes.insert(Step { run: run.id, piece: piece.name }, piece.size);
-            }
-        }
-        Ok(logs.latest_from(backup).map(|(end, pieces)| Self { end, pieces, sizes }))
+        let Some((last, pieces)) = logs.latest_from(backup) else { return Ok(None) };
+        let runs = logs.runs_of(&backup.archive).iter().map(|stored| &stored.run);
+        let first = backup.id.revision().saturating_add(1);
+        Ok(Some(Self { revisions: first..=last, pieces, sizes: piece_sizes(runs) }))
     }
+
+    /// The part that leads up to the log's last change without a gap. `None` if the log has no change.
+    pub(crate) fn last(runs: &[Run]) -> Option<Self> {
+        let tip = log::tip(runs)?;
+        let earlier = pieces_before(tip, runs).into_iter().rev().map(|(step, _)| step);
+        let pieces: Vec<_> = earlier.chain([tip]).collect();
+        let revisions = pieces.first()?.piece.first..=tip.piece.last;
+        Some(Self { revisions, pieces, sizes: piece_sizes(runs) })
+    }
+
+    /// Whether this part lacks a write that one of etcd's `keys` needs.
+    pub(crate) async fn contradicts(
+        &self,
+        store: &dyn Store,
+        archive: &ArchivePath,
+        keys: &[LiveKey],
+    ) -> archive::Result<bool> {
+        let expected: Vec<_> =
+            keys.iter().filter_map(|key| ExpectedWrite::of(key, &self.revisions)).collect();
+        let size_of = |(step, _): &(Step, _)| self.sizes.get(step).copied().unwrap_or_default();
+        let mut searches = Vec::new();
+        for (step, writes) in from_both_ends(by_piece(&expected, &self.pieces), size_of) {
+            searches.push(lacks_any(store, archive, step, writes));
+        }
+        Ok(try_join_all(searches).await?.contains(&true))
+    }
+}
+
+fn piece_sizes<'a>(runs: impl IntoIterator<Item = &'a Run>) -> BTreeMap<Step, u64> {
+    let mut sizes = BTreeMap::new();
+    for run in runs {
+        for piece in &run.pieces {
+            sizes.insert(Step { run: run.id, piece: piece.name }, piece.size);
+        }
+    }
+    sizes
 }
 
 /// The pieces that must have any of the `expected` writes, each with those writes.

@@ -29,6 +29,7 @@ use archive_reader::internal::{Likeness, ScratchFolder, Thresholds, verdict_by_o
 use archive_reader::{Backup, Inventory, Reader, Sample, Target, last_taken};
 use tokio::time::timeout;
 
+use super::continuity::{has_lost_majority, voters};
 use super::earlier;
 use crate::error::BackupError;
 use crate::members::EtcdConnection;
@@ -167,7 +168,11 @@ impl Review<'_> {
         let is_still_served = Box::pin(probe::is_still_served(self.members, &old, &new)).await?;
         let earlier = self.read_sample(earlier, Some(Moment::Latest)).await?;
         let newcomer = self.read_sample(newcomer, None).await?;
-        Ok(Thresholds::default().compare(&earlier, &newcomer, is_still_served, is_settled))
+        let mut likeness =
+            Thresholds::default().compare(&earlier, &newcomer, is_still_served, is_settled);
+        // New members begin a history even if the data is intact. Clients may then have deleted the missing keys.
+        likeness.has_lost_values &= !has_lost_majority(&voters(&old), &voters(&new));
+        Ok(likeness)
     }
 
     /// Downloads a backup, and returns a sample of its keys. With a `moment`, the change log is applied up to there, or

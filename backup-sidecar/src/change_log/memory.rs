@@ -47,6 +47,9 @@ pub(super) struct Memory {
     boundary: Option<RunId>,
     /// The last run by which this process has begun another history.
     history_start: Option<RunId>,
+    /// The revision after which the last watch compared, if etcd could not resend the changes before it. The next watch
+    /// starts there too, until enough new changes have arrived.
+    shortened_to: Option<u64>,
     /// Set if no watch can continue at the end of the log. Only a restart clears it.
     broken: Option<RestartReason>,
 }
@@ -95,6 +98,9 @@ impl Memory {
 
     /// A watch is open, and the run of this process goes on from `written`.
     pub(super) fn note_opened(&mut self, written: Written) {
+        let is_shortened =
+            written.has_changes_to_compare() && self.has_uncompared_changes(&written);
+        self.shortened_to = is_shortened.then_some(written.before.revision);
         self.end = self.run.map(|run| (run, written));
         // The watch has its own positions, and returns them when it ends.
         self.positions.clear();
@@ -156,20 +162,29 @@ impl Memory {
             return true;
         }
         let may_be_replaced = self.was_interrupted || present.revision > written.end.revision;
-        let proves_little = !written.has_changes_to_compare() || self.is_cut_short(written);
-        may_be_replaced && proves_little && !self.is_new_process()
+        may_be_replaced && !written.has_changes_to_compare() && !self.is_new_process()
     }
 
     /// Whether etcd has resent only the later ones of the log's last changes, as after a compaction.
     pub(super) fn has_uncompared_changes(&self, compared: &Written) -> bool {
-        self.end
-            .is_some_and(|(_, remembered)| remembered.before.revision < compared.before.revision)
+        let start = compared.before.revision;
+        self.shortened_to == Some(start)
+            || self.end.is_some_and(|(_, remembered)| remembered.before.revision < start)
     }
 
-    /// Whether a compaction has left too few of the log's last changes for the comparison.
-    fn is_cut_short(&self, compared: &Written) -> bool {
+    /// Why the log must restart although the changes that etcd has resent match it.
+    pub(super) fn reason_not_to_join(
+        &self,
+        compared: &Written,
+        keys: StoredKeys,
+    ) -> Option<RestartReason> {
         let revisions = compared.end.revision.saturating_sub(compared.before.revision);
-        self.has_uncompared_changes(compared) && revisions < ENOUGH_REVISIONS
+        let proves_little = self.has_uncompared_changes(compared) && revisions < ENOUGH_REVISIONS;
+        match keys {
+            StoredKeys::Different => Some(RestartReason::OtherChanges),
+            StoredKeys::Unknown if proves_little => Some(RestartReason::KeysUnknown),
+            StoredKeys::Unknown | StoredKeys::NoDifference => None,
+        }
     }
 
     /// A stored log without changes has no end, but the start of its run can still show a restore.
@@ -248,16 +263,32 @@ mod tests {
         assert_eq!([9, 10].map(|it| memory.has_begun_history_since(second(it))), [true, false]);
     }
 
+    /// A log that ends at revision 2000 with so many changes.
+    fn long(changes: u64) -> Written {
+        let position = |revision| Position { revision, chain: Digest::of(b"") };
+        Written { before: position(2000 - changes), end: position(2000), ..written(0) }
+    }
+
     #[test]
-    fn a_backup_follows_an_outage_if_a_compaction_has_left_few_changes_to_compare() {
-        let long = |changes: u64| {
-            let position = |revision| Position { revision, chain: Digest::of(b"") };
-            Written { before: position(2000 - changes), end: position(2000), ..written(0) }
+    fn unknown_keys_restart_the_log_if_a_compaction_has_left_few_changes_to_compare() {
+        let why = |remembered, compared| {
+            watching(long(remembered)).reason_not_to_join(&long(compared), StoredKeys::Unknown)
         };
-        let memory = Memory { was_interrupted: true, ..watching(long(1000)) };
-        let is_unchecked =
-            |compared| memory.is_unchecked(&long(compared), &at(2000), StoredKeys::NoDifference);
-        assert_eq!([1000, 100, 99].map(is_unchecked), [false, false, true]);
+        assert_eq!([why(1000, 100), why(99, 99)], [None, None]);
+        assert_eq!(why(1000, 99), Some(RestartReason::KeysUnknown));
+    }
+
+    #[test]
+    fn compacted_changes_stay_uncompared_until_new_ones_replace_them() {
+        let mut memory = watching(long(1000));
+        for _ in 0..2 {
+            memory.note_opened(long(200));
+            assert!(memory.has_uncompared_changes(&long(200)));
+        }
+        memory.note_received(long(199), Vec::new());
+        assert!(!memory.has_uncompared_changes(&long(199)));
+        memory.note_opened(long(0));
+        assert!(!memory.has_uncompared_changes(&long(0)));
     }
 
     #[test]

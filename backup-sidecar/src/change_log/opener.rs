@@ -79,12 +79,12 @@ impl Opener {
             Ok(written) => self.watch_after(client, written).await?,
             Err(why) => Err(why),
         };
-        if let Ok(Follower { written: compared, .. }) = continued
-            && keys == StoredKeys::NoDifference
-        {
-            keys = Box::pin(self.compare_with_log(client, compared)).await;
-            if keys == StoredKeys::Different {
-                continued = Err(RestartReason::OtherChanges);
+        if let Ok(Follower { written: compared, .. }) = continued {
+            if keys == StoredKeys::NoDifference {
+                keys = Box::pin(self.compare_with_log(client, compared)).await;
+            }
+            if let Some(why) = self.memory.reason_not_to_join(&compared, keys) {
+                continued = Err(why);
             }
         }
         if let Err(why) = continued

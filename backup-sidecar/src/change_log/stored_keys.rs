@@ -19,38 +19,42 @@ use super::{
 use crate::backup::{
     compare,
     continuity::{has_other_keys, unless_refused},
-    fingerprints::contradict_first_keys,
+    fingerprints::{self, read_first_keys},
     log_end::last_writes::LastWrites,
+    logged_keys::LogPart,
 };
 use crate::members::source::ReachableMember;
 
-/// Compares etcd's first keys with the newest backup, in a new process or after an outage.
+/// Compares etcd's first keys with the newest backup, in a new process or after an outage. A writer that has only
+/// switched to another member skips this check.
 pub(super) async fn compare_with_backup(
     store: &dyn Store,
     archive: &ArchivePath,
     member: &ReachableMember,
     memory: &Memory,
 ) -> StoredKeys {
-    let Some((_, written)) = memory.unwatched_since() else { return StoredKeys::NoDifference };
+    let Some((_run, log_end)) = memory.unwatched_since() else { return StoredKeys::NoDifference };
     let differs = async {
         let Some(newest) = compare::newest(store, archive).await? else { return Ok(false) };
-        let belongs_to_log = newest.cluster.etcd_cluster_id.0 == written.cluster
+        // A backup of another cluster, or of an etcd that the log has already left, would always differ.
+        let belongs_to_log = newest.cluster.etcd_cluster_id.0 == log_end.cluster
             && !memory.has_begun_history_since(newest.id.start());
         if !belongs_to_log {
             return Ok(false);
         }
+        // This reads etcd at the backup's revision, so it finds nothing once etcd has compacted that.
         if has_other_keys(store, member, &newest).await? {
             return Ok(true);
         }
-        // Unlike the check above, this one also works after etcd has compacted the backup's revision.
-        let contradicts = contradict_first_keys(store, &member.client, &newest).await;
-        Ok(unless_refused(contradicts)?.unwrap_or_default())
+        // If etcd refuses the read for good, there are no keys to compare.
+        let live = unless_refused(read_first_keys(&member.client).await)?.unwrap_or_default();
+        Ok(fingerprints::contradict(store, &newest, &live))
     };
     in_time(memory, Box::pin(differs)).await
 }
 
-/// Compares the keys that the log's last changes have written with those that etcd has at the log's `end`. `flush`
-/// stores the changes that are still queued.
+/// Looks the keys of the log's last changes up in etcd, as it was at the log's `end`. Then looks etcd's first keys up in
+/// the log. `flush` stores the changes that are still queued.
 pub(super) async fn compare_with_log(
     store: &dyn Store,
     archive: &ArchivePath,
@@ -64,12 +68,16 @@ pub(super) async fn compare_with_log(
         let runs = log::list(store, archive).await?;
         let writes = LastWrites::read(store, archive, &runs, end).await?;
         let writes = writes.context("the store lacks the log's last changes")?;
-        Ok(writes.differ_from(client).await?)
+        if writes.differ_from(client).await? {
+            return Ok(true);
+        }
+        let log = LogPart::last(&runs).context("the log has no changes")?;
+        Ok(log.contradicts(store, archive, &read_first_keys(client).await?).await?)
     };
     in_time(memory, Box::pin(differs)).await
 }
 
-/// Waits for a comparison only as long as it may delay the watch.
+/// Waits for a comparison only as long as it may delay the watch. An error or a timeout gives [`StoredKeys::Unknown`].
 async fn in_time(
     memory: &Memory,
     differs: impl Future<Output = anyhow::Result<bool>>,

@@ -1,5 +1,7 @@
 //! The log resumes on an etcd that may have been emptied, and that has passed the log's end again.
 
+use std::time::Duration;
+
 use testbed::TIMEOUT;
 
 use crate::{
@@ -175,6 +177,125 @@ async fn a_compacted_key_must_have_the_value_that_the_log_has() {
     scene.is_protected("after").await;
     follow.stop().await;
     assert_eq!(scene.archive.run(&["get", "/token", "--at=latest"]).await.stdout, "other");
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_compacted_deletion_must_be_of_the_key_that_the_log_has_deleted() {
+    let mut scene = Scene::new().await;
+    fill(&scene, "/orders", 0).await;
+    fill(&scene, "/other", 0).await;
+    save(&scene);
+    let follow = scene.follow(&[]).await;
+    scene.client.delete(b"/other").await.unwrap();
+    let end = fill(&scene, "/schema", 0).await;
+    scene.has_logged(end).await;
+    follow.stop().await;
+    restore_saved(&mut scene, &[]).await;
+    scene.client.delete(b"/orders").await.unwrap();
+    fill(&scene, "/schema", 20).await;
+    scene.client.compact(end.cast_signed(), TIMEOUT).await.unwrap();
+    check_join(&scene, scene.spawn(&[]), true).await;
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn etcd_must_not_have_a_key_from_a_compacted_revision_that_the_log_has_spent_on_another() {
+    let mut scene = Scene::new().await;
+    save(&scene);
+    let follow = scene.follow(&[]).await;
+    fill(&scene, "/job", 0).await;
+    scene.client.delete(b"/job").await.unwrap();
+    let end = fill(&scene, "/schema", 0).await;
+    scene.has_logged(end).await;
+    follow.stop().await;
+    restore_saved(&mut scene, &[]).await;
+    fill(&scene, "/a", 0).await;
+    fill(&scene, "/b", 0).await;
+    fill(&scene, "/schema", 10).await;
+    scene.client.compact(end.cast_signed(), TIMEOUT).await.unwrap();
+
+    let follow = scene.spawn(&[]);
+    scene.is_protected("after").await;
+    follow.stop().await;
+    assert_eq!(scene.archive.run(&["get", "/a", "--at=latest"]).await.stdout, "first");
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn compactions_during_the_comparison_do_not_restart_the_log() {
+    let scene = Scene::new().await;
+    let follow = scene.follow(&[]).await;
+    let end = fill(&scene, "/orders", 200).await;
+    scene.has_logged(end).await;
+    follow.stop().await;
+
+    let follow = scene.spawn(&[]);
+    for revision in (3..end).step_by(2) {
+        scene.client.compact(revision.cast_signed(), TIMEOUT).await.unwrap();
+        // Spreads the compactions over the writer's start.
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    check_join(&scene, follow, false).await;
+    assert_eq!(scene.backups().await.len(), 1);
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_large_write_before_the_last_one_is_compared_too() {
+    for is_running in [false, true] {
+        let mut scene = Scene::new().await;
+        save(&scene);
+        let follow = scene.follow(&[]).await;
+        let mut random = fastrand::Rng::with_seed(1);
+        let large: Vec<u8> = (0..1_200_000).map(|_| random.u8(..)).collect();
+        scene.has_logged(scene.client.put(b"/orders", &large).await.unwrap().unsigned_abs()).await;
+        scene.has_logged(fill(&scene, "/schema", 0).await).await;
+        follow.signal("STOP");
+        restore_saved(&mut scene, &[]).await;
+        fill(&scene, "/other", 0).await;
+        fill(&scene, "/schema", 10).await;
+        if is_running {
+            follow.signal("CONT");
+            check_join(&scene, follow, true).await;
+        } else {
+            follow.signal("KILL");
+            check_join(&scene, scene.spawn(&[]), true).await;
+        }
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_writer_compares_the_keys_of_compacted_changes_at_each_reconnect() {
+    let mut scene = Scene::new().await;
+    save(&scene);
+    let follow = scene.follow(&[]).await;
+    let end = fill(&scene, "/orders", 120).await;
+    scene.has_logged(end).await;
+    follow.stop().await;
+    scene.client.compact(end.cast_signed() - 110, TIMEOUT).await.unwrap();
+    let follow = scene.spawn(&[]);
+    scene.has_logged(scene.client.put(b"/default", b"same").await.unwrap().unsigned_abs()).await;
+
+    follow.signal("STOP");
+    restore_saved(&mut scene, &[]).await;
+    fill(&scene, "/other", 140).await;
+    follow.signal("CONT");
+    check_join(&scene, follow, true).await;
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn the_log_restarts_if_the_keys_of_compacted_changes_cannot_be_read() {
+    let scene = compacted_up_to_a_repeated_change(true).await;
+    std::fs::write(scene.archive.file(&format!("{0:016x}-{0:016x}", 2)), "no gzip").unwrap();
+    let follow = scene.spawn(&[]);
+    follow.says("their keys could not be compared").await;
+    scene.is_protected("after").await;
+    follow.stop().await;
+    let latest = scene.archive.run(&["keys", "--at=latest"]).await;
+    assert!(latest.stdout.contains("/later") && !latest.stdout.contains("/orders"), "{latest:?}");
 }
 
 #[tokio::test]

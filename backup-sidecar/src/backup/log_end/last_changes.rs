@@ -1,7 +1,8 @@
 //! Reads the last changes of the stored change log, as the positions from which etcd can be asked to resend them.
 //!
 //! The *change log* stores etcd's writes between backups, in *runs* that consist of *pieces*. A [`Position`] is a
-//! revision with a hash of all changes up to it.
+//! revision with a hash of all changes up to it. A [`Step`] names a piece and its run. The *tip* is the last piece with
+//! changes.
 
 use std::collections::VecDeque;
 
@@ -16,7 +17,7 @@ use futures::future::join_all;
 /// How many of the last revisions are compared with etcd. A few would not be enough: an application that fills an
 /// emptied etcd again may end with the same writes.
 pub(crate) const COMPARED_REVISIONS: u64 = 1000;
-/// Fewer are compared if they are larger than this, so that the comparison stays quick.
+/// Fewer revisions are enough once they have this many bytes, so that the comparison stays quick.
 pub(crate) const COMPARED_BYTES: u64 = 1 << 20;
 /// This many are enough if etcd is far ahead, or has compacted the earlier ones.
 pub(crate) const ENOUGH_REVISIONS: u64 = 100;
@@ -46,19 +47,21 @@ impl LastChanges {
         let runs = present_history(runs);
         let Some(tip) = log::tip(runs) else { return Ok(None) };
         let earlier_steps = thin_out(&steps_before(tip, runs));
-        let earlier = earlier_steps.iter().map(|step| read_positions(store, archive, *step));
-        let (last, earlier) = tokio::join!(read_positions(store, archive, tip), join_all(earlier));
-        let (cluster, mut positions) = last?;
-        // An earlier piece only improves the comparison, so one that fails or does not fit is no error.
-        for (_, mut earlier) in earlier.into_iter().flatten() {
-            // Adjacent pieces share one position, which must match. If a piece in between is unread, there is none.
+        let reads = earlier_steps.iter().map(|step| read_positions(store, archive, *step));
+        let (of_tip, of_earlier) =
+            tokio::join!(read_positions(store, archive, tip), join_all(reads));
+        let (cluster, mut positions) = of_tip?;
+        // Prepend the earlier pieces, last first. They only improve the comparison, so one that has failed is skipped.
+        for (_, mut of_piece) in of_earlier.into_iter().flatten() {
+            // A piece ends at the position where the next one starts, unless a piece in between was not read.
             let next = positions.front().copied();
-            let shared = earlier.pop_back_if(|at| Some(at.revision) == next.map(|it| it.revision));
+            let shared = of_piece.pop_back_if(|at| Some(at.revision) == next.map(|it| it.revision));
+            // Another hash at the same revision means that this piece is from another etcd.
             if shared.is_some() && shared != next {
                 break;
             }
-            earlier.append(&mut positions);
-            positions = earlier;
+            of_piece.append(&mut positions);
+            positions = of_piece;
         }
         positions.retain(|at| at.revision.saturating_add(COMPARED_REVISIONS) >= tip.piece.last);
         let (Some(&before), Some(&end)) = (positions.front(), positions.back()) else {
@@ -68,24 +71,34 @@ impl LastChanges {
     }
 }
 
-/// The pieces that lead up to `tip`, last first, until they cover [`COMPARED_REVISIONS`] or [`COMPARED_BYTES`].
-pub(super) fn steps_before(tip: Step, runs: &[Run]) -> Vec<Step> {
-    let (mut steps, mut first, mut bytes) = (Vec::new(), tip.piece.first, 0);
-    // Only runs with the same origin continue each other's hashes.
+/// All pieces that lead up to `tip` without a gap, last first, each with its stored size.
+pub(crate) fn pieces_before(tip: Step, runs: &[Run]) -> Vec<(Step, u64)> {
+    let (mut found, mut first_revision) = (Vec::new(), tip.piece.first);
+    // An *origin* is the first of several runs that continue each other's hashes.
     let origin = log::origin(runs, tip.run);
     let linked = runs.iter().rev().filter(|run| log::origin(runs, run.id) == origin);
     let pieces = linked.flat_map(|run| run.pieces.iter().rev().map(|piece| (run.id, piece)));
     for (run, piece) in pieces.filter(|(_, piece)| !piece.name.is_empty()) {
-        if piece.name.last.saturating_add(1) != first {
-            continue;
+        // Pieces can overlap, as after a merge, so take only one that ends right before those found so far.
+        if piece.name.last.saturating_add(1) == first_revision {
+            found.push((Step { piece: piece.name, run }, piece.size));
+            first_revision = piece.name.first;
         }
-        bytes = piece.size.saturating_add(bytes);
-        let has_enough = first.saturating_add(COMPARED_REVISIONS) <= tip.piece.last;
-        if has_enough || bytes >= COMPARED_BYTES {
+    }
+    found
+}
+
+/// The first of [`pieces_before`], until they cover [`COMPARED_REVISIONS`] or [`COMPARED_BYTES`]. The piece that crosses
+/// a limit is included, or a large one would leave only the tip to compare.
+pub(super) fn steps_before(tip: Step, runs: &[Run]) -> Vec<Step> {
+    let (mut steps, mut bytes) = (Vec::new(), 0);
+    for (step, size) in pieces_before(tip, runs) {
+        let later_revisions = tip.piece.last.saturating_sub(step.piece.last);
+        if later_revisions > COMPARED_REVISIONS || bytes >= COMPARED_BYTES {
             break;
         }
-        steps.push(Step { piece: piece.name, run });
-        first = piece.name.first;
+        steps.push(step);
+        bytes = size.saturating_add(bytes);
     }
     steps
 }
@@ -111,7 +124,7 @@ fn thin_out(last_first: &[Step]) -> Vec<Step> {
 pub(crate) fn first_to_compare(positions: &[Position], present: u64) -> Option<Position> {
     // Leaves room for the writes that arrive before the watch has caught up.
     let within_reach = present.saturating_sub(MAX_BEHIND - COMPARED_REVISIONS);
-    // If even this is out of reach, the caller gives up, because too few changes would prove little.
+    // Always compare at least `ENOUGH_REVISIONS`. If that start is too far back, the caller gives up.
     let latest_start = positions.last()?.revision.saturating_sub(ENOUGH_REVISIONS);
     positions.iter().copied().find(|at| at.revision >= within_reach.min(latest_start))
 }
@@ -193,7 +206,9 @@ mod tests {
         let busy = [run(1, [(2, 800), (801, 1600), (1601, 2400)], 10)];
         assert_eq!(read_before_tip(&busy), [801]);
         let large = [run(1, (2..=9).map(single), 400_000)];
-        assert_eq!(read_before_tip(&large), [8, 7]);
+        assert_eq!(read_before_tip(&large), [8, 7, 6]);
+        let very_large = [run(1, (2..=9).map(single), 2 * COMPARED_BYTES)];
+        assert_eq!(read_before_tip(&very_large), [8]);
     }
 
     #[test]

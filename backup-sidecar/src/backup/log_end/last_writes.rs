@@ -3,7 +3,7 @@
 //! etcd cannot resend changes that it has compacted, so [`super::resend`] may have compared as little as one revision.
 //! But etcd can still be read at the revision where the log ends. Each key must then be as the log last wrote it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use archive::{
     digest::Digest,
@@ -17,13 +17,14 @@ use snapshot::{Record, build};
 
 use super::last_changes::{present_history, steps_before};
 
-/// The most keys that are compared. The earliest ones are chosen, because their changes are compacted first.
+/// The most written keys that are compared, and the most deleted ones. Those that changed first are chosen, because etcd
+/// compacts their changes first.
 const MOST_KEYS: usize = 1000;
 /// Keys with longer names are left out, which bounds the memory.
 const MAX_NAME: usize = 1 << 10;
-/// A quiet etcd has a piece for each revision, and all of them are needed.
+/// How many pieces are downloaded at once. A quiet etcd has one for each revision.
 const PARALLEL_PIECES: usize = 32;
-/// Limits the load on etcd.
+/// How many keys are read from etcd at once.
 const PARALLEL_KEYS: usize = 16;
 
 /// What a write has left of a key.
@@ -52,10 +53,40 @@ impl KeyState {
     }
 }
 
-/// Keys that the log's last pieces have written and not deleted again, as they are at the log's `end`.
+/// Keys as they are after a series of changes.
+#[derive(Default)]
+struct Keys {
+    written: BTreeMap<Vec<u8>, KeyState>,
+    deleted: BTreeSet<Vec<u8>>,
+}
+
+impl Keys {
+    fn apply(&mut self, record: Record) {
+        // Forget the key's earlier state first, which also makes room for the new one.
+        self.written.remove(&record.key);
+        self.deleted.remove(&record.key);
+        if record.key.len() > MAX_NAME {
+            return;
+        }
+        if record.is_deletion && self.deleted.len() < MOST_KEYS {
+            self.deleted.insert(record.key);
+        } else if !record.is_deletion && self.written.len() < MOST_KEYS {
+            let state = KeyState::in_log(&record);
+            self.written.insert(record.key, state);
+        }
+    }
+
+    /// Each name with its state, which is `None` for a deleted key.
+    fn states(&self) -> Vec<(&[u8], Option<&KeyState>)> {
+        let written = self.written.iter().map(|(name, state)| (name.as_slice(), Some(state)));
+        written.chain(self.deleted.iter().map(|name| (name.as_slice(), None))).collect()
+    }
+}
+
+/// The keys that the log's last pieces have written or deleted, as they are at the log's `end`.
 pub(crate) struct LastWrites {
     end: Position,
-    keys: BTreeMap<Vec<u8>, KeyState>,
+    keys: Keys,
     /// The position up to which changes have been applied to `keys`.
     reached: Option<Position>,
 }
@@ -77,7 +108,7 @@ impl LastWrites {
             log::read_piece(store, archive, &step).await.map(|bytes| (step, bytes))
         };
         let mut pieces = stream::iter(steps).map(download).buffered(PARALLEL_PIECES);
-        let mut writes = Self { end, keys: BTreeMap::new(), reached: None };
+        let mut writes = Self { end, keys: Keys::default(), reached: None };
         while let Some((step, bytes)) = pieces.try_next().await? {
             writes.apply_piece(step, &bytes)?;
         }
@@ -88,7 +119,7 @@ impl LastWrites {
         let mut reader = PieceReader::open(step.run, step.piece, bytes)?;
         // The earlier pieces are from another etcd if this one does not continue their hash.
         if self.reached != Some(reader.position()) {
-            self.keys.clear();
+            self.keys = Keys::default();
         }
         // A piece is verified only at its end, so read on after `self.end`.
         while let Some(entry) = reader.next()? {
@@ -106,33 +137,23 @@ impl LastWrites {
         for Row { deletes, value } in rows {
             // `sub`, the row's number within its revision, is not compared.
             match (build::Change { revision, sub: 0, deletes, value: value.into() }).record() {
-                Some(record) => self.apply_record(record),
+                Some(record) => self.keys.apply(record),
                 // An invalid row may have changed any key.
-                None => self.keys.clear(),
+                None => self.keys = Keys::default(),
             }
         }
     }
 
-    fn apply_record(&mut self, record: Record) {
-        self.keys.remove(&record.key);
-        if !record.is_deletion && self.keys.len() < MOST_KEYS && record.key.len() <= MAX_NAME {
-            let state = KeyState::in_log(&record);
-            self.keys.insert(record.key, state);
-        }
-    }
-
-    /// Whether the member lacks one of the keys at the log's end, or has another write of it. The member must not be
-    /// behind the log.
+    /// Whether one of the keys has another state in etcd at the log's end. The member must not be behind the log.
     pub(crate) async fn differ_from(&self, client: &MemberClient) -> Result<bool, Error> {
         let (revision, with_value) = (self.end.revision.cast_signed(), true);
-        let keys: Vec<_> = self.keys.iter().collect();
-        for batch in keys.chunks(PARALLEL_KEYS) {
+        for batch in self.keys.states().chunks(PARALLEL_KEYS) {
             let mut reads = Vec::new();
             for (name, _) in batch {
                 reads.push(read_locally(client, name, revision, with_value));
             }
             for ((_, logged), found) in batch.iter().zip(try_join_all(reads).await?) {
-                if found.as_ref().map(KeyState::in_etcd).as_ref() != Some(*logged) {
+                if found.as_ref().map(KeyState::in_etcd).as_ref() != *logged {
                     return Ok(true);
                 }
             }
@@ -150,20 +171,21 @@ mod tests {
     }
 
     #[test]
-    fn the_earliest_keys_that_still_exist_are_kept_with_their_last_write() {
-        let end = Position { revision: 9, chain: Digest::of(b"") };
-        let mut writes = LastWrites { end, keys: BTreeMap::new(), reached: None };
-        writes.apply_record(put([b'x'; MAX_NAME + 1], 1));
+    fn the_first_changed_keys_are_kept_with_their_last_change() {
+        let mut keys = Keys::default();
+        keys.apply(put([b'x'; MAX_NAME + 1], 1));
         for number in 0..=MOST_KEYS {
-            writes.apply_record(put(number.to_string(), 2));
+            keys.apply(put(number.to_string(), 2));
+            keys.apply(Record { is_deletion: true, ..put(format!("gone {number}"), 2) });
         }
-        writes.apply_record(put("0", 3));
-        writes.apply_record(Record { is_deletion: true, ..put("1", 4) });
-        writes.apply_record(put("later", 5));
+        keys.apply(put("0", 3));
+        keys.apply(Record { is_deletion: true, ..put("1", 4) });
+        keys.apply(put("gone 0", 5));
 
-        let last_write = |key: &str| writes.keys.get(key.as_bytes()).map(|it| it.mod_revision);
-        let found = ["0", "1", "999", "1000", "later"].map(last_write);
+        let last_write = |key: &str| keys.written.get(key.as_bytes()).map(|it| it.mod_revision);
+        let found = ["0", "1", "999", "1000", "gone 0"].map(last_write);
         assert_eq!(found, [Some(3), None, Some(2), None, Some(5)]);
-        assert_eq!(writes.keys.len(), MOST_KEYS);
+        assert!(!keys.deleted.contains(b"gone 0".as_slice()));
+        assert_eq!([keys.written.len(), keys.deleted.len()], [MOST_KEYS, MOST_KEYS - 1]);
     }
 }

@@ -2,6 +2,8 @@
 //!
 //! A [`Position`] is a revision with a hash of all changes up to it. So etcd has made the same changes if they lead from
 //! one of the log's positions to its end.
+//!
+//! After a compaction at revision N, etcd can still be read at N and watched from N. That is *the compacted revision*.
 
 use std::time::Duration;
 
@@ -41,7 +43,7 @@ impl DeliveryLimit {
     }
 }
 
-/// Changes that etcd has resent, and that match the log.
+/// Changes that etcd has resent, and that match the log. The log's writer continues with their watch.
 pub(crate) struct Matched {
     /// The position before the first of them.
     pub(crate) before: Position,
@@ -80,12 +82,26 @@ impl LoggedChanges<'_> {
             let watch = client.watch(self.before.revision.saturating_add(1)).await?;
             self.compare_after(self.before, watch, limit).await
         };
-        let compacted = match Box::pin(comparing_all).await {
-            Err(WatchEnd::Compacted { oldest: compacted }) if compacted <= self.end.revision => {
-                compacted
-            }
-            compared => return compared,
-        };
+        let mut compared = Box::pin(comparing_all).await;
+        // etcd may compact again during a comparison. Each attempt starts later, so the loop ends.
+        let mut last_tried = 0;
+        while let Err(WatchEnd::Compacted { oldest: compacted }) = compared
+            && last_tried < compacted
+            && compacted <= self.end.revision
+        {
+            last_tried = compacted;
+            compared = Box::pin(self.compare_since_compaction(compacted, client, limit)).await;
+        }
+        compared
+    }
+
+    /// Like [`Self::compare`], once the `compacted` revision is known.
+    async fn compare_since_compaction(
+        self,
+        compacted: u64,
+        client: &MemberClient,
+        limit: &mut DeliveryLimit,
+    ) -> Result<Option<Matched>, WatchEnd> {
         // etcd may not resend the deletions of the compacted revision, so skip it unless it is the last.
         let is_last = compacted == self.end.revision;
         if is_last && !self.compares_compacted_end {
@@ -143,7 +159,8 @@ impl LoggedChanges<'_> {
         if !matches!(read, Err(Error::Compacted)) {
             return Ok(());
         }
-        // This watch is expected to fail with `Compacted`. Only that error names the compacted revision.
+        // This watch is expected to fail with `Compacted`. Only that error names the compacted revision. If the watch
+        // succeeds after all, the caller compares as usual.
         let mut refused = client.watch(self.before.revision).await?;
         limit.next_resent(&mut refused).await.map(drop)
     }

@@ -6,6 +6,9 @@ use archive::log::Position;
 
 use crate::backup::log_end::last_changes::{COMPARED_BYTES, COMPARED_REVISIONS};
 
+/// By default, etcd accepts writes of up to 1.5 MiB. So [`COMPARED_BYTES`] remain even if such a write is forgotten.
+const MOST_BYTES: u64 = COMPARED_BYTES + (2 << 20);
+
 #[derive(Debug)]
 pub(super) struct Recent {
     /// The position before the first remembered revision.
@@ -36,7 +39,7 @@ impl Recent {
     fn is_over_limit(&self) -> bool {
         let exceeds = |amount: usize, limit| u64::try_from(amount).is_ok_and(|it| it > limit);
         let count = self.revisions.len();
-        exceeds(count, COMPARED_REVISIONS) || count > 1 && exceeds(self.bytes, COMPARED_BYTES)
+        exceeds(count, COMPARED_REVISIONS) || count > 1 && exceeds(self.bytes, MOST_BYTES)
     }
 
     /// All positions from `before` on.
@@ -55,7 +58,7 @@ mod tests {
 
     #[test]
     fn the_number_and_the_size_are_limited_but_the_last_revision_stays() {
-        for (size, expected) in [(1, 1000), (1 << 18, 4), ((1 << 20) + 1, 1)] {
+        for (size, expected) in [(1, 1000), (1 << 18, 12), (3 << 19, 2), ((3 << 20) + 1, 1)] {
             let mut at = Position::begin(RunId::new(Timestamp::UNIX_EPOCH, 0), 0);
             let mut recent = Recent::new(at);
             for revision in 1..=1500 {

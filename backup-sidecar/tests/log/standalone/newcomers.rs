@@ -272,6 +272,37 @@ async fn a_member_that_founds_a_cluster_of_its_own_is_reported() {
 
 #[tokio::test]
 #[ignore = "needs etcd"]
+async fn a_key_that_was_deleted_before_a_forced_new_cluster_is_not_reported_as_lost() {
+    let version = Version::V3_5;
+    let cluster = Cluster::start(version, 3).await;
+    let client = cluster.client(0).await;
+    let mut scene = Scene { version, cluster, client, archive: Archive::in_a_folder() };
+    for key in ["/a", "/b", "/c"] {
+        scene.client.put(key.as_bytes(), b"real").await.unwrap();
+    }
+    scene.archive.take(&scene.cluster, &[]).await;
+    scene.client.delete(b"/c").await.unwrap();
+    let last = scene.put("later").await;
+    scene.client.compact(last.cast_signed(), testbed::TIMEOUT).await.unwrap();
+    // Makes the member store the compaction as committed.
+    scene.put("last").await;
+
+    scene.cluster.members.iter_mut().for_each(Process::kill);
+    let first = &mut scene.cluster.members[0];
+    let (place, data) = (first.place.clone(), first.data_dir());
+    let alone = format!("--initial-cluster={}={}", place.name, place.peer_url);
+    let flags = [alone.as_str(), "--force-new-cluster"];
+    *first = Process::start(version, &place, data.parent().unwrap(), &flags);
+    scene.cluster.members.truncate(1);
+    scene.client = scene.cluster.client(0).await;
+    until("etcd serves", async || scene.client.put(b"/fig", b"alone").await.ok()).await;
+
+    let once = Run::of(scene.archive.once(&scene.cluster, &[]).spawn().unwrap()).await;
+    assert!(once.code == Some(0) && once.stderr.is_empty(), "{once:?}");
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
 async fn put_back_uses_the_history_of_production_and_not_that_of_a_rehearsal() {
     let scene = Scene::new().await;
     scene.put("real").await;
