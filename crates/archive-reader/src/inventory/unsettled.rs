@@ -177,8 +177,15 @@ impl Inventory {
             backup.id != recorded_last
                 && (is_after_end || is_of_history_after(backup, recorded_last))
         };
+        // While the copy was unreachable, the next etcd may have stored provisional backups in this archive. Their
+        // times cannot rule them out, because the clock may have gone back.
+        let is_in_copy = later.lineage.iter().flat_map(|lineage| &lineage.earlier).any(|earlier| {
+            earlier.is_in_copy && earlier.uid == uid && earlier.backup == recorded_last
+        });
+        let is_ruled_out =
+            |backup: &Backup| is_of_later_history(backup) || is_in_copy && backup.is_provisional();
         let of_archive = self.catalog.backups.iter().filter(|backup| backup.archive == archive);
-        of_archive.filter(|backup| !is_of_later_history(backup)).max_by_key(|backup| {
+        of_archive.filter(|backup| !is_ruled_out(backup)).max_by_key(|backup| {
             // In a shared archive, the highest ID may be from an even older history, so the recorded end wins.
             let is_known_end = shares_archive && backup.id == recorded_last;
             (backup.is_good(), is_known_end, backup.id)

@@ -470,3 +470,23 @@ fn a_later_backup_of_declined_data_is_not_reported() {
         assert_eq!(kinds(&production, &[store(&[&production, &rehearsal])]).len(), findings);
     }
 }
+
+#[test]
+fn a_provisional_backup_never_stands_in_for_a_history_that_only_the_copy_has() {
+    let real = backup("etcd", 9, 100, None);
+    for second in [99, 100, 101] {
+        let mut emptied = backup("etcd", 1, second, None);
+        let mut provisional = Lineage::first(emptied.id);
+        provisional.is_provisional = true;
+        emptied.lineage = Some(provisional);
+        let mut retried = backup("etcd-2", 1, 200, None);
+        let mut complete = Lineage::first(real.id).next("etcd", real.id, retried.id);
+        complete.earlier[0].is_in_copy = true;
+        retried.lineage = Some(complete);
+
+        let last =
+            |stored: &[&Backup]| store(stored).last_of(&retried, "etcd", real.id).map(|it| it.id);
+        assert_eq!(last(&[&emptied, &retried]), None, "{second}");
+        assert_eq!(last(&[&real, &emptied, &retried]), Some(real.id), "{second}");
+    }
+}
