@@ -78,7 +78,8 @@ async fn end_without_backup(
     runs: &[Run],
 ) -> Result<Option<u64>, BackupError> {
     let backups = readable(catalogue::list(store, archive).await)?.unwrap_or_default();
-    let undamaged = backups.iter().filter(|backup| backup.flaw(None).is_none());
+    let no_expected_size = None;
+    let undamaged = backups.iter().filter(|backup| backup.flaw(no_expected_size).is_none());
     let last = undamaged.map(|backup| backup.id).max_by_key(BackupId::start);
     Ok(last_revision(runs).filter(|logged| last.is_none_or(|id| id.revision() < *logged)))
 }
@@ -136,7 +137,7 @@ async fn compare(
     Ok(match Box::pin(logged.compare(&member.client, &mut DeliveryLimit::default())).await {
         // etcd has resent all of the last changes.
         Ok(Some(matched)) if matched.before == last.before => Compared::NoDifference,
-        // It has resent only the later ones.
+        // The earlier ones are compacted or too far back, so compare the keys that they have changed.
         Ok(Some(_)) => Box::pin(compare_keys(store, archive, runs, last.end, member)).await?,
         Ok(None) => Compared::Different,
         Err(WatchEnd::Compacted { .. }) => COMPACTED,

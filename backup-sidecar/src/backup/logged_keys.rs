@@ -41,8 +41,7 @@ struct ExpectedWrite<'a> {
 }
 
 impl<'a> ExpectedWrite<'a> {
-    /// A key tells the revisions of two writes: its last change and its creation. This is the later one that is among
-    /// the `logged` revisions.
+    /// The key's last change if that is among the `logged` revisions, or else its creation if that is.
     fn of(key: &'a LiveKey, logged: &RangeInclusive<u64>) -> Option<Self> {
         let latest_first = [key.mod_revision, key.create_revision];
         let revision = latest_first.into_iter().find(|it| logged.contains(it))?;
@@ -111,7 +110,8 @@ impl LogPart {
         Ok(Some(Self { revisions: first..=last, pieces, sizes: piece_sizes(runs) }))
     }
 
-    /// The part that leads up to the log's last change without a gap. `None` if the log has no change.
+    /// The part that leads up to the log's last change without a gap, according to the names of the pieces. `None` if
+    /// the log has no change.
     pub(crate) fn last(runs: &[Run]) -> Option<Self> {
         let tip = log::tip(runs)?;
         let earlier = pieces_before(tip, runs).into_iter().rev().map(|(step, _)| step);

@@ -170,8 +170,11 @@ impl Review<'_> {
         let newcomer = self.read_sample(newcomer, None).await?;
         let mut likeness =
             Thresholds::default().compare(&earlier, &newcomer, is_still_served, is_settled);
-        // New members begin a history even if the data is intact. Clients may then have deleted the missing keys.
-        likeness.has_lost_values &= !has_lost_majority(&voters(&old), &voters(&new));
+        // `--force-new-cluster` begins a history although the data is intact, so clients may have deleted the missing
+        // keys. It keeps the cluster ID, and drops the other members.
+        let was_forced = old.cluster.etcd_cluster_id == new.cluster.etcd_cluster_id
+            && has_lost_majority(&voters(&old), &voters(&new));
+        likeness.has_lost_values &= !was_forced;
         Ok(likeness)
     }
 

@@ -52,8 +52,6 @@ pub(super) enum RestartReason {
     TooFar,
     #[error("etcd has compacted revisions that the log does not have")]
     Compacted,
-    #[error("etcd has compacted the log's last changes, and their keys could not be compared")]
-    KeysUnknown,
     #[error("a revision has more than 32 MiB of changes")]
     TooLarge,
     #[error("etcd has skipped revisions")]
@@ -69,7 +67,7 @@ impl RestartReason {
             Self::WentBack => "WentBack",
             Self::OtherChanges => "OtherChanges",
             Self::TooFar => "TooFar",
-            Self::Compacted | Self::KeysUnknown => "Compacted",
+            Self::Compacted => "Compacted",
             Self::TooLarge => "TooLarge",
             Self::Missing => "Missing",
         }
@@ -87,10 +85,7 @@ impl RestartReason {
 
     /// Whether etcd cannot resend the log's last changes, so that it may have another history without showing it.
     pub(super) fn prevents_comparison(self) -> bool {
-        matches!(
-            self,
-            Self::TooFar | Self::Compacted | Self::KeysUnknown | Self::TooLarge | Self::Missing
-        )
+        matches!(self, Self::TooFar | Self::Compacted | Self::TooLarge | Self::Missing)
     }
 
     /// The reason to restart after a watch has ended. `None` if a new watch can continue at the same position.

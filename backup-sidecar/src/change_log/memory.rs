@@ -27,7 +27,7 @@ pub(super) enum StoredKeys {
     /// They match, or there is nothing to compare.
     NoDifference,
     Different,
-    /// The store or etcd did not answer.
+    /// The store or etcd did not answer, or the log is damaged. The log then continues, and a backup is taken.
     Unknown,
 }
 
@@ -172,19 +172,10 @@ impl Memory {
             || self.end.is_some_and(|(_, remembered)| remembered.before.revision < start)
     }
 
-    /// Why the log must restart although the changes that etcd has resent match it.
-    pub(super) fn reason_not_to_join(
-        &self,
-        compared: &Written,
-        keys: StoredKeys,
-    ) -> Option<RestartReason> {
+    /// Whether a compaction has left too few of the log's last changes to show that etcd is still the same.
+    pub(super) fn is_cut_short(&self, compared: &Written) -> bool {
         let revisions = compared.end.revision.saturating_sub(compared.before.revision);
-        let proves_little = self.has_uncompared_changes(compared) && revisions < ENOUGH_REVISIONS;
-        match keys {
-            StoredKeys::Different => Some(RestartReason::OtherChanges),
-            StoredKeys::Unknown if proves_little => Some(RestartReason::KeysUnknown),
-            StoredKeys::Unknown | StoredKeys::NoDifference => None,
-        }
+        self.has_uncompared_changes(compared) && revisions < ENOUGH_REVISIONS
     }
 
     /// A stored log without changes has no end, but the start of its run can still show a restore.
@@ -270,12 +261,10 @@ mod tests {
     }
 
     #[test]
-    fn unknown_keys_restart_the_log_if_a_compaction_has_left_few_changes_to_compare() {
-        let why = |remembered, compared| {
-            watching(long(remembered)).reason_not_to_join(&long(compared), StoredKeys::Unknown)
-        };
-        assert_eq!([why(1000, 100), why(99, 99)], [None, None]);
-        assert_eq!(why(1000, 99), Some(RestartReason::KeysUnknown));
+    fn a_comparison_is_cut_short_if_a_compaction_has_left_few_changes() {
+        let is_cut_short =
+            |(remembered, compared)| watching(long(remembered)).is_cut_short(&long(compared));
+        assert_eq!([(1000, 100), (99, 99), (1000, 99)].map(is_cut_short), [false, false, true]);
     }
 
     #[test]

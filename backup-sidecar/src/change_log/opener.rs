@@ -79,12 +79,12 @@ impl Opener {
             Ok(written) => self.watch_after(client, written).await?,
             Err(why) => Err(why),
         };
-        if let Ok(Follower { written: compared, .. }) = continued {
-            if keys == StoredKeys::NoDifference {
-                keys = Box::pin(self.compare_with_log(client, compared)).await;
-            }
-            if let Some(why) = self.memory.reason_not_to_join(&compared, keys) {
-                continued = Err(why);
+        if let Ok(Follower { written: compared, .. }) = continued
+            && keys == StoredKeys::NoDifference
+        {
+            keys = Box::pin(self.compare_with_log(client, compared)).await;
+            if keys == StoredKeys::Different {
+                continued = Err(RestartReason::OtherChanges);
             }
         }
         if let Err(why) = continued
@@ -172,6 +172,11 @@ impl Opener {
             && self.memory.is_new_process()
         {
             self.link_to(earlier, &written).await?;
+        }
+        // A restart would be safe from a mix of two etcds, but would cost a healthy one the writes of each outage.
+        if keys == StoredKeys::Unknown && self.memory.is_cut_short(&written) {
+            let obstacle = "etcd has compacted them, and their keys could not be compared";
+            warn_unchecked(&*self.store, &self.archive, obstacle, written.end.revision);
         }
         if is_unchecked {
             self.output.state.unchecked.notify_one();

@@ -25,8 +25,8 @@ use crate::backup::{
 };
 use crate::members::source::ReachableMember;
 
-/// Compares etcd's first keys with the newest backup, in a new process or after an outage. A writer that has only
-/// switched to another member skips this check.
+/// Compares etcd's first keys, in the order of their names, with the newest backup. That happens in a new process and
+/// after an outage, but not if the writer has only switched to another member.
 pub(super) async fn compare_with_backup(
     store: &dyn Store,
     archive: &ArchivePath,
@@ -54,7 +54,7 @@ pub(super) async fn compare_with_backup(
 }
 
 /// Looks the keys of the log's last changes up in etcd, as it was at the log's `end`. Then looks etcd's first keys up in
-/// the log. `flush` stores the changes that are still queued.
+/// the log. `flush` is awaited first, so that the store has the log up to `end`.
 pub(super) async fn compare_with_log(
     store: &dyn Store,
     archive: &ArchivePath,
@@ -77,7 +77,8 @@ pub(super) async fn compare_with_log(
     in_time(memory, Box::pin(differs)).await
 }
 
-/// Waits for a comparison only as long as it may delay the watch. An error or a timeout gives [`StoredKeys::Unknown`].
+/// Waits a few seconds for a comparison, because the watch waits too. After an error or a timeout the result is
+/// [`StoredKeys::Unknown`], so that a backup is taken.
 async fn in_time(
     memory: &Memory,
     differs: impl Future<Output = anyhow::Result<bool>>,

@@ -1,5 +1,6 @@
 //! The log resumes on an etcd that may have been emptied, and that has passed the log's end again.
 
+use std::path::Path;
 use std::time::Duration;
 
 use testbed::TIMEOUT;
@@ -287,15 +288,43 @@ async fn a_writer_compares_the_keys_of_compacted_changes_at_each_reconnect() {
 
 #[tokio::test]
 #[ignore = "needs etcd"]
-async fn the_log_restarts_if_the_keys_of_compacted_changes_cannot_be_read() {
+async fn a_writer_warns_and_takes_a_backup_if_the_keys_of_compacted_changes_cannot_be_read() {
     let scene = compacted_up_to_a_repeated_change(true).await;
     std::fs::write(scene.archive.file(&format!("{0:016x}-{0:016x}", 2)), "no gzip").unwrap();
     let follow = scene.spawn(&[]);
     follow.says("their keys could not be compared").await;
+    assert!(follow.said().contains("--at 4"), "{}", follow.said());
+    scene.has_backups(2).await;
     scene.is_protected("after").await;
     follow.stop().await;
     let latest = scene.archive.run(&["keys", "--at=latest"]).await;
     assert!(latest.stdout.contains("/later") && !latest.stdout.contains("/orders"), "{latest:?}");
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn the_writes_during_an_outage_of_the_store_are_logged_although_no_keys_can_be_compared() {
+    let mut scene = Scene::new().await;
+    let follow = scene.follow(&[]).await;
+    let end = fill(&scene, "/orders", 20).await;
+    scene.has_logged(end).await;
+    scene.client.compact(end.cast_signed(), TIMEOUT).await.unwrap();
+
+    // A file in place of the store's folder makes every request fail.
+    let store = scene.archive.url().strip_prefix("file://").unwrap();
+    let (folder, away) = (Path::new(store).join("v1"), scene.archive.scratch("away"));
+    std::fs::rename(&folder, &away).unwrap();
+    std::fs::write(&folder, "").unwrap();
+    scene.cluster.members[0].kill();
+    start(&mut scene).await;
+    follow.says("their keys could not be compared").await;
+    let during = scene.put("during").await.to_string();
+    scene.put("later").await;
+    std::fs::remove_file(&folder).unwrap();
+    std::fs::rename(&away, &folder).unwrap();
+
+    check_join(&scene, follow, false).await;
+    assert_eq!(scene.archive.run(&["get", "/fig", "--at", &during]).await.stdout, "during");
 }
 
 #[tokio::test]

@@ -21,7 +21,7 @@ pub(crate) const COMPARED_REVISIONS: u64 = 1000;
 pub(crate) const COMPARED_BYTES: u64 = 1 << 20;
 /// This many are enough if etcd is far ahead, or has compacted the earlier ones.
 pub(crate) const ENOUGH_REVISIONS: u64 = 100;
-/// So many pieces right before the last one are all read. See [`thin_out`].
+/// The number of pieces right before the tip that are always read. See [`thin_out`].
 const NEAR_PIECES: usize = 8;
 
 /// The changes in the log's last pieces.
@@ -88,7 +88,7 @@ pub(crate) fn pieces_before(tip: Step, runs: &[Run]) -> Vec<(Step, u64)> {
     found
 }
 
-/// The first of [`pieces_before`], until they cover [`COMPARED_REVISIONS`] or [`COMPARED_BYTES`]. The piece that crosses
+/// The newest pieces before `tip`, until they cover [`COMPARED_REVISIONS`] or [`COMPARED_BYTES`]. The piece that crosses
 /// a limit is included, or a large one would leave only the tip to compare.
 pub(super) fn steps_before(tip: Step, runs: &[Run]) -> Vec<Step> {
     let (mut steps, mut bytes) = (Vec::new(), 0);
@@ -148,8 +148,8 @@ async fn read_positions(
     Ok((reader.etcd_cluster(), positions))
 }
 
-/// The runs since etcd was last restored or replaced. A new run belongs to that history, so it cannot continue an
-/// earlier one, even if that etcd has returned.
+/// The runs since etcd was last restored or replaced. A new run cannot continue the earlier ones, even if the etcd that
+/// wrote them comes back.
 pub(super) fn present_history(runs: &[Run]) -> &[Run] {
     let begins_history = |run: &Run| run.info.as_ref().is_some_and(RunInfo::is_other_history);
     runs.iter().rposition(begins_history).and_then(|first| runs.get(first..)).unwrap_or(runs)

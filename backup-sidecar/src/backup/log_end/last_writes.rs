@@ -138,7 +138,7 @@ impl LastWrites {
             // `sub`, the row's number within its revision, is not compared.
             match (build::Change { revision, sub: 0, deletes, value: value.into() }).record() {
                 Some(record) => self.keys.apply(record),
-                // An invalid row may have changed any key.
+                // An invalid row may have changed any key. Forgetting keys only weakens the check.
                 None => self.keys = Keys::default(),
             }
         }

@@ -63,7 +63,8 @@ pub(crate) struct LoggedChanges<'a> {
     pub(crate) end: Position,
     /// Later starting points, in case etcd has compacted `before`.
     pub(crate) positions: &'a [Position],
-    /// Whether to compare the last revision even if etcd has compacted it. See [`resends_compacted_deletions`].
+    /// Whether to compare the last revision even if it is the compacted one. With an old etcd, that can show a false
+    /// difference (see [`resends_compacted_deletions`]). The log's writer accepts that, because it would restart anyway.
     pub(crate) compares_compacted_end: bool,
 }
 
@@ -108,7 +109,7 @@ impl LoggedChanges<'_> {
             return Err(WatchEnd::Compacted { oldest: compacted });
         }
         let start = if is_last { compacted.saturating_sub(1) } else { compacted };
-        // `positions` has gaps, so take the first one that etcd still has.
+        // Not every revision has a position, so take the first one from `start` on.
         let usable = start..self.end.revision;
         let before = self.positions.iter().find(|at| usable.contains(&at.revision));
         let before = *before.ok_or(WatchEnd::Compacted { oldest: compacted })?;

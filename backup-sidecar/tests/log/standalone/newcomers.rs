@@ -303,6 +303,25 @@ async fn a_key_that_was_deleted_before_a_forced_new_cluster_is_not_reported_as_l
 
 #[tokio::test]
 #[ignore = "needs etcd"]
+async fn a_new_cluster_with_only_most_of_the_earlier_keys_gets_a_warning() {
+    let mut scene = Scene::new().await;
+    for key in ["/a", "/b", "/c"] {
+        scene.client.put(key.as_bytes(), b"real").await.unwrap();
+    }
+    scene.archive.take(&scene.cluster, &[]).await;
+    scene.cluster.members[0].kill();
+    scene.cluster = Cluster::start(scene.version, 1).await;
+    scene.client = scene.cluster.client(0).await;
+    for key in ["/a", "/b"] {
+        scene.client.put(key.as_bytes(), b"real").await.unwrap();
+    }
+
+    let once = Run::of(scene.archive.once(&scene.cluster, &[]).spawn().unwrap()).await;
+    assert!(once.stderr.contains("seems to have lost writes"), "{once:?}");
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
 async fn put_back_uses_the_history_of_production_and_not_that_of_a_rehearsal() {
     let scene = Scene::new().await;
     scene.put("real").await;
