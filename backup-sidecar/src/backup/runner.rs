@@ -181,7 +181,8 @@ impl EtcdBackup {
         }
         // If etcd has gone back, a boundary in the change log keeps a restore from applying the old changes to this
         // backup. An operator needs none: its restores change the cluster ID, and the changes of another cluster ID are
-        // never applied. Nor does a log that requests a backup, because it has already begun a new run.
+        // never applied. Nor does a log that requests a backup, because it has already begun a new run. In both cases
+        // `history` has not compared the log, so `left_run` is `None`.
         if let Some(run) = left_run {
             Box::pin(log_boundary::store_after(run, &*store, &archive, &chosen, self.lock)).await?;
         } else if !continues_log && !self.has_operator() && !job.is_for_log() {

@@ -64,7 +64,8 @@ pub(crate) struct LoggedChanges<'a> {
     /// Later starting points, in case etcd has compacted `before`.
     pub(crate) positions: &'a [Position],
     /// Whether to compare the last revision even if it is the compacted one. With an old etcd, that can show a false
-    /// difference (see [`resends_compacted_deletions`]). The log's writer accepts that, because it would restart anyway.
+    /// difference (see [`resends_compacted_deletions`]). The log's writer accepts that, because it would begin a new
+    /// run anyway.
     pub(crate) compares_compacted_end: bool,
 }
 

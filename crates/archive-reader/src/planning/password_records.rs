@@ -16,10 +16,10 @@ const LOCKOUT_NOTICED_WITHIN: SignedDuration = SignedDuration::from_secs(2);
 /// they are the pieces that end at the chosen revision: enabling authentication takes no revision, so a later piece may
 /// record it at the same one. The restore itself checks the pieces that it applies.
 ///
-/// The log's writer notices authentication only after it was enabled, and then requests a backup, which restores
-/// prefer. If etcd now refuses the writer for lack of a password, there is no such backup, and its last pieces are the
-/// only record. That is possible only if no backup is newer than the chosen one, so all pieces up to shortly after the
-/// choice's last piece then count too.
+/// The log's writer notices authentication only after it was enabled. Normally it then requests a backup, which has the
+/// users, and restores of that revision or a later one start from it. But if the writer has no password, etcd
+/// refuses it. There is then no such backup, and the writer's last pieces are the only record. So if no backup is newer
+/// than the chosen one, all pieces up to shortly after the choice's last piece count too.
 pub(super) fn pieces_with_auth_state(
     timeline: &Timeline,
     choice: &Choice<'_>,

@@ -39,7 +39,8 @@ pub(super) async fn select(
                 let message = selection::message(&query, &selected);
                 return Ok(DataToRestore { selected, last_revision: Some(up_to), message });
             }
-            // The store no longer has that revision, so fall back to the backup alone.
+            // The store no longer has that revision, so fall back to the original backup, which its digest identifies.
+            // Earlier data that the sidecar offers is not used, because nothing shows that this cluster ever had it.
             Ok(_) | Err(SelectionError::Refused(_)) => {}
             // A failed call does not show that the changes are gone.
             Err(failure @ SelectionError::Failed(_)) => return Err(failure),
