@@ -162,8 +162,9 @@ impl<'a> RestoreContext<'a> {
         }
     }
 
-    /// Starts again when `spec.restore` asks for another backup. That is possible until the first member is marked,
-    /// since no client has reached it before. The pods of this restore are deleted first, one at a time.
+    /// Starts again when `spec.restore` asks for another backup. The pods of this restore are deleted first, one at a
+    /// time, since no client has reached them. It is too late once the first member is marked: the cluster then counts
+    /// as holding data (`Observed::has_served`), so the restore is finished with the recorded backup.
     fn follow_changed_spec(self) -> Option<Plan> {
         let observed = self.inputs.observed;
         // The operator reports `None` while the recorded backup is still the one that the spec asks for. `Before` means

@@ -37,7 +37,8 @@ pub(super) fn is_fragmented(database: &Database, now: Timestamp) -> bool {
 }
 
 /// The member's version, if it can lose data when it is defragmented, and the first version that cannot. Also `None`
-/// if the member's pod has no valid version annotation, so such a member counts as safe.
+/// if the member's pod has no valid version annotation. That is safe: such a member has no known lag either, so
+/// `maintenance::obstacle` lets no defragmentation begin.
 pub(super) fn data_loss_bug<'a>(
     view: &ClusterView<'a>,
     number: u32,

@@ -106,8 +106,8 @@ fn move_leadership(view: &ClusterView<'_>, leader: &Member) -> Option<PlannedSte
     Some((step, format!("moving leadership from {name} to {next}: {name} is next")))
 }
 
-/// Returns a message if a member is too far behind the leader for the rollout to go on. An unknown lag, as when no
-/// member answers as the leader, does not stop the rollout.
+/// Returns a message if a member is too far behind the leader for the rollout to go on. An unknown lag does not stop
+/// the rollout. The caller runs only while all members answer and name the same leader, so lags are normally known.
 fn wait_for_lagging_member(view: &ClusterView<'_>) -> Option<String> {
     let is_behind = |member: &&Member| {
         revision(view, member).and_then(|revision| revision.lag).is_some_and(|lag| lag > MAX_LAG)
