@@ -134,7 +134,8 @@ impl NewBackup<'_> {
             Err(error) if previous.is_none() && !has_other_archive(&first_store, writer.uid) => {
                 return Err(error);
             }
-            // The first store has a record or other archives, so go on without the copy.
+            // A record or another UID's backups suggest that the first store was not lost, so it should know the
+            // ancestors. The new record counts as complete, although it misses what only the copy has.
             Err(_) => Inventory::default(),
         };
         let stored = branches::of_stores(&first_store, &copy);

@@ -192,7 +192,8 @@ impl Comparison<'_> {
             return false;
         }
         // Another cluster with the same ID can also have the same revision and Raft index, so compare a hash of the
-        // keys in etcd. It covers all keys if the UID is derived, and otherwise the first few.
+        // keys in etcd. With a derived UID, scheduled backups record a hash of all keys for this. Otherwise the hash
+        // covers the first few. A Cluster's backups have none and pass, because the operator tracks its members.
         if has_derived_uid {
             return compare::has_same_keys(newest, members).await;
         }

@@ -104,6 +104,8 @@ pub(crate) async fn stream(
         // With `Ok`, the check has failed after all bytes were sent. With `NextStageEnded`, the stage that has ended is
         // the check: a failed upload ends `try_join!` with its own error, and the encryption only writes to memory.
         (Err(error), Ok(_) | Err(Stop::NextStageEnded)) => Err(error.into()),
+        // A failed stage cuts the check's input short. The check would then report a good snapshot as damaged, so the
+        // stage's error comes first.
         (_, Err(Stop::Error(error))) => Err(error),
         (Ok(_), Err(Stop::NextStageEnded)) => {
             Err(StreamError::Thread("without an error".to_owned()))

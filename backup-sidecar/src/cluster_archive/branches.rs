@@ -17,8 +17,8 @@ use super::both::{Stores, merge_catalogs};
 /// Keeps a message short if a name had many clusters.
 const MAX_CLUSTERS_IN_MESSAGE: usize = 5;
 
-/// Returns the branches in the first store and its copy. The copy may lag, so the first store's ancestry takes
-/// precedence.
+/// Returns the branches in the first store and its copy. The copy may lag, so its backups are passed last:
+/// [`Branch::all`] takes the first complete ancestry that it finds for each UID.
 pub(crate) fn of_stores(first: &Inventory, copy: &Inventory) -> Vec<Branch> {
     // The backups determine the branches, and the two inventories supply their change logs.
     Branch::all(first.catalog.backups.iter().chain(&copy.catalog.backups), &[first, copy])
