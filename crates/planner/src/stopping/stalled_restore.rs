@@ -36,8 +36,9 @@ pub(crate) fn why_give_up(inputs: Inputs<'_>, recorded: &InPlaceRestore) -> Opti
     if saved.is_some() && !has_staying_quorum(&ClusterView::new(desired, observed, members, now)) {
         return None;
     }
-    // `certificates` is set only if some cannot be used. The timeouts here start once the last backup is stored.
-    // `in_place::plan` limits the wait for that backup.
+    // `certificates` is set only if some cannot be used. The restored member would then not start, or the operator
+    // could not reach it. The timeouts here start once the last backup is stored. `in_place::plan` limits the wait for
+    // that backup.
     match certificates {
         Some(unusable) => Some(format!("a certificate cannot be used: {}", unusable.message())),
         None => overdue(observed, saved?, recorded, now),

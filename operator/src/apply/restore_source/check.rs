@@ -111,7 +111,8 @@ pub async fn check(
     // The target as the sidecar's URLs spell it: a backup ID, a revision, a time or `latest`.
     let moment = selection::moment(&query);
     let uid = &stored.cluster_uid;
-    // During an upgrade, `current_version` is the old version. `ctx.cluster.version` is that of new members.
+    // During an upgrade, `current_version` is still the old version. `ctx.cluster.version`, the version of new members,
+    // can differ from it only before the cluster has served.
     let version = cluster.status.as_ref().and_then(|status| status.current_version.as_deref());
     let version = version.unwrap_or(&ctx.cluster.version);
     // The sidecar refuses a backup without authentication if the source's change log shows that it was enabled later.

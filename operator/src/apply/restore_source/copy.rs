@@ -22,7 +22,8 @@ pub(super) enum FreezeChange {
 }
 
 /// Returns the change that brings the source in line with the spec, if one is needed and possible. Once the new cluster
-/// has served clients, the copy is over and there is no change: a frozen source stays frozen on purpose.
+/// has served clients, the copy is over and there is no change. A frozen source then stays frozen, because the new
+/// cluster would lack any further write to it.
 pub(super) fn freeze_change(current: &ClusterState) -> Option<FreezeChange> {
     if current.observed.has_served() {
         return None;

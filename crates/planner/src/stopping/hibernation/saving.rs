@@ -97,7 +97,8 @@ pub(super) fn save(
         purpose.record(Some(Hibernation { ending: true, backup, ..hibernation.clone() }), why)
     };
     // `archive` is the sidecar's report, and `NoPolicy` means that `spec.backup` is unset. `answer` is the state of the
-    // order, or `None` if the sidecar does not answer.
+    // order, or `None` if the sidecar does not answer. Only a hibernation gets here with `NoPolicy`, because
+    // `in_place::plan` first gives a restore up.
     let (answer, why) = match &view.observed.archive {
         Archive::NoPolicy if is_on_volumes => return allow_stopping(None, "stopping the members"),
         Archive::NoPolicy => return wait("set spec.backup again, or set spec.hibernated: false"),

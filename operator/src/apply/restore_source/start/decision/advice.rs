@@ -6,9 +6,10 @@ use kube::ResourceExt;
 use super::StartFacts;
 
 impl StartFacts<'_> {
-    /// Returns an addition to the advice to set `spec.TLS`, if the CRD's validation would refuse that change. It does
-    /// once `status.nextMember`, the lowest member number that was never used, is above 0. An earlier cluster's volumes
-    /// raise that field even before a member exists.
+    /// Returns an addition to the advice to set `spec.TLS`, if the CRD's validation would refuse that change. So that
+    /// no client is locked out, a cluster with members may turn TLS on only with `plainClients: Allow`. That rule
+    /// applies once `status.nextMember`, the lowest member number that was never used, is above 0. An earlier cluster's
+    /// volumes raise that field even before a member exists.
     pub(super) fn how_to_add_tls(&self) -> &'static str {
         if self.cluster.status.as_ref().is_some_and(|status| status.next_member > 0) {
             " (delete this Cluster first, which has no data yet)"
