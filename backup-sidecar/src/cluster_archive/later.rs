@@ -157,6 +157,8 @@ impl<'a> StoreOverview<'a> {
     /// had a key, unfinished uploads, and other clusters that may still be running under the same name.
     fn later(&'a self, held: &Held) -> Vec<Candidate<'a>> {
         let mut later = archive_reader::later(held, slice::from_ref(&self.inventory));
+        // Neither kind shows later data that a restore could use: an `Incomplete` backup has no manifest, and a
+        // `Concurrent` one is recorded as earlier than `held`.
         later.retain(|data| {
             !matches!(data.kind, LaterKind::Incomplete(_) | LaterKind::Concurrent(_))
         });

@@ -171,6 +171,7 @@ async fn is_rolled_back(
         return Ok(false);
     }
     let in_first = compare::readable(log::list(first, archive).await)?.unwrap_or_default();
+    // If the first store shows it too, the change log records a new history, or without a log, `choose` moves on.
     if compare::why_behind_runs(&in_first, member).await?.is_some() {
         return Ok(false);
     }

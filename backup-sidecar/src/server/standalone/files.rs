@@ -78,7 +78,8 @@ pub(super) async fn store_changes(backup: &EtcdBackup, cluster: ClusterId, share
     // Without a good backup, one that is neither damaged nor unreadable, there is no old file that a restore could use.
     let Some((newest, archive)) = shared.newest_good().zip(shared.archive.get()) else { return };
     let files = backup.attachments.read().await;
-    // A change of the encryption key counts as a difference too, but a file that only the backup has does not.
+    // A change of the encryption key counts as a difference too. A file that only the backup has does not, because a
+    // new backup would lack that file.
     if !files.differ_from(newest.attachments.as_ref(), &archive.store().keys()) {
         return;
     }

@@ -46,7 +46,8 @@ pub(super) fn add(
         writer: Writer::Standalone,
         last_success: report.last_success,
         deadline,
-        // The problem that was reported last, for which `judge` skips the grace period. It is not tracked here.
+        // `judge` skips the grace period for the problem that was reported last, so that a restart does not hide it.
+        // The operator has that problem in the Cluster's status, but this status does not outlast the process.
         before: None,
     };
     let verdict = judge(case, now);

@@ -102,6 +102,9 @@ impl BackupRunner for Runner {
 impl Runner {
     /// Waits until the change log follows etcd, or for [`LOG_TIMEOUT`]. Before that, a backup of a restored etcd would
     /// count as a part of the history that the restore undid. `None` after a stop signal.
+    ///
+    /// After the timeout the backup is taken anyway. It compares etcd with the end of the stored log itself, and begins
+    /// a new history if they differ (see `backup::log_boundary`).
     pub(super) async fn wait_for_log(&self) -> Option<()> {
         let following = async {
             while self.log.as_ref().is_some_and(|log| !log.is_following()) {

@@ -248,7 +248,8 @@ impl Backup {
     }
 
     /// The backup as retention judges it. An unreadable one counts as damaged, so that it does not take the place of a
-    /// good one among those that are kept.
+    /// good one among those that are kept. [`Inventory::decide`](crate::Inventory::decide) still keeps it if it may
+    /// have the latest data, or if the change log may need it.
     pub fn candidate(&self) -> Candidate {
         Candidate { id: self.id, is_damaged: !self.is_good(), locked_until: self.locked_until }
     }

@@ -71,7 +71,8 @@ impl Branch {
                 auth_revision: newest.and_then(|backup| backup.auth_revision).unwrap_or_default(),
                 uid: archive.uid().to_owned(),
                 revision: backed_up.chain(pieces.map(|piece| piece.last)).max().unwrap_or_default(),
-                // The newest complete record, or else the newest provisional one, written while a store did not answer.
+                // The newest complete record, or else the newest provisional one. A provisional record was written
+                // while a store did not answer, without the earlier records, so it may lack what an older one has.
                 ancestry: records.min_by_key(|record| record.is_provisional).cloned(),
             }
         };
