@@ -225,6 +225,7 @@ fn with_uid(archive: &ArchivePath, uid: &str) -> Option<ArchivePath> {
 fn is_of_history_after(backup: &Backup, id: BackupId) -> bool {
     backup.lineage.as_ref().is_some_and(|lineage| {
         // In the first history, `began` is only the first backup with a lineage. Older backups may be of the same etcd.
+        // A provisional lineage may be empty only because a store did not answer, so it may well be of a later etcd.
         let is_first_history = lineage.earlier.is_empty() && !lineage.is_provisional;
         !is_first_history && lineage.began.start() > id.start()
     })

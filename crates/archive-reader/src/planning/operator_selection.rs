@@ -77,7 +77,8 @@ fn resolved_point(planned: Result<RestorePlan>, purpose: Purpose) -> Result<Opti
     let is_not_in_log = match &planned {
         // `is_marked` is false if the log has recorded no revision up to that time.
         Ok(plan) => matches!(plan.target.moment, Some(Moment::Time(_))) && !plan.is_marked,
-        // Planning reports a moment that cannot be restored as `NotFound`.
+        // `Reader::plan` reports a moment that cannot be restored as `NoBackup`. The callers of `select` convert that
+        // to `NotFound` in the `plan` that they pass.
         Err(error) => matches!(error, Error::NotFound(_)),
     };
     if is_not_in_log && purpose.accepts_inexact() {

@@ -72,7 +72,8 @@ pub struct RestorePlan {
     /// Why this is not exactly what was asked for. Callers must tell users, and write nothing without their consent.
     pub inexact: Option<String>,
     /// Whether the plan is inexact only because the time is in the past and the archive has no change log at all. It is
-    /// then the last backup before that time, which `fetch --time` and `run --to` accept without consent.
+    /// then the last backup before that time, which `fetch --time` and `run --to` accept without consent, because
+    /// scripts that were written for release eb27553c rely on that.
     pub lacks_only_log: bool,
     /// What users should know although the result is exact.
     pub warnings: Vec<String>,

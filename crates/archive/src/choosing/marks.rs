@@ -39,7 +39,8 @@ const MAX_SEARCHED_BYTES: u64 = 32 << 20;
 /// Returns the last mark that was answered by `time`, and its etcd cluster ID. The mark is adjusted in two cases:
 ///
 /// - If other marks show that the clock went back, `asked` is set to `answered` plus the size of that jump.
-///   [`Log::clock_error`](super::timeline::Log::clock_error) reads the jump from there.
+///   [`Log::clock_error`](super::timeline::Log::clock_error) reads the jump from there. `Log` is a released,
+///   exhaustive struct, so it cannot gain a field for the jump.
 /// - Otherwise, if the next mark shows that nothing changed until `time`, and no other mark casts doubt on its time,
 ///   `answered` is set to `time`. Callers take a mark's age from `answered`, so they then treat it as current.
 pub(super) async fn at_time(

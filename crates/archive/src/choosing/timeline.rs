@@ -86,8 +86,9 @@ impl Timeline {
     /// Lists the ways to restore the last revision of `to` from older backups, oldest first: the last backup with a
     /// lower revision plus the change log, and each older backup of the same revision.
     ///
-    /// Members that are restored separately must start from the same backup, but a newer one may arrive between their
-    /// restores. So `Reader::settle_backup` takes the first usable way instead of `to`, even if `to` is sound.
+    /// Members that are restored separately must start from the same backup, because two backups of one revision may
+    /// have different leases. A newer backup may arrive between their restores, so `Reader::settle_backup` takes the
+    /// first usable way instead of `to`, even if `to` is sound.
     pub fn earlier_ways(&self, to: &Snapshot) -> Vec<Choice<'_>> {
         let revision = to.id.revision();
         let history_id = self.history_of(to);
