@@ -69,9 +69,10 @@ pub(super) fn build(inputs: Inputs<'_>) -> Manifest {
     manifest
 }
 
-/// Finds the backup's revision in the change log, which stores etcd's writes between backups. The position names
-/// the run of the log that has the revision, with a digest of that run's changes up to it. `None` if the log lacks that
-/// revision or cannot be read in time. The backup is valid without a position.
+/// Ties the backup to the change log, which stores etcd's writes between backups. The position names the log's newest
+/// run and its last stored revision up to that of the backup, with a digest of the run's changes up to there. A restore
+/// uses it to choose the changes of this backup's history. `None` if that run starts later or cannot be read in time.
+/// The backup is valid without a position.
 pub(super) async fn log_position(
     store: &dyn Store,
     archive: &ArchivePath,
