@@ -2,7 +2,7 @@
 //! mirrors the *first store*, to which the sidecar writes.
 //!
 //! A higher revision alone does not show later data, because after a reverted volume it may belong to the history that
-//! etcd has left. So whatever was already stored when the restored backup began does not count. No clock is needed.
+//! etcd has left. So whatever was already stored when the restored backup began does not count.
 
 use archive::{layout::BackupId, log::Step, manifest::Seen};
 use archive_reader::RestorePlan;
@@ -11,8 +11,8 @@ use archive_reader::RestorePlan;
 pub(super) struct CopiedData {
     /// Its last revision.
     revision: u64,
-    /// The cluster's newest backup and the end of its change log, as they were when the plan's backup began. Empty if
-    /// the manifest does not record that.
+    /// Where the cluster's backups and its change log ended when the plan's backup began. Empty if the manifest does
+    /// not record that.
     stored_before: Seen,
 }
 
@@ -24,8 +24,14 @@ impl CopiedData {
     }
 
     /// Whether this backup of the same cluster has later data.
+    ///
+    /// IDs sort by revision, so a later backup may sort before one of the abandoned history. Its start time then shows
+    /// that it is later, unless a clock has gone back.
     pub(super) fn lacks_backup(&self, id: BackupId) -> bool {
-        let was_stored_before = self.stored_before.backup.is_some_and(|newest| id <= newest);
+        let Seen { backup: highest_id, last: last_dated, .. } = self.stored_before;
+        let has_started_later = last_dated.is_some_and(|last| id.start() > last.time);
+        let was_stored_before =
+            highest_id.is_some_and(|highest| id <= highest) && !has_started_later;
         id.revision() > self.revision && !was_stored_before
     }
 
@@ -55,6 +61,7 @@ mod tests {
         let stored_before = json!({
             "backup": BackupId::new(180, at(1)),
             "revision": 200,
+            "last": {"time": at(5), "revision": 200},
             "log": {"run": RunId::new(at(0), 0), "revision": 200},
         });
         CopiedData { revision: 160, stored_before: serde_json::from_value(stored_before).unwrap() }
@@ -67,6 +74,13 @@ mod tests {
         for (revision, start, is_lacking) in [(180, 1, false), (50, 99, false), (181, 20, true)] {
             assert_eq!(copied.lacks_backup(BackupId::new(revision, at(start))), is_lacking);
         }
+    }
+
+    #[test]
+    fn an_abandoned_backup_does_not_hide_a_later_one_with_a_lower_revision() {
+        let copied = after_a_reverted_volume();
+        assert!(copied.lacks_backup(BackupId::new(170, at(20))));
+        assert!(!copied.lacks_backup(BackupId::new(170, at(5))));
     }
 
     #[test]
