@@ -4,7 +4,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use ::tests::command::{command, run};
-use ::tests::localkube::images::{Recipe, project_folder};
 use ::tests::localkube::{Error, cache, workspace};
 use ::tests::previous_release::{BEFORE_MODES, COMMIT, folder_of};
 use ::tests::progress::Progress;
@@ -88,8 +87,7 @@ async fn build_commit(commit: &str, progress: &Progress) -> Result<()> {
 pub(crate) async fn pack(progress: &Progress) -> Result<()> {
     build_with_older(progress).await?;
     for commit in [BEFORE_MODES, COMMIT] {
-        let recipe = Recipe::of_programs(images::OPERATOR, commit, &folder_of(commit)?, &PROGRAMS);
-        recipe.pack(&project_folder(), progress).await?;
+        images::pack(&folder_of(commit)?, commit, progress).await?;
     }
     Ok(())
 }
