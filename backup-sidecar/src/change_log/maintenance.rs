@@ -10,7 +10,7 @@ use archive::{
     inventory::{Contents, Usability},
     keep,
     layout::{ArchivePath, BackupId},
-    log::{self, Expired, LONGEST, Run, RunInfo, Step},
+    log::{self, Expired, LONGEST, Reach, Run, RunInfo, Step},
     store::Store,
 };
 use archive_reader::{Inventory, LogRule, Reader};
@@ -105,7 +105,7 @@ impl Maintenance {
             return false;
         };
         // The last report may be from while `run.json` was missing.
-        self.state.set_reach(&inventory.reach(&self.archive));
+        self.report_reach(&inventory);
         inventory.catalog.backups.retain(|backup| backup.id == id && backup.is_good());
         let Some(backup) = inventory.catalog.backups.first() else { return false };
         // `reach` checks that the run which is being written continues this backup, but sees only the remaining pieces.
@@ -150,16 +150,23 @@ impl Maintenance {
             self.state.next_backup().await;
             // The next round reports a store that fails.
             if let Ok(inventory) = self.reader.inventory().await {
-                self.state.set_reach(&inventory.reach(&self.archive));
+                self.report_reach(&inventory);
             }
         }
+    }
+
+    /// Puts the restorable range into the status, and returns it.
+    fn report_reach(&self, inventory: &Inventory) -> Reach {
+        let reach = inventory.reach(&self.archive);
+        let newest_run = self.runs(inventory).last().map(|run| run.id);
+        self.state.set_reach(&reach, newest_run);
+        reach
     }
 
     async fn maintain(&self, locks: &mut Locks) -> log::Result<()> {
         let inventory = self.reader.inventory().await?;
         let runs = self.runs(&inventory);
-        let reach = inventory.reach(&self.archive);
-        self.state.set_reach(&reach);
+        let reach = self.report_reach(&inventory);
         self.restart_after_boundary(&runs);
         self.order_backup(&inventory, &runs, reach.since.is_some(), now());
         let compared = self.compare(&runs).await;

@@ -247,7 +247,7 @@ impl Opener {
         }
         self.begin_run(info, at).await?;
         self.memory.note_opened(written);
-        self.note_restart(why);
+        self.note_restart(run, why);
 
         if is_other_history {
             self.memory.note_other_history();
@@ -259,16 +259,12 @@ impl Opener {
         Ok(follower)
     }
 
-    fn note_restart(&mut self, why: RestartReason) {
+    fn note_restart(&mut self, run: RunId, why: RestartReason) {
         if why.is_overload() {
             self.overloads.record();
         }
         self.output.leases.forget();
-        // Without an operator, only the next round of maintenance would report the new start.
-        if why == RestartReason::OtherCluster && self.owner.is_none() {
-            self.output.state.forget_reach();
-        }
-        self.output.state.restart();
+        self.output.state.restart(run);
         if why != RestartReason::First {
             tracing::warn!("the change log restarts, and a backup is taken: {why}");
             self.output.state.broke(why.reason());

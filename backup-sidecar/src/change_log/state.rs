@@ -56,6 +56,9 @@ pub(crate) struct LogStatus {
     /// Two writers have stored different changes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) conflict: Option<String>,
+    /// The run with which the log has restarted, until a listing of the store shows it.
+    #[serde(skip)]
+    unlisted_run: Option<RunId>,
     /// How many seconds the sidecar's clock is ahead of the store's. All times in the log have the same offset. Unset:
     /// the difference is negligible.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -209,21 +212,20 @@ impl State {
         self.metrics.set_waiting(bytes);
     }
 
-    pub(super) fn set_reach(&self, reach: &Reach) {
+    /// Reports what a listing of the store has found. A listing from before the log's restart does not show the gap
+    /// before the new run, so its range does not count.
+    pub(super) fn set_reach(&self, reach: &Reach, newest_listed: Option<RunId>) {
         let mut status = self.lock();
+        status.unlisted_run.take_if(|run| Some(*run) <= newest_listed);
+        let since = reach.since.filter(|_| status.unlisted_run.is_none());
         let holes: Vec<_> = reach.holes.iter().take(HOLES).map(HoleStatus::from).collect();
-        if status.since.is_some() != reach.since.is_some() || status.holes != holes {
+        if status.since.is_some() != since.is_some() || status.holes != holes {
             self.news.notify_one();
         }
-        status.since = reach.since;
+        status.since = since;
         status.holes = holes;
         drop(status);
-        self.metrics.set_since(reach.since);
-    }
-
-    /// The log of a new etcd cluster is not restorable before its first backup.
-    pub(super) fn forget_reach(&self) {
-        self.set_reach(&Reach::default());
+        self.metrics.set_since(since);
     }
 
     /// Another history begins with this run, so a recovery no longer has to reach the end of the earlier runs.
@@ -252,8 +254,15 @@ impl State {
         }
     }
 
-    /// Signals that a new run has started and waits for its backup.
-    pub(super) fn restart(&self) {
+    /// Signals that a new run has started. Its changes are not restorable before its backup is stored.
+    pub(super) fn restart(&self, run: RunId) {
+        let mut status = self.lock();
+        status.unlisted_run = Some(run);
+        if status.since.take().is_some() {
+            self.news.notify_one();
+        }
+        drop(status);
+        self.metrics.set_since(None);
         self.end_backlog(u64::MAX);
         self.restart.notify_one();
     }

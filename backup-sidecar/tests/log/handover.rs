@@ -16,7 +16,7 @@ use testbed::{eventually, programs::Version, s3::Server, until};
 
 use crate::{
     harness::Archive,
-    proxy::{Deed, Proxy},
+    proxy::{self, Deed, Proxy},
     reading,
     restores::{OTHER_ID, restore_saved},
     scene::Scene,
@@ -26,6 +26,13 @@ use crate::{
 /// Starts a sidecar for the present etcd, and waits until its log is restorable. It has no schedule, so that the test
 /// decides which revisions only the log has.
 async fn start_sidecar(scene: &Scene, store: &str, flags: &[&str]) -> (Site, Running) {
+    let (site, running) = start_run(scene, store, flags).await;
+    until("the log is restorable", async || site.status().await.log?.since).await;
+    (site, running)
+}
+
+/// Like [`start_sidecar`], but waits only until the sidecar writes its own run.
+async fn start_run(scene: &Scene, store: &str, flags: &[&str]) -> (Site, Running) {
     let site = Site::of(&scene.cluster, &scene.archive, 3600, 1);
     let policy = json!({"suspend": true, "maxBackups": 1, "changeLog": {"maxLoss": "200ms"}});
     site.change("policy", policy);
@@ -39,7 +46,6 @@ async fn start_sidecar(scene: &Scene, store: &str, flags: &[&str]) -> (Site, Run
         status["log"]["run"].is_string().then_some(())
     })
     .await;
-    until("the log is restorable", async || site.status().await.log?.since).await;
     (site, running)
 }
 
@@ -230,4 +236,32 @@ async fn the_log_continues_without_a_gap_when_the_copy_becomes_the_first_store()
 
     assert_eq!(copy.ids().await, backups, "the log needed a new backup");
     assert_whole(&scene, copy, last).await;
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_log_that_restarts_after_a_gap_is_not_called_restorable_before_its_backup() {
+    let server = Server::start().await;
+    let scene = Scene::with(Version::V3_6, &[], Archive::on(&server, "plums").await).await;
+    // A log without changes has nothing to compare with etcd, so the next sidecar cannot continue it.
+    let (_, process) = start_sidecar(&scene, scene.archive.url(), &[]).await;
+    process.kill().await;
+    write(&scene, "without-a-sidecar").await;
+
+    let refuses_backups = Arc::new(AtomicBool::new(true));
+    let refuses = refuses_backups.clone();
+    let proxy = Proxy::start(&server, move |head| {
+        let is_refused = refuses.load(Ordering::SeqCst) && proxy::is(head, "put", "snapshots/");
+        if is_refused { Deed::Refuse(503, "SlowDown") } else { Deed::Pass }
+    });
+    let (site, process) = start_run(&scene, &proxy.url("plums"), &[]).await;
+    assert_eq!(site.status().await.log.unwrap().since, None);
+    let last = write(&scene, "after-the-gap").await;
+    flush_up_to(&site, last).await;
+    assert_eq!(site.status().await.log.unwrap().since, None);
+
+    refuses_backups.store(false, Ordering::SeqCst);
+    until("the log is restorable", async || site.status().await.log?.since).await;
+    process.stop().await;
+    assert_restores(&scene, &scene.archive, &["latest"], last).await;
 }

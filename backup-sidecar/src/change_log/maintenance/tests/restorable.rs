@@ -60,3 +60,23 @@ async fn the_status_does_not_wait_for_the_next_round_after_the_first_backup() {
 
     assert!(state.status().since.is_some());
 }
+
+#[tokio::test]
+async fn a_restart_ends_the_promise_until_a_backup_leads_to_the_new_run() {
+    let store = Arc::new(Objects::memory());
+    write(&*store, 40).await;
+    back_up(&*store, 10, 30).await;
+    let (maintenance, _orders) = maintenance(&store, SignedDuration::from_hours(1));
+    assert!(both(&maintenance).await.0.is_some());
+
+    let run = RunId::new(now(), 1);
+    maintenance.state.restart(run);
+    assert_eq!(maintenance.state.status().since, None);
+    assert_eq!(both(&maintenance).await.0, None, "the store does not have the new run yet");
+
+    let info = RunInfo { after: Some(50), ..RunInfo::new(run, &archive(), EtcdId(7)) };
+    info.write(&*store, &archive()).await.unwrap();
+    assert_eq!(both(&maintenance).await.0, None);
+    back_up(&*store, 50, -2).await;
+    assert!(both(&maintenance).await.0 > Some(run.start()));
+}
