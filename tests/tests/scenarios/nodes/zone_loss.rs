@@ -218,6 +218,8 @@ async fn start(sandbox: &Sandbox, edit: impl FnOnce(&mut Value)) -> Result<(Expo
         Box::pin(Exposed::start(sandbox, &workspace(), &Images::tagged("dev"), edit)).await?;
     let writer = Writer::start(site.cluster.clone());
     writer.wait_for_puts(20, TIMEOUT).await?;
+    // The next sidecar can continue only a log that has changes.
+    Box::pin(site.log_catches_up(TIMEOUT)).await?;
     forecasts(sandbox, "kv", &SURVIVES).await?;
     sandbox.plugin(&["status", "kv"]).await?;
     Ok((site, writer))
