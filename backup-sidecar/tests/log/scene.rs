@@ -98,6 +98,7 @@ impl Scene {
 
     /// Waits until the next backup gets another folder than those in the replaced store. Folders are named after the
     /// second of the start, and a copy of that store would refuse a second backup with the same name.
+    #[allow(clippy::disallowed_methods, reason = "the sidecar runs on the real clock")]
     pub async fn replace_store(&mut self, store: Archive) {
         let last_start = self.backups().await.iter().map(|it| it.id.start().as_second()).max();
         let has_passed = || Some(Timestamp::now().as_second()) > last_start;
