@@ -15,8 +15,9 @@ async fn a_slow_store_gets_its_backup_however_long_it_takes() {
     let (cluster, server) = tokio::join!(Cluster::start(Version::V3_6, 1), Server::start());
     let archive = Archive::on(&server, "plums").await;
     // The first case is a database of some kilobytes at 1 KiB/s. The second case is a larger database on a faster
-    // connection, with a timeout that is shorter than the whole upload.
-    for (pace, megabytes, timeout, at_least) in [(1 << 10, 0, 60, 2), (768 << 10, 8, 10, 10)] {
+    // connection, with a timeout that is shorter than the whole upload. That uploads two parts at once, and the pace
+    // applies to each of them.
+    for (pace, megabytes, timeout, at_least) in [(1 << 10, 0, 60, 2), (768 << 10, 16, 10, 10)] {
         fill(&cluster, megabytes).await;
         let proxy = Proxy::start(&server, move |_| Deed::Slow(pace));
         let mut once = archive.once(&cluster, &["--json"]);
