@@ -38,8 +38,11 @@ async fn two_of_three_nodes_are_cut_off_and_nothing_is_deleted_or_restored() -> 
         let here = node_of(&operator::leader(&sandbox.client).await?)?;
         let away: Vec<Node> = Node::first(3).filter(|node| *node != here).collect();
         let outcome = Box::pin(cut_off(sandbox, &cluster, &before, &away)).await;
+        // The node that returns first brings the quorum back, and the other one's member could then be replaced.
+        let extended = cluster.change(json!({"recovery": {"replaceAfter": "5m"}})).await;
         connect_all_nodes(sandbox).await?;
         outcome?;
+        extended?;
         sandbox.say("both are back");
 
         let after = cluster.ready(3).await?;
