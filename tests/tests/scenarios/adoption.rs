@@ -8,17 +8,22 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use api::image::DEFAULT_VERSION;
 use api::v1beta1::{ClusterStatus, Phase};
+use etcd::KeyValue;
 use kube::ResourceExt;
 use serde_json::{Value, json};
 use tests::scenario::certificates::{Authority, OPERATOR, put};
 use tests::scenario::namespaced_operator::{self, Images};
-use tests::scenario::{OldEtcd, Poll, Sandbox, TIMEOUT, TestCluster, holds_for, until};
+use tests::scenario::{
+    OldEtcd, OldEtcdSetup, Poll, Sandbox, TIMEOUT, TestCluster, holds_for, until,
+};
 use tests::watcher::Watcher;
 use tests::{keys, writer};
 
 use crate::data::{all_keys, delete_and_wait};
 
 const PREFIX: &str = "fill/";
+/// A version from which the default one is an upgrade.
+const OLD_VERSION: &str = "3.5.35";
 
 async fn leave_finalizer(sandbox: &Sandbox) -> Result<()> {
     sandbox.say("as if the operator had died before it removed its finalizer");
@@ -34,37 +39,113 @@ async fn loses_finalizers(cluster: &TestCluster) -> Result<()> {
     .await
 }
 
-/// After the adoption the cluster heals and can be upgraded like any other, so the old etcd has an older version.
 #[tokio::test]
-async fn a_running_etcd_becomes_a_cluster_while_clients_write() -> Result<()> {
-    Sandbox::run_unaided("adopt", async |sandbox| {
-        let old = OldEtcd::start(sandbox, "3.5.35", None).await?;
+async fn a_running_etcd_is_copied_and_then_joined_while_clients_write() -> Result<()> {
+    Sandbox::run("adopt", async |sandbox| {
+        let (old, before) = sandbox.feature("copying a running etcd", copied(sandbox)).await?;
+        let step = sandbox.never_stalled(joined(sandbox, &old, &before));
+        sandbox.feature("joining a running etcd", step).await.map(drop)
+    })
+    .await
+}
+
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn a_joined_cluster_heals_and_is_upgraded_like_any_other() -> Result<()> {
+    Sandbox::run_unaided("adopt-upgrade", async |sandbox| {
+        let old = OldEtcd::start(sandbox, OLD_VERSION, None).await?;
         let before = old.fill(sandbox).await?;
-        let watcher = Watcher::start(old.clone()).await?;
-        let writer = writer::Writer::start(old.clone());
-        let began = sandbox.age();
-
-        let cluster = sandbox.cluster("kv", json!({"size": 3, "adopt": old.endpoints(1)})).await?;
-        let ready = cluster.ready(3).await?;
-        sandbox.say(&format!("adopted in {:?}", sandbox.age().saturating_sub(began)));
-
-        writer.wait_for_puts(1, TIMEOUT).await?;
-        let written = writer.stop().await?;
-        sandbox.say(&format!("{written:?}"));
-        ensure!(ready.status.current_version.as_deref() == Some("3.5.35"), "{:?}", ready.status);
-        ensure!(ready.status.adoption.is_none(), "{:?}", ready.status.adoption);
-        keys::unchanged(&before, &all_keys(&cluster).await?)?;
-        keys::have_leases(&cluster.client().await?, &before).await?;
-        watcher.finish(&cluster, TIMEOUT).await?;
-        Box::pin(writer::check(&old, written.acknowledged)).await?;
-        loses_finalizers(&cluster).await?;
-        leave_finalizer(sandbox).await?;
-        loses_finalizers(&cluster).await?;
-        cluster.kill(ready.follower()?).await?;
+        let cluster = Box::pin(joined(sandbox, &old, &before)).await?;
+        cluster.kill(cluster.ready(3).await?.follower()?).await?;
         cluster.change(json!({"adopt": null, "version": "3.6.16"})).await?;
         cluster.wait_for_version("3.6.16", TIMEOUT).await
     })
     .await
+}
+
+/// Starts an old etcd and copies it. Returns it with its first keys, once it serves alone again.
+async fn copied(sandbox: &Sandbox) -> Result<(OldEtcd, Vec<KeyValue>)> {
+    let old = OldEtcd::start(sandbox, OLD_VERSION, None).await?;
+    let before = old.fill(sandbox).await?;
+    let cluster = Box::pin(copied_with_its_last_write(sandbox, &old, &before)).await?;
+    // The clients of the old etcd would otherwise connect to the copy.
+    delete_and_wait(sandbox, &cluster).await?;
+    until("the copy's pods are gone", TIMEOUT, async || {
+        let left = cluster.pods().await?.len();
+        Ok(Poll::ready_if(left == 0, || format!("{left} pods")))
+    })
+    .await?;
+    OldEtcd::wait_for(&sandbox.client, sandbox.namespace(), OldEtcdSetup::default()).await?;
+    Ok((old, before))
+}
+
+/// A copy is for an etcd that pods cannot join. If the Cluster is deleted before it serves, the old etcd accepts writes
+/// again.
+async fn copied_with_its_last_write(
+    sandbox: &Sandbox,
+    old: &OldEtcd,
+    before: &[KeyValue],
+) -> Result<TestCluster> {
+    let adopt = old.copy();
+    let stuck = unschedulable_copy(sandbox, old, &adopt).await?;
+    let spec = json!({"size": 1, "adopt": adopt});
+    refused(sandbox, "second", spec.clone(), "frozen for another copy").await?;
+    delete_and_wait(sandbox, &stuck).await?;
+    let writer = writer::Writer::start(old.clone());
+    writer.wait_for_puts(20, TIMEOUT).await?;
+    let watcher = Watcher::start(old.clone()).await?;
+
+    let copying = async {
+        let cluster = sandbox.cluster("kv-copy", spec).await?;
+        cluster.until("the old etcd is frozen", TIMEOUT, is_frozen).await?;
+        // The writer stops here, because it would otherwise continue on the members of the new cluster.
+        let written = writer.stop().await?;
+        let status = cluster.ready(1).await?.status;
+        Ok((cluster, written, status))
+    };
+    let (cluster, written, status) = sandbox.never_stalled(copying).await?;
+
+    let (source, copy) = (old.old_client().await?, cluster.client().await?);
+    ensure!(source.put(b"late", b"write").await.is_err(), "the old etcd takes writes");
+    keys::same(&source.get_prefix(b"").await?, &copy.get_prefix(b"").await?)?;
+    Box::pin(writer::check(old, written.acknowledged)).await?;
+    keys::have_leases(&copy, before).await?;
+    copy.put(b"late", b"write").await?;
+    watcher.finish(&cluster, TIMEOUT).await?;
+    let message = status.last_restore.and_then(|last| last.message).unwrap_or_default();
+    ensure!(message.contains("refused writes for"), "{message}");
+    sandbox.say(&message);
+    loses_finalizers(&cluster).await?;
+
+    sandbox.say("the old etcd accepts writes again");
+    source.unfreeze().await?;
+    cluster.condition_that("the warning", |it| it.reason == "OldEtcdServes").await?;
+    Ok(cluster)
+}
+
+/// The old etcd becomes the cluster `kv` while clients write and watch.
+async fn joined(sandbox: &Sandbox, old: &OldEtcd, before: &[KeyValue]) -> Result<TestCluster> {
+    let watcher = Watcher::start(old.clone()).await?;
+    let writer = writer::Writer::start_at(old.clone(), Box::pin(writer::read_back(old)).await?);
+    let began = sandbox.age();
+
+    let cluster = sandbox.cluster("kv", json!({"size": 3, "adopt": old.endpoints(1)})).await?;
+    let ready = cluster.ready(3).await?;
+    sandbox.say(&format!("adopted in {:?}", sandbox.age().saturating_sub(began)));
+
+    writer.wait_for_puts(1, TIMEOUT).await?;
+    let written = writer.stop().await?;
+    sandbox.say(&format!("{written:?}"));
+    ensure!(ready.status.current_version.as_deref() == Some(OLD_VERSION), "{:?}", ready.status);
+    ensure!(ready.status.adoption.is_none(), "{:?}", ready.status.adoption);
+    keys::unchanged(before, &all_keys(&cluster).await?)?;
+    keys::have_leases(&cluster.client().await?, before).await?;
+    watcher.finish(&cluster, TIMEOUT).await?;
+    Box::pin(writer::check(old, written.acknowledged)).await?;
+    loses_finalizers(&cluster).await?;
+    leave_finalizer(sandbox).await?;
+    loses_finalizers(&cluster).await?;
+    Ok(cluster)
 }
 
 /// All connections are encrypted, and etcd's authentication is on.
@@ -105,51 +186,6 @@ async fn a_running_etcd_with_tls_and_authentication_becomes_a_cluster() -> Resul
         keys::have_leases(&client, &before).await?;
         ensure!(client.member_list().await?.members.len() == 3, "old members are left");
         keys::same(&before, &client.get_prefix(PREFIX.as_bytes()).await?)
-    })
-    .await
-}
-
-/// A copy is for an etcd that pods cannot join. If the Cluster is deleted before it serves, the old etcd accepts writes
-/// again.
-#[tokio::test]
-async fn a_frozen_etcd_is_copied_with_its_last_write() -> Result<()> {
-    Sandbox::run("adopt-copy", async |sandbox| {
-        let old = OldEtcd::start(sandbox, DEFAULT_VERSION, None).await?;
-        let before = old.fill(sandbox).await?;
-        let adopt = old.copy();
-        let stuck = unschedulable_copy(sandbox, &old, &adopt).await?;
-        let second = json!({"size": 1, "adopt": adopt});
-        refused(sandbox, "second", second, "frozen for another copy").await?;
-        delete_and_wait(sandbox, &stuck).await?;
-        let writer = writer::Writer::start(old.clone());
-        writer.wait_for_puts(20, TIMEOUT).await?;
-        let watcher = Watcher::start(old.clone()).await?;
-
-        let copying = async {
-            let cluster = sandbox.cluster("kv", json!({"size": 3, "adopt": adopt})).await?;
-            cluster.until("the old etcd is frozen", TIMEOUT, is_frozen).await?;
-            // The writer stops here, because it would otherwise continue on the members of the new cluster.
-            let written = writer.stop().await?;
-            let status = cluster.ready(3).await?.status;
-            Ok((cluster, written, status))
-        };
-        let (cluster, written, status) = sandbox.never_stalled(copying).await?;
-
-        let (source, copy) = (old.old_client().await?, cluster.client().await?);
-        ensure!(source.put(b"late", b"write").await.is_err(), "the old etcd takes writes");
-        keys::same(&source.get_prefix(b"").await?, &copy.get_prefix(b"").await?)?;
-        Box::pin(writer::check(&old, written.acknowledged)).await?;
-        keys::have_leases(&copy, &before).await?;
-        copy.put(b"late", b"write").await?;
-        watcher.finish(&cluster, TIMEOUT).await?;
-        let message = status.last_restore.and_then(|last| last.message).unwrap_or_default();
-        ensure!(message.contains("refused writes for"), "{message}");
-        sandbox.say(&message);
-        loses_finalizers(&cluster).await?;
-
-        sandbox.say("the old etcd accepts writes again");
-        source.unfreeze().await?;
-        cluster.condition_that("the warning", |it| it.reason == "OldEtcdServes").await.map(drop)
     })
     .await
 }
@@ -226,7 +262,7 @@ async fn a_freeze_ends_by_itself_if_the_copy_does_not_serve_in_time() -> Result<
 #[ignore = "runs with --all"]
 async fn a_freeze_ends_with_its_cluster_although_the_secrets_went_first() -> Result<()> {
     Sandbox::run_without_operator("adopt-thaw", async |sandbox| {
-        // Other scenarios restart the shared operator.
+        // The operator must not restart meanwhile, so the scenario has its own.
         namespaced_operator::deploy(sandbox, &Images::tagged("dev"), &[]).await?;
         let old = OldEtcd::with_tls_and_root(sandbox).await?;
         let stuck = unschedulable_copy(sandbox, &old, &old.copy()).await?;

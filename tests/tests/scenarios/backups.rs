@@ -4,15 +4,17 @@
 
 mod basics;
 mod deletion;
+mod generations;
 mod policy;
+mod schedule;
 mod store_errors;
 
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result};
 use api::v1beta1::{Backup, BackupServiceStatus, ClusterStatus};
-use kube::Api;
 use kube::api::ListParams;
+use kube::{Api, ResourceExt};
 use serde_json::Value;
 use tests::scenario::{Sandbox, TIMEOUT, TestCluster, request};
 
@@ -28,6 +30,13 @@ pub(crate) async fn backups(
     let of = |status: &ClusterStatus| status.backup_service_status.clone().unwrap_or_default();
     let status = cluster.until(what, TIMEOUT, |status| is_so(&of(status))).await?;
     Ok(of(&status))
+}
+
+/// Creates the cluster `kv` with this spec of one member, and waits until it is ready.
+async fn started(sandbox: &Sandbox, spec: Value) -> Result<TestCluster> {
+    let cluster = sandbox.cluster("kv", spec).await?;
+    cluster.ready(1).await?;
+    Ok(cluster)
 }
 
 /// Creates a `Backup` of the cluster `kv`, and returns it once it is stored.
@@ -46,4 +55,9 @@ pub(crate) async fn recorded(sandbox: &Sandbox) -> Result<BTreeSet<String>> {
     let api: Api<Backup> = sandbox.api();
     let all = request(api.list(&ListParams::default())).await?;
     Ok(all.items.into_iter().filter_map(|backup| backup.status?.id).collect())
+}
+
+/// Whether a `Backup` object records a backup of this cluster.
+fn is_of(backup: &Backup, cluster: &TestCluster) -> bool {
+    backup.labels().get(api::labels::CLUSTER_UID) == Some(&cluster.uid)
 }

@@ -8,13 +8,15 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use api::condition::READY;
 use api::v1beta1::Cluster;
+use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
 use tests::localkube::ProcessFault;
 use tests::scenario::protected::drill;
-use tests::scenario::{BackupStore, Sandbox, TestCluster, holds_for};
+use tests::scenario::{Sandbox, TestCluster, Writer, holds_for};
 
 use self::prometheus::{Prometheus, at, list};
 use crate::backups::backups;
+use crate::namespaces;
 
 const DASHBOARD: &str = include_str!("../../../deploy/monitoring/dashboard.json");
 
@@ -22,56 +24,89 @@ const DASHBOARD: &str = include_str!("../../../deploy/monitoring/dashboard.json"
 const WITHOUT_QUORUM: &str =
     r#"ALERTS{alertname=~"etcdInsufficientMembers|etcdNoLeader",job=~".*/kv"}"#;
 
+/// The upgrade comes first: the dashboard shows fsyncs, which the scenarios' image of the default version leaves out.
 #[tokio::test]
-async fn one_member_down_is_no_lost_quorum_to_prometheus_and_the_dashboard_has_data() -> Result<()>
+async fn prometheus_watches_clusters_whose_pods_follow_the_rules_of_their_namespace() -> Result<()>
 {
     Sandbox::run("watched", async |sandbox| {
-        let backup = BackupStore::Volume.policy(&json!({"rpo": "2h", "changeLog": {}}));
-        // The dashboard shows fsyncs, which the scenarios' image of the default version leaves out.
-        let version = "3.7.3";
-        let spec = json!({"size": 3, "version": version, "backup": backup});
-        let cluster = sandbox.cluster("kv", spec).await?;
-        let created = cluster.get().await?;
-        ensure!(!is_ready(&created), "a new cluster is ready: {:?}", created.status);
-        let ready = cluster.ready(3).await?;
-        sandbox.kubectl(&["wait", "etcd/kv", "--for=condition=Ready", "--timeout=20s"], "").await?;
-        backups(&cluster, "the first backup", |it| it.backups >= 1).await?;
+        let store = sandbox.feature("restricted namespaces", namespaces::restrict(sandbox)).await?;
+        let backup = store.policy(&json!({"rpo": "2h", "changeLog": {}}));
+        let step = sandbox.never_stalled(namespaces::started(sandbox, &backup));
+        let (cluster, created) = sandbox.feature("restricted namespaces", step).await?;
+        let step = tools_wait(sandbox, &cluster, &created);
+        sandbox.feature("metrics, alerts and the dashboard", step).await?;
+        let step = sandbox.never_stalled(namespaces::upgraded(sandbox, &cluster));
+        sandbox.feature("restricted namespaces", step).await?;
 
         let writer = cluster.writer();
-        let prometheus = Prometheus::start(sandbox).await?;
-        let restore = json!({"backupClusterName": "kv"});
-        let spec = json!({"size": 1, "version": version, "backup": backup, "restore": restore});
-        let copy = sandbox.cluster("copy", spec).await?;
-        cluster.change(json!({"backup": {"drill": {}}})).await?;
-        copy.ready(1).await?;
-        drill(sandbox, &cluster, "now", 1).await?;
-        has_data(&prometheus, sandbox.namespace()).await?;
-        each_cluster_is_a_job(&prometheus, sandbox.namespace()).await?;
-        // With a threshold of zero, the alert's expression has to match every cluster with a change log.
-        let behind = prometheus::alert("EtcdChangeLogBehind")?.replace("> 0", ">= 0");
-        prometheus
-            .gives(&format!(
-                r#"({behind}) and on (name) etcd_operator_cluster_condition{{name="kv"}}"#
-            ))
-            .await?;
-        Box::pin(only_a_recovery_raises_its_alert(sandbox, &prometheus, &copy)).await?;
-        let broken = prometheus.broken_rules().await?;
-        ensure!(broken.is_empty(), "{broken:#?}");
-
-        let follower = ready.follower()?;
-        cluster.fault(&sandbox.kube, follower, ProcessFault::Stop).await?;
-        one_is_down(&prometheus).await?;
-        sandbox.say("one member is down, and no alert says more");
-        cluster.kill(follower).await?;
-        cluster.ready(3).await?;
-        prometheus.gives_nothing(r#"up{job=~".*/kv"} == 0"#).await?;
-        prometheus.gives_nothing(WITHOUT_QUORUM).await?;
-        let namespace = sandbox.namespace();
-        let ours = format!(r#"alertname=~"Etcd.*",severity="critical",namespace="{namespace}""#);
-        prometheus.gives_nothing(&format!("ALERTS{{{ours}}}")).await?;
-        writer.finish().await.map(drop)
+        let step = Prometheus::start(sandbox);
+        let prometheus = sandbox.feature("metrics, alerts and the dashboard", step).await?;
+        let step = sandbox.never_stalled(namespaces::restored(sandbox, &backup));
+        let copy = sandbox.feature("restricted namespaces", step).await?;
+        let step = async {
+            dashboard_and_alerts(sandbox, &prometheus, &cluster, &copy).await?;
+            stopped_follower(sandbox, &prometheus, &cluster).await
+        };
+        let follower = sandbox.feature("metrics, alerts and the dashboard", step).await?;
+        let step = sandbox.never_stalled(namespaces::replaced(&cluster, &follower));
+        sandbox.feature("restricted namespaces", step).await?;
+        let step = no_alert_is_left(sandbox, &prometheus, writer);
+        sandbox.feature("metrics, alerts and the dashboard", step).await
     })
     .await
+}
+
+/// `created` is the object as it was just after its creation.
+async fn tools_wait(sandbox: &Sandbox, cluster: &TestCluster, created: &Cluster) -> Result<()> {
+    ensure!(!is_ready(created), "a new cluster is ready: {:?}", created.status);
+    sandbox.kubectl(&["wait", "etcd/kv", "--for=condition=Ready", "--timeout=20s"], "").await?;
+    backups(cluster, "the first backup", |it| it.backups >= 1).await.map(drop)
+}
+
+async fn dashboard_and_alerts(
+    sandbox: &Sandbox,
+    prometheus: &Prometheus,
+    cluster: &TestCluster,
+    copy: &TestCluster,
+) -> Result<()> {
+    cluster.change(json!({"backup": {"drill": {}}})).await?;
+    drill(sandbox, cluster, "now", 1).await?;
+    has_data(prometheus, sandbox.namespace()).await?;
+    each_cluster_is_a_job(prometheus, sandbox.namespace()).await?;
+    // With a threshold of zero, the alert's expression has to match every cluster with a change log.
+    let behind = prometheus::alert("EtcdChangeLogBehind")?.replace("> 0", ">= 0");
+    prometheus
+        .gives(&format!(r#"({behind}) and on (name) etcd_operator_cluster_condition{{name="kv"}}"#))
+        .await?;
+    Box::pin(only_a_recovery_raises_its_alert(sandbox, prometheus, copy)).await?;
+    let broken = prometheus.broken_rules().await?;
+    ensure!(broken.is_empty(), "{broken:#?}");
+    Ok(())
+}
+
+/// Stops a follower, and returns its pod. One member down is no lost quorum to Prometheus.
+async fn stopped_follower(
+    sandbox: &Sandbox,
+    prometheus: &Prometheus,
+    cluster: &TestCluster,
+) -> Result<Pod> {
+    let follower = cluster.ready(3).await?.follower()?.clone();
+    cluster.fault(&sandbox.kube, &follower, ProcessFault::Stop).await?;
+    one_is_down(prometheus).await?;
+    Ok(follower)
+}
+
+async fn no_alert_is_left(
+    sandbox: &Sandbox,
+    prometheus: &Prometheus,
+    writer: Writer,
+) -> Result<()> {
+    prometheus.gives_nothing(r#"up{job=~".*/kv"} == 0"#).await?;
+    prometheus.gives_nothing(WITHOUT_QUORUM).await?;
+    let namespace = sandbox.namespace();
+    let ours = format!(r#"alertname=~"Etcd.*",severity="critical",namespace="{namespace}""#);
+    prometheus.gives_nothing(&format!("ALERTS{{{ours}}}")).await?;
+    writer.finish().await.map(drop)
 }
 
 /// `restored` was created from a backup.

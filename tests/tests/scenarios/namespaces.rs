@@ -1,13 +1,17 @@
 //! Namespaces with rules for pods. All pods of a cluster follow the rules, and none is refused.
+//!
+//! The scenario in `monitoring` runs these steps on its clusters.
 
 use anyhow::{Context, Result, ensure};
 use api::labels;
-use api::v1beta1::Phase;
+use api::v1beta1::{Cluster, Phase};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::ListParams;
 use serde_json::{Value, json};
-use tests::scenario::{BackupStore, Poll, Sandbox, TIMEOUT, away_from, data, request, until};
+use tests::scenario::{
+    BackupStore, Poll, Sandbox, TIMEOUT, TestCluster, away_from, data, request, until,
+};
 
 /// The user ID that the namespace allows.
 const USER: i64 = 1_000_680_000;
@@ -16,51 +20,71 @@ const USER: i64 = 1_000_680_000;
 const LEAST_CPU: &str = "---\n{apiVersion: v1, kind: LimitRange, metadata: {name: least}, \
                          spec: {limits: [{type: Container, min: {cpu: 60m}}]}}";
 
-/// Checks the pods of members, of a restore, of the image pull before an upgrade, of the sidecar and of the restore
-/// server.
-#[tokio::test]
-async fn all_pods_follow_the_rules_of_a_namespace_for_labels_users_and_cpu() -> Result<()> {
-    Sandbox::run_unaided("demands", async |sandbox| {
-        sandbox.kubectl(&["create", "-f", "-"], LEAST_CPU).await?;
-        for account in ["etcd", "backups"] {
-            sandbox.kubectl(&["create", "serviceaccount", account], "").await?;
-        }
-        create_policies(sandbox).await?;
-        let store = BackupStore::bucket(sandbox).await?;
-        let spec = |more: Value| {
-            let pod = json!({"labels": {"team": "till"}, "assignedUser": true,
-                             "serviceAccountName": "etcd", "affinity": away_from("n3")});
-            let backup = store.policy(&json!({"serviceAccountName": "backups"}));
-            let mut spec = json!({"size": 3, "version": "3.6.16", "pod": pod, "backup": backup});
-            if let (Some(spec), Some(more)) = (spec.as_object_mut(), more.as_object()) {
-                spec.extend(more.clone());
-            }
-            spec
-        };
-        let cluster = sandbox.cluster("kv", spec(json!({}))).await?;
-        let before = cluster.ready(3).await?;
-        cluster.kill(before.follower()?).await?;
-        let after = cluster.ready(3).await?;
-        ensure!(after.names() != before.names(), "no member was replaced");
-        sandbox.say("a member was replaced");
-        data::backup_now(sandbox, "now").await?;
-        cluster.change(json!({"version": "3.7.3"})).await?;
-        cluster
-            .until("an upgrade", TIMEOUT, |status| {
-                let version = status.current_version.as_deref();
-                version == Some("3.7.3") && status.phase == Some(Phase::Running)
-            })
-            .await?;
-        sandbox.say("it was upgraded");
-        let from = json!({"backupClusterName": "kv", "storageType": store.storage_type()});
-        let copy = spec(json!({"size": 1, "version": "3.7.3", "restore": from}));
-        sandbox.cluster("copy", copy).await?.ready(1).await?;
-        for pod in request(sandbox.api::<Pod>().list(&ListParams::default())).await?.items {
-            follows_the_rules(&pod).with_context(|| pod.name_any())?;
-        }
-        Ok(())
-    })
-    .await
+/// The version to which [`upgraded`] takes a cluster.
+const NEW_VERSION: &str = "3.7.3";
+
+/// Gives the namespace its rules, and starts a bucket.
+pub(crate) async fn restrict(sandbox: &Sandbox) -> Result<BackupStore> {
+    sandbox.kubectl(&["create", "-f", "-"], LEAST_CPU).await?;
+    for account in ["etcd", "backups"] {
+        sandbox.kubectl(&["create", "serviceaccount", account], "").await?;
+    }
+    create_policies(sandbox).await?;
+    BackupStore::bucket(sandbox).await
+}
+
+/// A spec that fits the rules, with `backup` as the policy.
+fn spec(size: usize, version: &str, backup: &Value) -> Value {
+    let pod = json!({"labels": {"team": "till"}, "assignedUser": true,
+                     "serviceAccountName": "etcd", "affinity": away_from("n3")});
+    let mut backup = backup.clone();
+    if let Some(fields) = backup.as_object_mut() {
+        fields.insert("serviceAccountName".into(), json!("backups"));
+    }
+    json!({"size": size, "version": version, "pod": pod, "backup": backup})
+}
+
+/// Creates the cluster `kv` of three members, and waits until it is ready. Also returns its object as it was just after
+/// the creation.
+pub(crate) async fn started(sandbox: &Sandbox, backup: &Value) -> Result<(TestCluster, Cluster)> {
+    let cluster = sandbox.cluster("kv", spec(3, "3.6.16", backup)).await?;
+    let created = cluster.get().await?;
+    cluster.ready(3).await?;
+    Ok((cluster, created))
+}
+
+/// Takes a backup and upgrades the cluster, which needs a pod that pulls the image.
+pub(crate) async fn upgraded(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()> {
+    data::backup_now(sandbox, "now").await?;
+    cluster.change(json!({"version": NEW_VERSION})).await?;
+    cluster
+        .until("an upgrade", TIMEOUT, |status| {
+            let version = status.current_version.as_deref();
+            version == Some(NEW_VERSION) && status.phase == Some(Phase::Running)
+        })
+        .await?;
+    cluster.ready(3).await.map(drop)
+}
+
+/// Restores `kv` from its bucket into the cluster `copy`, which needs a restore server. Then checks every pod.
+pub(crate) async fn restored(sandbox: &Sandbox, backup: &Value) -> Result<TestCluster> {
+    let mut spec = spec(1, NEW_VERSION, backup);
+    let from = json!({"backupClusterName": "kv", "storageType": "S3"});
+    spec.as_object_mut().context("a spec")?.insert("restore".into(), from);
+    let copy = sandbox.cluster("copy", spec).await?;
+    copy.ready(1).await?;
+    for pod in request(sandbox.api::<Pod>().list(&ListParams::default())).await?.items {
+        follows_the_rules(&pod).with_context(|| pod.name_any())?;
+    }
+    Ok(copy)
+}
+
+/// Deletes the pod of one of three members, and checks the pods once that member is replaced.
+pub(crate) async fn replaced(cluster: &TestCluster, member: &Pod) -> Result<()> {
+    cluster.kill(member).await?;
+    let after = cluster.ready(3).await?;
+    ensure!(!after.names().contains(&member.name_any()), "no member was replaced");
+    after.pods.iter().try_for_each(|pod| follows_the_rules(pod).with_context(|| pod.name_any()))
 }
 
 fn follows_the_rules(pod: &Pod) -> Result<()> {

@@ -1,10 +1,12 @@
 //! An etcd with a password and without TLS, as charts set it up by default.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use api::condition::reason;
 use api::image::DEFAULT_VERSION;
 use api::v1beta1::{ClusterStatus, Phase};
 use etcd::{Endpoint, MemberClient, ROOT, Timeouts, Token, User};
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt;
 use serde_json::{Value, json};
 use tests::scenario::data::etcdctl;
 use tests::scenario::{OldEtcd, OldEtcdSetup, Sandbox, TIMEOUT, TestCluster, ip_of};
@@ -50,7 +52,7 @@ async fn an_etcd_with_jwt_is_joined_only_with_its_key_and_its_empty_return_is_re
 
         spec["etcd"] = json!({"jwt": {"keySecret": "signing-key", "ttl": "10m"}});
         let cluster = has_moved(sandbox, "kv", spec).await?;
-        let url = format!("http://{}:2379", ip_of(&cluster.pod("kv-0000").await?)?);
+        let url = format!("http://{}:2379", ip_of(&only_member(&cluster).await?)?);
         let member =
             MemberClient::connect(&Endpoint { url, server_name: None }, &Timeouts::default())
                 .await?;
@@ -133,9 +135,14 @@ async fn has_moved(sandbox: &Sandbox, name: &str, spec: Value) -> Result<TestClu
     };
     let cluster = sandbox.never_stalled(moving).await?;
     let get = ["--user=root:plum", "get", "--prefix", ""];
-    let keys = etcdctl(sandbox, &cluster, &format!("{name}-0000"), &get).await?;
+    let keys = etcdctl(sandbox, &cluster, &only_member(&cluster).await?.name_any(), &get).await?;
     ensure!(keys.split_whitespace().eq(["fig", "leaf"]), "{name}: {keys}");
     Ok(cluster)
+}
+
+async fn only_member(cluster: &TestCluster) -> Result<Pod> {
+    let rows = cluster.status().await?.member_statuses;
+    cluster.pod(&rows.first().context("the status names no member")?.name).await
 }
 
 async fn put_signing_key(sandbox: &Sandbox, name: &str) -> Result<()> {

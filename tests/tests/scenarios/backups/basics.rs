@@ -1,42 +1,51 @@
-//! Requested and scheduled backups, and a policy that is added and removed, on a volume and in a bucket. The end-to-end
-//! tests of the 2017 operator check the same.
+//! Requested backups, and a policy that is added and removed, on a volume and in a bucket. The end-to-end tests of the
+//! 2017 operator check the same.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Secret, Service};
 use kube::{Api, ResourceExt};
-use serde_json::{Value, json};
+use serde_json::json;
 use tests::scenario::{
-    BackupStore, Poll, Sandbox, TIMEOUT, TestCluster, holds_for, request, until,
+    BackupStore, Poll, ReadyCluster, Sandbox, TIMEOUT, TestCluster, request, until,
 };
 
-use super::{BACKUP_PVC, backup_now, backups, id_of, recorded};
-use crate::data::{
-    delete_and_wait, in_a_bucket, on_a_volume, unaided_in_a_bucket, unaided_on_a_volume,
-};
+use super::{BACKUP_PVC, backup_now, backups, deletion, id_of, recorded, schedule, started};
+use crate::data::{delete_and_wait, in_a_bucket, on_a_volume};
 
 #[tokio::test]
-async fn a_requested_backup_is_stored_on_the_volume_and_deleted_with_the_cluster() -> Result<()> {
-    on_a_volume("now-volume", requested_backup).await
+async fn on_a_volume_a_requested_backup_is_kept_until_the_cluster_is_deleted() -> Result<()> {
+    on_a_volume("now-volume", requested_kept_and_deleted).await
 }
 
 #[tokio::test]
 #[ignore = "runs with --all"]
-async fn a_requested_backup_is_stored_in_the_bucket_and_deleted_with_the_cluster() -> Result<()> {
-    in_a_bucket("now-bucket", requested_backup).await
+async fn in_a_bucket_a_requested_backup_is_kept_until_the_cluster_is_deleted() -> Result<()> {
+    in_a_bucket("now-bucket", requested_kept_and_deleted).await
 }
 
-/// Corresponds to "backup status" in `TestClusterStatus` of the 2017 operator, with its clean-up.
-async fn requested_backup(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
-    let spec = store.spec(&json!({"cleanupBackupsOnClusterDelete": true}));
-    let cluster = sandbox.cluster("kv", spec).await?;
-    cluster.ready(1).await?;
+async fn requested_kept_and_deleted(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
+    let step = sandbox.never_stalled(requested_backup(sandbox, store));
+    let (cluster, kept) = sandbox.feature("backups on request", step).await?;
+    let step = sandbox.never_stalled(schedule::suspend_and_keep(sandbox, store, &cluster, &kept));
+    sandbox.feature("suspend and keep", step).await?;
+    sandbox.feature("backups on request", cleaned_up(sandbox, store, &cluster)).await
+}
+
+/// Corresponds to "backup status" in `TestClusterStatus` of the 2017 operator. Returns a cluster with a suspended
+/// schedule, and the ID of its only backup, which has `keep`.
+async fn requested_backup(sandbox: &Sandbox, store: &BackupStore) -> Result<(TestCluster, String)> {
+    let policy = json!({
+        "backupIntervalInSecond": 5, "maxBackups": 1, "suspend": true,
+        "cleanupBackupsOnClusterDelete": true,
+    });
+    let cluster = started(sandbox, store.spec(&policy)).await?;
     cluster.client().await?.put(b"pears", b"12").await?;
-    let backup = backup_now(sandbox, "now", &json!({})).await?;
+    let backup = backup_now(sandbox, "now", &json!({"keep": true})).await?;
     sandbox.say("stored");
+    let id = id_of(&backup)?;
     let stored = backup.status.unwrap_or_default();
     ensure!(stored.revision >= Some(2), "{stored:?}");
     let status = backups(&cluster, "backups in the status", |status| {
@@ -47,9 +56,13 @@ async fn requested_backup(sandbox: &Sandbox, store: &BackupStore) -> Result<()> 
     cluster.condition(api::condition::BACKUP_HEALTHY).await?;
     let archive = store.archive(sandbox, &cluster).await?;
     ensure!(archive.iter().any(|file| file.contains("/manifest-")), "no manifest: {archive:?}");
-    delete_and_wait(sandbox, &cluster).await?;
+    Ok((cluster, id))
+}
+
+async fn cleaned_up(sandbox: &Sandbox, store: &BackupStore, cluster: &TestCluster) -> Result<()> {
+    delete_and_wait(sandbox, cluster).await?;
     until("nothing left of the backups", TIMEOUT, async || {
-        let left = left_of_backups(sandbox, store, &cluster).await?;
+        let left = left_of_backups(sandbox, store, cluster).await?;
         Ok(Poll::ready_if(left.is_empty(), || format!("{left:?}")))
     })
     .await
@@ -73,28 +86,44 @@ async fn left_of_backups(
 
 #[tokio::test]
 async fn a_policy_with_a_volume_is_added_and_removed_while_the_members_run() -> Result<()> {
-    unaided_on_a_volume("policy-volume", added_and_removed).await
+    on_a_volume("policy-volume", added_and_removed).await
 }
 
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn a_policy_with_a_bucket_is_added_and_removed_while_the_members_run() -> Result<()> {
-    unaided_in_a_bucket("policy-bucket", added_and_removed).await
+    in_a_bucket("policy-bucket", added_and_removed).await
 }
 
-/// Corresponds to `TestDynamicAddBackupPolicy` and `TestDynamicRemoveBackupPolicy` of the 2017 operator. Unlike there,
-/// stored backups stay.
 async fn added_and_removed(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
+    let step = sandbox.never_stalled(added(sandbox, store));
+    let (cluster, before) = sandbox.feature("adding and removing a policy", step).await?;
+    sandbox.feature("deletionPolicy", deletion::objects(sandbox, store, &cluster)).await?;
+    let step = sandbox.never_stalled(removed(sandbox, store, &cluster, &before));
+    sandbox.feature("adding and removing a policy", step).await
+}
+
+/// Corresponds to `TestDynamicAddBackupPolicy` of the 2017 operator. Also returns the members from before the policy.
+async fn added(sandbox: &Sandbox, store: &BackupStore) -> Result<(TestCluster, ReadyCluster)> {
     let cluster = sandbox.cluster("kv", json!({"size": 1})).await?;
     let before = cluster.ready(1).await?;
-    cluster.change(json!({"backup": store.policy(&json!({}))})).await?;
+    cluster.change(json!({"backup": store.policy(&json!({"maxBackups": 0}))})).await?;
     backups(&cluster, "a first backup by itself", |status| status.backups >= 1).await?;
     until("a record", TIMEOUT, async || {
         Ok(Poll::ready_if(!recorded(sandbox).await?.is_empty(), || "none".into()))
     })
     .await?;
-    let archive = store.archive(sandbox, &cluster).await?;
-    sandbox.say("backed up");
+    Ok((cluster, before))
+}
+
+/// Corresponds to `TestDynamicRemoveBackupPolicy` of the 2017 operator. Unlike there, stored backups stay.
+async fn removed(
+    sandbox: &Sandbox,
+    store: &BackupStore,
+    cluster: &TestCluster,
+    before: &ReadyCluster,
+) -> Result<()> {
+    let archive = store.archive(sandbox, cluster).await?;
     cluster.change(json!({"backup": null})).await?;
     until("no sidecar any more", TIMEOUT, async || {
         let left = sidecar_objects(sandbox).await?;
@@ -106,7 +135,7 @@ async fn added_and_removed(sandbox: &Sandbox, store: &BackupStore) -> Result<()>
         .await?;
     ensure!(cluster.get().await?.finalizers().is_empty(), "a finalizer is left");
     ensure!(!recorded(sandbox).await?.is_empty(), "the records must stay");
-    let now = store.archive(sandbox, &cluster).await?;
+    let now = store.archive(sandbox, cluster).await?;
     ensure!(now.is_superset(&archive), "of {archive:?} only {now:?} is left");
     if matches!(store, BackupStore::Volume) {
         let pvcs: Api<PersistentVolumeClaim> = sandbox.api();
@@ -135,69 +164,4 @@ async fn sidecar_objects(sandbox: &Sandbox) -> Result<Vec<String>> {
         }
     }
     Ok(left)
-}
-
-#[tokio::test]
-#[ignore = "runs with --all"]
-async fn scheduled_backups_are_stored_on_the_volume_and_the_oldest_are_deleted() -> Result<()> {
-    on_a_volume("clock-volume", scheduled_backups).await
-}
-
-#[tokio::test]
-async fn scheduled_backups_are_stored_in_the_bucket_and_the_oldest_are_deleted() -> Result<()> {
-    in_a_bucket("clock-bucket", scheduled_backups).await
-}
-
-/// Corresponds to the periodic backups in `TestBackupAndRestore` of the 2017 operator. Retention deletes the `Backup`
-/// objects with the stored backups.
-async fn scheduled_backups(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
-    let policy: Value = json!({"backupIntervalInSecond": 5, "maxBackups": 2});
-    let cluster = sandbox.cluster("kv", store.spec(&policy)).await?;
-    cluster.ready(1).await?;
-    let writer = cluster.writer();
-    let mut seen = BTreeSet::new();
-    until("four backups, of which two are left", TIMEOUT, async || {
-        let now = recorded(sandbox).await?;
-        let status = cluster.status().await?.backup_service_status.unwrap_or_default();
-        let archive = store.archive(sandbox, &cluster).await?;
-        let manifests = archive.iter().filter(|file| file.contains("/manifest-")).count();
-        seen.extend(now.iter().cloned());
-        let is_so = seen.len() >= 4 && now.len() <= 2 && status.backups == 2 && manifests <= 3;
-        Ok(Poll::ready_if(is_so, || {
-            format!("seen {seen:?}, now {now:?}, {manifests} manifests, {status:?}")
-        }))
-    })
-    .await?;
-    writer.finish().await.map(drop)
-}
-
-#[tokio::test]
-async fn a_suspended_schedule_takes_no_backup_and_a_kept_one_outlasts_retention() -> Result<()> {
-    Sandbox::run_unaided("keep", async |sandbox| {
-        let policy = json!({"backupIntervalInSecond": 5, "maxBackups": 1, "suspend": true});
-        let cluster = sandbox.cluster("kv", BackupStore::Volume.spec(&policy)).await?;
-        cluster.ready(1).await?;
-        let writer = cluster.writer();
-        let kept = id_of(&backup_now(sandbox, "kept", &json!({"keep": true})).await?)?;
-        holds_for("no other backup is taken", Duration::from_secs(12), async || {
-            let all = recorded(sandbox).await?;
-            ensure!(all.iter().eq([&kept]), "{all:?}");
-            Ok(())
-        })
-        .await?;
-
-        cluster.change(json!({"backup": {"suspend": false}})).await?;
-        let mut seen = BTreeSet::new();
-        until("retention has deleted two backups", TIMEOUT, async || {
-            let now = recorded(sandbox).await?;
-            seen.extend(now.iter().cloned());
-            Ok(Poll::ready_if(seen.len() >= now.len() + 2, || format!("{now:?} of {seen:?}")))
-        })
-        .await?;
-        let files = BackupStore::Volume.archive(sandbox, &cluster).await?;
-        let (_, start) = kept.split_once('-').context("no ID of a backup")?;
-        ensure!(files.iter().any(|it| it.contains(start) && it.contains("data.db")), "{files:?}");
-        writer.finish().await.map(drop)
-    })
-    .await
 }

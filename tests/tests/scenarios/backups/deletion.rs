@@ -10,30 +10,22 @@ use kube::{Api, ResourceExt};
 use serde_json::json;
 use tests::scenario::{BackupStore, Poll, Sandbox, TIMEOUT, TestCluster, request, until};
 
-use super::{BACKUP_PVC, backup_now, backups, id_of, recorded};
-use crate::data::{delete_and_wait, in_a_bucket, on_a_volume};
+use super::{BACKUP_PVC, backup_now, backups, id_of, is_of, recorded, started};
+use crate::data::{delete_and_wait, in_a_bucket};
 
-#[tokio::test]
-async fn on_a_volume_a_backup_is_deleted_with_its_object_only_by_deletion_policy() -> Result<()> {
-    on_a_volume("delete-volume", objects).await
-}
-
-#[tokio::test]
-#[ignore = "runs with --all"]
-async fn in_a_bucket_a_backup_is_deleted_with_its_object_only_by_deletion_policy() -> Result<()> {
-    in_a_bucket("delete-bucket", objects).await
-}
-
-async fn objects(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
-    let cluster = sandbox.cluster("kv", store.spec(&json!({"maxBackups": 0}))).await?;
-    cluster.ready(1).await?;
+/// A backup is deleted with its object only by `deletionPolicy`. The cluster's retention deletes nothing.
+pub(super) async fn objects(
+    sandbox: &Sandbox,
+    store: &BackupStore,
+    cluster: &TestCluster,
+) -> Result<()> {
     let stays = backup_now(sandbox, "stays", &json!({})).await?;
     let goes = backup_now(sandbox, "goes", &json!({"deletionPolicy": "Delete"})).await?;
     let api: Api<Backup> = sandbox.api();
     request(api.delete("goes", &DeleteParams::default())).await?;
     let manifest = manifest_of(&goes)?;
     until("the stored backup and its object to be gone", TIMEOUT, async || {
-        let archive = store.archive(sandbox, &cluster).await?;
+        let archive = store.archive(sandbox, cluster).await?;
         let there = request(api.get_opt("goes")).await?.is_some();
         Ok(Poll::ready_if(!there && !archive.contains(&manifest), || {
             format!("{there}, {archive:?}")
@@ -42,7 +34,7 @@ async fn objects(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
     .await?;
     sandbox.say("gone");
 
-    let before = store.archive(sandbox, &cluster).await?;
+    let before = store.archive(sandbox, cluster).await?;
     request(api.delete("stays", &DeleteParams::default())).await?;
     let id = id_of(&stays)?;
     until("another record of what is stored", TIMEOUT, async || {
@@ -51,7 +43,7 @@ async fn objects(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
         Ok(Poll::ready_if(is_recorded && !there, || format!("{is_recorded}, {there}")))
     })
     .await?;
-    let after = store.archive(sandbox, &cluster).await?;
+    let after = store.archive(sandbox, cluster).await?;
     ensure!(after.is_superset(&before), "of {before:?} only {after:?} is left");
     Ok(())
 }
@@ -63,27 +55,16 @@ fn manifest_of(backup: &Backup) -> Result<String> {
     Ok(format!("snapshots/{start}/manifest-{revision}.json"))
 }
 
-#[tokio::test]
-#[ignore = "runs with --all"]
-async fn a_deleted_cluster_leaves_a_final_backup_on_the_volume_for_the_next_cluster() -> Result<()>
-{
-    on_a_volume("final-volume", generations).await
-}
-
-#[tokio::test]
-async fn a_deleted_cluster_leaves_a_final_backup_in_the_bucket_for_the_next_cluster() -> Result<()>
-{
-    in_a_bucket("final-bucket", generations).await
-}
-
-/// Three clusters of one name. The second sees the backups of the first, and deletes none of them when it is
-/// deleted with all of its own.
-async fn generations(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
-    let first = sandbox.cluster("kv", store.spec(&json!({}))).await?;
-    first.ready(1).await?;
-    let status = backups(&first, "a first backup", |status| status.backups >= 1).await?;
+/// Deletes the cluster, which leaves a final backup. A second cluster of that name sees the backups of the first, and
+/// deletes none of them when it is deleted with all of its own.
+pub(super) async fn final_backup(
+    sandbox: &Sandbox,
+    store: &BackupStore,
+    first: &TestCluster,
+) -> Result<()> {
+    let status = backups(first, "a first backup", |status| status.backups >= 1).await?;
     first.client().await?.put(b"pears", b"12").await?;
-    delete_and_wait(sandbox, &first).await?;
+    delete_and_wait(sandbox, first).await?;
     let before = status.recent_backup.as_ref().map(|recent| recent.revision);
     until("a record of the final backup", TIMEOUT, async || {
         let all = request(sandbox.api::<Backup>().list(&ListParams::default())).await?.items;
@@ -95,11 +76,10 @@ async fn generations(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
     })
     .await?;
     sandbox.say("saved");
-    let kept = store.archive(sandbox, &first).await?;
+    let kept = store.archive(sandbox, first).await?;
 
     let spec = store.spec(&json!({"cleanupBackupsOnClusterDelete": true}));
-    let second = sandbox.cluster("kv", spec).await?;
-    second.ready(1).await?;
+    let second = started(sandbox, spec).await?;
     let status = backups(&second, "its own and the earlier backups", |status| {
         status.backups >= 1 && status.earlier_backups >= 2
     })
@@ -107,13 +87,15 @@ async fn generations(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
     sandbox.say(&format!("{} earlier backups", status.earlier_backups));
     ensure!(!store.archive(sandbox, &second).await?.is_empty(), "it has no folder of its own");
     delete_and_wait(sandbox, &second).await?;
-    only_the_first_is_left(sandbox, store, [&first, &second]).await?;
-    let now = store.archive(sandbox, &first).await?;
+    only_the_first_is_left(sandbox, store, [first, &second]).await?;
+    let now = store.archive(sandbox, first).await?;
     ensure!(now.is_superset(&kept), "of {kept:?} only {now:?} is left");
+    Ok(())
+}
 
-    let third = sandbox.cluster("kv", store.spec(&json!({}))).await?;
-    third.ready(1).await?;
-    backups(&third, "what the first has left", |status| status.earlier_backups >= 2).await.map(drop)
+/// A cluster that is created after [`final_backup`] sees what the first has left.
+pub(super) async fn sees_earlier_backups(third: &TestCluster) -> Result<()> {
+    backups(third, "what the first has left", |status| status.earlier_backups >= 2).await.map(drop)
 }
 
 async fn only_the_first_is_left(
@@ -127,15 +109,10 @@ async fn only_the_first_is_left(
         if let Some(owned) = records.iter().find(|one| !one.owner_references().is_empty()) {
             return Ok(Poll::Failed(format!("a Backup would go with its owner: {owned:?}")));
         }
-        let of = |uid: &str| {
-            let label = |backup: &&Backup| {
-                backup.labels().get(api::labels::CLUSTER_UID).map(String::as_str) == Some(uid)
-            };
-            records.iter().filter(label).count()
-        };
-        let is_so = archive.is_empty() && of(&second.uid) == 0 && of(&first.uid) >= 2;
+        let of = |cluster: &TestCluster| records.iter().filter(|it| is_of(it, cluster)).count();
+        let is_so = archive.is_empty() && of(second) == 0 && of(first) >= 2;
         Ok(Poll::ready_if(is_so, || {
-            format!("{archive:?}, {} and {} records", of(&first.uid), of(&second.uid))
+            format!("{archive:?}, {} and {} records", of(first), of(second))
         }))
     })
     .await?;

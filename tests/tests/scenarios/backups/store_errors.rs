@@ -1,6 +1,6 @@
 //! Errors of a store are reported in a condition, and backups go on by themselves once the error is corrected.
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use api::v1beta1::{Backup, BackupPhase};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, ResourceQuota};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -13,7 +13,7 @@ use tests::scenario::{
     BackupStore, Bucket, Poll, Sandbox, TIMEOUT, TestCluster, data, request, until,
 };
 
-use super::{BACKUP_PVC, backup_now, id_of};
+use super::{BACKUP_PVC, backup_now, id_of, schedule, started};
 
 /// Waits until the backups are unhealthy, and returns that condition.
 async fn unhealthy(cluster: &TestCluster) -> Result<Condition> {
@@ -23,21 +23,17 @@ async fn unhealthy(cluster: &TestCluster) -> Result<Condition> {
     cluster.condition_that("unhealthy backups", is_unhealthy).await
 }
 
-#[tokio::test]
-async fn wrong_credentials_are_reported_until_they_are_corrected() -> Result<()> {
-    Sandbox::run("wrong-keys", async |sandbox| {
-        let bucket = Bucket::start(sandbox).await?;
-        bucket.write_credentials(&sandbox.api(), "wrong").await?;
-        let spec = json!({"size": 1, "backup": bucket.policy()});
-        let cluster = sandbox.cluster("kv", spec).await?;
-        cluster.ready(1).await?;
-        let condition = unhealthy(&cluster).await?;
-        sandbox.say(&format!("{}: {}", condition.reason, condition.message));
-        ensure!(condition.message.contains("credentials"), "{}", condition.message);
-        bucket.write_credentials(&sandbox.api(), SECRET_KEY).await?;
-        cluster.condition(api::condition::BACKUP_HEALTHY).await.map(drop)
-    })
-    .await
+/// Starts a bucket and the cluster `kv`. Wrong credentials are reported until they are corrected.
+pub(super) async fn wrong_credentials(sandbox: &Sandbox) -> Result<(BackupStore, TestCluster)> {
+    let bucket = Bucket::start(sandbox).await?;
+    bucket.write_credentials(&sandbox.api(), "wrong").await?;
+    let cluster = started(sandbox, json!({"size": 1, "backup": bucket.policy()})).await?;
+    let condition = unhealthy(&cluster).await?;
+    sandbox.say(&format!("{}: {}", condition.reason, condition.message));
+    ensure!(condition.message.contains("credentials"), "{}", condition.message);
+    bucket.write_credentials(&sandbox.api(), SECRET_KEY).await?;
+    cluster.condition(api::condition::BACKUP_HEALTHY).await?;
+    Ok((BackupStore::Bucket(Box::new(bucket)), cluster))
 }
 
 #[tokio::test]
@@ -62,44 +58,44 @@ async fn a_missing_credentials_secret_is_reported_until_the_policy_names_another
     .await
 }
 
-#[tokio::test]
-async fn a_store_with_a_private_certificate_authority_is_used_once_the_policy_names_it()
--> Result<()> {
-    Sandbox::run("authority", async |sandbox| {
-        let mut bucket = Bucket::start(sandbox).await?;
-        let front = Front::before(&bucket.server().endpoint()).await;
-        let policy = |more: Value| {
-            let mut policy = bucket.policy();
-            policy["s3"]["endpoint"] = json!(front.endpoint);
-            if let (Some(s3), Some(more)) = (policy["s3"].as_object_mut(), more.as_object()) {
-                s3.extend(more.clone());
-            }
-            policy
-        };
-        let spec = json!({"size": 1, "backup": policy(json!({}))});
-        let cluster = sandbox.cluster("kv", spec).await?;
-        cluster.ready(1).await?;
-        data::fill(sandbox, &cluster).await?;
-        let keys = data::keys(&cluster).await?;
-        let condition = unhealthy(&cluster).await?;
-        sandbox.say(&condition.message);
-        ensure!(condition.message.contains("s3.caSecret"), "{}", condition.message);
+/// A store with a private CA is used once the policy names the CA. Returns the store's TLS proxy, the cluster `kv`, and
+/// a cluster that is restored from it and has the policy [`schedule::frequent`].
+pub(super) async fn private_authority(
+    sandbox: &Sandbox,
+    store: &mut BackupStore,
+) -> Result<(Front, TestCluster, TestCluster)> {
+    let BackupStore::Bucket(bucket) = &mut *store else { bail!("a volume has no CA") };
+    let front = Front::before(&bucket.server().endpoint()).await;
+    let behind_front = |more: &Value, ca_field: Option<&str>| {
+        let mut policy = store.policy(more);
+        if let Some(s3) = policy.get_mut("s3").and_then(Value::as_object_mut) {
+            s3.insert("endpoint".into(), json!(front.endpoint));
+            s3.extend(ca_field.map(|field| (field.to_owned(), json!("company"))));
+        }
+        policy
+    };
+    let spec = json!({"size": 1, "backup": behind_front(&json!({}), None)});
+    let cluster = started(sandbox, spec).await?;
+    data::fill(sandbox, &cluster).await?;
+    let keys = data::keys(&cluster).await?;
+    let condition = unhealthy(&cluster).await?;
+    sandbox.say(&condition.message);
+    ensure!(condition.message.contains("s3.caSecret"), "{}", condition.message);
 
-        let certificate = format!("--from-file={}", front.authority().display());
-        sandbox.kubectl(&["create", "configmap", "company", &certificate], "").await?;
-        cluster.change(json!({"backup": policy(json!({"caConfigMap": "company"}))})).await?;
-        cluster.condition(api::condition::BACKUP_HEALTHY).await?;
-        backup_now(sandbox, "now", &json!({})).await?;
+    let certificate = format!("--from-file={}", front.authority().display());
+    sandbox.kubectl(&["create", "configmap", "company", &certificate], "").await?;
+    cluster.change(json!({"backup": behind_front(&json!({}), Some("caConfigMap"))})).await?;
+    cluster.condition(api::condition::BACKUP_HEALTHY).await?;
+    backup_now(sandbox, "now", &json!({})).await?;
 
-        sandbox.kubectl(&["create", "secret", "generic", "company", &certificate], "").await?;
-        let backup = policy(json!({"caSecret": "company"}));
-        let from = json!({"backupClusterName": "kv", "storageType": "S3"});
-        let copy = json!({"size": 1, "backup": backup, "restore": from});
-        let copy = sandbox.cluster("copy", copy).await?;
-        copy.ready(1).await?;
-        data::same_keys(&copy, &keys).await
-    })
-    .await
+    sandbox.kubectl(&["create", "secret", "generic", "company", &certificate], "").await?;
+    let backup = behind_front(&schedule::frequent(), Some("caSecret"));
+    let from = json!({"backupClusterName": "kv", "storageType": "S3"});
+    let copy = json!({"size": 1, "backup": backup, "restore": from});
+    let copy = sandbox.cluster("copy", copy).await?;
+    copy.ready(1).await?;
+    data::same_keys(&copy, &keys).await?;
+    Ok((front, cluster, copy))
 }
 
 #[tokio::test]
