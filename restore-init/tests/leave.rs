@@ -25,10 +25,12 @@ use tokio::process::{Child, Command};
 
 testbed::on_each_version!(
     it_stays_as_long_as_an_operator_asks_and_ends_when_it_may,
-    it_ends_when_no_operator_asks_it_to_stay,
-    it_ends_with_etcd_and_when_its_time_is_over,
     a_member_of_a_deleted_cluster_ends_at_once_and_keeps_what_it_acknowledged,
     a_learner_has_no_vote,
+);
+testbed::internal::on_default_version!(
+    it_ends_when_no_operator_asks_it_to_stay,
+    it_ends_with_etcd_and_when_its_time_is_over,
 );
 
 /// Longer than the hook waits for the operator's first signal.

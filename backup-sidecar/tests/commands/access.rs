@@ -28,7 +28,8 @@ fn set(path: &Path, mode: u32) {
 fn all(archive: &Archive) -> Vec<PathBuf> {
     let root = archive.scratch("");
     let above = |file: &Path| file.ancestors().map(Path::to_owned).collect::<Vec<_>>();
-    let mut all: Vec<_> = archive.files().iter().flat_map(|file| above(file)).collect();
+    let mut all: Vec<_> =
+        archive.files_with_unfinished().iter().flat_map(|file| above(file)).collect();
     all.retain(|path| path.starts_with(&root) && path != &root);
     all.sort();
     all.dedup();
@@ -61,7 +62,7 @@ async fn only_the_owner_reads_backups_and_what_is_fetched_whatever_the_umask() {
     for umask in ["000", "022", "077"] {
         let archive = Archive::in_a_folder();
         under(umask, &archive.once(&cluster, &[])).await;
-        assert_eq!(archive.files().len(), 3);
+        assert_eq!(archive.files_with_unfinished().len(), 3);
         assert_closed(&archive, [0o600, 0o700]);
 
         let file = archive.scratch("kv.db");
@@ -84,7 +85,7 @@ async fn an_archive_that_others_could_read_is_closed_with_the_next_backup() {
         set(&path, if path.is_dir() { 0o755 } else { 0o644 });
     }
     archive.take(&cluster, &["--uid", "after"]).await;
-    assert_eq!(archive.files().len(), 6);
+    assert_eq!(archive.files_with_unfinished().len(), 6);
     assert_closed(&archive, [0o600, 0o700]);
 }
 
@@ -132,7 +133,7 @@ async fn on_a_volume_another_user_of_the_group_goes_on_with_the_archive() {
     assert_closed(&archive, [0o660, 0o2770]);
     assert!(all(&archive).iter().all(|path| path.metadata().unwrap().gid() == GROUP));
     // An earlier version set this mode. The second user cannot change it.
-    for file in archive.files() {
+    for file in archive.files_with_unfinished() {
         set(&file, 0o664);
     }
     users.run(SECOND, &["verify", "--all"]).await;

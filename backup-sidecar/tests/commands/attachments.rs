@@ -130,7 +130,7 @@ async fn no_stored_object_contains_a_planted_secret() {
     let digest = Digest::of(SECRET.as_bytes()).to_string();
     for archive in [&site.log.archive, &site.far] {
         assert_eq!(archive.run(&["verify", "--all"]).await.code, Some(0));
-        let files = archive.files();
+        let files = archive.files_with_unfinished();
         for name in ["files.age", "key.age", "data.db.gz.age"] {
             assert!(files.iter().any(|file| file.ends_with(name)), "{name}: {files:?}");
         }

@@ -11,7 +11,7 @@ use tokio::process::Command;
 
 use crate::{
     followed::Followed,
-    harness::{Archive, Run, add_key, flip},
+    harness::{Archive, Run, add_key, flip, hold::FaultPoints},
     logged::stop,
 };
 
@@ -64,7 +64,11 @@ impl Pair {
 }
 
 fn contents(archive: &Archive) -> BTreeMap<PathBuf, Vec<u8>> {
-    archive.files().into_iter().map(|file| (file.clone(), std::fs::read(file).unwrap())).collect()
+    archive
+        .files_with_unfinished()
+        .into_iter()
+        .map(|file| (file.clone(), std::fs::read(file).unwrap()))
+        .collect()
 }
 
 fn newest_data(archive: &Archive) -> PathBuf {
@@ -96,13 +100,11 @@ async fn after_a_kill_at_each_point_all_that_is_listed_is_whole() {
 #[ignore = "needs etcd"]
 async fn a_copy_that_another_process_overtakes_succeeds_and_deletes_nothing() {
     let pair = Pair::new().await;
-    let points = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = format!("tcp://{}", points.local_addr().unwrap());
-    let slow = pair.command(&[]).env("ETCD_FAULT_POINT", address).spawn().unwrap();
-    // It waits at its first fault point, in the middle of the first backup.
-    let waiting = tokio::time::timeout(testbed::TIMEOUT, points.accept()).await.unwrap().unwrap();
+    let points = FaultPoints::listen().await;
+    let slow = pair.command(&[]).env(fault::VARIABLE, points.address()).spawn().unwrap();
+    let held = points.hold_at("mid-copy").await;
     pair.copy(&[]).await;
-    drop((points, waiting));
+    held.release();
 
     let run = Run::of(slow).await;
 

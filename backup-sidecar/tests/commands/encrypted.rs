@@ -20,7 +20,7 @@ use crate::{
 const V: Version = Version::V3_6;
 const SECRET: &str = "the-combination-of-the-safe";
 
-testbed::on_each_version!(the_real_age_opens_everything_with_the_escrow_key_alone);
+testbed::internal::on_default_version!(the_real_age_opens_everything_with_the_escrow_key_alone);
 
 fn text(path: &Path) -> &str {
     path.to_str().unwrap()
@@ -48,7 +48,7 @@ async fn the_real_age_opens_everything_with_the_escrow_key_alone(version: Versio
     stop(child).await;
     let manifest = archive.take(&log.cluster, &["--escrow", &add_key(&offline)]).await;
     assert_eq!(manifest.format, 2);
-    for file in archive.files() {
+    for file in archive.files_with_unfinished() {
         let bytes = std::fs::read(&file).unwrap();
         assert!(!has_secret(&bytes) && !has_secret(&gunzip(&bytes)), "{}", text(&file));
     }
@@ -247,7 +247,7 @@ async fn a_bad_key_file_gets_one_sentence_and_one_from_windows_works() {
         let run = Run::of(log.archive.once(&log.cluster, &[]).spawn().unwrap()).await;
         assert!(run.fails(2).contains(expected), "{run:?}");
     }
-    assert_eq!(log.archive.files().len(), 0);
+    assert_eq!(log.archive.files_with_unfinished().len(), 0);
     std::fs::write(&key_file, key.replace('\n', "\r\n")).unwrap();
     log.archive.take(&log.cluster, &[]).await;
     std::fs::write(&key_file, key).unwrap();

@@ -208,10 +208,10 @@ async fn a_wrong_key_or_an_altered_attachment_is_refused() {
     for backup in [&first, &second] {
         flip(&site.object(backup, "data.db.gz.age"), 0);
     }
-    let stored = archive.files();
+    let stored = archive.files_with_unfinished();
     let checked = site.export(&id, &["--check"]).await;
     assert!(objects(&checked).is_empty() && checked.stderr.contains("check passed"), "{checked:?}");
-    assert_eq!(archive.files(), stored);
+    assert_eq!(archive.files_with_unfinished(), stored);
 
     assert_refused(&site.export("0123456789abcdef", &[]).await, 1, &format!("holds the key {id}"));
     let other = archive.scratch("other.txt");

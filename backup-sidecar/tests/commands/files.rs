@@ -154,7 +154,7 @@ async fn a_bad_file_gets_one_sentence_and_nothing_is_stored() {
             );
         }
     }
-    assert!(archive.files().is_empty());
+    assert!(archive.files_with_unfinished().is_empty());
 }
 
 #[tokio::test]

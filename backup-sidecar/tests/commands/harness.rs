@@ -1,5 +1,10 @@
 //! Runs the program and reads its output.
 
+#[path = "harness/hold.rs"]
+pub mod hold;
+#[path = "harness/seconds.rs"]
+mod seconds;
+
 use std::{
     path::{Path, PathBuf},
     process::{Output, Stdio},
@@ -12,6 +17,8 @@ use tempfile::TempDir;
 pub use testbed::noise;
 use testbed::{cluster::Cluster, s3, within};
 use tokio::process::{Child, Command};
+
+use self::hold::{FaultPoints, Held};
 
 /// A store for backups, with its flags for the program.
 pub struct Archive {
@@ -42,6 +49,7 @@ pub struct Run {
 impl Archive {
     pub fn in_a_folder() -> Self {
         let folder = tempfile::tempdir().unwrap();
+        seconds::register(folder.path());
         let url = format!("file://{}", folder.path().display());
         Self { url, environment: Vec::new(), folder, temporary: tempfile::tempdir().unwrap() }
     }
@@ -85,24 +93,26 @@ impl Archive {
         self.folder.path().join(name)
     }
 
-    /// All files of an archive in a folder.
+    /// The complete files of an archive in a folder.
     pub fn files(&self) -> Vec<PathBuf> {
+        self.files_with_unfinished().into_iter().filter(|file| !is_unfinished(file)).collect()
+    }
+
+    /// Also lists the files that are still being written. Use it to assert that nothing was written or left behind.
+    pub fn files_with_unfinished(&self) -> Vec<PathBuf> {
         files_below(&self.folder.path().join("v1"))
     }
 
-    /// Whether a JSON record with this prefix is stored. While it is being written, its name has another ending.
+    /// Whether a complete file has a name with this prefix.
     pub fn has_record(&self, prefix: &str) -> bool {
-        self.files().iter().any(|file| {
-            file.extension().is_some_and(|ending| ending == "json")
-                && file.file_name().unwrap().to_str().unwrap().starts_with(prefix)
-        })
+        self.files().iter().any(|file| name_of(file).starts_with(prefix))
     }
 
     /// Makes all files of an archive in a folder older.
     pub fn age(&self, hours: u64) {
-        for file in self.files() {
+        for file in self.files_with_unfinished() {
             // A stopped process may leave its probe of the clock, which the next one reads within the same second.
-            if file.file_name().unwrap().to_str().unwrap().starts_with("removing-") {
+            if name_of(&file).starts_with("removing-") {
                 std::fs::remove_file(file).unwrap();
                 continue;
             }
@@ -113,8 +123,7 @@ impl Archive {
 
     /// The only file whose name begins with `name`.
     pub fn file(&self, name: &str) -> PathBuf {
-        let is_meant =
-            |path: &PathBuf| path.file_name().unwrap().to_str().unwrap().starts_with(name);
+        let is_meant = |path: &PathBuf| name_of(path).starts_with(name);
         let mut found = self.files().into_iter().filter(is_meant);
         let (Some(file), None) = (found.next(), found.next()) else { panic!("not one {name}") };
         file
@@ -124,8 +133,10 @@ impl Archive {
         self.command_of(Path::new(env!("CARGO_BIN_EXE_etcd-backup-sidecar")), words)
     }
 
-    /// A command for any program, with the store and its credentials in the environment.
+    /// A command for any program, with the store and its credentials in the environment. If the command takes a backup,
+    /// its second differs from those of the test's backups in other stores.
     pub fn command_of(&self, program: &Path, words: &[&str]) -> Command {
+        seconds::wait_for_free_name(words, &self.url, self.folder.path());
         let mut command = Command::new(program);
         command
             .args(words)
@@ -193,6 +204,14 @@ impl Archive {
         self.command(&[&["once", "--cluster", name, "--endpoints", &endpoints], more].concat())
     }
 
+    /// Starts a backup from this member, and holds it after the first bytes of its upload.
+    pub async fn hold_in_mid_upload(&self, cluster: &Cluster, member: usize) -> (Child, Held) {
+        let points = FaultPoints::listen().await;
+        let mut once = self.once(cluster, &["--member", &cluster.members[member].place.client_url]);
+        let child = once.env(fault::VARIABLE, points.address()).spawn().unwrap();
+        (child, points.hold_at("mid-upload").await)
+    }
+
     /// Takes a backup, which must succeed.
     pub async fn take(&self, cluster: &Cluster, more: &[&str]) -> Manifest {
         self.take_as("kv", cluster, more).await
@@ -236,6 +255,15 @@ impl Run {
         assert!(!sentence.contains('\n'), "more than a sentence: {sentence}");
         sentence
     }
+}
+
+fn name_of(file: &Path) -> &str {
+    file.file_name().unwrap().to_str().unwrap()
+}
+
+/// The store writes a file under such a name, and then renames it.
+fn is_unfinished(file: &Path) -> bool {
+    [".unfinished-", "#"].iter().any(|mark| name_of(file).contains(mark))
 }
 
 fn files_below(folder: &Path) -> Vec<PathBuf> {

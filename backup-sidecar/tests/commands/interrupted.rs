@@ -1,35 +1,14 @@
 //! Events during a backup.
 
-use std::process::Stdio;
+use testbed::{cluster::Cluster, member::send_signal, programs::Version, s3, until};
 
-use testbed::{DEADLINE, cluster::Cluster, member::send_signal, programs::Version, s3, until};
-use tokio::process::Child;
-
-use crate::harness::{Archive, Run, fill};
+use crate::harness::{Archive, Run, fill, hold::FaultPoints};
 
 /// The database is larger than the buffers of the connections and the program, so the member is still sending when the
 /// test interrupts the backup.
 const MEGABYTES: usize = 64;
 
-/// Starts a backup and stops the member with SIGSTOP in the middle of the stream.
-async fn stopped(archive: &Archive, cluster: &Cluster, member: usize) -> Child {
-    let url = cluster.members[member].place.client_url.clone();
-    let child = archive.once(cluster, &["--member", &url]).stderr(Stdio::piped()).spawn().unwrap();
-    until("bytes flow", async || {
-        let part = archive
-            .files()
-            .into_iter()
-            .find(|path| path.to_string_lossy().contains("data.db.gz"))?;
-        (std::fs::metadata(part).ok()?.len() > 0).then_some(())
-    })
-    .await;
-    send_signal(child.id().unwrap(), "STOP");
-    let is_whole = archive.files().iter().any(|path| path.ends_with("data.db.gz"));
-    assert!(!is_whole, "{DEADLINE}: it was over before it was stopped");
-    child
-}
-
-testbed::on_each_version!(
+testbed::internal::on_default_version!(
     a_change_of_leader_in_mid_stream_does_no_harm,
     a_member_that_restarts_in_mid_stream_fails_the_backup_and_the_next_one_works,
 );
@@ -40,11 +19,11 @@ async fn a_change_of_leader_in_mid_stream_does_no_harm(version: Version) {
     fill(&cluster, MEGABYTES).await;
     let leader = cluster.leader().await;
     let next = (leader + 1) % 3;
-    let child = stopped(&archive, &cluster, leader).await;
+    let (child, held) = archive.hold_in_mid_upload(&cluster, leader).await;
 
     let to = cluster.client(next).await.status().await.unwrap().member_id;
     cluster.client(leader).await.move_leader(to).await.unwrap();
-    send_signal(child.id().unwrap(), "CONT");
+    held.release();
 
     let run = Run::of(child).await;
     assert_eq!(run.code, Some(0), "{}", run.stderr);
@@ -57,16 +36,20 @@ async fn a_member_that_restarts_in_mid_stream_fails_the_backup_and_the_next_one_
     let mut cluster = Cluster::start(version, 1).await;
     let archive = Archive::in_a_folder();
     fill(&cluster, MEGABYTES).await;
-    let child = stopped(&archive, &cluster, 0).await;
+    let (child, held) = archive.hold_in_mid_upload(&cluster, 0).await;
 
     cluster.members[0].restart();
-    send_signal(child.id().unwrap(), "CONT");
+    held.release();
 
     let run = Run::of(child).await;
     let sentence = run.fails(1);
     assert!(sentence.contains("the snapshot is incomplete"), "{sentence}");
     assert_eq!(archive.ids().await, [""; 0]);
-    assert_eq!(archive.files(), [""; 0].map(std::path::PathBuf::from), "it cleans up after itself");
+    assert_eq!(
+        archive.files_with_unfinished(),
+        [""; 0].map(std::path::PathBuf::from),
+        "it cleans up after itself"
+    );
     cluster.client(0).await;
     until("etcd serves again", async || cluster.client(0).await.member_list().await.ok()).await;
     archive.take(&cluster, &[]).await;
@@ -95,28 +78,28 @@ async fn an_interrupted_backup_or_fetch_is_reported_and_leaves_no_file() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let archive = Archive::in_a_folder();
     fill(&cluster, MEGABYTES).await;
-    let child = stopped(&archive, &cluster, 0).await;
+    let (child, held) = archive.hold_in_mid_upload(&cluster, 0).await;
     send_signal(child.id().unwrap(), "INT");
-    send_signal(child.id().unwrap(), "CONT");
+    held.release();
 
     let run = Run::of(child).await;
     assert_eq!(run.fails(1), "interrupted; the partial backup was removed");
-    assert_eq!(archive.files(), [""; 0].map(std::path::PathBuf::from));
+    assert_eq!(archive.files_with_unfinished(), [""; 0].map(std::path::PathBuf::from));
 
     let id = archive.take(&cluster, &[]).await.id.to_string();
     let file = archive.scratch("kv.db");
-    let fetching = archive.command(&["fetch", &id, "-o", file.to_str().unwrap()]).spawn().unwrap();
+    let points = FaultPoints::listen().await;
+    let mut fetch = archive.command(&["fetch", &id, "-o", file.to_str().unwrap()]);
+    let fetching = fetch.env(fault::VARIABLE, points.address()).spawn().unwrap();
     let others = || {
         let names = std::fs::read_dir(file.parent().unwrap()).unwrap();
         let names = names.map(|entry| entry.unwrap().file_name().into_string().unwrap());
         names.filter(|name| name.contains("kv.db")).collect::<Vec<_>>()
     };
-    until("it is being written", async || (!others().is_empty()).then_some(())).await;
-    let fetcher = fetching.id().unwrap();
-    send_signal(fetcher, "STOP");
-    assert!(!file.exists(), "{DEADLINE}: it was over before it was stopped");
-    send_signal(fetcher, "TERM");
-    send_signal(fetcher, "CONT");
+    let held = points.hold_at("downloading").await;
+    assert!(!others().is_empty() && !file.exists(), "{:?}", others());
+    send_signal(fetching.id().unwrap(), "TERM");
+    held.release();
 
     let run = Run::of(fetching).await;
     assert!(run.fails(1).starts_with("interrupted"), "{}", run.stderr);

@@ -108,10 +108,10 @@ async fn rounds_with_and_without_the_key_agree_on_empty_pieces() {
     let copy = ["copy", "--to", far.url()];
     let with_key = [&copy[..], &["--key-file", KEY]].concat();
     assert_eq!(first.json(&with_key).await["pieces"], 3);
-    let files = far.files();
+    let files = far.files_with_unfinished();
     for words in [&copy[..], &with_key] {
         assert_eq!(first.json(words).await["pieces"], 0, "{words:?}");
-        assert_eq!(far.files(), files, "{words:?}");
+        assert_eq!(far.files_with_unfinished(), files, "{words:?}");
     }
 }
 

@@ -12,9 +12,9 @@ use tokio::{
 
 use crate::harness::{Archive, Run};
 
-testbed::on_each_version!(
+testbed::internal::on_default_version!(
     a_follower_that_lags_behind_gives_way_to_the_leader,
-    a_named_member_that_is_cut_off_is_refused_while_others_have_a_leader
+    a_named_member_that_is_cut_off_is_refused_while_others_have_a_leader,
 );
 
 /// The traffic that the proxies hold back.

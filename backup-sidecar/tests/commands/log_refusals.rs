@@ -8,7 +8,10 @@ use crate::{
     logged::stop,
 };
 
-testbed::on_each_version!(in_a_folder, a_damaged_piece_and_another_history_are_refused);
+testbed::internal::on_default_version!(
+    in_a_folder,
+    a_damaged_piece_and_another_history_are_refused,
+);
 
 async fn is_refused(log: &Followed, revision: i64, nearest: &[i64]) -> String {
     let sentence = log.refusal(&["--revision", &revision.to_string()]).await;

@@ -31,7 +31,7 @@ async fn what_no_rule_keeps_goes_and_a_dry_run_only_says_so() {
     assert_eq!(run.code, Some(0), "{}", run.stderr);
     assert!(run.stdout.contains("no rule keeps it"), "{}", run.stdout);
     assert_eq!(archive.ids().await, all[..2]);
-    assert_eq!(archive.files().len(), 6);
+    assert_eq!(archive.files_with_unfinished().len(), 6);
     archive.run(&["prune", "--max-backups", "1"]).await;
     assert_eq!(archive.ids().await, all[..1]);
     archive.run(&["prune", "--keep-daily", "0"]).await;
@@ -176,7 +176,7 @@ async fn abandoned_uploads_in_an_archive_without_backups_are_deleted() {
     let run = archive.run(&["prune", "--cluster", "kv", "--keep-last", "1"]).await;
     assert_eq!(run.code, Some(0), "{}", run.stderr);
     assert!(run.stdout.contains("2 objects from uploads that were abandoned"), "{run:?}");
-    assert_eq!(archive.files(), [""; 0].map(std::path::PathBuf::from));
+    assert_eq!(archive.files_with_unfinished(), [""; 0].map(std::path::PathBuf::from));
 }
 
 #[tokio::test]

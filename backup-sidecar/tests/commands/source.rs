@@ -19,7 +19,7 @@ async fn a_follower_is_asked_and_the_others_are_found_by_one_endpoint() {
     assert_eq!(manifest["members"].as_array().unwrap().len(), 3);
 }
 
-testbed::on_each_version!(
+testbed::internal::on_default_version!(
     a_lone_survivor_is_asked_only_on_request,
     a_learner_is_asked_only_by_name_before_a_recovery,
 );
@@ -40,7 +40,7 @@ async fn a_lone_survivor_is_asked_only_on_request(version: Version) {
     let sentence = run.fails(1);
     assert!(sentence.contains("quince-2 sees no leader"), "{sentence}");
     assert!(sentence.contains("--reason before-recovery"), "{sentence}");
-    assert_eq!(archive.files().len(), 0);
+    assert_eq!(archive.files_with_unfinished().len(), 0);
 
     let manifest = archive.take(&cluster, &["--reason", "before-recovery"]).await;
     assert_eq!((manifest.source.member.as_str(), manifest.revision), ("quince-2", 2));

@@ -7,9 +7,9 @@ use testbed::{cluster::Cluster, member::memory, programs::Version, s3, until};
 use crate::harness::{Archive, fill, output};
 
 testbed::on_each_version!(
-    a_backup_under_constant_writes_opens_with_etcdutl_and_is_what_its_manifest_says,
-    a_backup_is_left_out_only_when_nothing_has_changed,
+    a_backup_under_constant_writes_opens_with_etcdutl_and_is_what_its_manifest_says
 );
+testbed::internal::on_default_version!(a_backup_is_left_out_only_when_nothing_has_changed);
 
 async fn a_backup_under_constant_writes_opens_with_etcdutl_and_is_what_its_manifest_says(
     version: Version,
@@ -87,10 +87,10 @@ async fn a_backup_is_left_out_only_when_nothing_has_changed(version: Version) {
 
     let first = archive.json(&scheduled).await;
     assert_eq!(first["reason"], "scheduled");
-    let files = archive.files();
+    let files = archive.files_with_unfinished();
     assert_eq!(archive.json(&scheduled).await["unchanged"], true);
     assert_eq!(archive.json(&scheduled).await["unchanged"], true);
-    assert_eq!(archive.files(), files, "something was written");
+    assert_eq!(archive.files_with_unfinished(), files, "something was written");
 
     archive.take(&cluster, &["--reason", "on-demand"]).await;
     let proven = archive.take(&cluster, &["--reason", "before-upgrade"]).await.id.to_string();
@@ -184,4 +184,18 @@ async fn a_frozen_etcd_is_backed_up_with_its_last_write() {
     let taken = archive.take(&cluster, &[]).await;
 
     assert_eq!(i64::try_from(taken.revision).unwrap(), revision);
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn the_harness_gives_backups_in_different_stores_different_seconds() {
+    let cluster = Cluster::start(Version::V3_6, 1).await;
+    let (first, second) = (Archive::in_a_folder(), Archive::in_a_folder());
+    // In quick succession, the later backups are named ahead of the clock.
+    first.take(&cluster, &[]).await;
+    let earlier = first.take(&cluster, &[]).await.id.start();
+
+    let later = second.take(&cluster, &[]).await.id.start();
+
+    assert!(later > earlier, "{later} {earlier}");
 }

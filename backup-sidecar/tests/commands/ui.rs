@@ -113,10 +113,10 @@ async fn a_spike_leads_to_commands_that_bring_the_deleted_keys_back() {
     log.put("/fig", "after").await;
     stop(follow).await;
 
-    let stored = log.archive.files();
+    let stored = log.archive.files_with_unfinished();
     let page = Page::start(&log.archive, &[]).await;
     let commands = page.walk("spike").await;
-    assert_eq!(log.archive.files(), stored, "the page has written into the store");
+    assert_eq!(log.archive.files_with_unfinished(), stored, "the page has written into the store");
     assert_eq!(commands.len(), 3);
     for (command, count) in commands.iter().zip([120, 121, 122]) {
         paste(&log.archive, &format!("{command} --endpoints {url} --yes")).await;
@@ -183,10 +183,10 @@ async fn an_encrypted_object_is_shown_and_its_deletion_is_undone_by_its_name() {
     log.put("/fig", "after").await;
     stop(follow).await;
 
-    let stored = log.archive.files();
+    let stored = log.archive.files_with_unfinished();
     let config = format!("--encryption-config={seeds}/at-rest-config/every-provider");
     let commands = Page::start(&log.archive, &[&config]).await.walk("deletedObject").await;
-    assert_eq!(log.archive.files(), stored, "the page has written into the store");
+    assert_eq!(log.archive.files_with_unfinished(), stored, "the page has written into the store");
     let url = &log.cluster.members[0].place.client_url;
     paste(&log.archive, &format!("{} --endpoints {url} --settle-seconds 0 --yes", commands[0]))
         .await;

@@ -7,12 +7,10 @@ mod readable;
 
 use etcd::MemberClient;
 use serde_json::{Value, json};
-use testbed::{cluster::Cluster, programs::Version, within};
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
-use tokio::net::TcpListener;
+use testbed::{cluster::Cluster, programs::Version};
 use tokio::process::Command;
 
-use crate::harness::{Archive, Run};
+use crate::harness::{Archive, Run, hold::FaultPoints};
 
 const SEEDS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/fuzz/seeds");
 const V: Version = Version::V3_6;
@@ -142,21 +140,11 @@ impl Shop {
 
     /// Runs `meanwhile` when the command first reaches the fault point.
     async fn run_with(&self, line: &str, point: &str, meanwhile: impl AsyncFnOnce()) -> Run {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = format!("tcp://{}", listener.local_addr().unwrap());
-        let child = self.command(line).env(fault::VARIABLE, address).spawn().unwrap();
-        let mut stream = loop {
-            let (stream, _) = within(point, listener.accept()).await.unwrap();
-            let (mut stream, mut name) = (BufReader::new(stream), String::new());
-            stream.read_line(&mut name).await.unwrap();
-            if name.starts_with(point) {
-                break stream;
-            }
-        };
-        drop(listener);
+        let points = FaultPoints::listen().await;
+        let child = self.command(line).env(fault::VARIABLE, points.address()).spawn().unwrap();
+        let held = points.hold_at(point).await;
         meanwhile().await;
-        stream.write_all(b"go\n").await.unwrap();
-        drop(stream);
+        held.release();
         Run::of(child).await
     }
 }

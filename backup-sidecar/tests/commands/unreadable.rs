@@ -117,14 +117,14 @@ async fn retention_keeps_what_an_unreadable_folder_may_need() {
     let manifest = fs::File::open(far.file("manifest-0000000000000007")).unwrap();
     let stored = manifest.metadata().unwrap().modified().unwrap();
     manifest.set_modified(stored + Duration::from_hours(1)).unwrap();
-    let files = far.files();
+    let files = far.files_with_unfinished();
     let closed = Closed::new(&far, OLDER, 0);
     let copy = ["copy", "--to", far.url(), "--keep-log=1h"];
     assert_named(&run(&first, &copy).await, 0, OLDER);
     drop(closed);
-    assert_eq!(far.files(), files);
+    assert_eq!(far.files_with_unfinished(), files);
     first.json(&copy).await;
-    assert_ne!(far.files(), files, "the pieces have expired");
+    assert_ne!(far.files_with_unfinished(), files, "the pieces have expired");
 }
 
 #[tokio::test]

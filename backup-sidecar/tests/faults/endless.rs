@@ -33,6 +33,6 @@ async fn where_there_is_no_other_member_it_is_reported_and_the_next_backup_works
         Run::of(archive.command(&words).spawn().unwrap()).await
     };
     assert!(once().await.fails(1).contains("check that member's disk"));
-    assert_eq!(archive.files(), [""; 0].map(std::path::PathBuf::from));
+    assert_eq!(archive.files_with_unfinished(), [""; 0].map(std::path::PathBuf::from));
     assert_eq!(once().await.code, Some(0));
 }

@@ -1,8 +1,6 @@
 //! The leader dies while a follower sends its snapshot.
 
-use std::process::Stdio;
-
-use testbed::{cluster::Cluster, member::send_signal, programs::Version, until};
+use testbed::{cluster::Cluster, programs::Version};
 
 use crate::harness::{Archive, Run, fill};
 
@@ -18,20 +16,10 @@ async fn a_leader_that_is_killed_in_mid_stream_does_the_backup_no_harm() {
     fill(&cluster, MEGABYTES).await;
     let leader = cluster.leader().await;
     let follower = cluster.members[(leader + 1) % 3].place.client_url.clone();
-    let child =
-        archive.once(&cluster, &["--member", &follower]).stderr(Stdio::piped()).spawn().unwrap();
-    until("bytes flow", async || {
-        let data = archive
-            .files()
-            .into_iter()
-            .find(|path| path.to_string_lossy().contains("data.db.gz"))?;
-        (std::fs::metadata(data).ok()?.len() > 0).then_some(())
-    })
-    .await;
-    send_signal(child.id().unwrap(), "STOP");
+    let (child, held) = archive.hold_in_mid_upload(&cluster, (leader + 1) % 3).await;
 
     cluster.members[leader].kill();
-    send_signal(child.id().unwrap(), "CONT");
+    held.release();
 
     let run = Run::of(child).await;
     assert_eq!(run.code, Some(0), "{}", run.stderr);

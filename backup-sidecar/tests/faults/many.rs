@@ -14,7 +14,7 @@ use archive::{
 use bytes::Bytes;
 use futures::StreamExt;
 use jiff::SignedDuration;
-use testbed::{cluster::Cluster, programs::Version, s3};
+use testbed::{cluster::Cluster, internal::sample_or_all, programs::Version, s3};
 
 use crate::{
     harness::{Archive, inside},
@@ -22,8 +22,6 @@ use crate::{
 };
 
 const DATA: &[u8] = b"plums";
-/// One backup for each hour of more than half a year.
-const MANY: usize = 5_000;
 /// S3 needs several pages to list their objects.
 const ON_S3: usize = 600;
 
@@ -77,10 +75,12 @@ async fn newest(archive: &Archive) -> Manifest {
 
 #[tokio::test]
 #[ignore = "needs etcd"]
-async fn five_thousand_backups_in_a_folder_are_listed_and_pruned() {
+async fn many_backups_in_a_folder_are_listed_and_pruned() {
+    // The larger number is one backup for each hour of more than half a year.
+    let many = sample_or_all(250, 5_000);
     let archive = Archive::in_a_folder();
     let folder = archive.scratch("");
-    for manifest in earlier_than(&newest(&archive).await, MANY) {
+    for manifest in earlier_than(&newest(&archive).await, many) {
         // Written directly, because the store's fsync takes long.
         let path = manifest.archive().unwrap();
         let data = folder.join(path.data(manifest.id).unwrap().as_str());
@@ -89,8 +89,8 @@ async fn five_thousand_backups_in_a_folder_are_listed_and_pruned() {
         let committed = folder.join(path.manifest(manifest.id).unwrap().as_str());
         std::fs::write(committed, manifest.to_bytes().unwrap()).unwrap();
     }
-    are_listed_and_pruned(&archive, MANY).await;
-    assert_eq!(archive.files().len(), 5 * 2 + 1, "and nothing else is left");
+    are_listed_and_pruned(&archive, many).await;
+    assert_eq!(archive.files_with_unfinished().len(), 5 * 2 + 1, "and nothing else is left");
 }
 
 /// The newest manifest, for the child of this test, which writes the others.

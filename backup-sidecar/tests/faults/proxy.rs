@@ -6,11 +6,12 @@ use std::{
     time::Duration,
 };
 
-use testbed::s3::Server;
+use testbed::{s3::Server, within};
 use tokio::{
-    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
+    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, Take},
     net::{TcpSocket, TcpStream},
 };
+use tokio_util::sync::CancellationToken;
 
 /// What the proxy does with a request.
 #[derive(Clone, Copy, Debug)]
@@ -33,12 +34,26 @@ pub enum Deed {
     Shorten,
     /// Passes on the bodies of the request and the response at this number of bytes a second.
     Slow(u64),
+    /// Like [`Self::Slow`], but all requests share the rate. So a transfer takes at least its size divided by the rate.
+    SlowLine(u64),
+    /// Passes on half of the request's body, and the rest after [`Proxy::release`].
+    Hold,
 }
 
 /// The proxy runs as long as the test's runtime. Each connection carries one request.
 pub struct Proxy {
     address: SocketAddr,
-    heads: Arc<Mutex<Vec<String>>>,
+    shared: Arc<Shared>,
+}
+
+/// The state of all connections.
+#[derive(Default)]
+struct Shared {
+    heads: Mutex<Vec<String>>,
+    /// Locked while a piece occupies the slow line.
+    line: tokio::sync::Mutex<()>,
+    holding: CancellationToken,
+    released: CancellationToken,
 }
 
 type Say = dyn Fn(&str) -> Deed + Send + Sync;
@@ -54,15 +69,15 @@ impl Proxy {
         socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let listener = socket.listen(64).unwrap();
         let address = listener.local_addr().unwrap();
-        let (heads, say): (Arc<Mutex<Vec<String>>>, Arc<Say>) = (Arc::default(), Arc::new(say));
-        let seen = heads.clone();
+        let (shared, say): (Arc<Shared>, Arc<Say>) = (Arc::default(), Arc::new(say));
+        let state = shared.clone();
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                let (seen, say) = (seen.clone(), say.clone());
-                tokio::spawn(async move { serve(stream, upstream, &seen, &*say).await });
+                let (state, say) = (state.clone(), say.clone());
+                tokio::spawn(async move { serve(stream, upstream, &state, &*say).await });
             }
         });
-        Self { address, heads }
+        Self { address, shared }
     }
 
     /// The URL of a store in this bucket, for `--store`.
@@ -72,7 +87,17 @@ impl Proxy {
 
     /// Whether the proxy has received a request for which `is_meant` is true.
     pub fn has_seen(&self, is_meant: impl Fn(&str) -> bool) -> bool {
-        self.heads.lock().unwrap().iter().any(|head| is_meant(head))
+        self.shared.heads.lock().unwrap().iter().any(|head| is_meant(head))
+    }
+
+    /// Waits until a request is held by [`Deed::Hold`].
+    pub async fn holds(&self) {
+        within("a request is held", self.shared.holding.cancelled()).await;
+    }
+
+    /// Lets the held requests and all later ones pass.
+    pub fn release(&self) {
+        self.shared.released.cancel();
     }
 }
 
@@ -90,12 +115,12 @@ pub fn is(head: &str, method: &str, object: &str) -> bool {
 async fn serve(
     mut client: TcpStream,
     upstream: SocketAddr,
-    seen: &Mutex<Vec<String>>,
+    shared: &Shared,
     say: &Say,
 ) -> std::io::Result<()> {
     let (head, begun) = head_of(&mut client).await?;
     let lower = head.to_lowercase();
-    seen.lock().unwrap().push(lower.clone());
+    shared.heads.lock().unwrap().push(lower.clone());
     let deed = say(&lower);
     let body = length(&lower).unwrap_or_default();
     match deed {
@@ -111,11 +136,17 @@ async fn serve(
             let head = format!("{head}\r\nConnection: close\r\n\r\n");
             server.write_all(head.as_bytes()).await?;
             let most = if matches!(deed, Deed::CutRequest) { body / 2 } else { body };
-            hand_on(&mut client, &mut server, &begun, most, deed).await?;
+            let mut request = begun.as_slice().chain(&mut client).take(most);
+            if matches!(deed, Deed::Hold) {
+                tokio::io::copy(&mut (&mut request).take(body / 2), &mut server).await?;
+                shared.holding.cancel();
+                shared.released.cancelled().await;
+            }
+            hand_on(request, &mut server, deed, shared).await?;
             if most < body {
                 return Ok(());
             }
-            hand_back(&mut server, &mut client, &lower, deed).await
+            hand_back(&mut server, &mut client, &lower, deed, shared).await
         }
     }
 }
@@ -125,6 +156,7 @@ async fn hand_back(
     client: &mut TcpStream,
     request: &str,
     deed: Deed,
+    shared: &Shared,
 ) -> std::io::Result<()> {
     let (mut head, begun) = head_of(server).await?;
     let body = length(&head.to_lowercase());
@@ -143,7 +175,7 @@ async fn hand_back(
         Deed::DropAnswer => 0,
         _ => body,
     };
-    hand_on(server, client, &begun, most, deed).await?;
+    hand_on(begun.as_slice().chain(server).take(most), client, deed, shared).await?;
     client.shutdown().await
 }
 
@@ -167,24 +199,27 @@ fn length(head: &str) -> Option<u64> {
         .map(|length| length.parse().unwrap())
 }
 
-/// Forwards `begun`, the bytes that were already read, and then bytes from `from`: at most `most` bytes in total.
+/// Forwards a body.
 async fn hand_on(
-    from: &mut (impl AsyncRead + Unpin),
+    mut from: Take<impl AsyncRead + Unpin>,
     to: &mut (impl AsyncWrite + Unpin),
-    begun: &[u8],
-    most: u64,
     deed: Deed,
+    shared: &Shared,
 ) -> std::io::Result<()> {
-    let mut from = begun.chain(from).take(most);
-    let size =
-        if let Deed::Slow(pace) = deed { (pace / 16).clamp(256, 64 << 10) } else { 64 << 10 };
+    let pace = if let Deed::Slow(pace) | Deed::SlowLine(pace) = deed { Some(pace) } else { None };
+    let size = pace.map_or(64 << 10, |pace| (pace / 16).clamp(256, 64 << 10));
     let mut piece = vec![0; usize::try_from(size).unwrap()];
     loop {
         let count = from.read(&mut piece).await?;
         if count == 0 {
             return Ok(());
         }
-        if let Deed::Slow(pace) = deed {
+        if let Some(pace) = pace {
+            let _line = if matches!(deed, Deed::SlowLine(_)) {
+                Some(shared.line.lock().await)
+            } else {
+                None
+            };
             let micros = 1_000_000 * u64::try_from(count).unwrap() / pace;
             tokio::time::sleep(Duration::from_micros(micros)).await;
         }
@@ -203,11 +238,14 @@ async fn answer(
     status: u16,
     text: &str,
 ) -> std::io::Result<()> {
-    hand_on(&mut client, &mut tokio::io::sink(), begun, body, Deed::Pass).await?;
+    tokio::io::copy(&mut begun.chain(&mut client).take(body), &mut tokio::io::sink()).await?;
     let headers = "Connection: close\r\nETag: \"00\"\r\nContent-Type: application/xml";
+    // With this header, the SDK retries after a millisecond.
+    let pause = if status == 500 { "x-amz-retry-after: 1\r\n" } else { "" };
     let length = text.len();
-    let said =
-        format!("HTTP/1.1 {status} Said\r\n{headers}\r\nContent-Length: {length}\r\n\r\n{text}");
+    let said = format!(
+        "HTTP/1.1 {status} Said\r\n{pause}{headers}\r\nContent-Length: {length}\r\n\r\n{text}"
+    );
     client.write_all(said.as_bytes()).await?;
     client.shutdown().await
 }

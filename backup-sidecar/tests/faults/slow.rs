@@ -6,7 +6,7 @@ use testbed::{cluster::Cluster, programs::Version, s3::Server};
 
 use crate::{
     harness::{Archive, Run, fill},
-    proxy::{Deed, Proxy},
+    proxy::{Deed, Proxy, is},
 };
 
 #[tokio::test]
@@ -14,12 +14,11 @@ use crate::{
 async fn a_slow_store_gets_its_backup_however_long_it_takes() {
     let (cluster, server) = tokio::join!(Cluster::start(Version::V3_6, 1), Server::start());
     let archive = Archive::on(&server, "plums").await;
-    // The first case is a database of some kilobytes at 1 KiB/s. The second case is a larger database on a faster
-    // connection, with a timeout that is shorter than the whole upload. That uploads two parts at once, and the pace
-    // applies to each of them.
-    for (pace, megabytes, timeout, at_least) in [(1 << 10, 0, 60, 2), (768 << 10, 16, 10, 10)] {
+    // The first case is a database of some kilobytes at 1 KiB/s. In the second case, the line needs longer for the
+    // random bytes than the timeout lasts, however fast the machine is.
+    for (pace, megabytes, timeout, at_least) in [(1 << 10, 0, 60, 2), (1536 << 10, 16, 10, 10)] {
         fill(&cluster, megabytes).await;
-        let proxy = Proxy::start(&server, move |_| Deed::Slow(pace));
+        let proxy = Proxy::start(&server, move |_| Deed::SlowLine(pace));
         let mut once = archive.once(&cluster, &["--json"]);
         once.env("ETCD_BACKUP_STORE", proxy.url("plums"));
         once.env("ETCD_BACKUP_PATIENCE", format!("{timeout}s"));
@@ -40,7 +39,10 @@ async fn what_hardly_moves_fails_in_a_sentence_and_the_next_attempt_works() {
     let (cluster, server) = tokio::join!(Cluster::start(Version::V3_6, 1), Server::start());
     let archive = Archive::on(&server, "plums").await;
     fill(&cluster, 2).await;
-    let proxy = Proxy::start(&server, |_| Deed::Slow(1 << 10));
+    // Only the data is slow, so that no other call times out first.
+    let slow =
+        |head: &str| if is(head, "put", "data.db.gz") { Deed::Slow(1 << 10) } else { Deed::Pass };
+    let proxy = Proxy::start(&server, slow);
     let mut once = archive.once(&cluster, &["--json"]);
     once.env("ETCD_BACKUP_STORE", proxy.url("plums")).env("ETCD_BACKUP_PATIENCE", "4s");
     let run = Run::of(once.spawn().unwrap()).await;

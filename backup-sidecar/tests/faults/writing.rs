@@ -1,6 +1,6 @@
 //! A store that fails while a backup is written.
 
-use testbed::{DEADLINE, TIMEOUT, cluster::Cluster, programs::Version, s3::Server, until};
+use testbed::{DEADLINE, TIMEOUT, cluster::Cluster, programs::Version, s3::Server};
 use tokio::process::Child;
 
 use crate::{
@@ -9,6 +9,10 @@ use crate::{
 };
 
 const BUCKET: &str = "plums";
+/// The program's default timeout, which no healthy call reaches on a busy machine.
+const NEVER: &str = "60s";
+/// For a test that waits for the timeout.
+const SOON: &str = "3s";
 
 /// The requests that fail, how they fail, and words of the error message.
 type Fault = (fn(&str) -> bool, Deed, &'static str);
@@ -36,14 +40,13 @@ impl Place {
 
     /// Checks that each attempt fails with its sentence, and that the next one works. They run at once, because they
     /// spend most of their time in the pauses between retries.
-    async fn all_fail(&self, faults: &[Fault]) {
+    async fn all_fail(&self, faults: &[Fault], timeout: &str) {
         let before = [self.archive.take(&self.cluster, &[]).await.id.to_string()];
         let attempts = faults.iter().map(|&(meant, deed, words)| async move {
             let proxy =
                 Proxy::start(&self.server, move |head| if meant(head) { deed } else { Deed::Pass });
 
-            // On a busy machine, an upload can stand still for 5 seconds. But the pauses grow with the timeout.
-            let run = Run::of(self.once_through(&proxy, "10s")).await;
+            let run = after_retries(self.once_through(&proxy, timeout)).await;
 
             assert!(proxy.has_seen(meant), "{deed:?}: {run:?}");
             let sentence = run.fails(1);
@@ -60,6 +63,12 @@ impl Place {
         assert_eq!(self.archive.ids().await[0], next.id.to_string());
         assert_eq!(self.archive.run(&["verify", "--all"]).await.code, Some(0));
     }
+}
+
+/// Waits for a program whose pauses between retries alone may take most of the usual deadline.
+async fn after_retries(mut child: Child) -> Run {
+    tokio::time::timeout(TIMEOUT * 2, child.wait()).await.expect(DEADLINE).unwrap();
+    Run::of(child).await
 }
 
 /// Whether the request completes a multipart upload.
@@ -85,15 +94,22 @@ const SLOWER: &str = "the store is throttling requests";
 #[tokio::test]
 #[ignore = "needs etcd"]
 async fn an_upload_of_parts_that_fails_is_no_backup() {
-    let faults: [Fault; 6] = [
+    let faults: [Fault; 5] = [
         (is_part, Deed::Refuse(500, "InternalError"), CANNOT),
-        (is_part, Deed::Refuse(503, "SlowDown"), SLOWER),
         (is_part, Deed::CutRequest, CANNOT),
         (is_part, Deed::DropAnswer, CANNOT),
         (is_end, Deed::Refuse(500, "InternalError"), CANNOT),
         (is_end, Deed::Lie, "finishing the upload of"),
     ];
-    Place::with(10).await.all_fail(&faults).await;
+    Place::with(10).await.all_fail(&faults, NEVER).await;
+}
+
+/// The program retries throttled calls for a time that grows with the timeout.
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn an_upload_that_stays_throttled_is_no_backup() {
+    let throttled: Fault = (is_part, Deed::Refuse(503, "SlowDown"), SLOWER);
+    Place::with(10).await.all_fail(&[throttled], "10s").await;
 }
 
 #[tokio::test]
@@ -106,7 +122,7 @@ async fn a_success_for_what_is_not_stored_is_no_success() {
         (is_manifest, Deed::Lie, "is not in the store"),
         (is_manifest, Deed::Refuse(500, "InternalError"), CANNOT),
     ];
-    Place::with(0).await.all_fail(&faults).await;
+    Place::with(0).await.all_fail(&faults, NEVER).await;
 }
 
 #[tokio::test]
@@ -118,17 +134,17 @@ async fn one_failure_of_the_store_is_outlasted() {
         let fails = is_part(head) && first.swap(false, std::sync::atomic::Ordering::SeqCst);
         if fails { Deed::Refuse(503, "SlowDown") } else { Deed::Pass }
     });
-    let run = Run::of(place.once_through(&proxy, "20s")).await;
+    let run = Run::of(place.once_through(&proxy, NEVER)).await;
     assert_eq!(run.code, Some(0), "{}", run.stderr);
     assert_eq!(place.archive.ids().await.len(), 1);
 }
 
-/// Starts a backup and returns in the middle of a part.
-async fn begun(place: &Place) -> (Proxy, Child) {
-    let slow = |head: &str| if is_part(head) { Deed::Slow(128 << 10) } else { Deed::Pass };
-    let proxy = Proxy::start(&place.server, slow);
-    let child = place.once_through(&proxy, "3s");
-    until("a part is on its way", async || proxy.has_seen(is_part).then_some(())).await;
+/// Starts a backup and holds it in the middle of a part.
+async fn begun(place: &Place, timeout: &str) -> (Proxy, Child) {
+    let hold = |head: &str| if is_part(head) { Deed::Hold } else { Deed::Pass };
+    let proxy = Proxy::start(&place.server, hold);
+    let child = place.once_through(&proxy, timeout);
+    proxy.holds().await;
     (proxy, child)
 }
 
@@ -136,11 +152,10 @@ async fn begun(place: &Place) -> (Proxy, Child) {
 #[ignore = "needs etcd"]
 async fn a_store_that_stands_still_in_mid_upload_times_out() {
     let place = Place::with(10).await;
-    let (_proxy, mut child) = begun(&place).await;
+    let (proxy, child) = begun(&place, SOON).await;
     place.server.signal("STOP");
-    // The program's retries alone take most of the usual timeout.
-    tokio::time::timeout(TIMEOUT * 2, child.wait()).await.expect(DEADLINE).unwrap();
-    let run = Run::of(child).await;
+    proxy.release();
+    let run = after_retries(child).await;
     place.server.signal("CONT");
     assert!(run.fails(1).contains("check the connection to the store"), "{}", run.stderr);
     assert_eq!(place.archive.ids().await, [""; 0]);
@@ -151,9 +166,10 @@ async fn a_store_that_stands_still_in_mid_upload_times_out() {
 #[ignore = "needs etcd"]
 async fn a_store_that_is_killed_in_mid_part_fails_the_backup() {
     let mut place = Place::with(10).await;
-    let (_proxy, child) = begun(&place).await;
+    let (proxy, child) = begun(&place, NEVER).await;
     place.server.kill();
-    let run = Run::of(child).await;
+    proxy.release();
+    let run = after_retries(child).await;
     // A warning may come too: the parts are still in the store, which refuses the call to remove them.
     assert!(run.code == Some(1) && run.stderr.contains(CANNOT), "{run:?}");
     place.server.restart().await;

@@ -17,8 +17,10 @@ use crate::{
 
 testbed::on_each_version!(
     the_log_holds_etcd_s_own_rows,
-    what_was_acknowledged_two_seconds_before_a_kill_is_in_the_log,
     a_new_process_goes_on_without_a_gap_and_without_a_backup,
+);
+testbed::internal::on_default_version!(
+    what_was_acknowledged_two_seconds_before_a_kill_is_in_the_log,
     after_a_restore_the_log_restarts,
 );
 

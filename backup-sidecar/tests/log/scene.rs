@@ -8,7 +8,6 @@ use archive::{
     store::{Timeouts, files::Files},
 };
 use etcd::MemberClient;
-use jiff::Timestamp;
 use testbed::{
     cluster::Cluster, eventually, member::send_signal, programs::Version, until, within,
 };
@@ -94,16 +93,6 @@ impl Scene {
             (got.stdout.trim_end() == value).then_some(())
         })
         .await;
-    }
-
-    /// Waits until the next backup gets another folder than those in the replaced store. Folders are named after the
-    /// second of the start, and a copy of that store would refuse a second backup with the same name.
-    #[allow(clippy::disallowed_methods, reason = "the sidecar runs on the real clock")]
-    pub async fn replace_store(&mut self, store: Archive) {
-        let last_start = self.backups().await.iter().map(|it| it.id.start().as_second()).max();
-        let has_passed = || Some(Timestamp::now().as_second()) > last_start;
-        until("the next second", async || has_passed().then_some(())).await;
-        self.archive = store;
     }
 
     pub async fn store(&self) -> Files {

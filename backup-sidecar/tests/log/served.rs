@@ -65,10 +65,10 @@ async fn the_log_is_written_flushed_shown_and_deleted_with_the_archive() {
     assert_eq!(reading::read(archive.url()).await.last(), u64::try_from(revision).unwrap());
 
     assert_eq!(site.ask(Method::DELETE, "/v1/archive", "").await.status, 204);
-    assert_eq!(archive.files(), Vec::<std::path::PathBuf>::new());
+    assert_eq!(archive.files_with_unfinished(), Vec::<std::path::PathBuf>::new());
     until("the watch is closed", async || (watches(&cluster).await == 0).then_some(())).await;
     running.stop().await;
-    assert_eq!(archive.files(), Vec::<std::path::PathBuf>::new());
+    assert_eq!(archive.files_with_unfinished(), Vec::<std::path::PathBuf>::new());
 }
 
 #[tokio::test]
@@ -103,7 +103,9 @@ async fn a_day_after_it_has_left_the_policy_the_log_is_deleted() {
     site.change("policy", json!({"backupIntervalInSecond": 3600}));
     let running = site.start(&archive, &[]).await;
 
-    let has_log = || archive.files().iter().any(|file| file.to_str().unwrap().contains("/log/"));
+    let has_log = || {
+        archive.files_with_unfinished().iter().any(|file| file.to_str().unwrap().contains("/log/"))
+    };
     until("the log is deleted", async || (!has_log()).then_some(())).await;
     assert!(!site.backups().await.is_empty());
     running.stop().await;

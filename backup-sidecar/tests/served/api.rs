@@ -141,7 +141,7 @@ async fn a_reader_shows_everything_and_changes_nothing() {
     writer.wait("a backup is there", |status| status.backups == 1).await;
     running.stop().await;
     drop(cluster);
-    let files = archive.files();
+    let files = archive.files_with_unfinished();
 
     let site = Site::new(&archive, &[], 1, 1);
     let running = site.start(&archive, &["--read-only"]).await;
@@ -162,6 +162,7 @@ async fn a_reader_shows_everything_and_changes_nothing() {
     running.stop().await;
     // The only new file is the note that the backup is being read, which protects the backup from pruning.
     let is_note = |path: &std::path::PathBuf| path.to_string_lossy().contains("/wanted-");
-    let (notes, others): (Vec<_>, Vec<_>) = archive.files().into_iter().partition(is_note);
+    let (notes, others): (Vec<_>, Vec<_>) =
+        archive.files_with_unfinished().into_iter().partition(is_note);
     assert_eq!((notes.len(), others), (1, files));
 }

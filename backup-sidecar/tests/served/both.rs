@@ -80,7 +80,8 @@ async fn what_the_first_store_lacks_comes_from_the_copy() {
 async fn a_silent_copy_delays_nothing_and_a_silent_first_store_is_waited_for() {
     let (cluster, mut server) = tokio::join!(Cluster::start(Version::V3_6, 1), Server::start());
     let (bucket, folder) = (Archive::on(&server, "plums").await, Archive::in_a_folder());
-    let (near, far) = (Site::of(&cluster, &folder, 3600, 5), Site::of(&cluster, &bucket, 3600, 5));
+    let [near, far] =
+        [&folder, &bucket].map(|it| Site::of(&cluster, it, 3600, 5).with_short_store_timeouts());
     let running = far.start(&bucket, &["--copy-to", folder.url()]).await;
     far.wait("the backup is copied", |status| copied(status) == 1).await;
     server.kill();

@@ -1,10 +1,10 @@
 //! A sidecar that gets SIGTERM during a backup.
 
 use axum::http::Method;
-use testbed::{DEADLINE, cluster::Cluster, programs::Version, until};
+use testbed::{cluster::Cluster, programs::Version, until};
 
 use crate::{
-    harness::{Archive, fill},
+    harness::{Archive, fill, hold::FaultPoints},
     sidecar::{Running, Site},
 };
 
@@ -15,21 +15,15 @@ const MEGABYTES: usize = 64;
 /// A sidecar in the middle of its first backup: the member was stopped with SIGSTOP.
 async fn in_mid_upload(cluster: &Cluster, archive: &Archive) -> (Site, Running) {
     fill(cluster, MEGABYTES).await;
-    let site = Site::of(cluster, archive, 3600, 0);
-    let running = site.start(archive, &[]).await;
-    until("bytes flow", async || {
-        let data = archive
-            .files()
-            .into_iter()
-            .find(|path| path.to_string_lossy().contains("data.db.gz"))?;
-        (std::fs::metadata(data).ok()?.len() > 0).then_some(())
-    })
-    .await;
-    cluster.members[0].signal("STOP");
-    assert!(
-        !archive.files().iter().any(|path| path.ends_with("data.db.gz")),
-        "{DEADLINE}: it was over already"
-    );
+    let points = FaultPoints::listen().await;
+    let site = Site::of(cluster, archive, 3600, 0).with_variable(fault::VARIABLE, points.address());
+    // A sidecar that is held may not answer its probe, so the test does not wait for that first.
+    let stop_member = async {
+        let held = points.hold_at("mid-upload").await;
+        cluster.members[0].signal("STOP");
+        held.release();
+    };
+    let (running, ()) = tokio::join!(site.start(archive, &[]), stop_member);
     (site, running)
 }
 

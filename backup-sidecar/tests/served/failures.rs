@@ -15,7 +15,7 @@ use crate::{
 async fn a_store_that_dies_is_reported_with_since_and_why_and_backups_go_on_when_it_is_back() {
     let (cluster, mut server) = tokio::join!(Cluster::start(Version::V3_6, 1), s3::Server::start());
     let archive = Archive::on(&server, "plums").await;
-    let site = Site::of(&cluster, &archive, 1, 0);
+    let site = Site::of(&cluster, &archive, 1, 0).with_short_store_timeouts();
     let running = site.start(&archive, &[]).await;
     let good = site.wait("the first comes at once", |status| status.backups == 1).await;
     server.kill();
@@ -70,7 +70,7 @@ async fn a_sidecar_that_starts_without_store_and_etcd_waits_for_both() {
     let archive = Archive::on(&server, "plums").await;
     server.kill();
     cluster.members[0].kill();
-    let site = Site::of(&cluster, &archive, 1, 0);
+    let site = Site::of(&cluster, &archive, 1, 0).with_short_store_timeouts();
     let running = site.start(&archive, &[]).await;
     let without_store = site.status().await.failing.unwrap();
     assert_eq!(without_store.reason, "Unavailable");

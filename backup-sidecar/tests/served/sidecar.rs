@@ -31,6 +31,7 @@ pub struct Site {
     api: SocketAddr,
     health: SocketAddr,
     config: Arc<ClientConfig>,
+    variables: Vec<(&'static str, String)>,
     pub authority: Authority,
 }
 
@@ -58,7 +59,19 @@ impl Site {
         let ports = [0, 0].map(|port| TcpListener::bind((address, port)).unwrap());
         let [api, health] = ports.map(|port| port.local_addr().unwrap());
         let config = authority.trusted_by(Some(&authority));
-        Self { folder, api, health, config, authority }
+        Self { folder, api, health, config, variables: Vec::new(), authority }
+    }
+
+    /// Sets an environment variable for each start.
+    pub fn with_variable(mut self, name: &'static str, value: String) -> Self {
+        self.variables.push((name, value));
+        self
+    }
+
+    /// Makes the sidecar give up on a failing store within seconds. On a busy machine, a call to a healthy store may
+    /// then time out too, so the test must tolerate failed attempts.
+    pub fn with_short_store_timeouts(self) -> Self {
+        self.with_variable("ETCD_BACKUP_PATIENCE", "3s".to_owned())
     }
 
     /// Replaces a value in the configuration file, in the same way as the kubelet.
@@ -98,7 +111,7 @@ impl Site {
             .arg("--tls-dir")
             .arg(self.folder.path())
             .args(flags)
-            .env("ETCD_BACKUP_PATIENCE", "3s")
+            .envs(self.variables.clone())
             .env_remove("ETCD_BACKUP_STORE")
             .stdout(Stdio::null())
             .stderr(Stdio::inherit());

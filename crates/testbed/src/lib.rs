@@ -43,7 +43,7 @@ pub use endless::endless;
 pub use noise::noise;
 pub use waiting::{DEADLINE, TIMEOUT, eventually, until, within};
 
-/// Makes three tests of one async function that takes a version of etcd.
+/// Makes three tests of one async function that takes a version of etcd. CI runs all three.
 #[macro_export]
 macro_rules! on_each_version {
     ($($name:ident),+ $(,)?) => { $(
@@ -66,6 +66,36 @@ macro_rules! on_each_version {
             #[ignore = "needs etcd"]
             async fn on_etcd_3_7() {
                 super::$name(Version::V3_7).await;
+            }
+        }
+    )+ };
+}
+
+/// Like [`on_each_version`], for a test that does not depend on the version. CI runs it on the default version. The
+/// others are in a module `with_all`, whose tests run only with `cargo xtask test --all`.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! on_default_version {
+    ($($name:ident),+ $(,)?) => { $(
+        mod $name {
+            #[tokio::test]
+            #[ignore = "needs etcd"]
+            async fn on_etcd_3_6() {
+                super::$name($crate::programs::Version::V3_6).await;
+            }
+
+            mod with_all {
+                #[tokio::test]
+                #[ignore = "needs etcd; runs with --all"]
+                async fn on_etcd_3_5() {
+                    super::super::$name($crate::programs::Version::V3_5).await;
+                }
+
+                #[tokio::test]
+                #[ignore = "needs etcd; runs with --all"]
+                async fn on_etcd_3_7() {
+                    super::super::$name($crate::programs::Version::V3_7).await;
+                }
             }
         }
     )+ };

@@ -18,10 +18,12 @@ pub(super) const WITH_FIRST_RELEASE: &str = "not package(tests) and test(/(^|::)
 pub(super) const WITH_AZURITE: &str = "package(archive) and test(/^azurite::/)";
 /// Tests outside Kubernetes that take minutes.
 const LONG: &str = "test(/^drills::a_hundred_drills/) or (package(random-tester) and test(/^(new_seeds|service::)/))";
+/// The tests in a module `with_all`. They repeat a test of CI with another etcd version or with more cases.
+const REPETITIONS: &str = "test(/(^|::)with_all::/)";
 
 /// The ignored tests outside Kubernetes that CI leaves out. It runs all others, so none can be forgotten.
 pub(super) fn only_with_all() -> String {
-    format!("({WITH_FIRST_RELEASE}) or ({WITH_AZURITE}) or ({LONG})")
+    format!("({WITH_FIRST_RELEASE}) or ({WITH_AZURITE}) or ({LONG}) or ({REPETITIONS})")
 }
 
 /// The tests outside Kubernetes that have no part of their own in `--all`.

@@ -380,7 +380,7 @@ async fn an_etcd_that_is_emptied_together_with_the_first_store_is_compared_with_
     running.stop().await;
 
     empty(&mut scene).await;
-    scene.replace_store(Archive::in_a_folder()).await;
+    scene.archive = Archive::in_a_folder();
     let running = Standalone::start(&scene, WITHOUT_LOG, &flags).await;
     let message = reports_data_in(&running, &copy).await;
     running.stop().await;
@@ -419,7 +419,7 @@ async fn an_emptied_etcd_that_has_passed_the_log_is_compared_with_it() {
             scene.client.compact(last.cast_signed(), testbed::TIMEOUT).await.unwrap();
         }
         if is_store_lost {
-            scene.replace_store(Archive::in_a_folder()).await;
+            scene.archive = Archive::in_a_folder();
         }
         let running = Standalone::start(&scene, WITH_LOG, &flags).await;
         let store = if is_store_lost { &copy } else { &scene.archive };
@@ -445,7 +445,7 @@ async fn a_copy_that_was_unreachable_at_the_first_backup_is_compared_when_it_ans
             scene.cluster.etcdctl(&format!("snapshot save {}", copy.scratch("saved.db").display()));
             empty(&mut scene).await;
         }
-        scene.replace_store(Archive::in_a_folder()).await;
+        scene.archive = Archive::in_a_folder();
         let (folder, away) = (folder_of(&copy), scene.archive.scratch("away"));
         std::fs::rename(folder, &away).unwrap();
         let running = Standalone::spawn(&scene, WITHOUT_LOG, &flags).await;

@@ -244,7 +244,7 @@ async fn after_the_first_store_is_lost_a_restore_is_still_the_latest_in_the_copy
     Standalone::start(&scene, WITHOUT_LOG, &flags).await.stop().await;
 
     restore_saved(&mut scene, &[]).await;
-    scene.replace_store(Archive::in_a_folder()).await;
+    scene.archive = Archive::in_a_folder();
     scene.put("restored").await;
     let running = Standalone::start(&scene, WITHOUT_LOG, &flags).await;
     has_latest(&copy, "restored", &[]).await;
@@ -276,7 +276,7 @@ async fn reverted_with_the_first_store(is_store_lost: bool) -> (Scene, Archive) 
     scene.cluster.members[0].kill();
     std::fs::remove_dir_all(&data).unwrap();
     copy_folder(&saved, &data);
-    scene.replace_store(reverted).await;
+    scene.archive = reverted;
     start(&mut scene).await;
     scene.put("present").await;
     (scene, copy)

@@ -9,7 +9,7 @@ use archive::{
 };
 use futures::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
-use testbed::s3::Server;
+use testbed::{internal::sample_or_all, s3::Server};
 
 use crate::{
     canned::{self, answer},
@@ -18,31 +18,30 @@ use crate::{
     suite::{key, made},
 };
 
-const TEST: &str = "leftovers::thousands_of_unfinished_uploads_are_found_and_removed_after_a_day";
-/// Uploads with the same key, as after many crashes during one backup.
-const OF_ONE: usize = 600;
-const OF_OTHERS: usize = 500;
+const TEST: &str = "leftovers::many_unfinished_uploads_are_found_and_removed_after_a_day";
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs SeaweedFS"]
-async fn thousands_of_unfinished_uploads_are_found_and_removed_after_a_day() {
+async fn many_unfinished_uploads_are_found_and_removed_after_a_day() {
     if let Some(endpoint) = child::inside() {
-        return thousands_go(&endpoint).await;
+        return are_found_and_removed(&endpoint).await;
     }
     let server = Server::start().await;
     server.create_bucket("plums").await;
     child::run(TEST, &server.endpoint(), &server.environment());
 }
 
-async fn thousands_go(endpoint: &str) {
+async fn are_found_and_removed(endpoint: &str) {
+    // Some uploads have the same key, as after many crashes during one backup.
+    let (of_one, of_others) = sample_or_all((30, 25), (600, 500));
     let archive = ArchivePath::new("shop", "kv", "u-1").unwrap();
     let start = |n: usize| -> Timestamp {
         let n = i64::try_from(n).unwrap();
         "2020-01-01T00:00:00Z".parse::<Timestamp>().unwrap() + jiff::SignedDuration::from_secs(n)
     };
     let data = |n: usize| archive.data(BackupId::new(1, start(n))).unwrap();
-    let names: Vec<_> = std::iter::repeat_n(0, OF_ONE)
-        .chain(1..=OF_OTHERS)
+    let names: Vec<_> = std::iter::repeat_n(0, of_one)
+        .chain(1..=of_others)
         .map(|n| format!("p/{}", data(n)))
         .collect();
     let client = client(endpoint).await;
@@ -60,9 +59,9 @@ async fn thousands_go(endpoint: &str) {
     assert!(abandoned::find(&*store, &archive.folder().unwrap(), soon).await.unwrap().is_empty());
     let later = "2099-01-01T00:00:00Z".parse().unwrap();
     let found = abandoned::find(&*store, &archive.folder().unwrap(), later).await.unwrap();
-    assert_eq!(found.len(), OF_ONE + OF_OTHERS);
+    assert_eq!(found.len(), of_one + of_others);
     assert_eq!(abandoned::remove(&*store, &found).await, Ok(0), "the store's own clock says no");
-    assert_eq!(abandoned::remove_as_of(&*store, &found, later).await, Ok(OF_ONE + OF_OTHERS));
+    assert_eq!(abandoned::remove_as_of(&*store, &found, later).await, Ok(of_one + of_others));
     assert!(abandoned::find(&*store, &archive.folder().unwrap(), later).await.unwrap().is_empty());
     assert_eq!(store.unfinished(&key("v1/shop/kv2")).await.unwrap().len(), 1);
     other.abort().await.unwrap();
