@@ -13,7 +13,7 @@ use kube::api::ListParams;
 use serde_json::{Value, json};
 use tests::localkube::ProcessFault;
 use tests::localkube::node::QUIET;
-use tests::scenario::{Poll, Sandbox, TIMEOUT, holds_for, request, until};
+use tests::scenario::{Poll, Sandbox, TIMEOUT, TestCluster, holds_for, request, until};
 
 /// The dynamic loader. The kubectl of conda-forge does not start without it.
 const LOADER: &str = if cfg!(target_arch = "aarch64") {
@@ -74,24 +74,22 @@ async fn a_learner_is_never_behind_the_client_service() -> Result<()> {
     .await
 }
 
-#[tokio::test]
-async fn a_member_that_is_not_ready_is_taken_out_of_the_client_service() -> Result<()> {
-    Sandbox::run("unready", async |sandbox| {
-        let cluster = sandbox.cluster("unready", json!({"size": 3})).await?;
-        let ready = cluster.ready(3).await?;
-        let hung = ready.follower()?;
-        cluster.fault(&sandbox.kube, hung, ProcessFault::Stop).await?;
-        let mut others = ready.names();
-        others.remove(&hung.name_any());
-        until("the two others serve clients", TIMEOUT, async || {
-            let serving = served_by(sandbox, "unready").await?;
-            Ok(Poll::ready_if(serving == others, || format!("{serving:?}")))
-        })
-        .await?;
-        drop(cluster.fault(&sandbox.kube, hung, ProcessFault::Continue).await);
-        cluster.ready(3).await.map(drop)
+pub(crate) async fn a_member_that_is_not_ready_is_taken_out_of_the_client_service(
+    sandbox: &Sandbox,
+    cluster: &TestCluster,
+) -> Result<()> {
+    let ready = cluster.ready(3).await?;
+    let hung = ready.follower()?;
+    cluster.fault(&sandbox.kube, hung, ProcessFault::Stop).await?;
+    let mut others = ready.names();
+    others.remove(&hung.name_any());
+    until("the two others serve clients", TIMEOUT, async || {
+        let serving = served_by(sandbox, &cluster.name).await?;
+        Ok(Poll::ready_if(serving == others, || format!("{serving:?}")))
     })
-    .await
+    .await?;
+    drop(cluster.fault(&sandbox.kube, hung, ProcessFault::Continue).await);
+    cluster.ready(3).await.map(drop)
 }
 
 /// Each step is a container: create, read, update, read, delete.

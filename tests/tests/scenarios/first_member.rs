@@ -10,7 +10,7 @@ use rustix::process::Signal;
 use serde_json::json;
 use tests::localkube::LocalKube;
 use tests::localkube::process::Process;
-use tests::scenario::{Poll, Sandbox, TIMEOUT, TestCluster, member_numbers, node_of, until};
+use tests::scenario::{Poll, Sandbox, TIMEOUT, TestCluster, node_of, until};
 
 /// About two of three kills come at the right moment.
 const TRIES: u8 = 12;
@@ -22,10 +22,10 @@ async fn a_first_member_killed_in_its_first_start_is_recreated() -> Result<()> {
     Sandbox::run_unaided("wedge", async |sandbox| {
         for attempt in 1..=TRIES {
             let cluster = sandbox.cluster(&format!("wedge-{attempt}"), json!({"size": 1})).await?;
-            kill_in_first_start(sandbox, &cluster).await?;
-            let numbers = member_numbers(&cluster.ready(1).await?.names());
-            sandbox.say(&format!("attempt {attempt}: member {numbers:?} serves"));
-            if !numbers.contains(&0) {
+            let killed = kill_in_first_start(sandbox, &cluster).await?;
+            let names = cluster.ready(1).await?.names();
+            sandbox.say(&format!("attempt {attempt}: {names:?} serves"));
+            if !names.contains(&killed) {
                 return Ok(());
             }
             cluster.delete().await?;
@@ -35,13 +35,15 @@ async fn a_first_member_killed_in_its_first_start_is_recreated() -> Result<()> {
     .await
 }
 
-async fn kill_in_first_start(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()> {
+/// Returns the name of the member.
+async fn kill_in_first_start(sandbox: &Sandbox, cluster: &TestCluster) -> Result<String> {
     let pod = until("the first member's pod on a node", TIMEOUT, async || {
         let scheduled = cluster.pods().await?.into_iter().find(|pod| node_of(pod).is_ok());
         Ok(scheduled.map_or_else(|| Poll::Pending("none".into()), Poll::Ready))
     })
     .await?;
-    kill_at_first_wal(&sandbox.kube, &pod).await
+    kill_at_first_wal(&sandbox.kube, &pod).await?;
+    Ok(pod.name_any())
 }
 
 /// Kills the etcd of a new pod as soon as it has a WAL directory, and mostly before its first save. In most cases

@@ -11,26 +11,43 @@ use tests::scenario::{
     Poll, ReadyCluster, Sandbox, TIMEOUT, TestCluster, holds_for, restarts, uids, until,
 };
 
+use crate::lifecycle::shared::{created, emptied};
+use crate::{lifecycle, maintenance, quorum};
+
 #[tokio::test]
-async fn a_member_whose_pod_is_gone_is_replaced_under_a_new_number() -> Result<()> {
-    Sandbox::run_unaided("heal", async |sandbox| {
-        let cluster = sandbox.cluster("heal", json!({"size": 3})).await?;
-        let before = cluster.ready(3).await?;
-        let writer = cluster.writer();
-        let leader = before.leader()?;
-
-        cluster.kill(leader).await?;
-
-        let after = cluster.ready(3).await?;
-        let lost = leader.name_any();
-        ensure!(!after.names().contains(&lost), "{lost} came back without its data");
-        let kept = before.names().intersection(&after.names()).count();
-        ensure!(kept == 2, "{kept} of the two others are left");
-        let same = before.list.cluster_id == after.list.cluster_id;
-        ensure!(same, "it is another etcd cluster");
-        writer.finish().await.map(drop)
+async fn a_cluster_is_healed_until_it_loses_its_quorum() -> Result<()> {
+    Sandbox::run("heal", async |sandbox| {
+        let cluster = sandbox.feature("creation", created(sandbox, json!({}))).await?;
+        let step = a_member_whose_pod_is_gone_is_replaced_under_a_new_number(&cluster);
+        sandbox.feature("replacement of a lost member", sandbox.never_stalled(step)).await?;
+        let step = lifecycle::a_paused_cluster_is_left_alone_and_then_healed(&cluster);
+        sandbox.feature("pause", sandbox.never_stalled(step)).await?;
+        let step = maintenance::a_member_with_a_corrupt_alarm_is_replaced(sandbox, &cluster);
+        sandbox.feature("corrupt members", step).await?;
+        let step =
+            quorum::without_quorum_nothing_is_deleted_and_nothing_starts_empty(sandbox, &cluster);
+        sandbox.feature("no empty start without quorum", step).await
     })
     .await
+}
+
+async fn a_member_whose_pod_is_gone_is_replaced_under_a_new_number(
+    cluster: &TestCluster,
+) -> Result<()> {
+    let before = emptied(cluster).await?;
+    let writer = cluster.writer();
+    let leader = before.leader()?;
+
+    cluster.kill(leader).await?;
+
+    let after = cluster.ready(3).await?;
+    let lost = leader.name_any();
+    ensure!(!after.names().contains(&lost), "{lost} came back without its data");
+    let kept = before.names().intersection(&after.names()).count();
+    ensure!(kept == 2, "{kept} of the two others are left");
+    let same = before.list.cluster_id == after.list.cluster_id;
+    ensure!(same, "it is another etcd cluster");
+    writer.finish().await.map(drop)
 }
 
 #[tokio::test]

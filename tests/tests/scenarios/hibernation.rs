@@ -13,21 +13,19 @@ use tests::scenario::{
 };
 
 use crate::data::{fill, filled_with, keys, same_keys};
+use crate::lifecycle::shared::emptied;
 use crate::storage::storage;
 
-#[tokio::test]
-async fn a_cluster_on_volumes_returns_with_every_acknowledged_write() -> Result<()> {
-    Sandbox::run_unaided("hibernate", async |sandbox| {
-        let spec = json!({"size": 3, "storage": storage("512Mi")});
-        let cluster = sandbox.cluster("kv", spec).await?;
-        let before = cluster.ready(3).await?;
-        fill(sandbox, &cluster).await?;
-        hibernate_and_return(sandbox, &cluster).await?;
-        let after = cluster.ready(3).await?;
-        ensure!(after.list.members == before.list.members, "the membership changed");
-        Ok(())
-    })
-    .await
+pub(crate) async fn a_cluster_on_volumes_returns_with_every_acknowledged_write(
+    sandbox: &Sandbox,
+    cluster: &TestCluster,
+) -> Result<()> {
+    let before = emptied(cluster).await?;
+    fill(sandbox, cluster).await?;
+    hibernate_and_return(sandbox, cluster).await?;
+    let after = cluster.ready(3).await?;
+    ensure!(after.list.members == before.list.members, "the membership changed");
+    Ok(())
 }
 
 #[tokio::test]

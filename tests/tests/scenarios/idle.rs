@@ -14,44 +14,56 @@ use kube::api::ListParams;
 use kube::{Resource, ResourceExt};
 use serde_json::json;
 use tests::scenario::{
-    BackupStore, Poll, Sandbox, TIMEOUT, WriteCounter, holds_for, operator, request, until,
+    BackupStore, Poll, Sandbox, TIMEOUT, TestCluster, WriteCounter, holds_for, operator, request,
+    until,
 };
 
 use crate::backups::{backups, recorded};
+use crate::missing_resources::pods_refused_by_a_quota_are_reported_and_created_later;
 
 /// Longer than two of the operator's intervals between reconciles of an idle cluster.
 const IDLE: Duration = Duration::from_secs(40);
 
 #[tokio::test]
-async fn at_rest_the_operator_writes_nothing() -> Result<()> {
+async fn a_cluster_waits_for_a_quota_and_then_comes_to_rest() -> Result<()> {
     Sandbox::run("rest", async |sandbox| {
-        let changes = WriteCounter::start(sandbox).await?;
+        let changes = sandbox.feature("counting writes", WriteCounter::start(sandbox)).await?;
         // The next backup is an hour away.
         let backup = BackupStore::Volume.policy(&json!({"backupIntervalInSecond": 3600}));
-        let cluster = sandbox.cluster("rest", json!({"size": 3, "backup": backup})).await?;
-        cluster.ready(3).await?;
-        backups(&cluster, "the first backup", |events| events.backups == 1).await?;
-        until("the Backup object", TIMEOUT, async || {
-            let records = recorded(sandbox).await?;
-            Ok(Poll::ready_if(records.len() == 1, || format!("{records:?}")))
-        })
-        .await?;
-        // The last Events of the creation may come late.
-        let before = settled(sandbox).await?;
-        let asked = changes.count().await?;
-        ensure!(asked > 10, "only {asked} write requests were counted for three new members");
-        holds_for("everything as it was", IDLE, async || {
-            unchanged(sandbox, &before).await?;
-            let more = changes.count().await? - asked;
-            ensure!(more == 0, "{more} write requests changed nothing");
-            Ok(())
-        })
-        .await?;
-        operator::leader(&sandbox.client).await?;
-        ensure!(before.len() >= 16, "only {} objects were compared", before.len());
-        Ok(())
+        let step = pods_refused_by_a_quota_are_reported_and_created_later(sandbox, backup);
+        let cluster = sandbox.feature("resource quotas", sandbox.never_stalled(step)).await?;
+        let step = at_rest_the_operator_writes_nothing(sandbox, &cluster, &changes);
+        sandbox.feature("no writes at rest", step).await
     })
     .await
+}
+
+async fn at_rest_the_operator_writes_nothing(
+    sandbox: &Sandbox,
+    cluster: &TestCluster,
+    changes: &WriteCounter,
+) -> Result<()> {
+    cluster.ready(3).await?;
+    backups(cluster, "the first backup", |events| events.backups == 1).await?;
+    until("the Backup object", TIMEOUT, async || {
+        let records = recorded(sandbox).await?;
+        Ok(Poll::ready_if(records.len() == 1, || format!("{records:?}")))
+    })
+    .await?;
+    // The last Events of the creation may come late.
+    let before = settled(sandbox).await?;
+    let asked = changes.count().await?;
+    ensure!(asked > 10, "only {asked} write requests were counted for three new members");
+    holds_for("everything as it was", IDLE, async || {
+        unchanged(sandbox, &before).await?;
+        let more = changes.count().await? - asked;
+        ensure!(more == 0, "{more} write requests changed nothing");
+        Ok(())
+    })
+    .await?;
+    operator::leader(&sandbox.client).await?;
+    ensure!(before.len() >= 16, "only {} objects were compared", before.len());
+    Ok(())
 }
 
 /// Waits until the operator has written nothing for three seconds, and returns what it has written.

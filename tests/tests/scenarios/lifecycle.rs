@@ -1,9 +1,11 @@
 //! Clusters are created, kept apart, paused and deleted.
 
+pub(crate) mod shared;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use api::labels::CLUSTER_UID;
 use api::v1beta1::{Cluster, Phase};
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Service};
@@ -13,6 +15,38 @@ use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, Resource, ResourceExt};
 use serde_json::json;
 use tests::scenario::{Poll, Sandbox, TIMEOUT, TestCluster, in_url, request, uids, until};
+
+use crate::{name_clash, pod_policy, rolling, spec};
+
+/// The cluster that is deleted beside another one.
+const LEAVING: &str = "leaves";
+
+#[tokio::test]
+async fn two_small_clusters_follow_their_specs_and_one_is_deleted() -> Result<()> {
+    Sandbox::run("small", async |sandbox| {
+        let step = spec::a_corrected_spec_starts_the_cluster(sandbox, "leaves-more");
+        let neighbour = sandbox.feature("an invalid spec", step).await?;
+        sandbox.feature("status", the_status_names_the_ready_member(&neighbour)).await?;
+        let step =
+            sandbox.never_stalled(rolling::labels_and_annotations_follow_the_spec(&neighbour));
+        sandbox.feature("labels and annotations without a restart", step).await?;
+
+        let step = name_clash::create_foreign_pods(sandbox, LEAVING);
+        let foreign = sandbox.feature("the creation of foreign pods", step).await?;
+        let step =
+            pod_policy::etcd_runs_in_pods_and_with_settings_as_the_spec_says(sandbox, LEAVING);
+        let cluster = sandbox.feature("pod and etcd settings", step).await?;
+        let step = name_clash::foreign_pods_are_not_touched(sandbox, &cluster, &foreign);
+        sandbox.feature("foreign pods", step).await?;
+
+        let step =
+            a_deletion_leaves_nothing_of_it_and_everything_else(sandbox, &cluster, &neighbour);
+        sandbox.feature("deletion", step).await?;
+        let step = name_clash::foreign_pods_stay(sandbox, &foreign);
+        sandbox.feature("foreign pods after the deletion", step).await
+    })
+    .await
+}
 
 #[tokio::test]
 #[ignore = "runs with --all"]
@@ -44,20 +78,16 @@ async fn serves_at(address: &str) -> Result<()> {
     .await
 }
 
-#[tokio::test]
-async fn the_status_names_the_ready_members() -> Result<()> {
-    Sandbox::run("status", async |sandbox| {
-        let cluster = sandbox.cluster("one", json!({"size": 1})).await?;
-        let ready = cluster.ready(1).await?;
-        let members = ready.status.members.unwrap_or_default();
-        ensure!(members.ready == ["one-0000"], "ready are {:?}", members.ready);
-        ensure!(members.unready.is_empty(), "unready are {:?}", members.unready);
-        let row = &ready.status.member_statuses[0];
-        ensure!(row.id.as_deref() == Some(&*ready.list.members[0].id.to_string()), "{row:?}");
-        ensure!(row.version.as_deref() == ready.status.current_version.as_deref(), "{row:?}");
-        Ok(())
-    })
-    .await
+async fn the_status_names_the_ready_member(cluster: &TestCluster) -> Result<()> {
+    let ready = cluster.ready(1).await?;
+    let members = ready.status.members.unwrap_or_default();
+    let (pod, member) = ready.pods.first().zip(ready.list.members.first()).context("no member")?;
+    ensure!(members.ready == [pod.name_any()], "ready are {:?}", members.ready);
+    ensure!(members.unready.is_empty(), "unready are {:?}", members.unready);
+    let row = ready.status.member_statuses.first().context("the member has no row")?;
+    ensure!(row.id.as_deref() == Some(&*member.id.to_string()), "{row:?}");
+    ensure!(row.version.as_deref() == ready.status.current_version.as_deref(), "{row:?}");
+    Ok(())
 }
 
 #[tokio::test]
@@ -123,33 +153,31 @@ async fn clusters_of_one_name_in_two_namespaces_are_independent() -> Result<()> 
     .await
 }
 
-#[tokio::test]
-async fn deleting_a_cluster_leaves_nothing_of_it_and_everything_else() -> Result<()> {
-    Sandbox::run("delete", async |sandbox| {
-        let cluster = sandbox.cluster("leaves", json!({"size": 2})).await?;
-        let neighbour = sandbox.cluster("leaves-more", json!({"size": 1})).await?;
-        create_foreign_object(sandbox).await?;
-        cluster.ready(2).await?;
-        let before = neighbour.ready(1).await?;
+async fn a_deletion_leaves_nothing_of_it_and_everything_else(
+    sandbox: &Sandbox,
+    cluster: &TestCluster,
+    neighbour: &TestCluster,
+) -> Result<()> {
+    create_foreign_object(sandbox).await?;
+    cluster.ready(2).await?;
+    let before = neighbour.ready(1).await?;
 
-        cluster.delete().await?;
+    cluster.delete().await?;
 
-        all_gone(sandbox, &cluster).await?;
-        let after = neighbour.ready(1).await?;
-        ensure!(after.list == before.list, "the neighbour's members changed");
-        ensure!(uids(&after.pods) == uids(&before.pods), "the neighbour's pods changed");
-        request(sandbox.api::<ConfigMap>().get("leaves")).await.map(drop)
-    })
-    .await
+    all_gone(sandbox, cluster).await?;
+    let after = neighbour.ready(1).await?;
+    ensure!(after.list == before.list, "the neighbour's members changed");
+    ensure!(uids(&after.pods) == uids(&before.pods), "the neighbour's pods changed");
+    request(sandbox.api::<ConfigMap>().get(LEAVING)).await.map(drop)
 }
 
 /// Creates an object of another owner with the cluster's name and labels.
 async fn create_foreign_object(sandbox: &Sandbox) -> Result<()> {
     let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {
-        "name": "leaves", "labels": {"app": "etcd", "etcd_cluster": "leaves"}
+        "name": LEAVING, "labels": {"app": "etcd", "etcd_cluster": LEAVING}
     }});
     let params = PatchParams::apply("someone-else");
-    request(sandbox.api::<ConfigMap>().patch("leaves", &params, &Patch::Apply(map))).await?;
+    request(sandbox.api::<ConfigMap>().patch(LEAVING, &params, &Patch::Apply(map))).await?;
     Ok(())
 }
 
@@ -178,62 +206,56 @@ where
     .await
 }
 
-#[tokio::test]
-async fn a_cluster_recreated_at_once_under_its_name_is_a_new_etcd_cluster() -> Result<()> {
-    Sandbox::run("recreate", async |sandbox| {
-        let first = sandbox.cluster("phoenix", json!({"size": 3})).await?;
-        let before = first.ready(3).await?;
-        first.client().await?.put(b"ashes", b"cold").await?;
+/// Returns the new cluster.
+pub(crate) async fn a_cluster_recreated_at_once_is_a_new_etcd_cluster(
+    sandbox: &Sandbox,
+    first: &TestCluster,
+) -> Result<TestCluster> {
+    let before = first.ready(3).await?;
+    first.client().await?.put(b"ashes", b"cold").await?;
 
-        first.delete().await?;
-        let second = sandbox.cluster("phoenix", json!({"size": 3})).await?;
+    first.delete().await?;
+    let second = sandbox.cluster(&first.name, json!({"size": 3})).await?;
 
-        ensure!(second.uid != first.uid, "the old object is still there");
-        let after = second.ready(3).await?;
-        ensure!(after.list.cluster_id != before.list.cluster_id, "the old etcd cluster goes on");
-        let ids = |list: &etcd::MemberList| {
-            list.members.iter().map(|member| member.id).collect::<BTreeSet<_>>()
-        };
-        ensure!(ids(&after.list).is_disjoint(&ids(&before.list)), "an old member is in it");
-        let key = second.client().await?.get(b"ashes").await?;
-        ensure!(key.is_none(), "it holds the old one's data");
-        gone::<Pod>(sandbox, &first.uid).await
-    })
-    .await
+    ensure!(second.uid != first.uid, "the old object is still there");
+    let after = second.ready(3).await?;
+    ensure!(after.list.cluster_id != before.list.cluster_id, "the old etcd cluster goes on");
+    let ids = |list: &etcd::MemberList| {
+        list.members.iter().map(|member| member.id).collect::<BTreeSet<_>>()
+    };
+    ensure!(ids(&after.list).is_disjoint(&ids(&before.list)), "an old member is in it");
+    let key = second.client().await?.get(b"ashes").await?;
+    ensure!(key.is_none(), "it holds the old one's data");
+    gone::<Pod>(sandbox, &first.uid).await?;
+    Ok(second)
 }
 
-#[tokio::test]
-async fn a_paused_cluster_is_left_alone_and_then_healed() -> Result<()> {
-    Sandbox::run_unaided("pause", async |sandbox| {
-        let cluster = sandbox.cluster("rest", json!({"size": 3})).await?;
-        let ready = cluster.ready(3).await?;
-        cluster.change(json!({"paused": true})).await?;
-        cluster.phase(Phase::Paused).await?;
+pub(crate) async fn a_paused_cluster_is_left_alone_and_then_healed(
+    cluster: &TestCluster,
+) -> Result<()> {
+    let ready = cluster.ready(3).await?;
+    cluster.change(json!({"paused": true})).await?;
+    cluster.phase(Phase::Paused).await?;
 
-        let killed = ready.follower()?;
-        cluster.kill(killed).await?;
+    let killed = ready.follower()?;
+    cluster.kill(killed).await?;
 
-        let lost = killed.name_any();
-        let message = "two pods and three members while it is paused";
-        tests::scenario::holds_for(message, Duration::from_secs(10), async || {
-            let pods: Vec<_> = cluster.pods().await?.iter().map(ResourceExt::name_any).collect();
-            ensure!(pods.len() == 2 && !pods.contains(&lost), "the pods are {pods:?}");
-            let members = cluster.members().await?.members.len();
-            ensure!(members == 3, "there are {members} members");
-            ensure!(
-                cluster.status().await?.phase == Some(Phase::Paused),
-                "the phase is not Paused"
-            );
-            Ok(())
-        })
-        .await?;
-        let named = cluster.status().await?.members.unwrap_or_default().unready;
-        ensure!(named == [lost.clone()], "the status names {named:?} as unready");
-
-        cluster.change(json!({"paused": false})).await?;
-        let members = cluster.ready(3).await?.names();
-        ensure!(!members.contains(&lost), "{lost} came back without its data");
+    let lost = killed.name_any();
+    let message = "two pods and three members while it is paused";
+    tests::scenario::holds_for(message, Duration::from_secs(10), async || {
+        let pods: Vec<_> = cluster.pods().await?.iter().map(ResourceExt::name_any).collect();
+        ensure!(pods.len() == 2 && !pods.contains(&lost), "the pods are {pods:?}");
+        let members = cluster.members().await?.members.len();
+        ensure!(members == 3, "there are {members} members");
+        ensure!(cluster.status().await?.phase == Some(Phase::Paused), "the phase is not Paused");
         Ok(())
     })
-    .await
+    .await?;
+    let named = cluster.status().await?.members.unwrap_or_default().unready;
+    ensure!(named == [lost.clone()], "the status names {named:?} as unready");
+
+    cluster.change(json!({"paused": false})).await?;
+    let members = cluster.ready(3).await?.names();
+    ensure!(!members.contains(&lost), "{lost} came back without its data");
+    Ok(())
 }

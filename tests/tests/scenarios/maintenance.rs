@@ -9,55 +9,58 @@ use api::v1beta1::{ClusterStatus, MemberStatus};
 use etcd::{Error, MemberClient};
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client};
 use kube::ResourceExt;
-use serde_json::json;
+use serde_json::{Value, json};
 use tests::scenario::{BackupStore, Poll, Sandbox, TIMEOUT, TestCluster, ip_of, until};
 
 use crate::data::backup_now;
+use crate::lifecycle::shared::emptied;
 use crate::name_clash::wait_for_event;
 
 const MEGABYTE: usize = 1_000_000;
 /// Time limit of a compaction.
 const COMPACTION: Duration = Duration::from_mins(1);
 
-#[tokio::test]
-async fn a_full_cluster_takes_deletes_and_then_writes_again() -> Result<()> {
-    Sandbox::run("full", async |sandbox| {
-        let etcd = json!({"quotaBackendBytes": "16Mi", "autoCompactionMode": "Revision",
-                          "autoCompactionRetention": 10});
-        let cluster = sandbox.cluster("full", json!({"size": 3, "etcd": etcd})).await?;
-        let before = cluster.ready(3).await?;
-        let client = cluster.client().await?;
-        client.put(b"kept", b"plum").await?;
-        fill(&client).await?;
-        sandbox.say("it is full");
+/// A `spec.etcd` with a quota that is soon reached.
+pub(crate) fn small_quota() -> Value {
+    json!({"quotaBackendBytes": "16Mi", "autoCompactionMode": "Revision", "autoCompactionRetention": 10})
+}
 
-        let mut refused = Vec::new();
-        until("a write", TIMEOUT, async || {
-            // A change of the leader may fail one request.
-            if client.delete(b"fig").await.is_err() {
-                refused.extend(client.delete(b"fig").await.err());
-            }
-            client.put(b"fig", b"again").await?;
-            Ok(Poll::Ready(()))
-        })
-        .await?;
-        ensure!(refused.is_empty(), "deletes failed meanwhile: {refused:?}");
+/// The cluster must have the [`small_quota`].
+pub(crate) async fn a_full_cluster_takes_deletes_and_then_writes_again(
+    sandbox: &Sandbox,
+    cluster: &TestCluster,
+) -> Result<()> {
+    let before = cluster.ready(3).await?;
+    let client = cluster.client().await?;
+    client.put(b"kept", b"plum").await?;
+    fill(&client).await?;
+    sandbox.say("it is full");
 
-        sandbox.say("it takes writes");
-        for word in [reason::NO_SPACE, "Compacting", "MemberDefragmenting", "AlarmDisarmed"] {
-            wait_for_event(sandbox, word, "").await?;
+    let mut refused = Vec::new();
+    until("a write", TIMEOUT, async || {
+        // A change of the leader may fail one request.
+        if client.delete(b"fig").await.is_err() {
+            refused.extend(client.delete(b"fig").await.err());
         }
-        let after = cluster.ready(3).await?;
-        ensure!(after.list.members == before.list.members, "the membership changed");
-        let kept = client.get(b"kept").await?.context("a key is missing that was never deleted")?;
-        ensure!(kept.value == b"plum", "it became {:?}", kept.value);
-        // The members' files grow in different steps. One that is within 90 % of the quota is not defragmented.
-        smaller(&cluster, (16 << 20) * 9 / 10).await?;
-        let sizes = Box::pin(database_sizes(&cluster)).await?;
-        ensure!(sizes.iter().any(|size| *size < 8 * MEGABYTE), "none has shrunk: {sizes:?}");
-        Ok(())
+        client.put(b"fig", b"again").await?;
+        Ok(Poll::Ready(()))
     })
-    .await
+    .await?;
+    ensure!(refused.is_empty(), "deletes failed meanwhile: {refused:?}");
+
+    sandbox.say("it takes writes");
+    for word in [reason::NO_SPACE, "Compacting", "MemberDefragmenting", "AlarmDisarmed"] {
+        wait_for_event(sandbox, word, "").await?;
+    }
+    let after = cluster.ready(3).await?;
+    ensure!(after.list.members == before.list.members, "the membership changed");
+    let kept = client.get(b"kept").await?.context("a key is missing that was never deleted")?;
+    ensure!(kept.value == b"plum", "it became {:?}", kept.value);
+    // The members' files grow in different steps. One that is within 90 % of the quota is not defragmented.
+    smaller(cluster, (16 << 20) * 9 / 10).await?;
+    let sizes = Box::pin(database_sizes(cluster)).await?;
+    ensure!(sizes.iter().any(|size| *size < 8 * MEGABYTE), "none has shrunk: {sizes:?}");
+    Ok(())
 }
 
 /// The NOSPACE alarm is stored in the database, so a backup has it too.
@@ -168,36 +171,34 @@ async fn databases_that_are_mostly_free_are_defragmented_and_the_leader_hands_ov
     .await
 }
 
-#[tokio::test]
-async fn a_member_with_a_corrupt_alarm_is_replaced_and_the_others_serve_again() -> Result<()> {
-    Sandbox::run("corrupt", async |sandbox| {
-        let cluster = sandbox.cluster("corrupt", json!({"size": 3})).await?;
-        let before = cluster.ready(3).await?;
-        let writer = cluster.writer();
-        writer.wait_for_puts(20).await?;
-        // The alarm is for the leader, which also has to transfer its leadership.
-        let corrupt = before.leader()?;
-        let url = format!("http://{}:{}", ip_of(corrupt)?, api::ports::CLIENT);
-        let id = cluster.connect(corrupt).await?.status().await?.member_id;
-        let mut options = AlarmOptions::new();
-        options.with_member(id.0);
-        let mut etcd = Client::connect([url], None).await?;
-        etcd.alarm(AlarmAction::Activate, AlarmType::Corrupt, Some(options)).await?;
-        sandbox.say("the leader has a corrupt alarm");
+pub(crate) async fn a_member_with_a_corrupt_alarm_is_replaced(
+    sandbox: &Sandbox,
+    cluster: &TestCluster,
+) -> Result<()> {
+    let before = emptied(cluster).await?;
+    let writer = cluster.writer();
+    writer.wait_for_puts(20).await?;
+    // The alarm is for the leader, which also has to transfer its leadership.
+    let corrupt = before.leader()?;
+    let url = format!("http://{}:{}", ip_of(corrupt)?, api::ports::CLIENT);
+    let id = cluster.connect(corrupt).await?.status().await?.member_id;
+    let mut options = AlarmOptions::new();
+    options.with_member(id.0);
+    let mut etcd = Client::connect([url], None).await?;
+    etcd.alarm(AlarmAction::Activate, AlarmType::Corrupt, Some(options)).await?;
+    sandbox.say("the leader has a corrupt alarm");
 
-        let corrupt = corrupt.name_any();
-        until("a new member in its place", TIMEOUT, async || {
-            let after = cluster.ready(3).await?;
-            let names = after.names();
-            Ok(Poll::ready_if(!names.contains(&corrupt), || format!("{names:?}")))
-        })
-        .await?;
+    let corrupt = corrupt.name_any();
+    until("a new member in its place", TIMEOUT, async || {
         let after = cluster.ready(3).await?;
-        let kept = before.names().intersection(&after.names()).count();
-        ensure!(kept == 2, "{kept} of the two others are left");
-        writer.wait_for_puts(20).await?;
-        wait_for_event(sandbox, "AlarmDisarmed", "").await?;
-        writer.finish().await.map(drop)
+        let names = after.names();
+        Ok(Poll::ready_if(!names.contains(&corrupt), || format!("{names:?}")))
     })
-    .await
+    .await?;
+    let after = cluster.ready(3).await?;
+    let kept = before.names().intersection(&after.names()).count();
+    ensure!(kept == 2, "{kept} of the two others are left");
+    writer.wait_for_puts(20).await?;
+    wait_for_event(sandbox, "AlarmDisarmed", "").await?;
+    writer.finish().await.map(drop)
 }

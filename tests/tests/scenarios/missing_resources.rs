@@ -3,14 +3,15 @@
 
 use anyhow::{Context, Result, ensure};
 use api::condition::{BACKUP_HEALTHY, DEGRADED, STORAGE_READY, reason};
+use api::objects::data_claim;
 use api::v1beta1::ClusterStatus;
 use k8s_openapi::api::core::v1::ResourceQuota;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::api::{DeleteParams, PostParams};
-use serde_json::json;
-use tests::scenario::{Bucket, Sandbox, TIMEOUT, TestCluster, request};
+use serde_json::{Value, json};
+use tests::scenario::{Sandbox, TIMEOUT, TestCluster, request};
 
-use crate::name_clash::wait_for_event;
+use crate::name_clash::{member_name, wait_for_event};
 
 /// Waits until the condition has this reason, and returns it.
 async fn with_reason(cluster: &TestCluster, type_: &str, reason: &str) -> Result<Condition> {
@@ -18,34 +19,33 @@ async fn with_reason(cluster: &TestCluster, type_: &str, reason: &str) -> Result
     cluster.condition_that(&what, |one| one.type_ == type_ && one.reason == reason).await
 }
 
-#[tokio::test]
-async fn pods_refused_by_a_quota_are_reported_and_created_once_the_quota_is_gone() -> Result<()> {
-    Sandbox::run_unaided("refused", async |sandbox| {
-        let quota = json!({"metadata": {"name": "one"}, "spec": {"hard": {"count/pods": "1"}}});
-        let quota: ResourceQuota = serde_json::from_value(quota)?;
-        request(sandbox.api().create(&PostParams::default(), &quota)).await?;
-        let bucket = Bucket::start(sandbox).await?;
-        let spec = json!({"size": 2, "backup": bucket.policy()});
-        let cluster = sandbox.cluster("kv", spec).await?;
+/// Creates a cluster of three members with this backup policy, and returns it.
+pub(crate) async fn pods_refused_by_a_quota_are_reported_and_created_later(
+    sandbox: &Sandbox,
+    backup: Value,
+) -> Result<TestCluster> {
+    let quota = json!({"metadata": {"name": "one"}, "spec": {"hard": {"count/pods": "1"}}});
+    let quota: ResourceQuota = serde_json::from_value(quota)?;
+    request(sandbox.api().create(&PostParams::default(), &quota)).await?;
+    let cluster = sandbox.cluster("kv", json!({"size": 3, "backup": backup})).await?;
 
-        let member = with_reason(&cluster, DEGRADED, reason::FAILED_CREATE).await?;
-        let sidecar = with_reason(&cluster, BACKUP_HEALTHY, reason::FAILED_CREATE).await?;
-        for (condition, status) in [(&member, "True"), (&sidecar, "False")] {
-            sandbox.say(&condition.message);
-            let words = "exceeded quota: one, requested: count/pods=1, used: count/pods=1";
-            ensure!(condition.status == status, "{condition:?}");
-            ensure!(condition.message.matches(words).count() == 1, "{}", condition.message);
-            ensure!(!condition.message.contains("Status {"), "{}", condition.message);
-        }
-        ensure!(member.message.contains("kv-0001"), "{}", member.message);
-        wait_for_event(sandbox, reason::FAILED_CREATE, "exceeded quota").await?;
+    let member = with_reason(&cluster, DEGRADED, reason::FAILED_CREATE).await?;
+    let sidecar = with_reason(&cluster, BACKUP_HEALTHY, reason::FAILED_CREATE).await?;
+    for (condition, status) in [(&member, "True"), (&sidecar, "False")] {
+        sandbox.say(&condition.message);
+        let words = "exceeded quota: one, requested: count/pods=1, used: count/pods=1";
+        ensure!(condition.status == status, "{condition:?}");
+        ensure!(condition.message.matches(words).count() == 1, "{}", condition.message);
+        ensure!(!condition.message.contains("Status {"), "{}", condition.message);
+    }
+    ensure!(member.message.contains(&member_name(&cluster.name, 1)), "{}", member.message);
+    wait_for_event(sandbox, reason::FAILED_CREATE, "exceeded quota").await?;
 
-        let quotas = sandbox.api::<ResourceQuota>();
-        request(quotas.delete("one", &DeleteParams::default())).await?;
-        cluster.ready(2).await?;
-        cluster.condition(BACKUP_HEALTHY).await.map(drop)
-    })
-    .await
+    let quotas = sandbox.api::<ResourceQuota>();
+    request(quotas.delete("one", &DeleteParams::default())).await?;
+    cluster.ready(3).await?;
+    cluster.condition(BACKUP_HEALTHY).await?;
+    Ok(cluster)
 }
 
 #[tokio::test]
@@ -63,7 +63,8 @@ async fn a_misspelt_storage_class_is_reported_and_can_be_corrected_before_the_cl
         let cluster = sandbox.cluster("kv", spec).await?;
         let condition = with_reason(&cluster, STORAGE_READY, reason::VOLUME_PENDING).await?;
         sandbox.say(&condition.message);
-        for words in ["PersistentVolumeClaim data-kv-0000", "StorageClass fsat"] {
+        let pvc = format!("PersistentVolumeClaim {}", data_claim(&member_name(&cluster.name, 0)));
+        for words in [&pvc, "StorageClass fsat"] {
             ensure!(condition.message.contains(words), "{}", condition.message);
         }
         let class = sandbox.kubectl(&["get", "storageclass", "--output=name"], "").await?;

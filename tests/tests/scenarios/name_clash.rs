@@ -7,9 +7,12 @@ use k8s_openapi::api::core::v1::{Pod, Secret, Service};
 use k8s_openapi::api::events::v1::Event;
 use kube::ResourceExt;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
+use planner::names::ClusterName;
 use serde_json::json;
 use tests::localkube::node::QUIET;
-use tests::scenario::{BackupStore, Poll, Sandbox, TIMEOUT, holds_for, request, until};
+use tests::scenario::{
+    BackupStore, Poll, Sandbox, TIMEOUT, TestCluster, holds_for, request, until,
+};
 
 #[tokio::test]
 #[ignore = "runs with --all"]
@@ -57,26 +60,37 @@ async fn a_foreign_client_service_does_not_keep_the_members_from_being_healed() 
     .await
 }
 
-#[tokio::test]
-async fn a_foreign_pod_with_our_labels_or_name_is_never_touched() -> Result<()> {
-    Sandbox::run("clash-pod", async |sandbox| {
-        let labelled = foreign_pod(sandbox, "stray-0009").await?;
-        let named = foreign_pod(sandbox, "stray-0000").await?;
-        let cluster = sandbox.cluster("stray", json!({"size": 2})).await?;
+/// Pods of another owner with the labels of a cluster's members.
+pub(crate) struct ForeignPods {
+    labelled: Pod,
+    /// It also has the name of the first member.
+    named: Pod,
+}
 
-        // The operator skips the number of a name that is taken.
-        let members = cluster.ready(2).await?.names();
-        ensure!(!members.contains("stray-0000"), "a member has the foreign pod's name");
-        wait_for_event(sandbox, "NameClash", "Pod stray-0000 exists and does not belong").await?;
-        still_there(sandbox, &[&labelled, &named]).await?;
+/// Creates the pods for a cluster that does not exist yet.
+pub(crate) async fn create_foreign_pods(sandbox: &Sandbox, cluster: &str) -> Result<ForeignPods> {
+    let labelled = foreign_pod(sandbox, cluster, 9).await?;
+    let named = foreign_pod(sandbox, cluster, 0).await?;
+    Ok(ForeignPods { labelled, named })
+}
 
-        cluster.delete().await?;
-        holds_for("both pods", Duration::from_secs(5), async || {
-            still_there(sandbox, &[&labelled, &named]).await
-        })
+pub(crate) async fn foreign_pods_are_not_touched(
+    sandbox: &Sandbox,
+    cluster: &TestCluster,
+    foreign: &ForeignPods,
+) -> Result<()> {
+    let taken = foreign.named.name_any();
+    // The operator skips the number of a name that is taken.
+    let members = cluster.ready(2).await?.names();
+    ensure!(!members.contains(&taken), "a member has the foreign pod's name");
+    wait_for_event(sandbox, "NameClash", &format!("Pod {taken} exists and does not belong"))
+        .await?;
+    still_there(sandbox, foreign).await
+}
+
+pub(crate) async fn foreign_pods_stay(sandbox: &Sandbox, foreign: &ForeignPods) -> Result<()> {
+    holds_for("both pods", Duration::from_secs(5), async || still_there(sandbox, foreign).await)
         .await
-    })
-    .await
 }
 
 /// Clients of `kv` connect to the Service `kv-client`, and a cluster of that name needs it for its own members.
@@ -132,8 +146,8 @@ async fn a_cluster_that_needs_names_of_another_one_is_not_started() -> Result<()
 }
 
 /// Checks that the pods are as they were created, but for the fields that Kubernetes writes.
-async fn still_there(sandbox: &Sandbox, pods: &[&Pod]) -> Result<()> {
-    for pod in pods {
+async fn still_there(sandbox: &Sandbox, foreign: &ForeignPods) -> Result<()> {
+    for pod in [&foreign.labelled, &foreign.named] {
         let now = request(sandbox.api::<Pod>().get(&pod.name_any())).await?;
         ensure!(now.uid() == pod.uid(), "{} was replaced", pod.name_any());
         ensure!(now.metadata.deletion_timestamp.is_none(), "{} is being deleted", pod.name_any());
@@ -143,7 +157,7 @@ async fn still_there(sandbox: &Sandbox, pods: &[&Pod]) -> Result<()> {
     Ok(())
 }
 
-pub(crate) async fn reported(cluster: &tests::scenario::TestCluster, words: &str) -> Result<()> {
+pub(crate) async fn reported(cluster: &TestCluster, words: &str) -> Result<()> {
     let says = |status: &api::v1beta1::ClusterStatus| {
         status.message.as_ref().is_some_and(|message| message.contains(words))
     };
@@ -175,12 +189,18 @@ async fn foreign_service(sandbox: &Sandbox, name: &str, external: &str) -> Resul
     request(sandbox.api::<Service>().patch(name, &params, &Patch::Apply(service))).await
 }
 
+/// The name that the operator gives to the member with this number.
+pub(crate) fn member_name(cluster: &str, number: u32) -> String {
+    ClusterName { namespace: String::new(), name: cluster.to_owned() }.member(number)
+}
+
 /// The pod stays Pending, since no node has this label.
-async fn foreign_pod(sandbox: &Sandbox, name: &str) -> Result<Pod> {
+async fn foreign_pod(sandbox: &Sandbox, cluster: &str, number: u32) -> Result<Pod> {
+    let name = member_name(cluster, number);
     let pod = json!({
         "apiVersion": "v1", "kind": "Pod",
         "metadata": {"name": name, "labels": {
-            "app": "etcd", "etcd_cluster": "stray", "etcd_node": name,
+            "app": "etcd", "etcd_cluster": cluster, "etcd_node": name,
         }},
         "spec": {
             "nodeSelector": {"no-node": "has-this"},
@@ -188,7 +208,7 @@ async fn foreign_pod(sandbox: &Sandbox, name: &str) -> Result<Pod> {
         },
     });
     let params = PatchParams::apply("someone-else");
-    request(sandbox.api::<Pod>().patch(name, &params, &Patch::Apply(pod))).await
+    request(sandbox.api::<Pod>().patch(&name, &params, &Patch::Apply(pod))).await
 }
 
 async fn is_untouched(sandbox: &Sandbox, theirs: &Service) -> Result<()> {

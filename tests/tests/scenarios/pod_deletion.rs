@@ -10,36 +10,34 @@ use kube::api::{DeleteParams, Patch, PatchParams};
 use kube::{Api, ResourceExt};
 use serde_json::json;
 use tests::scenario::namespaced_operator::{self, Images};
-use tests::scenario::{Poll, ReadyCluster, Sandbox, TIMEOUT, request, until};
+use tests::scenario::{Poll, ReadyCluster, Sandbox, TIMEOUT, TestCluster, request, until};
 
+use crate::lifecycle::shared::emptied;
 use crate::storage::storage;
 
 /// Less than the pods' grace period.
 const BEFORE_GRACE_PERIOD: Duration = Duration::from_secs(90);
 
-#[tokio::test]
-async fn pods_deleted_one_after_the_other_lose_nothing() -> Result<()> {
-    Sandbox::run_unaided("one-by-one", async |sandbox| {
-        let (three, one) = tokio::try_join!(
-            sandbox.cluster("three", json!({"size": 3})),
-            sandbox.cluster("one", json!({"size": 1})),
-        )?;
-        let before = tokio::try_join!(three.ready(3), one.ready(1))?;
-        let writers = [three.writer(), one.writer()];
-        for pod in before.0.pods.iter().chain(&before.1.pods) {
-            delete(sandbox, pod).await?;
-            gone(sandbox, std::slice::from_ref(pod), TIMEOUT).await?;
-            sandbox.say(&format!("{} is gone", pod.name_any()));
-        }
-        let after = tokio::try_join!(three.ready(3), one.ready(1))?;
-        ensure!(after.0.names().is_disjoint(&before.0.names()), "an old member is left");
-        ensure!(same(&before.0, &after.0) && same(&before.1, &after.1), "another etcd cluster");
-        for writer in writers {
-            writer.finish().await?;
-        }
-        Ok(())
-    })
-    .await
+/// Deletes the pods of a cluster of three without volumes, and that of a new cluster of one.
+pub(crate) async fn pods_deleted_one_after_the_other_lose_nothing(
+    sandbox: &Sandbox,
+    three: &TestCluster,
+) -> Result<()> {
+    let one = sandbox.cluster("one", json!({"size": 1})).await?;
+    let before = tokio::try_join!(emptied(three), one.ready(1))?;
+    let writers = [three.writer(), one.writer()];
+    for pod in before.0.pods.iter().chain(&before.1.pods) {
+        delete(sandbox, pod).await?;
+        gone(sandbox, std::slice::from_ref(pod), TIMEOUT).await?;
+        sandbox.say(&format!("{} is gone", pod.name_any()));
+    }
+    let after = tokio::try_join!(three.ready(3), one.ready(1))?;
+    ensure!(after.0.names().is_disjoint(&before.0.names()), "an old member is left");
+    ensure!(same(&before.0, &after.0) && same(&before.1, &after.1), "another etcd cluster");
+    for writer in writers {
+        writer.finish().await?;
+    }
+    Ok(())
 }
 
 /// Many tools choose 30 seconds. Beside other scenarios a move takes longer than that, so this one runs alone.

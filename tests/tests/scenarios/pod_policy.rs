@@ -15,24 +15,25 @@ use tests::scenario::{
 const TIMES: &str =
     "---\n{apiVersion: v1, kind: ConfigMap, metadata: {name: times}, data: {election: '2500'}}";
 
-#[tokio::test]
-async fn etcd_runs_in_pods_and_with_settings_as_the_spec_says() -> Result<()> {
-    Sandbox::run("policy", async |sandbox| {
-        sandbox.kubectl(&["apply", "-f", "-"], TIMES).await?;
-        let spec = json!({"size": 2, "pod": pod_policy(), "etcd": {
-            "quotaBackendBytes": "256Mi", "autoCompactionRetention": "10s", "snapshotCount": 5000,
-        }});
-        let cluster = sandbox.cluster("kv", spec).await?;
-        let ready = cluster.ready(2).await?;
-        for pod in &ready.pods {
-            has_fields_of_the_spec(pod).with_context(|| pod.name_any())?;
-            has_settings_of_the_spec(sandbox, pod).await.with_context(|| pod.name_any())?;
-            listens_to_both_families(sandbox, pod).await.with_context(|| pod.name_any())?;
-        }
-        sandbox.say("the pods and etcd are as the spec says");
-        compacts_its_history(&cluster, ready.leader()?).await
-    })
-    .await
+/// Creates a cluster of two members, and returns it.
+pub(crate) async fn etcd_runs_in_pods_and_with_settings_as_the_spec_says(
+    sandbox: &Sandbox,
+    name: &str,
+) -> Result<TestCluster> {
+    sandbox.kubectl(&["apply", "-f", "-"], TIMES).await?;
+    let spec = json!({"size": 2, "pod": pod_policy(), "etcd": {
+        "quotaBackendBytes": "256Mi", "autoCompactionRetention": "10s", "snapshotCount": 5000,
+    }});
+    let cluster = sandbox.cluster(name, spec).await?;
+    let ready = cluster.ready(2).await?;
+    for pod in &ready.pods {
+        has_fields_of_the_spec(pod).with_context(|| pod.name_any())?;
+        has_settings_of_the_spec(sandbox, pod).await.with_context(|| pod.name_any())?;
+        listens_to_both_families(sandbox, pod).await.with_context(|| pod.name_any())?;
+    }
+    sandbox.say("the pods and etcd are as the spec says");
+    compacts_its_history(&cluster, ready.leader()?).await?;
+    Ok(cluster)
 }
 
 fn pod_policy() -> Value {
@@ -141,13 +142,15 @@ async fn members_share_a_node_only_where_there_is_no_other() -> Result<()> {
             nodes(&narrow.ready(2).await?.pods)?.len() == 1,
             "a member is where it must not be"
         );
-        strict
-            .until("a member without a node", TIMEOUT, |status| {
-                let message = status.message.as_deref().unwrap_or_default();
-                message.contains("waiting for pod strict-0001: ")
-                    && message.contains("anti-affinity")
-            })
-            .await?;
+        until("a member without a node", TIMEOUT, async || {
+            let pods = strict.pods().await?;
+            let second = pods.get(1).context("there is no second pod")?.name_any();
+            let message = strict.status().await?.message.unwrap_or_default();
+            let is_reported = message.contains(&format!("waiting for pod {second}: "))
+                && message.contains("anti-affinity");
+            Ok(Poll::ready_if(is_reported, || message))
+        })
+        .await?;
         let ready = strict.pods().await?.iter().filter(|pod| is_ready(pod)).count();
         ensure!(ready == 1, "{ready} members are ready on one node");
         Ok(())

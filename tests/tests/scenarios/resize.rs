@@ -5,7 +5,10 @@ use api::v1beta1::Health;
 use kube::ResourceExt;
 use serde_json::json;
 use tests::localkube::ProcessFault;
-use tests::scenario::{Sandbox, TIMEOUT};
+use tests::scenario::{Sandbox, TIMEOUT, TestCluster};
+
+use crate::lifecycle::shared::created;
+use crate::{clients, lifecycle, maintenance, unmanaged_members};
 
 #[tokio::test]
 #[ignore = "runs with --all"]
@@ -82,27 +85,46 @@ async fn seven_to_one_to_seven_loses_no_acknowledged_write() -> Result<()> {
 }
 
 #[tokio::test]
-async fn shrinking_takes_the_member_that_is_not_healthy() -> Result<()> {
-    Sandbox::run_unaided("ill", async |sandbox| {
-        let cluster = sandbox.cluster("ill", json!({"size": 3})).await?;
-        let ready = cluster.ready(3).await?;
-        // If both followers were healthy, the one with the higher number would be removed.
-        let hung = ready.follower()?;
-        let hung_name = hung.name_any();
-        cluster.fault(&sandbox.kube, hung, ProcessFault::Stop).await?;
-        cluster
-            .until("the hung member is seen", TIMEOUT, |status| {
-                let mut rows = status.member_statuses.iter();
-                rows.any(|row| row.name == hung_name && row.health != Health::Healthy)
-            })
-            .await?;
+async fn a_cluster_keeps_its_members_until_it_is_recreated_and_shrinks() -> Result<()> {
+    Sandbox::run("members", async |sandbox| {
+        let spec = json!({"etcd": maintenance::small_quota()});
+        let first = sandbox.feature("creation", created(sandbox, spec)).await?;
+        let step =
+            clients::a_member_that_is_not_ready_is_taken_out_of_the_client_service(sandbox, &first);
+        sandbox.feature("the client Service", step).await?;
+        let step = unmanaged_members::an_unmanaged_member_is_reported_and_left_alone(&first);
+        sandbox.feature("members added by hand", step).await?;
+        let step = maintenance::a_full_cluster_takes_deletes_and_then_writes_again(sandbox, &first);
+        sandbox.feature("compaction and defragmentation of a full database", step).await?;
 
-        cluster.change(json!({"size": 2})).await?;
-
-        let left = cluster.ready(2).await?.names();
-        // The other two names are not checked: if those members share a node, a new member replaces one of them.
-        ensure!(!left.contains(&hung_name), "{left:?} are left");
-        Ok(())
+        let step = lifecycle::a_cluster_recreated_at_once_is_a_new_etcd_cluster(sandbox, &first);
+        let second = sandbox.feature("reuse of a name", step).await?;
+        let step = shrinking_takes_the_member_that_is_not_healthy(sandbox, &second);
+        sandbox.feature("scaling down with an unhealthy member", sandbox.never_stalled(step)).await
     })
     .await
+}
+
+async fn shrinking_takes_the_member_that_is_not_healthy(
+    sandbox: &Sandbox,
+    cluster: &TestCluster,
+) -> Result<()> {
+    let ready = cluster.ready(3).await?;
+    // If both followers were healthy, the one with the higher number would be removed.
+    let hung = ready.follower()?;
+    let hung_name = hung.name_any();
+    cluster.fault(&sandbox.kube, hung, ProcessFault::Stop).await?;
+    cluster
+        .until("the hung member is seen", TIMEOUT, |status| {
+            let mut rows = status.member_statuses.iter();
+            rows.any(|row| row.name == hung_name && row.health != Health::Healthy)
+        })
+        .await?;
+
+    cluster.change(json!({"size": 2})).await?;
+
+    let left = cluster.ready(2).await?.names();
+    // The other two names are not checked: if those members share a node, a new member replaces one of them.
+    ensure!(!left.contains(&hung_name), "{left:?} are left");
+    Ok(())
 }

@@ -12,6 +12,8 @@ use tests::scenario::{
 };
 
 use crate::data;
+use crate::lifecycle::shared::{created, emptied};
+use crate::pod_deletion::pods_deleted_one_after_the_other_lose_nothing;
 use crate::storage::storage;
 
 const CPU: &str = "11m";
@@ -19,28 +21,40 @@ const CPU: &str = "11m";
 const INVALID_SETTING: &str = "failed to verify flags";
 
 #[tokio::test]
-async fn members_get_other_resources_without_a_failed_write() -> Result<()> {
-    Sandbox::run_unaided("rolling", async |sandbox| {
-        let (in_pods, on_volumes) = tokio::try_join!(
-            sandbox.cluster("pods", json!({"size": 3})),
-            sandbox.cluster("volumes", json!({"size": 3, "storage": storage("1Gi")})),
-        )?;
-        let before = tokio::try_join!(in_pods.ready(3), on_volumes.ready(3))?;
-        sandbox.say("both are ready");
-        let writers = [StrictWriter::start(&in_pods), StrictWriter::start(&on_volumes)];
-
-        let after = tokio::try_join!(with_other_cpu(&in_pods, 3), with_other_cpu(&on_volumes, 3))?;
-        for writer in writers {
-            writer.finish().await?;
-        }
-        // Members without volumes are replaced by new members; members with volumes only get new pods.
-        ensure!(before.0.names().is_disjoint(&after.0.names()), "{:?}", after.0.names());
-        ensure!(before.1.list.members == after.1.list.members, "{:?}", after.1.list.members);
-        ensure!(after.0.list.cluster_id == before.0.list.cluster_id, "it is another etcd cluster");
-        ensure!(after.0.status.recoveries == 0, "the cluster was restored");
-        Ok(())
+async fn members_without_volumes_are_replaced_after_a_change_and_after_deletions() -> Result<()> {
+    Sandbox::run("rolling", async |sandbox| {
+        let cluster = sandbox.feature("creation", created(sandbox, json!({}))).await?;
+        let step = members_without_volumes_are_replaced(&cluster);
+        sandbox.feature("rolling updates", sandbox.never_stalled(step)).await?;
+        let step = pods_deleted_one_after_the_other_lose_nothing(sandbox, &cluster);
+        sandbox.feature("deleted pods", sandbox.never_stalled(step)).await
     })
     .await
+}
+
+async fn members_without_volumes_are_replaced(cluster: &TestCluster) -> Result<()> {
+    let (before, after) = members_get_other_resources_without_a_failed_write(cluster).await?;
+    ensure!(before.names().is_disjoint(&after.names()), "{:?}", after.names());
+    ensure!(after.list.cluster_id == before.list.cluster_id, "it is another etcd cluster");
+    ensure!(after.status.recoveries == 0, "the cluster was restored");
+    Ok(())
+}
+
+pub(crate) async fn members_on_volumes_only_get_new_pods(cluster: &TestCluster) -> Result<()> {
+    let (before, after) = members_get_other_resources_without_a_failed_write(cluster).await?;
+    ensure!(before.list.members == after.list.members, "{:?}", after.list.members);
+    Ok(())
+}
+
+/// Returns the cluster before and after the change.
+async fn members_get_other_resources_without_a_failed_write(
+    cluster: &TestCluster,
+) -> Result<(ReadyCluster, ReadyCluster)> {
+    let before = emptied(cluster).await?;
+    let writer = StrictWriter::start(cluster);
+    let after = with_other_cpu(cluster, 3).await?;
+    writer.finish().await?;
+    Ok((before, after))
 }
 
 #[tokio::test]
@@ -102,28 +116,24 @@ async fn a_placement_that_no_node_fits_stops_after_the_first_member_and_can_be_r
     .await
 }
 
-#[tokio::test]
-async fn labels_and_annotations_follow_the_spec_in_pods_that_run() -> Result<()> {
-    Sandbox::run_unaided("rolling-labels", async |sandbox| {
-        let cluster = sandbox.cluster("labels", json!({"size": 1})).await?;
-        let before = cluster.ready(1).await?;
-        for team in [Some("orders"), Some("billing"), None] {
-            let pod = json!({"labels": {"team": team}, "annotations": {"example.com/team": team}});
-            cluster.change(json!({"pod": pod})).await?;
-            until(&format!("the pod's team is {team:?}"), TIMEOUT, async || {
-                let pods = cluster.pods().await?;
-                let pod = pods.first().context("no pod")?;
-                let label = pod.labels().get("team").map(String::as_str);
-                let annotation = pod.annotations().get("example.com/team").map(String::as_str);
-                Ok(Poll::ready_if(label == team && annotation == team, || format!("{label:?}")))
-            })
-            .await?;
-        }
-        let after = cluster.ready(1).await?;
-        ensure!(uids(&after.pods) == uids(&before.pods), "the pod was recreated");
-        Ok(())
-    })
-    .await
+/// The cluster must have one member.
+pub(crate) async fn labels_and_annotations_follow_the_spec(cluster: &TestCluster) -> Result<()> {
+    let before = cluster.ready(1).await?;
+    for team in [Some("orders"), Some("billing"), None] {
+        let pod = json!({"labels": {"team": team}, "annotations": {"example.com/team": team}});
+        cluster.change(json!({"pod": pod})).await?;
+        until(&format!("the pod's team is {team:?}"), TIMEOUT, async || {
+            let pods = cluster.pods().await?;
+            let pod = pods.first().context("no pod")?;
+            let label = pod.labels().get("team").map(String::as_str);
+            let annotation = pod.annotations().get("example.com/team").map(String::as_str);
+            Ok(Poll::ready_if(label == team && annotation == team, || format!("{label:?}")))
+        })
+        .await?;
+    }
+    let after = cluster.ready(1).await?;
+    ensure!(uids(&after.pods) == uids(&before.pods), "the pod was recreated");
+    Ok(())
 }
 
 /// The operator checks the new pod first. Otherwise it would delete members that have no successors.

@@ -6,7 +6,9 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use kube::ResourceExt;
 use serde_json::json;
-use tests::scenario::{Poll, Sandbox, TIMEOUT, TestCluster, holds_for, operator, uids, until};
+use tests::scenario::{OwnOperator, Poll, Sandbox, TIMEOUT, TestCluster, holds_for, uids, until};
+
+use crate::name_clash::member_name;
 
 #[tokio::test]
 #[ignore = "runs with --all"]
@@ -17,7 +19,8 @@ async fn a_listed_member_that_never_started_is_removed() -> Result<()> {
         // An operator leaves such a member if it dies after `MemberAdd` and the pod is deleted then.
         let url = &before.list.members[0].peer_urls[0];
         let name = &before.list.members[0].name;
-        let leftover = add_learner(&cluster, &url.replace(name, "leftover-0007")).await?;
+        let url = url.replace(name, &member_name(&cluster.name, 7));
+        let leftover = add_learner(&cluster, &url).await?;
 
         let after = cluster.ready(3).await?;
         ensure!(after.list.members == before.list.members, "other members have changed");
@@ -37,8 +40,8 @@ async fn a_listed_member_that_never_started_is_removed() -> Result<()> {
 #[ignore = "runs with --all"]
 async fn a_member_that_was_added_just_before_the_operator_died_joins() -> Result<()> {
     Sandbox::run_unaided("unfinished", async |sandbox| {
-        let made = operator::without_after(
-            &sandbox.client,
+        let operator = OwnOperator::deploy(sandbox).await?;
+        let made = operator.without_after(
             async || {
                 // etcd 3.5 allows one learner at a time, so the third pod waits until the second member is
                 // promoted.
@@ -68,44 +71,41 @@ async fn a_member_that_was_added_just_before_the_operator_died_joins() -> Result
     .await
 }
 
-#[tokio::test]
-async fn an_unmanaged_member_is_reported_and_left_alone() -> Result<()> {
-    Sandbox::run("unmanaged", async |sandbox| {
-        let cluster = sandbox.cluster("unmanaged", json!({"size": 3})).await?;
-        let before = cluster.ready(3).await?;
-        // Nothing listens on this port of a member's pod.
-        let unmanaged = add_learner(&cluster, "http://127.0.0.1:2390").await?;
+pub(crate) async fn an_unmanaged_member_is_reported_and_left_alone(
+    cluster: &TestCluster,
+) -> Result<()> {
+    let before = cluster.ready(3).await?;
+    // Nothing listens on this port of a member's pod.
+    let unmanaged = add_learner(cluster, "http://127.0.0.1:2390").await?;
 
-        let words = format!("etcdctl member remove {}", unmanaged.id);
-        cluster
-            .until("the way to remove it", TIMEOUT, |status| {
-                status.message.as_ref().is_some_and(|message| message.contains(&words))
-            })
-            .await?;
-        let pods = uids(&before.pods);
-        holds_for("the unmanaged member and the members", Duration::from_secs(5), async || {
-            let list = cluster.members().await?;
-            ensure!(list.members.len() == 4, "etcd lists {:?}", list.members);
-            ensure!(uids(&cluster.pods().await?) == pods, "the pods changed");
-            Ok(())
+    let words = format!("etcdctl member remove {}", unmanaged.id);
+    cluster
+        .until("the way to remove it", TIMEOUT, |status| {
+            status.message.as_ref().is_some_and(|message| message.contains(&words))
         })
         .await?;
-
-        // etcd leaves a learner stuck if no log entry follows the snapshot that it gets.
-        let idle_at = cluster.client().await?.status().await?.raft_index;
-        until("a log entry for the learner", TIMEOUT, async || {
-            let index = cluster.client().await?.status().await?.raft_index;
-            Ok(Poll::ready_if(index > idle_at, || format!("the log still ends at {index}")))
-        })
-        .await?;
-
-        until("the unmanaged member's removal", TIMEOUT, async || {
-            Ok(Poll::Ready(cluster.client().await?.remove(unmanaged.id).await?))
-        })
-        .await?;
-        cluster.ready(3).await.map(drop)
+    let pods = uids(&before.pods);
+    holds_for("the unmanaged member and the members", Duration::from_secs(5), async || {
+        let list = cluster.members().await?;
+        ensure!(list.members.len() == 4, "etcd lists {:?}", list.members);
+        ensure!(uids(&cluster.pods().await?) == pods, "the pods changed");
+        Ok(())
     })
-    .await
+    .await?;
+
+    // etcd leaves a learner stuck if no log entry follows the snapshot that it gets.
+    let idle_at = cluster.client().await?.status().await?.raft_index;
+    until("a log entry for the learner", TIMEOUT, async || {
+        let index = cluster.client().await?.status().await?.raft_index;
+        Ok(Poll::ready_if(index > idle_at, || format!("the log still ends at {index}")))
+    })
+    .await?;
+
+    until("the unmanaged member's removal", TIMEOUT, async || {
+        Ok(Poll::Ready(cluster.client().await?.remove(unmanaged.id).await?))
+    })
+    .await?;
+    cluster.ready(3).await.map(drop)
 }
 
 /// Returns a learner such as an operator leaves if it dies right after `MemberAdd`. If the operator has added none,

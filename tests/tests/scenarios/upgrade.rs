@@ -15,8 +15,8 @@ use tests::localkube::ProcessFault;
 use tests::localkube::layout::ETCD_REPOSITORY;
 use tests::localkube::node::QUIET;
 use tests::scenario::{
-    BackupStore, Poll, ReadyCluster, Sandbox, StrictWriter, TIMEOUT, TestCluster, holds_for,
-    operator, restarts, until,
+    BackupStore, OwnOperator, Poll, ReadyCluster, Sandbox, StrictWriter, TIMEOUT, TestCluster,
+    holds_for, restarts, until,
 };
 
 use crate::data;
@@ -31,8 +31,7 @@ const MIRROR: &str = "mirror.test/etcd";
 async fn two_minor_versions_up_without_a_failed_write() -> Result<()> {
     Sandbox::run_unaided("upgrade", async |sandbox| {
         let policy = BackupStore::Volume.policy(&json!({}));
-        // Each new leader among the operators counts the entries for the Raft snapshot from zero, and other scenarios
-        // kill the leader every few seconds.
+        // The upgrade waits for a Raft snapshot, which comes sooner with a low count.
         let etcd = json!({"snapshotCount": 2000});
         let spec = json!({"size": 3, "version": OLD, "backup": policy, "etcd": etcd});
         let cluster = sandbox.cluster("up", spec).await?;
@@ -233,11 +232,11 @@ async fn a_version_without_an_image_changes_nothing_and_an_upgrade_waits_for_a_h
     .await
 }
 
-/// Kills the shared operator, so it runs alone (`.config/nextest.toml`).
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn killed_at_every_stage_an_upgrade_goes_on() -> Result<()> {
     Sandbox::run_unaided("upgrade-killed", async |sandbox| {
+        let operator = OwnOperator::deploy(sandbox).await?;
         let cluster = sandbox.cluster("killed", json!({"size": 3, "version": MIDDLE})).await?;
         let before = cluster.ready(3).await?;
         let writer = StrictWriter::start(&cluster);
@@ -250,7 +249,7 @@ async fn killed_at_every_stage_an_upgrade_goes_on() -> Result<()> {
                     || status.upgrade.is_some() && new >= changed
             };
             cluster.until(&format!("{changed} members are changed"), TIMEOUT, is_so).await?;
-            operator::crash(&sandbox.kube, &sandbox.client).await?;
+            operator.crash().await?;
             sandbox.say(&format!("killed with {changed} members changed"));
         }
         cluster.wait_for_version(NEW, TIMEOUT).await?;

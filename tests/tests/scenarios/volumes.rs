@@ -19,41 +19,57 @@ use tests::scenario::{
     until,
 };
 
-use crate::data;
+use crate::lifecycle::shared::{created, emptied};
 use crate::nodes::wait_for_all_nodes;
 use crate::recovery::recovered;
 use crate::storage::storage;
+use crate::{data, hibernation, rolling};
 
 #[tokio::test]
-async fn members_return_on_their_volumes_and_one_without_its_volume_is_replaced() -> Result<()> {
+async fn members_keep_their_volumes_through_a_rollout_a_hibernation_and_kills() -> Result<()> {
     Sandbox::run("vol", async |sandbox| {
-        let spec = json!({"size": 3, "storage": storage("512Mi")});
-        let cluster = sandbox.cluster("vol", spec).await?;
-        let before = cluster.ready(3).await?;
-        data::fill(sandbox, &cluster).await?;
-        let keys = data::keys(&cluster).await?;
-        sandbox.say("ready and filled");
+        let spec = json!({"storage": storage("512Mi")});
+        let cluster = sandbox.feature("creation", created(sandbox, spec)).await?;
+        let step = rolling::members_on_volumes_only_get_new_pods(&cluster);
+        sandbox.feature("rolling updates on volumes", sandbox.never_stalled(step)).await?;
+        let step = hibernation::a_cluster_on_volumes_returns_with_every_acknowledged_write(
+            sandbox, &cluster,
+        );
+        sandbox.feature("hibernation", sandbox.never_stalled(step)).await?;
+        let step = members_return_and_one_without_its_volume_is_replaced(sandbox, &cluster);
+        sandbox.feature("members on volumes", step).await
+    })
+    .await
+}
 
-        let writer = cluster.writer();
-        cluster.kill(before.leader()?).await?;
-        has_same_members(&cluster, &before).await?;
-        writer.finish().await?;
-        sandbox.say("one returned");
+/// Deletes the cluster at the end.
+async fn members_return_and_one_without_its_volume_is_replaced(
+    sandbox: &Sandbox,
+    cluster: &TestCluster,
+) -> Result<()> {
+    let before = emptied(cluster).await?;
+    data::fill(sandbox, cluster).await?;
+    let keys = data::keys(cluster).await?;
+    sandbox.say("ready and filled");
 
-        Box::pin(all_at_once(sandbox, &cluster, &before, &keys)).await?;
-        let after = Box::pin(without_its_volume(sandbox, &cluster, &before)).await?;
-        data::same_keys(&cluster, &keys).await?;
-        Box::pin(grown(sandbox, &cluster)).await?;
+    let writer = cluster.writer();
+    cluster.kill(before.leader()?).await?;
+    has_same_members(cluster, &before).await?;
+    writer.finish().await?;
+    sandbox.say("one returned");
 
-        cluster.delete().await?;
-        let pvcs: Api<PersistentVolumeClaim> = sandbox.api();
-        let names = after.names();
-        until("the volumes to go with the cluster", TIMEOUT, async || {
-            let left = request(pvcs.list(&ListParams::default())).await?.items;
-            let left: Vec<String> = left.iter().map(ResourceExt::name_any).collect();
-            Ok(Poll::ready_if(left.is_empty(), || format!("{left:?} of {names:?}")))
-        })
-        .await
+    Box::pin(all_at_once(sandbox, cluster, &before, &keys)).await?;
+    let after = Box::pin(without_its_volume(sandbox, cluster, &before)).await?;
+    data::same_keys(cluster, &keys).await?;
+    Box::pin(grown(sandbox, cluster)).await?;
+
+    cluster.delete().await?;
+    let pvcs: Api<PersistentVolumeClaim> = sandbox.api();
+    let names = after.names();
+    until("the volumes to go with the cluster", TIMEOUT, async || {
+        let left = request(pvcs.list(&ListParams::default())).await?.items;
+        let left: Vec<String> = left.iter().map(ResourceExt::name_any).collect();
+        Ok(Poll::ready_if(left.is_empty(), || format!("{left:?} of {names:?}")))
     })
     .await
 }

@@ -1,6 +1,7 @@
 //! Volumes that stay after their cluster is deleted, because the spec says so.
 
 use anyhow::{Context, Result, ensure};
+use api::objects::data_claim;
 use api::v1beta1::ClusterStatus;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Service};
 use kube::ResourceExt;
@@ -19,9 +20,9 @@ async fn a_new_cluster_does_not_start_empty_beside_volumes_that_were_kept() -> R
         storage["keep"] = json!(true);
         let spec = json!({"size": 1, "storage": storage});
         let old = sandbox.cluster("left", spec.clone()).await?;
-        old.ready(1).await?;
+        let name = data_claim(&old.ready(1).await?.leader()?.name_any());
         let pvcs = sandbox.api::<PersistentVolumeClaim>();
-        let before = request(pvcs.get("data-left-0000")).await?;
+        let before = request(pvcs.get(&name)).await?;
         delete_and_wait(sandbox, &old).await?;
         // A deleted PersistentVolumeClaim exists until no pod uses it.
         until("the old member to be gone", TIMEOUT, async || {
@@ -29,7 +30,7 @@ async fn a_new_cluster_does_not_start_empty_beside_volumes_that_were_kept() -> R
             Ok(Poll::ready_if(pods.is_empty(), || format!("{} pods", pods.len())))
         })
         .await?;
-        let pvc = request(pvcs.get("data-left-0000")).await?;
+        let pvc = request(pvcs.get(&name)).await?;
         ensure!(
             pvc.metadata.deletion_timestamp.is_none(),
             "the PersistentVolumeClaim is deleted with the cluster"
@@ -41,7 +42,7 @@ async fn a_new_cluster_does_not_start_empty_beside_volumes_that_were_kept() -> R
             new.pods().await?.is_empty() && status.next_member == 0,
             "a member was created: {status:?}"
         );
-        let now = request(pvcs.get("data-left-0000")).await?;
+        let now = request(pvcs.get(&name)).await?;
         let is_left = now.uid() == before.uid() && now.metadata.deletion_timestamp.is_none();
         ensure!(is_left, "the PersistentVolumeClaim was changed: {:?}", now.metadata);
 

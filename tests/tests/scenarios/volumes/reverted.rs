@@ -5,7 +5,9 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, ensure};
 use api::annotations::RECOVER_FROM;
 use api::condition::{BACKUP_HEALTHY, reason};
+use api::objects::data_claim;
 use api::v1beta1::{Backup, ClusterStatus, Phase};
+use kube::ResourceExt;
 use serde_json::json;
 use tests::scenario::{
     BackupStore, Bucket, MEMBERS, Poll, SIDECARS, Sandbox, TIMEOUT, TestCluster, backup_volume,
@@ -73,7 +75,7 @@ async fn a_revert_together_with_the_first_store_is_reported_and_a_restore_settle
         let cluster = sandbox.cluster("kv", spec).await?;
         cluster.ready(1).await?;
         cluster.until("any revision can be restored", TIMEOUT, is_logged).await?;
-        let [data, saved_data] = data_folders(sandbox).await?;
+        let [data, saved_data] = data_folders(sandbox, &cluster).await?;
         let store = backup_volume(sandbox, "kv").await?.context("no backup volume")?.join("v1");
         let saved_store = saved_data.with_file_name("store");
         Box::pin(while_stopped(&cluster, async {
@@ -123,7 +125,7 @@ async fn reverted(sandbox: &Sandbox) -> Result<(TestCluster, Backup)> {
     cluster.until("any revision can be restored", TIMEOUT, is_logged).await?;
     Box::pin(cluster.client()).await?.put(b"balance", b"first").await?;
 
-    let [data, copy] = data_folders(sandbox).await?;
+    let [data, copy] = data_folders(sandbox, &cluster).await?;
     Box::pin(while_stopped(&cluster, async { copy_folder(&data, &copy) })).await?;
     let client = Box::pin(cluster.client()).await?;
     for _ in 0..21 {
@@ -137,9 +139,10 @@ async fn reverted(sandbox: &Sandbox) -> Result<(TestCluster, Backup)> {
 }
 
 /// The member's data directory, and a place for its copy.
-async fn data_folders(sandbox: &Sandbox) -> Result<[PathBuf; 2]> {
+async fn data_folders(sandbox: &Sandbox, cluster: &TestCluster) -> Result<[PathBuf; 2]> {
+    let pvc = data_claim(&cluster.ready(1).await?.leader()?.name_any());
     let volume =
-        sandbox.kubectl(&["get", "pvc/data-kv-0000", "-o=jsonpath={.spec.volumeName}"], "").await?;
+        sandbox.kubectl(&["get", "pvc", &pvc, "-o=jsonpath={.spec.volumeName}"], "").await?;
     let folder =
         sandbox.kubectl(&["get", "pv", &volume, "-o=jsonpath={.spec.local.path}"], "").await?;
     Ok(["data", "copy"].map(|name| Path::new(&folder).join(name)))
