@@ -13,6 +13,8 @@
 
 #[cfg(debug_assertions)]
 mod armed;
+#[doc(hidden)]
+pub mod internal;
 mod points;
 mod variable;
 

@@ -7,6 +7,7 @@ use api::cluster::{Cluster, ClusterSpec, TlsPolicy};
 use api::condition::{BACKUP_HEALTHY, TLS_READY, reason, status};
 use api::v1beta1::{AuthPolicy, JwtPolicy, ServicePolicy};
 use etcd::User;
+use fault::internal::Timer;
 use jiff::{SignedDuration, Timestamp};
 use kube::{Client, ResourceExt};
 
@@ -180,7 +181,8 @@ impl LastRead {
         if !self.certificates.problems.is_empty() || self.certificates.connections.is_none() {
             REREAD_WITH_PROBLEM
         } else if !is_of_user {
-            Pace::now().stretch(REREAD).min(settings.validity.leaf / 10)
+            let usual = Pace::now().stretch(REREAD).min(settings.validity.leaf / 10);
+            Timer::SecretReread.length(usual)
         } else if freshness == ReadFrom::Fresh {
             // A pod may be created next. Its annotation says which CAs the Secrets hold at that moment.
             REREAD_WITH_PROBLEM

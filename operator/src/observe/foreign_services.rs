@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use api::condition::{self, reason};
 use api::v1beta1::AdoptMode;
 use api::{labels, ports};
+use fault::internal::Timer;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{Pod, Service, ServicePort};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -57,9 +58,9 @@ impl ForeignServices {
         if old_members::are_asked(&current.cluster) || joins && is_new {
             return Ok(None);
         }
+        let at_rest = Timer::ServiceList.length(Pace::now().stretch(AT_REST));
         let is_recent = self.0.as_ref().is_some_and(|(at, clash)| {
-            now.duration_since(*at)
-                < if is_new || clash.is_some() { SOON } else { Pace::now().stretch(AT_REST) }
+            now.duration_since(*at) < if is_new || clash.is_some() { SOON } else { at_rest }
         });
         if !is_recent || is_new && from == ReadFrom::Fresh {
             let clash = match find(client, &MemberLabels::of(current)).await {

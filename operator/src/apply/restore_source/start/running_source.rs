@@ -6,6 +6,7 @@
 
 use api::current::StartRecord;
 use api::internal::survey::{STOPPED_AFTER, Survey};
+use fault::internal::Timer;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
@@ -13,6 +14,11 @@ use crate::record::restore::whole_seconds;
 
 /// The sidecar of a lost cluster may write for this long while its pod terminates.
 const TERMINATION_GRACE: SignedDuration = SignedDuration::from_mins(2);
+
+/// The silence after which a source counts as stopped.
+pub(super) fn stopped_after() -> SignedDuration {
+    Timer::SourceSilence.length(STOPPED_AFTER)
+}
 
 /// Updates the status's record of whether a source is still running.
 ///
@@ -28,7 +34,7 @@ pub(super) fn track_running_source(
     record.running_source.take_if(|uid| is_deleted(survey, uid));
     let Some((silence, uid)) = last_writer(survey) else { return record };
     match &record.first_listed {
-        None if silence < STOPPED_AFTER => record.first_listed = Some(Time(whole_seconds(now))),
+        None if silence < stopped_after() => record.first_listed = Some(Time(whole_seconds(now))),
         None => {}
         Some(Time(first_listed)) => {
             let kept_writing_for = now.duration_since(*first_listed).saturating_sub(silence);

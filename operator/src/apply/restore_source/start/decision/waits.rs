@@ -5,11 +5,10 @@
 
 use api::annotations::{ALLOW_PLAIN_CLIENTS, SOURCE_STOPPED};
 use api::internal::rebuild::{Finding, SecretSource};
-use api::internal::survey::STOPPED_AFTER;
 use api::sidecar::StoredBackup;
 
 use super::{RECOVER_SECRETS, StartDecision, StartFacts};
-use crate::apply::restore_source::start::running_source::last_writer;
+use crate::apply::restore_source::start::running_source::{last_writer, stopped_after};
 use crate::spec::confirmation::is_confirmed;
 
 impl<'a> StartFacts<'a> {
@@ -99,13 +98,13 @@ impl<'a> StartFacts<'a> {
         // `last_writer` is the cluster of this name whose change log was written last, and `silence` the time since.
         // It ignores clusters that have no change log, or that stopped after a backup for deletion or hibernation.
         let (silence, uid) =
-            last_writer(self.survey).filter(|(silence, _)| *silence < STOPPED_AFTER)?;
+            last_writer(self.survey).filter(|(silence, _)| *silence < stopped_after())?;
         // The message omits the time left, because a countdown would rewrite the status at each reconcile.
         let why = format!(
             "the cluster with UID {uid} may still be running, so the restore begins once its change log has been \
              silent for three minutes; if you are sure that it is stopped: {confirm}"
         );
-        let left = STOPPED_AFTER.saturating_sub(silence).unsigned_abs();
+        let left = stopped_after().saturating_sub(silence).unsigned_abs();
         Some(StartDecision::AwaitSilence { left, why })
     }
 }
