@@ -3,8 +3,9 @@
 use anyhow::{Result, ensure};
 use api::condition::reason;
 use api::v1beta1::Phase;
+use fault::internal::Timer;
 use serde_json::{Value, json};
-use tests::scenario::Sandbox;
+use tests::scenario::{OwnOperator, Sandbox};
 
 use crate::name_clash::{reported, wait_for_event};
 
@@ -12,6 +13,7 @@ use crate::name_clash::{reported, wait_for_event};
 async fn no_cluster_starts_behind_the_service_of_another_etcd_and_a_running_one_reports_it()
 -> Result<()> {
     Sandbox::run("shared", async |sandbox| {
+        OwnOperator::deploy_with(sandbox, &[Timer::ServiceList.shortened()]).await?;
         // The pod stays Pending, since no node has this label.
         let pod = json!({
             "apiVersion": "v1", "kind": "Pod",

@@ -3,9 +3,11 @@
 use anyhow::{Result, bail, ensure};
 use api::current::TlsMode;
 use etcd::{Login, User};
-use k8s_openapi::api::core::v1::Namespace;
+use fault::internal::Timer;
+use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::core::v1::{Event, Namespace};
 use kube::Api;
-use kube::api::{Patch, PatchParams};
+use kube::api::{ListParams, Patch, PatchParams};
 use serde_json::{Value, json};
 use testbed::s3::SECRET_KEY;
 use tests::keys;
@@ -13,7 +15,8 @@ use tests::localkube::layout::STORAGE_CLASS;
 use tests::scenario::protected::age;
 use tests::scenario::storage_class::{second_class, storage_of};
 use tests::scenario::{
-    BackupStore, Poll, Sandbox, StrictWriter, TIMEOUT, TestCluster, request, until,
+    BackupStore, OwnOperator, Poll, Sandbox, StrictWriter, TIMEOUT, TestCluster, operator, request,
+    until,
 };
 use tests::watcher::Watcher;
 
@@ -76,10 +79,12 @@ async fn a_bare_cluster_gets_volumes_tls_and_backups_and_returns_from_the_same_f
         Box::pin(delete_namespace(sandbox)).await?;
         sandbox.say("the namespace is gone");
         sandbox.kubectl(&["create", "namespace", sandbox.namespace()], "").await?;
+        OwnOperator::deploy_with(sandbox, &[Timer::SourceSilence.shortened()]).await?;
+        Box::pin(shared_operator_steps_aside(sandbox)).await?;
         Box::pin(supply_secrets(sandbox, store, &key)).await?;
         let rebuild = Box::pin(async {
             let rebuilt = apply(sandbox, &spec).await?;
-            // Without a final backup, the restore waits until the change log has been silent for three minutes.
+            // Without a final backup, a release build waits until the change log has been silent for three minutes.
             rebuilt.until("it serves", TIMEOUT * 2, |status| status.served).await?;
             settled(sandbox, &rebuilt, TlsMode::Secure, Some(class)).await?;
             keys::same(&last_keys, &all_keys(&rebuilt).await?)?;
@@ -138,6 +143,23 @@ async fn delete_namespace(sandbox: &Sandbox) -> Result<()> {
         Ok(Poll::Pending(format!("{:?}", there.status)))
     })
     .await
+}
+
+/// Waits until the shared operator has seen the Lease. It remembers for a minute that the deleted namespace had none.
+async fn shared_operator_steps_aside(sandbox: &Sandbox) -> Result<()> {
+    // The operator reports only on a Cluster, and only a Lease that has changed.
+    let probe = Box::pin(sandbox.cluster("probe", json!({"size": 1, "paused": true}))).await?;
+    let (leases, events) = (sandbox.api::<Lease>(), sandbox.api::<Event>());
+    until("the shared operator to leave the namespace", TIMEOUT, async || {
+        let change = Patch::Merge(json!({"spec": {"leaseTransitions": sandbox.age().as_secs()}}));
+        request(leases.patch(operator::NAME, &PatchParams::default(), &change)).await?;
+        let events = request(events.list(&ListParams::default())).await?;
+        let reasons: Vec<_> = events.into_iter().filter_map(|event| event.reason).collect();
+        let has_left = reasons.iter().any(|reason| reason == "LeftToAnother");
+        Ok(Poll::ready_if(has_left, || format!("{reasons:?}")))
+    })
+    .await?;
+    probe.delete().await
 }
 
 async fn accepts_the_password(cluster: &TestCluster) -> Result<()> {

@@ -103,10 +103,15 @@ async fn turn_tls_off(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()> {
 
 /// The scenario does not request this backup, and the next scheduled one is an hour away.
 async fn newest_backup_has_the_changes(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()> {
+    let mut last_round = String::new();
     until("the changed spec in the newest backup", TIMEOUT, async || {
         // The kubelet updates the sidecar's configuration at once when its pod changes.
         let round = format!("example.com/round={}", sandbox.age().as_secs() / 5);
-        sandbox.kubectl(&["annotate", "--overwrite", "pod", "-l", SIDECARS, &round], "").await?;
+        if round != last_round {
+            let annotate = ["annotate", "--overwrite", "pod", "-l", SIDECARS, &round];
+            sandbox.kubectl(&annotate, "").await?;
+            last_round = round;
+        }
         let files = BackupStore::Volume.archive(sandbox, cluster).await?;
         let newest = files.iter().rfind(|file| file.contains("/manifest-")).context("no backup")?;
         let volume = backup_volume(sandbox, "kv").await?.context("no backup volume")?;

@@ -2,36 +2,49 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use api::objects;
+use fault::internal::Timer;
 use k8s_openapi::{ByteString, api::core::v1::Secret};
+use kube::api::{Patch, PatchParams};
+use rcgen::{
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, KeyPair, KeyUsagePurpose,
+};
 use serde_json::json;
 use tests::scenario::{
-    Poll, Sandbox, StrictWriter, TestCluster, namespaced_operator, request, until,
+    OwnOperator, Poll, Sandbox, StrictWriter, TIMEOUT, TestCluster, request, until,
 };
+use x509_parser::pem::parse_x509_pem;
 
 use super::{all_present_new_certificates, presented_certificates};
 use crate::data::backup_now;
-use crate::operator::{end_namespaced, start_namespaced};
 
-/// How long this operator's certificates and authorities are valid. The operator renews them when a third of
-/// that is left, and the members have to use the new ones within that third.
-const LIFE: Duration = Duration::from_mins(3);
-/// For the second rotation all members are replaced within that third, which takes over a minute on a busy machine.
-const LONG_LIFE: Duration = Duration::from_mins(7);
+/// How long certificates and authorities are valid where the scenario waits for them to age. The operator renews them
+/// when a third of that is left. For the second rotation all members are replaced within that third, which takes over a
+/// minute on a busy machine.
+const LIFE: Duration = Duration::from_mins(7);
 
-/// Ends after the first rotation. The next scenario also waits for the old certificates to expire.
+/// Nothing expires during this scenario. The next one waits for two rotations in real time.
 #[tokio::test]
 async fn members_present_certificates_of_new_cas_without_a_failed_write() -> Result<()> {
     Sandbox::run_unaided("tls-renewal", async |sandbox| {
-        start_operator(sandbox, LIFE).await?;
+        // A release build reads the Secrets again after a tenth of this life.
+        let variables =
+            [Timer::SecretReread.shortened(), ("TLS_CERTIFICATE_LIFE", "20m".to_owned())];
+        OwnOperator::deploy_with(sandbox, &variables).await?;
         let cluster = sandbox.cluster("kv", json!({"size": 3, "TLS": {"auto": {}}})).await?;
         cluster.ready(3).await?;
         let writer = StrictWriter::start(&cluster);
-        rotated(sandbox, &cluster, LIFE).await?;
         writer.wait_for_puts(20).await?;
-        writer.finish().await?;
-        end_namespaced(sandbox).await
+        let before = presented_certificates(&cluster).await?;
+        let mut old = certificates(sandbox, &cluster.name).await?;
+        for secret in [objects::peer_ca, objects::client_ca] {
+            old.push(Box::pin(backdate(sandbox, &secret(&cluster.name))).await?);
+        }
+        all_replaced(sandbox, &cluster, &old, TIMEOUT).await?;
+        all_present_new_certificates(sandbox, &cluster, &before).await?;
+        writer.wait_for_puts(20).await?;
+        writer.finish().await.map(drop)
     })
     .await
 }
@@ -41,18 +54,20 @@ async fn members_present_certificates_of_new_cas_without_a_failed_write() -> Res
 async fn certificates_and_authorities_are_replaced_under_load_before_the_old_ones_end() -> Result<()>
 {
     Sandbox::run_unaided("tls-rotation", async |sandbox| {
-        start_operator(sandbox, LONG_LIFE).await?;
+        let life = format!("{}s", LIFE.as_secs());
+        let lives = ["TLS_CERTIFICATE_LIFE", "TLS_AUTHORITY_LIFE"].map(|name| (name, life.clone()));
+        OwnOperator::deploy_with(sandbox, &lives).await?;
         let backup = json!({"pv": {"volumeSizeInMB": 64}});
         let spec = json!({"size": 3, "TLS": {"auto": {}}, "backup": backup});
         let cluster = sandbox.cluster("kv", spec).await?;
         let ready = cluster.ready(3).await?;
-        let end = sandbox.age() + LONG_LIFE;
+        let end = sandbox.age() + LIFE;
         let first = cluster.tls(&objects::client_tls(&cluster.name)).await?;
         cluster.connect_with(&ready.pods[0], &first).await?.status().await?;
         let writer = StrictWriter::start(&cluster);
-        rotated(sandbox, &cluster, LONG_LIFE).await?;
+        rotated(sandbox, &cluster).await?;
 
-        until("the end of the first certificates", LONG_LIFE, async || {
+        until("the end of the first certificates", LIFE, async || {
             Ok(Poll::ready_if(sandbox.age() > end, || {
                 format!("{:?}", end.saturating_sub(sandbox.age()))
             }))
@@ -66,7 +81,7 @@ async fn certificates_and_authorities_are_replaced_under_load_before_the_old_one
         writer.wait_for_puts(50).await?;
         // The members started before the next authorities existed and do not trust them, so the operator replaces all
         // members.
-        rotated(sandbox, &cluster, LONG_LIFE).await?;
+        rotated(sandbox, &cluster).await?;
         let after = cluster.ready(3).await?;
         ensure!(ready.names().is_disjoint(&after.names()), "{:?}", after.names());
         sandbox.say("a follower is killed");
@@ -74,34 +89,63 @@ async fn certificates_and_authorities_are_replaced_under_load_before_the_old_one
         cluster.ready(3).await?;
         writer.finish().await?;
         // The certificates with which the sidecar was started have expired by now.
-        backup_now(sandbox, &cluster.name).await?;
-        end_namespaced(sandbox).await
+        backup_now(sandbox, &cluster.name).await.map(drop)
     })
     .await
 }
 
-/// Starts an operator whose certificates last for `life`.
-async fn start_operator(sandbox: &Sandbox, life: Duration) -> Result<()> {
-    let life = format!("{}s", life.as_secs());
-    let lives = [("TLS_CERTIFICATE_LIFE", life.as_str()), ("TLS_AUTHORITY_LIFE", life.as_str())];
-    start_namespaced(sandbox, &lives).await?;
-    namespaced_operator::wait_ready(sandbox).await
-}
-
 /// Waits until new authorities have signed new certificates and every member presents its own.
-async fn rotated(sandbox: &Sandbox, cluster: &TestCluster, life: Duration) -> Result<()> {
+async fn rotated(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()> {
     let before = presented_certificates(cluster).await?;
-    let first = certificates(sandbox, &cluster.name).await?;
-    until("certificates of both new authorities", life, async || {
-        let now = certificates(sandbox, &cluster.name).await?;
-        let old = now.iter().filter(|one| first.contains(one)).count();
-        Ok(Poll::ready_if(old == 0, || format!("{old} of {} are as before", now.len())))
-    })
-    .await?;
-    sandbox.say("the new authorities sign");
+    let old = certificates(sandbox, &cluster.name).await?;
+    all_replaced(sandbox, cluster, &old, LIFE).await?;
     all_present_new_certificates(sandbox, cluster, &before).await?;
     sandbox.say("all members present new certificates");
     Ok(())
+}
+
+/// Waits until the Secrets hold none of the `old` certificates.
+async fn all_replaced(
+    sandbox: &Sandbox,
+    cluster: &TestCluster,
+    old: &[ByteString],
+    limit: Duration,
+) -> Result<()> {
+    until("certificates of both new authorities", limit, async || {
+        let now = certificates(sandbox, &cluster.name).await?;
+        let left = now.iter().filter(|one| old.contains(one)).count();
+        Ok(Poll::ready_if(left == 0, || format!("{left} of {} are as before", now.len())))
+    })
+    .await?;
+    sandbox.say("the new authorities sign");
+    Ok(())
+}
+
+/// Gives the authority in this Secret a certificate that is in the last third of its life, and returns it. The name
+/// and the key stay, so everything that the authority has signed remains valid.
+async fn backdate(sandbox: &Sandbox, secret: &str) -> Result<ByteString> {
+    let secrets = sandbox.api::<Secret>();
+    let data = request(secrets.get(secret)).await?.data.unwrap_or_default();
+    let file = |name: &str| data.get(name).with_context(|| format!("{secret} has no {name}"));
+    let key = KeyPair::from_pem(str::from_utf8(&file("tls.key")?.0)?)?;
+    let mut params = CertificateParams::default();
+    params.distinguished_name = DistinguishedName::new();
+    params.distinguished_name.push(DnType::CommonName, common_name(&file("tls.crt")?.0)?);
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    params.not_before = rcgen::date_time_ymd(1970, 1, 1);
+    params.not_after = rcgen::date_time_ymd(2049, 1, 1);
+    let certificate = ByteString(params.self_signed(&key)?.pem().into_bytes());
+    let patch = Patch::Merge(json!({"data": {"tls.crt": certificate}}));
+    request(secrets.patch(secret, &PatchParams::default(), &patch)).await?;
+    Ok(certificate)
+}
+
+fn common_name(pem: &[u8]) -> Result<String> {
+    let (_, pem) = parse_x509_pem(pem).map_err(|error| anyhow!("{error}"))?;
+    let certificate = pem.parse_x509().map_err(|error| anyhow!("{error}"))?;
+    let name = certificate.subject().iter_common_name().find_map(|it| it.as_str().ok());
+    Ok(name.context("the certificate has no common name")?.to_owned())
 }
 
 /// The certificates of both authorities, and those that they signed for members.
