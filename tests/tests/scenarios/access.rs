@@ -2,6 +2,7 @@
 
 use anyhow::{Result, ensure};
 use api::condition::{DEGRADED, READY, reason};
+use kube::ResourceExt;
 use serde_json::json;
 use tests::command::run;
 use tests::localkube::patroni::patronictl;
@@ -11,48 +12,47 @@ use tests::scenario::{BackupStore, Poll, Sandbox, TIMEOUT, TestCluster, until};
 use crate::connection::{connection, has_user, switch_on, text};
 use crate::data::{backup_now, etcdctl};
 
-#[tokio::test]
-async fn patroni_connects_with_the_secret_and_a_restore_does_not_widen_its_access() -> Result<()> {
-    Sandbox::run("access", async |sandbox| {
-        let backup = BackupStore::Volume.policy(&json!({}));
-        let mut spec = json!({"size": 1, "TLS": {"auto": {}}, "backup": backup});
-        let source = sandbox.cluster("kv", spec.clone()).await?;
-        source.ready(1).await?;
-        switch_on(&source).await?;
-        let root = format!("--user=root:{}", root_password(sandbox).await?);
-        for words in [
-            "role grant-permission kv-client readwrite --prefix /app/",
-            "role revoke-permission kv-client --from-key ",
-        ] {
-            let args: Vec<&str> = std::iter::once(root.as_str()).chain(words.split(' ')).collect();
-            etcdctl(sandbox, &source, "kv-0000", &args).await?;
-        }
-        ensure!(Box::pin(writes(&source)).await? == [true, false], "the role was not narrowed");
-        Box::pin(patroni_changes_its_configuration(sandbox, &source)).await?;
-        backup_now(sandbox, "narrowed").await?;
+/// Patroni connects with the Secret, and a restore does not widen its access. `source` is the cluster `kv` with one
+/// member, `TLS.auto` and backups.
+pub(crate) async fn is_narrowed_and_restored(
+    sandbox: &Sandbox,
+    source: &TestCluster,
+) -> Result<()> {
+    let member = source.ready(1).await?.leader()?.name_any();
+    switch_on(source).await?;
+    let root = format!("--user=root:{}", root_password(sandbox).await?);
+    for words in [
+        "role grant-permission kv-client readwrite --prefix /app/",
+        "role revoke-permission kv-client --from-key ",
+    ] {
+        let args: Vec<&str> = std::iter::once(root.as_str()).chain(words.split(' ')).collect();
+        etcdctl(sandbox, source, &member, &args).await?;
+    }
+    ensure!(Box::pin(writes(source)).await? == [true, false], "the role was not narrowed");
+    Box::pin(patroni_changes_its_configuration(sandbox, source)).await?;
+    backup_now(sandbox, "narrowed").await?;
 
-        sandbox.say("restored under another name, and without spec.auth");
-        spec["restore"] = json!({"backup": "narrowed"});
-        let restored = sandbox.cluster("kv-restored", spec).await?;
-        let is_ready = |it: &api::v1beta1::ClusterStatus| {
-            it.conditions.iter().any(|it| it.type_ == READY && it.status == "True")
-        };
-        let status = restored.until("it is ready", TIMEOUT, is_ready).await?;
-        let is_warned = status
-            .conditions
-            .iter()
-            .any(|it| it.type_ == DEGRADED && it.reason == reason::CLIENTS_REFUSED);
-        ensure!(is_warned, "{:?}", status.conditions);
+    sandbox.say("restored under another name, and without spec.auth");
+    let (backup, restore) = (BackupStore::Volume.policy(&json!({})), json!({"backup": "narrowed"}));
+    let spec = json!({"size": 1, "TLS": {"auto": {}}, "backup": backup, "restore": restore});
+    let restored = sandbox.cluster("kv-restored", spec).await?;
+    let is_ready = |it: &api::v1beta1::ClusterStatus| {
+        it.conditions.iter().any(|it| it.type_ == READY && it.status == "True")
+    };
+    let status = restored.until("it is ready", TIMEOUT, is_ready).await?;
+    let is_warned = status
+        .conditions
+        .iter()
+        .any(|it| it.type_ == DEGRADED && it.reason == reason::CLIENTS_REFUSED);
+    ensure!(is_warned, "{:?}", status.conditions);
 
-        switch_on(&restored).await?;
-        restored.condition_that("no warning", |it| it.reason == reason::MEMBERS_HEALTHY).await?;
-        ensure!(
-            Box::pin(writes(&restored)).await? == [true, false],
-            "the access differs from the source's"
-        );
-        Ok(())
-    })
-    .await
+    switch_on(&restored).await?;
+    restored.condition_that("no warning", |it| it.reason == reason::MEMBERS_HEALTHY).await?;
+    ensure!(
+        Box::pin(writes(&restored)).await? == [true, false],
+        "the access differs from the source's"
+    );
+    Ok(())
 }
 
 async fn root_password(sandbox: &Sandbox) -> Result<String> {

@@ -9,7 +9,7 @@ use etcd::{Endpoint, MemberClient, Timeouts, Tls, User};
 use k8s_openapi::api::core::v1::{Pod, Secret, Service};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
-use serde_json::json;
+use serde_json::{Value, json};
 use tests::localkube::node::QUIET;
 use tests::scenario::{
     Poll, Sandbox, StrictWriter, TIMEOUT, TestCluster, in_url, node_of, request, until,
@@ -21,50 +21,53 @@ use crate::data::{backup_now, filled, keys, same_keys};
 /// A name that only the spec gives to the members.
 const NAME: &str = "etcd.example.com";
 
-#[tokio::test]
-async fn applications_write_with_their_secret_also_while_authentication_is_switched_on()
--> Result<()> {
-    Sandbox::run_unaided("connection", async |sandbox| {
-        let service =
-            json!({"type": "NodePort", "annotations": {"example.com/a": "b"}, "names": [NAME]});
-        let spec = json!({"size": 3, "TLS": {"auto": {}}, "service": service});
-        let cluster = sandbox.cluster("kv", spec).await?;
-        let ready = cluster.ready(3).await?;
-        let secret = connection(sandbox, |secret| !has_user(secret)).await?;
-        ensure!(text(&secret, "endpoints")? == url(sandbox), "{secret:?}");
-        let tls = cluster.tls(&objects::connection("kv")).await?;
-        Box::pin(writes_from_outside(sandbox, ready.leader()?, &tls)).await?;
-        application(sandbox, &cluster, "before").await?;
-        let annotations = client_service(sandbox).await?.annotations().clone();
-        ensure!(annotations.contains_key("example.com/a"), "{annotations:?}");
-        let pod = ready.leader()?.name_any();
-        let health = ["endpoint", "health", "--endpoints=https://127.0.0.1:2379"];
-        crate::data::etcdctl(sandbox, &cluster, &pod, &health).await?;
+/// The `spec.service` that the steps in this file expect.
+pub(crate) fn exposed_service() -> Value {
+    json!({"type": "NodePort", "annotations": {"example.com/a": "b"}, "names": [NAME]})
+}
 
-        let writer = StrictWriter::start(&cluster);
-        writer.wait_for_puts(20).await?;
-        switch_on(&cluster).await?;
-        writer.wait_for_puts(100).await?;
-        writer.finish().await?;
-        let client = cluster.client().await?;
-        let refused = client.set_user(&User::new("quince", "plum")).await;
-        ensure!(matches!(refused, Err(etcd::Error::AuthRequired(_))), "{refused:?}");
-        connection(sandbox, has_user).await?;
-        application(sandbox, &cluster, "after").await?;
+/// For the cluster `kv` with three members and `TLS.auto`. Authentication is on afterwards.
+pub(crate) async fn applications_write_while_authentication_is_switched_on(
+    sandbox: &Sandbox,
+    cluster: &TestCluster,
+) -> Result<()> {
+    let ready = cluster.ready(3).await?;
+    let secret = connection(sandbox, |secret| !has_user(secret)).await?;
+    ensure!(text(&secret, "endpoints")? == url(sandbox), "{secret:?}");
+    let tls = cluster.tls(&objects::connection("kv")).await?;
+    Box::pin(writes_from_outside(sandbox, ready.leader()?, &tls)).await?;
+    application(sandbox, cluster, "before").await?;
+    let annotations = client_service(sandbox).await?.annotations().clone();
+    ensure!(annotations.contains_key("example.com/a"), "{annotations:?}");
+    let pod = ready.leader()?.name_any();
+    let health = ["endpoint", "health", "--endpoints=https://127.0.0.1:2379"];
+    crate::data::etcdctl(sandbox, cluster, &pod, &health).await?;
 
-        sandbox.say("the spec says nothing of it any more");
-        cluster.change(json!({"auth": {"enabled": false}, "service": null})).await?;
-        connection(sandbox, |secret| !has_user(secret)).await?;
-        client.set_user(&User::new("quince", "plum")).await?;
-        until("the Service as it was at first", TIMEOUT, async || {
-            let service = client_service(sandbox).await?;
-            let spec = service.spec.clone().unwrap_or_default();
-            let is_internal = spec.type_.as_deref() == Some("ClusterIP")
-                && spec.ports.iter().flatten().all(|port| port.node_port.is_none())
-                && service.annotations().is_empty();
-            Ok(Poll::ready_if(is_internal, || format!("{service:?}")))
-        })
-        .await
+    let writer = StrictWriter::start(cluster);
+    writer.wait_for_puts(20).await?;
+    switch_on(cluster).await?;
+    writer.wait_for_puts(100).await?;
+    writer.finish().await?;
+    let client = cluster.client().await?;
+    let refused = client.set_user(&User::new("quince", "plum")).await;
+    ensure!(matches!(refused, Err(etcd::Error::AuthRequired(_))), "{refused:?}");
+    connection(sandbox, has_user).await?;
+    application(sandbox, cluster, "after").await
+}
+
+/// Switches authentication off, and removes `spec.service`.
+pub(crate) async fn everything_is_reverted(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()> {
+    let client = cluster.client().await?;
+    cluster.change(json!({"auth": {"enabled": false}, "service": null})).await?;
+    connection(sandbox, |secret| !has_user(secret)).await?;
+    client.set_user(&User::new("quince", "plum")).await?;
+    until("the Service as it was at first", TIMEOUT, async || {
+        let service = client_service(sandbox).await?;
+        let spec = service.spec.clone().unwrap_or_default();
+        let is_internal = spec.type_.as_deref() == Some("ClusterIP")
+            && spec.ports.iter().flatten().all(|port| port.node_port.is_none())
+            && service.annotations().is_empty();
+        Ok(Poll::ready_if(is_internal, || format!("{service:?}")))
     })
     .await
 }

@@ -2,24 +2,21 @@
 
 mod closed_way;
 mod kubernetes;
+pub(crate) mod refused;
 
 use anyhow::{Context, Result, ensure};
-use api::v1beta1::EtcdRestorePhase::{Failed, Skipped, Succeeded};
-use api::v1beta1::{Backup, Phase};
+use api::v1beta1::Backup;
+use api::v1beta1::EtcdRestorePhase::{Failed, Succeeded};
 use serde_json::json;
 use tests::keys::same;
 use tests::scenario::in_place::{ends, restore, start};
 use tests::scenario::protected::Protection;
-use tests::scenario::{
-    BackupStore, Poll, Sandbox, TIMEOUT, TestCluster, fingerprints, request, until,
-};
+use tests::scenario::{BackupStore, Poll, Sandbox, TIMEOUT, TestCluster, request, until};
 use tests::writer::{Writer, check};
 
 use crate::data::{
-    all_keys, backup_now, backup_of, fill, filled, is_logged, lose, on_a_volume,
-    restore_server_is_gone, unaided_in_a_bucket,
+    all_keys, backup_now, backup_of, fill, is_logged, restore_server_is_gone, unaided_in_a_bucket,
 };
-use crate::recovery::sidecar_template;
 use crate::storage::storage;
 
 /// The UIDs of the objects that clients depend on.
@@ -86,69 +83,6 @@ async fn a_protected_cluster_is_rolled_back_and_that_is_undone_without_losing_a_
         );
         ensure!(surroundings(sandbox).await? == objects, "a Service or a Secret has changed");
         Ok(())
-    })
-    .await
-}
-
-#[tokio::test]
-async fn a_restore_that_cannot_succeed_changes_nothing_and_no_recovery_reverts_one_that_did()
--> Result<()> {
-    on_a_volume("in-place-refused", async |sandbox, store| {
-        start(sandbox, "from-git", json!({"target": {"revision": 1}})).await?;
-        let cluster = filled(sandbox, 1).await?;
-        ends(sandbox, "from-git", Skipped).await?;
-        let edit = [
-            "patch",
-            "etcdrestore",
-            "from-git",
-            "--type=merge",
-            "-p",
-            r#"{"spec":{"clusterName":"x"}}"#,
-        ];
-        let refusal = sandbox.kubectl(&edit, "").await.err().context("the spec was changed")?;
-        ensure!(refusal.to_string().contains("cannot be changed"), "{refusal}");
-        let id = backup_now(sandbox, "good").await?.status.and_then(|it| it.id).context("no ID")?;
-        let (good, pods) = (all_keys(&cluster).await?, cluster.pods().await?);
-        Box::pin(cluster.client()).await?.put(b"mistake", b"1").await?;
-
-        store.flip_bits(sandbox, &cluster, |it| id.ends_with(it)).await?;
-        for (name, spec, words) in [
-            ("damaged", json!({"backup": "good"}), "damaged"),
-            ("future", json!({"target": {"time": "2100-01-01T00:00:00Z"}}), "in the future"),
-            ("unstored", json!({"target": {"revision": 1_000_000}}), "allowInexact"),
-        ] {
-            start(sandbox, name, spec).await?;
-            let message = ends(sandbox, name, Failed).await?.message.unwrap_or_default();
-            ensure!(
-                message.starts_with("nothing was changed") && message.contains(words),
-                "{message}"
-            );
-        }
-        ensure!(
-            fingerprints(&pods) == fingerprints(&cluster.pods().await?),
-            "a member was touched"
-        );
-        store.flip_bits(sandbox, &cluster, |it| id.ends_with(it)).await?;
-
-        let sidecar = sidecar_template(sandbox).await?;
-        restore(sandbox, "back", json!({"backup": "good"})).await?;
-        same(&good, &all_keys(&cluster).await?)?;
-
-        // The next best backup would be the one with the mistake.
-        let status = cluster.ready(1).await?.status;
-        let undone =
-            status.in_place_restores.last().and_then(|it| it.undo.clone()).context("no undo")?;
-        let (_, taken) = undone.id.split_once('-').context("no time in the ID")?;
-        ensure!(sidecar_template(sandbox).await? == sidecar, "the sidecar was replaced");
-        let mut later = store.archive(sandbox, &cluster).await?;
-        let last_undone = format!("{:016x}.json", undone.revision);
-        later.retain(|file| {
-            file.split_once("/manifest-").is_some_and(|it| it.1 > last_undone.as_str())
-        });
-        ensure!(later.len() == 1, "backups after the restore: {later:?}");
-        store.flip_bits(sandbox, &cluster, |it| it > taken).await?;
-        lose(sandbox, &cluster, &cluster.pods().await?).await?;
-        cluster.phase(Phase::Unrecoverable).await.map(drop)
     })
     .await
 }

@@ -4,15 +4,13 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use api::labels;
 use serde_json::json;
 use tests::keys::{same, until_revision};
 use tests::scenario::{BackupStore, Poll, SIDECARS, Sandbox, TIMEOUT, TestCluster, until};
 use tests::writer::{Writer, read_back};
 
-use crate::data::{
-    all_keys, backup_now, fill, in_a_bucket, is_logged, lose, on_a_volume, unaided_in_a_bucket,
-    unaided_on_a_volume,
-};
+use crate::data::{all_keys, backup_now, fill, is_logged, lose, on_a_volume};
 use crate::name_clash::wait_for_event;
 use crate::recovery::recovered;
 use crate::restore::now;
@@ -41,31 +39,51 @@ async fn logged(
 }
 
 #[tokio::test]
-async fn when_all_members_are_lost_two_seconds_are_missing_at_most() -> Result<()> {
-    unaided_in_a_bucket("log-lost", all_lost).await
+async fn the_moment_before_a_mistake_comes_back_and_a_loss_costs_two_seconds_at_most() -> Result<()>
+{
+    Sandbox::run("log", async |sandbox| {
+        let store = sandbox.feature("a bucket", BackupStore::bucket(sandbox)).await?;
+        mistake_and_loss(sandbox, &store, 1).await
+    })
+    .await
 }
 
 #[tokio::test]
 #[ignore = "runs with --all"]
-async fn two_seconds_are_missing_at_most_on_a_volume() -> Result<()> {
-    unaided_on_a_volume("log-lost-pv", all_lost).await
+async fn the_same_holds_for_three_members_with_backups_on_a_volume() -> Result<()> {
+    on_a_volume("log-pv", async |sandbox, store| mistake_and_loss(sandbox, store, 3).await).await
+}
+
+async fn mistake_and_loss(sandbox: &Sandbox, store: &BackupStore, size: usize) -> Result<()> {
+    let creation = sandbox.never_stalled(logged(sandbox, size, store, "2s"));
+    let cluster = sandbox.feature("a cluster with a change log", creation).await?;
+    let written =
+        sandbox.feature("point-in-time recovery", mistake(sandbox, store, &cluster)).await?;
+    let loss = sandbox.never_stalled(all_lost(sandbox, &cluster, size, written));
+    sandbox.feature("recovery from the change log", loss).await
 }
 
 /// A client writes until members and sidecar are killed, at a random moment between two uploads of the change log.
-async fn all_lost(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
-    let cluster = logged(sandbox, 3, store, "2s").await?;
-    let mut writer = Writer::start(cluster.clone());
+/// It continues after the keys that are `written` already.
+async fn all_lost(
+    sandbox: &Sandbox,
+    cluster: &TestCluster,
+    size: usize,
+    written: u32,
+) -> Result<()> {
+    let mut writer = Writer::start_at(cluster.clone(), written);
     writer.wait_for_puts(fastrand::u32(100..150), TIMEOUT).await?;
-    let members = cluster.ready(3).await?.pods;
+    let members = cluster.ready(size).await?.pods;
     let sidecar = async {
-        sandbox.kill_process(SIDECARS).await?.context("no sidecar runs")?;
+        let its_own = format!("{SIDECARS},{}={}", labels::CLUSTER, cluster.name);
+        sandbox.kill_process(&its_own).await?.context("no sidecar runs")?;
         writer.halt().await
     };
-    tokio::try_join!(sidecar, lose(sandbox, &cluster, &members))?;
+    tokio::try_join!(sidecar, lose(sandbox, cluster, &members))?;
 
-    let status = recovered(sandbox, &cluster, 3).await?;
+    let status = recovered(sandbox, cluster, size).await?;
 
-    let found = read_back(&cluster).await?;
+    let found = read_back(cluster).await?;
     let missing = writer.time_after(found);
     sandbox.say(&format!("{found} of {:?} are back, {missing:?} are missing", writer.stats()));
     ensure!(missing <= MAX_LOSS, "{missing:?} are missing");
@@ -124,32 +142,21 @@ async fn a_recovery_ends_before_a_damaged_piece_and_warns() -> Result<()> {
     .await
 }
 
-#[tokio::test]
-async fn the_revision_and_the_second_before_a_mistake_come_back() -> Result<()> {
-    in_a_bucket("log-moment", mistake).await
-}
-
-#[tokio::test]
-#[ignore = "runs with --all"]
-async fn the_moment_before_a_mistake_comes_back_from_a_volume() -> Result<()> {
-    on_a_volume("log-moment-pv", mistake).await
-}
-
-/// A key is deleted by mistake while clients write. The restored members have volumes.
-async fn mistake(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
-    let cluster = logged(sandbox, 1, store, "2s").await?;
+/// A key is deleted by mistake while a client writes. The restored members have volumes. Returns how many keys that
+/// client has written.
+async fn mistake(sandbox: &Sandbox, store: &BackupStore, cluster: &TestCluster) -> Result<u32> {
     let writer = Writer::start(cluster.clone());
     writer.wait_for_puts(50, TIMEOUT).await?;
     let client = cluster.client().await?;
     client.put(b"shop/plum", b"ripe").await?;
-    let (revision, then) = (client.status().await?.revision, all_keys(&cluster).await?);
+    let (revision, then) = (client.status().await?.revision, all_keys(cluster).await?);
     // A restore to a time is exact only to half a second, so puts separate that time from the put and the delete.
     writer.wait_for_puts(50, TIMEOUT).await?;
     let time = now();
     writer.wait_for_puts(50, TIMEOUT).await?;
     client.delete(b"shop/plum").await?;
     writer.wait_for_puts(5, TIMEOUT).await?;
-    drop(writer);
+    let written = writer.stop().await?.acknowledged;
     // The backup takes long enough for the sidecar to store the changes above in the change log.
     backup_now(sandbox, "after").await?;
 
@@ -174,5 +181,5 @@ async fn mistake(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
     ensure!(by_time.1 >= revision, "{} is before {revision}", by_time.1);
     let plum = by_time.0.client().await?.get(b"shop/plum").await?;
     ensure!(plum.is_some(), "the key is gone");
-    Ok(())
+    Ok(written)
 }

@@ -3,79 +3,103 @@
 use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
+use api::condition::RESTORE_PROVEN;
 use serde_json::{Value, json};
 use tests::keys::same;
 use tests::scenario::protected::Protection;
-use tests::scenario::{Sandbox, TIMEOUT};
+use tests::scenario::{Sandbox, TIMEOUT, TestCluster};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 
 use crate::data::{all_keys, filled, in_a_bucket, is_logged};
-use crate::in_place::has_passwords;
+use crate::in_place::{has_passwords, refused};
+use crate::restore::file::import;
 use crate::shell::{Shell, commands};
 
 const MANUAL: &str = include_str!("../../../docs/kubectl-plugin.md");
 
-/// A user with exactly the documented rights runs every command.
+/// These features share the cluster because each needs only one member with backups on a volume.
 #[tokio::test]
-async fn the_documented_rights_are_enough_and_a_missing_one_is_named() -> Result<()> {
-    Sandbox::run("plugin-rights", async |sandbox| {
-        let cluster = filled(sandbox, 1).await?;
-        cluster.change(json!({"backup": {"drill": {}}})).await?;
-        let shell = Shell::new(sandbox).await?;
-        shell.run("kubectl create serviceaccount on-call").await?;
-        let limited = Shell::new(sandbox).await?;
-        let login =
-            "kubectl config set-credentials on-call --token=$(kubectl create token on-call)";
-        limited
-            .run(&format!("{login}; kubectl config set-context --current --user=on-call"))
-            .await?;
-        let refusal =
-            limited.run("kubectl etcd status kv").await.err().context("no right was needed")?;
-        ensure!(
-            refusal.to_string().contains("the right to get clusters.etcd.coreos.com"),
-            "{refusal}"
-        );
+async fn one_cluster_serves_an_import_the_plugin_and_refused_restores() -> Result<()> {
+    Sandbox::run("plugin", async |sandbox| {
+        sandbox.feature("refused restores in place", refused::start_too_early(sandbox)).await?;
+        let cluster = sandbox.feature("a cluster of one", filled(sandbox, 1)).await?;
+        let early = refused::the_early_one_is_skipped(sandbox);
+        sandbox.feature("refused restores in place", early).await?;
+        sandbox.feature("restore from a snapshot file", import(sandbox, &cluster)).await?;
 
-        shell.run(commands(MANUAL, "Rights")?).await?;
-        let account = format!("--serviceaccount={}:on-call", sandbox.namespace());
-        shell
-            .run(&format!("kubectl create rolebinding on-call --role=etcd-on-call {account}"))
-            .await?;
-        shell.run("kubectl wait etcd/kv --for=condition=RestoreProven --timeout=3m").await?;
-        for (command, words) in [
-            ("backup kv --keep --name mine", "Backup mine is stored"),
-            ("drill kv", "first store: Proven"),
-            ("status kv", "Last drill   Proven"),
-            ("status kv -o json", r#""ifYouLose""#),
-            ("keys kv --prefix fill/leased -o json", r#""key": "fill/leased""#),
-            ("get kv fill/leased", "for an hour"),
-            ("usage kv -o json", r#""liveBytes""#),
-            ("restore kv --backup mine --dry-run 2>&1", "No key differs"),
-            ("restore kv --at latest --dry-run -o yaml", "kind: EtcdRestore"),
-        ] {
-            let output = limited.run(&format!("kubectl etcd {command}")).await?;
-            sandbox.say(&output);
-            ensure!(output.contains(words) && !output.contains('\u{1b}'), "{command}: {output}");
-        }
-        let unasked = limited
-            .run("kubectl etcd restore kv --backup mine")
-            .await
-            .err()
-            .context("nobody was asked")?;
-        ensure!(unasked.to_string().contains("pass --yes"), "{unasked}");
-        let usage = limited.run("kubectl etcd get kv --no-such-flag || echo exit $?").await?;
-        ensure!(usage.contains("exit 2"), "{usage}");
-        Box::pin(page_is_served(sandbox, &limited, "kv")).await?;
+        let rights = with_the_documented_rights(sandbox, &cluster);
+        let limited = sandbox.feature("the plugin's commands and rights", rights).await?;
+        let page = page_is_served(sandbox, &limited, "kv");
+        sandbox.feature("the page through the plugin", page).await?;
+        let refusal = a_revoked_right_is_named(sandbox, &limited);
+        sandbox.feature("the plugin's commands and rights", refusal).await?;
 
-        let revoke =
-            r#"[{"op": "replace", "path": "/rules/3/resources", "value": ["pods/portforward"]}]"#;
-        shell.run(&format!("kubectl patch role etcd-on-call --type=json -p '{revoke}'")).await?;
-        let refusal =
-            limited.run("kubectl etcd keys kv").await.err().context("no right was needed")?;
-        ensure!(refusal.to_string().contains("the right to get and create pods/exec"), "{refusal}");
-        Ok(())
+        let restores = async {
+            // A drill would find the backups that this step damages.
+            cluster.change(json!({"backup": {"drill": null}})).await?;
+            cluster.ready(1).await?;
+            Box::pin(refused::nothing_changes(sandbox, &cluster)).await
+        };
+        sandbox.feature("refused restores in place", restores).await
     })
     .await
+}
+
+/// Returns the shell of a user who was refused at first, and now has exactly the documented rights.
+async fn on_call(sandbox: &Sandbox) -> Result<Shell> {
+    let shell = Shell::new(sandbox).await?;
+    shell.run("kubectl create serviceaccount on-call").await?;
+    let limited = Shell::new(sandbox).await?;
+    let login = "kubectl config set-credentials on-call --token=$(kubectl create token on-call)";
+    limited.run(&format!("{login}; kubectl config set-context --current --user=on-call")).await?;
+    let refusal =
+        limited.run("kubectl etcd status kv").await.err().context("no right was needed")?;
+    ensure!(refusal.to_string().contains("the right to get clusters.etcd.coreos.com"), "{refusal}");
+
+    shell.run(commands(MANUAL, "Rights")?).await?;
+    let account = format!("--serviceaccount={}:on-call", sandbox.namespace());
+    shell.run(&format!("kubectl create rolebinding on-call --role=etcd-on-call {account}")).await?;
+    Ok(limited)
+}
+
+/// Runs every command, and returns the shell of their user.
+async fn with_the_documented_rights(sandbox: &Sandbox, cluster: &TestCluster) -> Result<Shell> {
+    cluster.change(json!({"backup": {"drill": {}}})).await?;
+    let limited = on_call(sandbox).await?;
+    cluster.condition(RESTORE_PROVEN).await?;
+    for (command, words) in [
+        ("backup kv --keep --name mine", "Backup mine is stored"),
+        ("drill kv", "first store: Proven"),
+        ("status kv", "Last drill   Proven"),
+        ("status kv -o json", r#""ifYouLose""#),
+        ("keys kv --prefix fill/leased -o json", r#""key": "fill/leased""#),
+        ("get kv fill/leased", "for an hour"),
+        ("usage kv -o json", r#""liveBytes""#),
+        ("restore kv --backup mine --dry-run 2>&1", "No key differs"),
+        ("restore kv --at latest --dry-run -o yaml", "kind: EtcdRestore"),
+    ] {
+        let output = limited.run(&format!("kubectl etcd {command}")).await?;
+        sandbox.say(&output);
+        ensure!(output.contains(words) && !output.contains('\u{1b}'), "{command}: {output}");
+    }
+    let unasked = limited
+        .run("kubectl etcd restore kv --backup mine")
+        .await
+        .err()
+        .context("nobody was asked")?;
+    ensure!(unasked.to_string().contains("pass --yes"), "{unasked}");
+    let usage = limited.run("kubectl etcd get kv --no-such-flag || echo exit $?").await?;
+    ensure!(usage.contains("exit 2"), "{usage}");
+    Ok(limited)
+}
+
+async fn a_revoked_right_is_named(sandbox: &Sandbox, limited: &Shell) -> Result<()> {
+    let revoke =
+        r#"[{"op": "replace", "path": "/rules/3/resources", "value": ["pods/portforward"]}]"#;
+    sandbox.kubectl(&["patch", "role", "etcd-on-call", "--type=json", "-p", revoke], "").await?;
+    let refusal = limited.run("kubectl etcd keys kv").await.err().context("no right was needed")?;
+    ensure!(refusal.to_string().contains("the right to get and create pods/exec"), "{refusal}");
+    Ok(())
 }
 
 pub(crate) async fn page_is_served(sandbox: &Sandbox, shell: &Shell, name: &str) -> Result<()> {

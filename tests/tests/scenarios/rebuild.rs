@@ -30,30 +30,40 @@ const KEY_FILE: &str = r#"go-template={{index .data "key.txt" | base64decode}}"#
 #[tokio::test]
 async fn the_noted_command_brings_back_the_data_and_the_credentials_of_clients() -> Result<()> {
     Sandbox::run("rebuild", async |sandbox| {
-        let mut site = Site::small(sandbox).await?;
-        site.change(&annotated_service());
-        // The harder case, because the first store is lost too.
-        production::use_volume_with_copy(&mut site.spec);
-        let cluster = site.create().await?;
-        keys::fill(&cluster.client().await?, "fill/").await?;
-        site.back_up_secrets(&cluster).await?;
-        let revision = site.put_and_copy(&cluster).await?;
-        let clients = Clients::of(sandbox, &cluster).await?;
-        let noted = site.noted_command().await?;
-        site.refusal(&noted, RUNNING).await?;
-        forecasts(sandbox, "kv", &[("Kubernetes", "Rebuild")]).await?;
-
-        site.lose().await?;
-        let export = format!("{noted} --allow-running-source");
-        let said = site.run(&format!("{export} {APPLY}")).await?;
-        ensure!(said.contains(&format!("revision {revision} ")), "another revision: {said}");
-        clients.work_with(&sandbox.existing_cluster("kv").await?, 1).await?;
-        site.run(&site.steps(MANUAL, "After the rebuild")?).await?;
-        let mut release = Release::of(&site);
-        release.take_back().await?;
-        release.changes_and_removes_values().await
+        let site =
+            sandbox.feature("export after the loss of a namespace", rebuilt(sandbox)).await?;
+        let upgrade = async {
+            let mut release = Release::of(&site);
+            release.take_back().await?;
+            release.changes_and_removes_values().await
+        };
+        sandbox.feature("helm upgrade after a rebuild", upgrade).await
     })
     .await
+}
+
+/// Creates a cluster, loses its namespace, and rebuilds it.
+async fn rebuilt(sandbox: &Sandbox) -> Result<Site<'_>> {
+    let mut site = Site::small(sandbox).await?;
+    site.change(&annotated_service());
+    // The harder case, because the first store is lost too.
+    production::use_volume_with_copy(&mut site.spec);
+    let cluster = site.create().await?;
+    keys::fill(&cluster.client().await?, "fill/").await?;
+    site.back_up_secrets(&cluster).await?;
+    let revision = site.put_and_copy(&cluster).await?;
+    let clients = Clients::of(sandbox, &cluster).await?;
+    let noted = site.noted_command().await?;
+    site.refusal(&noted, RUNNING).await?;
+    forecasts(sandbox, "kv", &[("Kubernetes", "Rebuild")]).await?;
+
+    site.lose().await?;
+    let export = format!("{noted} --allow-running-source");
+    let said = site.run(&format!("{export} {APPLY}")).await?;
+    ensure!(said.contains(&format!("revision {revision} ")), "another revision: {said}");
+    clients.work_with(&sandbox.existing_cluster("kv").await?, 1).await?;
+    site.run(&site.steps(MANUAL, "After the rebuild")?).await?;
+    Ok(site)
 }
 
 /// With `production.yaml` as it is, and with the wait that `export` asks for.

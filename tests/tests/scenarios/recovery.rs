@@ -10,21 +10,23 @@ mod storage_class;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use api::v1beta1::{ClusterStatus, Phase, RestoreCause};
+use api::v1beta1::{BackupStatus, ClusterStatus, Phase, RestoreCause};
 use k8s_openapi::api::core::v1::{Pod, Service};
 use kube::api::{Patch, PatchParams};
 use kube::{Api, ResourceExt};
 use serde_json::json;
 use tests::keys::{same, until_revision};
 use tests::scenario::{
-    BackupStore, Poll, Sandbox, TIMEOUT, TestCluster, holds_for, request, until,
+    BackupStore, Poll, ReadyCluster, Sandbox, TIMEOUT, TestCluster, holds_for, request, until,
 };
+use tests::writer::Writer;
 
 use crate::clients::served_by;
 use crate::data::{
-    all_keys, backup_now, filled_in, in_a_bucket, keys, kill_all, on_a_volume, same_keys,
-    unaided_in_a_bucket, unaided_on_a_volume,
+    all_keys, backup_now, etcdctl, filled, filled_in, in_a_bucket, keys, kill_all, on_a_volume,
+    same_keys,
 };
+use crate::watches::Watches;
 
 /// Revisions after a restore are higher than this.
 const LEAP: i64 = 1_000_000_000;
@@ -51,45 +53,89 @@ pub async fn recovered(
     Ok(status)
 }
 
+/// As [`recovered`], for a cluster that may have recovered from an earlier loss.
+async fn recovered_since(
+    sandbox: &Sandbox,
+    cluster: &TestCluster,
+    before: &ReadyCluster,
+) -> Result<ClusterStatus> {
+    let has_begun = |status: &ClusterStatus| status.recoveries > before.status.recoveries;
+    cluster.until("a recovery has begun", TIMEOUT, has_begun).await?;
+    recovered(sandbox, cluster, before.pods.len()).await
+}
+
 /// The pod template of the sidecar. A change of it replaces the pod.
 pub async fn sidecar_template(sandbox: &Sandbox) -> Result<String> {
     let fields = "-o=jsonpath={.spec.template}";
     sandbox.kubectl(&["get", "deployment/kv-backup-sidecar", fields], "").await
 }
 
-/// All members and their data are lost, as in `TestFailureRecovery` of the 2017 operator.
+/// As `TestS3DisasterRecovery` of the 2017 operator.
 #[tokio::test]
-async fn all_members_lost_every_key_of_the_newest_backup_is_back() -> Result<()> {
-    unaided_on_a_volume("all-lost", all_lost).await
+async fn a_cluster_recovers_from_its_bucket_and_then_from_a_survivor() -> Result<()> {
+    Sandbox::run("two-losses-s3", async |sandbox| {
+        let store = sandbox.feature("a bucket", BackupStore::bucket(sandbox)).await?;
+        two_losses(sandbox, &store).await
+    })
+    .await
 }
 
-/// The same with a bucket, as in `TestS3DisasterRecovery` of the 2017 operator.
+/// As `TestFailureRecovery` of the 2017 operator.
 #[tokio::test]
 #[ignore = "runs with --all"]
-async fn all_members_lost_every_key_is_back_from_the_bucket() -> Result<()> {
-    unaided_in_a_bucket("all-lost-s3", all_lost).await
+async fn a_cluster_recovers_from_its_volume_and_then_from_a_survivor() -> Result<()> {
+    on_a_volume("two-losses", two_losses).await
 }
 
-/// A client writes all the time. The keys of the backup are restored, and later ones are not.
-async fn all_lost(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
-    let cluster = filled_in(sandbox, "kv", 3, store).await?;
-    let writer = cluster.writer();
-    writer.wait_for_puts(30).await?;
+/// All members are lost, and then two of three.
+async fn two_losses(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
+    let creation = sandbox.never_stalled(filled_in(sandbox, "kv", 3, store));
+    let cluster = sandbox.feature("a cluster of three", creation).await?;
+
+    let backup = sandbox.never_stalled(backup_under_load(sandbox, &cluster));
+    let (writer, backup) = sandbox.feature("recovery from a backup", backup).await?;
+    let watches =
+        sandbox.feature("watches after a restore", Watches::start(sandbox, &cluster)).await?;
+    let loss = sandbox.never_stalled(all_lost(sandbox, &cluster, writer, &backup));
+    sandbox.feature("recovery from a backup", loss).await?;
+    sandbox.feature("watches after a restore", watches.are_cancelled()).await?;
+
+    let loss = sandbox.never_stalled(majority_lost(sandbox, &cluster));
+    sandbox.feature("recovery from a survivor", loss).await
+}
+
+/// Takes a backup while a client writes. The client goes on.
+async fn backup_under_load(
+    sandbox: &Sandbox,
+    cluster: &TestCluster,
+) -> Result<(Writer, BackupStatus)> {
+    let writer = Writer::start(cluster.clone());
+    writer.wait_for_puts(30, TIMEOUT).await?;
     let backup = backup_now(sandbox, "last").await?.status.unwrap_or_default();
-    writer.wait_for_puts(5).await?;
+    writer.wait_for_puts(5, TIMEOUT).await?;
+    Ok((writer, backup))
+}
+
+/// The keys of the backup are restored, and later ones are not.
+async fn all_lost(
+    sandbox: &Sandbox,
+    cluster: &TestCluster,
+    writer: Writer,
+    backup: &BackupStatus,
+) -> Result<()> {
     let old = cluster.ready(3).await?;
     cluster.client().await?.put(b"lost/with-the-members", b"1").await?;
-    let before = all_keys(&cluster).await?;
+    let before = all_keys(cluster).await?;
     let sidecar = sidecar_template(sandbox).await?;
     sandbox.say("all members go");
-    kill_all(&cluster, &old.pods).await?;
-    let status = recovered(sandbox, &cluster, 3).await?;
-    writer.wait_for_puts(20).await?;
-    drop(writer);
+    kill_all(cluster, &old.pods).await?;
+    let status = recovered(sandbox, cluster, 3).await?;
+    writer.wait_for_puts(20, TIMEOUT).await?;
+    writer.stop().await?;
     let last = status.last_restore.context("no restore")?;
     ensure!(Some(&last.backup.id) == backup.id.as_ref(), "another backup: {last:?}");
     let held = |keys| until_revision(keys, last.backup.revision);
-    same(&held(before), &held(all_keys(&cluster).await?))?;
+    same(&held(before), &held(all_keys(cluster).await?))?;
     ensure!(status.recoveries == 1, "{} recoveries", status.recoveries);
     let names: Vec<String> = old.pods.iter().map(ResourceExt::name_any).collect();
     let now = cluster.ready(3).await?;
@@ -99,7 +145,10 @@ async fn all_lost(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
     let condition = status.conditions.iter().find(|one| one.type_ == "Recovering");
     ensure!(condition.is_some_and(|one| one.reason == "Restored"), "{condition:?}");
     ensure!(sidecar_template(sandbox).await? == sidecar, "the sidecar was replaced");
-    has_all_endpoints(sandbox, 3).await
+    has_all_endpoints(sandbox, 3).await?;
+    // The writer's keys have a gap now, which the next writer would take for a loss.
+    let member = now.leader()?.name_any();
+    etcdctl(sandbox, cluster, &member, &["del", "--prefix", "written/"]).await.map(drop)
 }
 
 /// Waits until the client service has all members as endpoints. The first member was left out of it during the
@@ -113,88 +162,76 @@ async fn has_all_endpoints(sandbox: &Sandbox, size: usize) -> Result<()> {
     .await
 }
 
-/// Two of three members are lost, as in `TestFailureRecovery` of the 2017 operator. A client writes meanwhile. All
-/// acknowledged keys are restored.
-#[tokio::test]
-#[ignore = "runs with --all"]
-async fn a_survivor_is_saved_first_and_its_last_write_is_back() -> Result<()> {
-    unaided_on_a_volume("survivor", survivor).await
-}
-
-/// The same with a bucket, as in `TestS3DisasterRecovery` of the 2017 operator.
-#[tokio::test]
-async fn a_survivor_is_saved_into_the_bucket_first_and_its_last_write_is_back() -> Result<()> {
-    unaided_in_a_bucket("survivor-s3", survivor).await
-}
-
-async fn survivor(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
-    let cluster = filled_in(sandbox, "kv", 3, store).await?;
-    majority_lost(sandbox, &cluster).await
-}
-
 /// Two of three members are lost while a client writes. All keys are restored, those written during the loss
 /// included.
 async fn majority_lost(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()> {
     let before = keys(cluster).await?;
     let writer = cluster.writer();
     writer.wait_for_puts(50).await?;
+    let revision = cluster.client().await?.status().await?.revision;
     let ready = cluster.ready(3).await?;
     let survivor = ready.leader()?.name_any();
     let others = ready.pods.iter().filter(|pod| pod.name_any() != survivor).cloned();
     let others: Vec<Pod> = others.collect();
     sandbox.say(&format!("only {survivor} is left"));
     kill_all(cluster, &others).await?;
-    let status = recovered(sandbox, cluster, 3).await?;
+    let status = recovered_since(sandbox, cluster, &ready).await?;
     writer.wait_for_puts(20).await?;
     writer.finish().await?;
     same_keys(cluster, &before).await?;
     let last = status.last_restore.context("no restore")?;
-    ensure!(last.backup.revision > 150, "not the data of the survivor: {last:?}");
+    ensure!(last.backup.revision >= revision, "not the data of the survivor: {last:?}");
     Ok(())
 }
 
-/// First the newest backup is damaged, and the one before it is restored. Then all backups are damaged.
 #[tokio::test]
-async fn damaged_backups_are_refused_until_one_is_sound_and_with_none_nothing_starts_empty()
--> Result<()> {
-    on_a_volume("damaged", damaged).await
+async fn damaged_backups_are_refused_and_a_manual_recovery_waits_for_approval() -> Result<()> {
+    on_a_volume("damaged", async |sandbox, store| {
+        let cluster = sandbox.feature("a cluster of one", filled(sandbox, 1)).await?;
+        sandbox.feature("damaged backups", damaged(sandbox, store, &cluster)).await?;
+        sandbox.feature("manual recovery", manual(sandbox, &cluster)).await
+    })
+    .await
 }
 
-/// The same with a bucket.
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn damaged_backups_in_a_bucket_are_refused_and_with_none_nothing_starts_empty() -> Result<()>
 {
-    in_a_bucket("damaged-s3", damaged).await
+    in_a_bucket("damaged-s3", async |sandbox, store| {
+        let cluster = filled_in(sandbox, "kv", 1, store).await?;
+        Box::pin(damaged(sandbox, store, &cluster)).await
+    })
+    .await
 }
 
-async fn damaged(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
-    let cluster = filled_in(sandbox, "kv", 1, store).await?;
+/// First the newest backup is damaged, and the one before it is restored. Then all backups are damaged.
+async fn damaged(sandbox: &Sandbox, store: &BackupStore, cluster: &TestCluster) -> Result<()> {
     let good = backup_now(sandbox, "good").await?.status.unwrap_or_default();
-    let before = keys(&cluster).await?;
+    let before = keys(cluster).await?;
     cluster.client().await?.put(b"fill/later", b"1").await?;
     let bad = backup_now(sandbox, "bad").await?.status.unwrap_or_default();
     let bad = bad.id.context("no id")?;
-    store.flip_bits(sandbox, &cluster, |start| bad.ends_with(start)).await?;
+    store.flip_bits(sandbox, cluster, |start| bad.ends_with(start)).await?;
     let pods = cluster.ready(1).await?.pods;
-    kill_all(&cluster, &pods).await?;
-    let status = recovered(sandbox, &cluster, 1).await?;
-    same_keys(&cluster, &before).await?;
+    kill_all(cluster, &pods).await?;
+    let status = recovered(sandbox, cluster, 1).await?;
+    same_keys(cluster, &before).await?;
     let last = status.last_restore.context("no restore")?;
     ensure!(Some(&last.backup.id) == good.id.as_ref(), "{last:?}");
     let message = last.message.unwrap_or_default();
     ensure!(message.contains(&bad), "the refused one is not named: {message}");
 
     backup_now(sandbox, "last").await?;
-    store.flip_bits(sandbox, &cluster, |start| !bad.ends_with(start)).await?;
-    all_damaged(sandbox, store, &cluster).await?;
+    store.flip_bits(sandbox, cluster, |start| !bad.ends_with(start)).await?;
+    all_damaged(sandbox, store, cluster).await?;
     sandbox.say("the backups are repaired");
-    store.flip_bits(sandbox, &cluster, |_| true).await?;
+    store.flip_bits(sandbox, cluster, |_| true).await?;
     let again = |status: &ClusterStatus| {
         status.recoveries == 2 && status.restore.is_none() && status.phase == Some(Phase::Running)
     };
     cluster.until("restored", TIMEOUT, again).await?;
-    same_keys(&cluster, &before).await
+    same_keys(cluster, &before).await
 }
 
 /// Without a sound backup everything is kept, and no member starts empty.
@@ -220,26 +257,22 @@ async fn all_damaged(sandbox: &Sandbox, store: &BackupStore, cluster: &TestClust
 
 /// With `quorumLoss: Manual` the status has the plan of the recovery, and a user approves it with the value
 /// that the message names.
-#[tokio::test]
-async fn a_manual_recovery_waits_for_approval() -> Result<()> {
-    on_a_volume("manual", async |sandbox, store| {
-        let cluster = filled_in(sandbox, "kv", 1, store).await?;
-        cluster.change(json!({"recovery": {"quorumLoss": "Manual"}})).await?;
-        backup_now(sandbox, "last").await?;
-        let before = keys(&cluster).await?;
-        let pods = cluster.ready(1).await?.pods;
-        kill_all(&cluster, &pods).await?;
-        let value = wait_for_plan(sandbox, &cluster).await?;
-        holds_for("no pod is created", Duration::from_secs(8), async || {
-            ensure!(cluster.pods().await?.is_empty(), "a pod was created");
-            Ok(())
-        })
-        .await?;
-        approve(sandbox, &cluster, &value).await?;
-        recovered(sandbox, &cluster, 1).await?;
-        same_keys(&cluster, &before).await
+async fn manual(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()> {
+    cluster.change(json!({"recovery": {"quorumLoss": "Manual"}})).await?;
+    cluster.client().await?.put(b"fill/for-approval", b"1").await?;
+    backup_now(sandbox, "for-approval").await?;
+    let before = keys(cluster).await?;
+    let ready = cluster.ready(1).await?;
+    kill_all(cluster, &ready.pods).await?;
+    let value = wait_for_plan(sandbox, cluster).await?;
+    holds_for("no pod is created", Duration::from_secs(8), async || {
+        ensure!(cluster.pods().await?.is_empty(), "a pod was created");
+        Ok(())
     })
-    .await
+    .await?;
+    approve(sandbox, cluster, &value).await?;
+    recovered_since(sandbox, cluster, &ready).await?;
+    same_keys(cluster, &before).await
 }
 
 /// Waits until the status has the plan, and returns the value that approves it.

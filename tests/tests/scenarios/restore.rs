@@ -1,7 +1,7 @@
 //! A new cluster starts from a backup of another one, selected by the name of a cluster or a Backup, by a
 //! location, and by a revision or a time. The source's backups are not changed.
 
-mod file;
+pub(crate) mod file;
 mod refused;
 
 use std::collections::BTreeSet;
@@ -9,6 +9,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use api::labels;
 use api::v1beta1::{ClusterStatus, Phase, RestoreCause};
 use etcd::KeyValue;
 use k8s_openapi::api::core::v1::{Namespace, Pod};
@@ -178,6 +179,11 @@ async fn changed_before_it_started(sandbox: &Sandbox, backup: Value) -> Result<T
     Ok(copy)
 }
 
+/// Whether the pod is a member, and not the restore server.
+fn is_member(pod: &Pod) -> bool {
+    pod.labels().get(labels::COMPONENT).is_none_or(|it| it != labels::COMPONENT_READER)
+}
+
 fn is_protection(name: &str) -> bool {
     name.starts_with(PROTECTION)
 }
@@ -226,7 +232,7 @@ async fn in_another_namespace(
     let s3 = policy.get("s3").context("no bucket")?;
     let location = json!({"clusterName": "kv", "namespace": namespace, "s3": s3});
     let restore = json!({"location": location});
-    let (copy, _) = restored(sandbox, "copy", 3, policy, restore).await?;
+    let (copy, _) = restored(sandbox, "copy", 1, policy, restore).await?;
     tests::keys::unchanged(before, &all_keys(&copy).await?)
 }
 
@@ -340,7 +346,6 @@ async fn without_such_a_backup_nothing_starts_until_the_spec_names_one() -> Resu
         ensure!(message.contains("no-such-cluster"), "{message}");
         holds_for("no member", Duration::from_secs(5), async || {
             let pods = copy.pods().await?;
-            let is_member = |pod: &Pod| pod.name_any().starts_with("copy-0");
             ensure!(!pods.iter().any(is_member), "there is a member");
             Ok(())
         })

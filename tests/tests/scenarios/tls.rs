@@ -11,13 +11,17 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use api::condition::{self, reason};
 use api::objects;
-use etcd::{Endpoint, MemberClient, Timeouts};
+use api::v1beta1::ClusterStatus;
+use etcd::{Endpoint, KeyValue, MemberClient, Timeouts};
 use k8s_openapi::api::core::v1::{Pod, Service};
 use kube::ResourceExt;
 use serde_json::{Value, json};
-use tests::scenario::{Poll, Sandbox, TIMEOUT, TestCluster, in_url, ip_of, request, until};
+use tests::scenario::{
+    BackupStore, Poll, Sandbox, TIMEOUT, TestCluster, in_url, ip_of, request, until,
+};
 use tokio::process::Command;
 
+use crate::connection;
 use crate::data::{
     backup_now, etcdctl, filled_with, keys, kill_all, same_keys, unaided_on_a_volume,
 };
@@ -26,18 +30,43 @@ use crate::recovery::recovered;
 /// The cluster that is restored from another one's backup.
 const COPY: &str = "copy";
 
-/// With `auto`: the cluster refuses clients without a certificate, heals, grows and recovers twice, the last
-/// steps with etcd's authentication on.
 #[tokio::test]
-async fn with_auto_a_cluster_heals_and_recovers_and_refuses_clients_without_a_certificate()
--> Result<()> {
-    unaided_on_a_volume("tls", async |sandbox, store| {
+async fn with_auto_applications_connect_others_are_refused_and_the_cluster_recovers() -> Result<()>
+{
+    Sandbox::run("tls", async |sandbox| {
+        let spec =
+            json!({"size": 3, "TLS": {"auto": {}}, "service": connection::exposed_service()});
+        let creation = sandbox.never_stalled(closed(sandbox, spec, &BackupStore::Volume));
+        let cluster = sandbox.feature("TLS.auto", creation).await?;
+
+        let on =
+            connection::applications_write_while_authentication_is_switched_on(sandbox, &cluster);
+        let on = sandbox.never_stalled(on);
+        sandbox.feature("authentication, the connection Secret and outside clients", on).await?;
+
+        let losses = sandbox.never_stalled(async {
+            let cluster = cluster.as_root();
+            let before = keys(&cluster).await?;
+            follower_lost(sandbox, &cluster).await?;
+            cluster.ready(3).await?;
+            same_keys(&cluster, &before).await?;
+            Box::pin(majority_lost(sandbox, &cluster)).await.map(drop)
+        });
+        sandbox.feature("TLS.auto", losses).await?;
+
+        let off = sandbox.never_stalled(connection::everything_is_reverted(sandbox, &cluster));
+        sandbox.feature("authentication, the connection Secret and outside clients", off).await
+    })
+    .await
+}
+
+/// A user has switched etcd's authentication on, not the operator.
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn with_auto_and_authentication_a_cluster_grows_recovers_twice_and_is_copied() -> Result<()> {
+    unaided_on_a_volume("tls-losses", async |sandbox, store| {
         let spec = json!({"size": 3, "TLS": {"auto": {}}});
-        let cluster = filled_with(sandbox, "kv", spec, store).await?;
-        let condition = cluster.condition(condition::TLS_READY).await?;
-        ensure!(condition.reason == reason::CERTIFICATES_VALID, "{condition:?}");
-        Box::pin(clients_without_certificate_are_refused(sandbox, &cluster)).await?;
-        turning_it_off_is_refused(&cluster).await?;
+        let cluster = Box::pin(closed(sandbox, spec, store)).await?;
 
         sandbox.say("authentication is switched on");
         let pod = cluster.pods().await?.first().context("no pod")?.name_any();
@@ -54,13 +83,45 @@ async fn with_auto_a_cluster_heals_and_recovers_and_refuses_clients_without_a_ce
     .await
 }
 
+/// Creates and fills the cluster `kv`, and checks that it admits no client without a certificate.
+async fn closed(sandbox: &Sandbox, spec: Value, store: &BackupStore) -> Result<TestCluster> {
+    let cluster = filled_with(sandbox, "kv", spec, store).await?;
+    let condition = cluster.condition(condition::TLS_READY).await?;
+    ensure!(condition.reason == reason::CERTIFICATES_VALID, "{condition:?}");
+    Box::pin(clients_without_certificate_are_refused(sandbox, &cluster)).await?;
+    turning_it_off_is_refused(&cluster).await?;
+    Ok(cluster)
+}
+
+async fn follower_lost(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()> {
+    let ready = cluster.ready(3).await?;
+    sandbox.say("a follower is killed");
+    cluster.kill(ready.follower()?).await
+}
+
+/// Two of three members are lost after a write that no backup has. Returns the keys, which are all back.
+async fn majority_lost(sandbox: &Sandbox, cluster: &TestCluster) -> Result<Vec<KeyValue>> {
+    cluster.client().await?.put(b"fill/after-the-backup", b"1").await?;
+    let before = keys(cluster).await?;
+    let ready = cluster.ready(3).await?;
+    let survivor = ready.leader()?.name_any();
+    let others = ready.pods.iter().filter(|pod| pod.name_any() != survivor).cloned();
+    sandbox.say(&format!("only {survivor} is left"));
+    kill_all(cluster, &others.collect::<Vec<Pod>>()).await?;
+    let recoveries = ready.status.recoveries + 1;
+    let is_over =
+        |status: &ClusterStatus| status.recoveries == recoveries && status.restore.is_none();
+    cluster.until("restored from the survivor", TIMEOUT, is_over).await?;
+    cluster.ready(3).await?;
+    same_keys(cluster, &before).await?;
+    Ok(before)
+}
+
 /// The cluster loses a member, grows, shrinks, loses all members, then all but one, and is restored into
 /// another cluster.
 async fn heals_and_recovers(sandbox: &Sandbox, cluster: &TestCluster, tls: &Value) -> Result<()> {
     let before = keys(cluster).await?;
-    let ready = cluster.ready(3).await?;
-    sandbox.say("a follower is killed");
-    kill_all(cluster, &[ready.follower()?.clone()]).await?;
+    follower_lost(sandbox, cluster).await?;
     cluster.change(json!({"size": 4})).await?;
     cluster.ready(4).await?;
     cluster.change(json!({"size": 3})).await?;
@@ -69,21 +130,11 @@ async fn heals_and_recovers(sandbox: &Sandbox, cluster: &TestCluster, tls: &Valu
 
     sandbox.say("all members are killed");
     kill_all(cluster, &ready.pods).await?;
-    recovered(sandbox, cluster, 3).await?;
+    let recoveries = recovered(sandbox, cluster, 3).await?.recoveries;
+    ensure!(recoveries == 1, "{recoveries} recoveries");
     same_keys(cluster, &before).await?;
 
-    cluster.client().await?.put(b"fill/after-the-backup", b"1").await?;
-    let before = keys(cluster).await?;
-    let ready = cluster.ready(3).await?;
-    let survivor = ready.leader()?.name_any();
-    let others = ready.pods.iter().filter(|pod| pod.name_any() != survivor).cloned();
-    sandbox.say(&format!("only {survivor} is left"));
-    kill_all(cluster, &others.collect::<Vec<Pod>>()).await?;
-    let again =
-        |status: &api::v1beta1::ClusterStatus| status.recoveries == 2 && status.restore.is_none();
-    cluster.until("restored again", TIMEOUT, again).await?;
-    cluster.ready(3).await?;
-    same_keys(cluster, &before).await?;
+    let before = Box::pin(majority_lost(sandbox, cluster)).await?;
 
     backup_now(sandbox, "for-the-copy").await?;
     let backup = json!({"pv": {"volumeSizeInMB": 64}});

@@ -8,40 +8,38 @@ use anyhow::{Context, Result, ensure};
 use tempfile::TempDir;
 use testbed::programs::Version;
 use tests::command::command;
-use tests::scenario::{Poll, Sandbox, TIMEOUT, until};
+use tests::scenario::{Poll, Sandbox, TIMEOUT, TestCluster, until};
 use tokio::process::Child;
 
-use crate::data::{backup_now, filled};
+/// Two watches of the filled cluster `kv`: one from its first revision, and one from the present.
+pub(crate) struct Watches {
+    past: Watch,
+    present: Watch,
+    _folder: TempDir,
+}
 
-#[tokio::test]
-async fn a_watch_from_before_a_recovery_is_cancelled_as_compacted() -> Result<()> {
-    Sandbox::run("watches", async |sandbox| {
-        let cluster = filled(sandbox, 1).await?;
+impl Watches {
+    /// Call this after the last backup, so that the watches see a change that the recovery loses.
+    pub(crate) async fn start(sandbox: &Sandbox, cluster: &TestCluster) -> Result<Self> {
         let folder = tempfile::tempdir()?;
-        let mut past = Watch::start(sandbox, &folder, "past", &["--rev=2"])?;
+        let past = Watch::start(sandbox, &folder, "past", &["--rev=2"])?;
         past.shows("fill/0007").await?;
-        backup_now(sandbox, "before").await?;
-        let mut present = Watch::start(sandbox, &folder, "present", &[])?;
+        let present = Watch::start(sandbox, &folder, "present", &[])?;
         let client = cluster.client().await?;
-        // The key is put until the watch shows it, since the watch begins at an unknown moment. No backup has
-        // the last of these puts.
+        // The key is put until the watch shows it, since the watch begins at an unknown moment.
         until("the watch to begin", TIMEOUT, async || {
             client.put(b"fill/later", b"not in the backup").await?;
             let output = present.output()?;
             Ok(Poll::ready_if(output.contains("fill/later"), || output.clone()))
         })
         .await?;
+        Ok(Self { past, present, _folder: folder })
+    }
 
-        let ready = cluster.ready(1).await?;
-        cluster.kill(ready.pods.first().context("no pod")?).await?;
-        let recovered = |status: &api::v1beta1::ClusterStatus| status.recoveries == 1;
-        cluster.until("the cluster has recovered", TIMEOUT, recovered).await?;
-        cluster.ready(1).await?;
-
-        past.is_cancelled().await?;
-        present.is_cancelled().await
-    })
-    .await
+    pub(crate) async fn are_cancelled(mut self) -> Result<()> {
+        self.past.is_cancelled().await?;
+        self.present.is_cancelled().await
+    }
 }
 
 /// `etcdctl watch` through the client service. It reconnects by itself, as all clients do.

@@ -11,6 +11,7 @@ use tests::scenario::{Poll, Sandbox, TIMEOUT, TestCluster, until};
 use super::site::{Site, has};
 
 #[tokio::test]
+#[ignore = "runs with --all"]
 async fn a_rebuild_after_a_rehearsal_waits_for_one_choice() -> Result<()> {
     Sandbox::run("rehearsal-choice", async |sandbox| {
         let site = Site::new(sandbox).await?;

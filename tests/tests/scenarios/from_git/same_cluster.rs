@@ -3,7 +3,9 @@
 use anyhow::{Context, Result, ensure};
 use api::annotations::ALLOW_PLAIN_CLIENTS;
 use api::condition::{AUTH_READY, READY, REBUILDABLE, STALLED, STORAGE_READY, reason};
+use api::labels;
 use etcd::User;
+use kube::ResourceExt;
 use serde_json::{Value, json};
 use tests::scenario::{Sandbox, TestCluster};
 
@@ -14,6 +16,7 @@ use crate::name_clash::wait_for_event;
 
 /// The version and TLS were set with kubectl, and never committed.
 #[tokio::test]
+#[ignore = "runs with --all"]
 async fn a_manifest_without_version_and_tls_gets_the_old_version_and_needs_approval() -> Result<()>
 {
     Sandbox::run("from-git-drift", async |sandbox| {
@@ -76,6 +79,7 @@ async fn a_late_secret_does_not_stall_and_clients_get_their_old_rights() -> Resu
         let auth = [("auth", json!({"enabled": true, "rootSecret": "own"}))];
         let old = site.apply("kv", &auth).await?;
         old.condition(AUTH_READY).await?;
+        let member = old.pods().await?.first().context("no member")?.name_any();
         for line in [
             "role add app",
             "role grant-permission app readwrite --prefix /app/",
@@ -83,7 +87,7 @@ async fn a_late_secret_does_not_stall_and_clients_get_their_old_rights() -> Resu
             "user revoke-role kv-client kv-client",
         ] {
             let args: Vec<_> = line.split(' ').chain(["--user=root:plum"]).collect();
-            sandbox.etcdctl("kv-0000", &args).await?;
+            sandbox.etcdctl(&member, &args).await?;
         }
         site.write(&old.without_tls(Some(User::new("root", "plum")))).await?;
         site.delete(&old).await?;
@@ -121,10 +125,15 @@ async fn a_lowered_size_and_volumes_that_are_passed_over_are_reported() -> Resul
         is_at_risk(&old, "writes fail at 32 MiB").await?;
         old.condition(STORAGE_READY).await?;
         let keys = all_keys(&old).await?;
+        let members = format!("{}={}", labels::COMPONENT, labels::COMPONENT_MEMBER);
+        let claim = site
+            .kubectl(&format!("get pvc -l {members} -o jsonpath={{.items[0].metadata.name}}"))
+            .await?;
         site.delete(&old).await?;
 
         let new = site.apply("kv", &manifest("1Gi")).await?;
-        wait_for_event(sandbox, "RestoreDiffers", "data-kv-0000 may hold later writes").await?;
+        wait_for_event(sandbox, "RestoreDiffers", &format!("{claim} may hold later writes"))
+            .await?;
         has(&new, &keys).await
     })
     .await

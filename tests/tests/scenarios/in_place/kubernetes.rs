@@ -10,58 +10,66 @@ use kube::api::{DeleteParams, ListParams, PostParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 use tests::api_server::ApiServer;
-use tests::scenario::{Poll, Sandbox, TIMEOUT, request, until};
+use tests::scenario::{BackupStore, Poll, Sandbox, TIMEOUT, TestCluster, request, until};
 
-use crate::data::{is_logged, on_a_volume};
+use crate::access;
+use crate::data::is_logged;
 
 const SHOP: &str = "shop";
 
 #[tokio::test]
-async fn deleted_objects_come_back_by_put_back_and_by_a_restore_while_the_api_server_runs()
--> Result<()> {
-    on_a_volume("in-place-k8s", async |sandbox, store| {
-        let backup = store.policy(&json!({"changeLog": {}}));
-        let cluster = sandbox
-            .cluster("kv", json!({"size": 1, "TLS": {"auto": {}}, "backup": backup}))
-            .await?;
-        cluster.ready(1).await?;
-        cluster.until("any revision can be restored", TIMEOUT, is_logged).await?;
-        let folder = tempfile::tempdir()?;
-        let server = Box::pin(api_server(sandbox, folder.path())).await?;
-        let client = &server.client;
-        create(client).await?;
-        let before = objects_of(client).await?;
-        ensure!(before.len() == 4, "{before:?}");
-
-        let (all, now) = (ListParams::default(), DeleteParams::background());
-        request(Api::<Secret>::namespaced(client.clone(), SHOP).delete_collection(&now, &all))
-            .await?;
-        request(Api::<Deployment>::namespaced(client.clone(), SHOP).delete_collection(&now, &all))
-            .await?;
-        let maps: Api<ConfigMap> = Api::namespaced(client.clone(), SHOP);
-        let later = serde_json::from_value(json!({"metadata": {"name": "later"}}))?;
-        request(maps.create(&PostParams::default(), &later)).await?;
-        let at = (first_deletion(sandbox).await? - 1).to_string();
-
-        let selection = ["secrets", "deployments", "--object-namespace", SHOP];
-        sandbox
-            .plugin(&[&["put-back", "kv", "--at", &at, "--yes"], &selection[..]].concat())
-            .await?;
-        sees(client, &before).await?;
-        ensure!(request(maps.get_opt("later")).await?.is_some(), "a later object is gone");
-
-        request(Api::<Secret>::namespaced(client.clone(), SHOP).delete_collection(&now, &all))
-            .await?;
-        sandbox.plugin(&["restore", "kv", "--at", &at, "--yes"]).await?;
-        sees(client, &before).await?;
-        until("the later object is gone", TIMEOUT, async || {
-            let cached = request(maps.list(&ListParams::default().match_any())).await?;
-            Ok(Poll::ready_if(cached.items.is_empty(), || "the watch cache still has it".into()))
-        })
-        .await?;
-        request(maps.create(&PostParams::default(), &later)).await.map(drop)
+async fn an_api_server_gets_its_objects_back_and_patroni_keeps_its_narrow_access() -> Result<()> {
+    Sandbox::run("in-place-k8s", async |sandbox| {
+        let cluster =
+            sandbox.feature("a cluster with TLS and a change log", logged(sandbox)).await?;
+        sandbox.feature("the objects of a running API server", objects_come_back(sandbox)).await?;
+        let access = access::is_narrowed_and_restored(sandbox, &cluster);
+        sandbox.feature("the JSON API, and users after a restore", access).await
     })
     .await
+}
+
+async fn logged(sandbox: &Sandbox) -> Result<TestCluster> {
+    let backup = BackupStore::Volume.policy(&json!({"changeLog": {}}));
+    let spec = json!({"size": 1, "TLS": {"auto": {}}, "backup": backup});
+    let cluster = sandbox.cluster("kv", spec).await?;
+    cluster.ready(1).await?;
+    cluster.until("any revision can be restored", TIMEOUT, is_logged).await?;
+    Ok(cluster)
+}
+
+/// First by `put-back`, then by a restore in place.
+async fn objects_come_back(sandbox: &Sandbox) -> Result<()> {
+    let folder = tempfile::tempdir()?;
+    let server = Box::pin(api_server(sandbox, folder.path())).await?;
+    let client = &server.client;
+    create(client).await?;
+    let before = objects_of(client).await?;
+    ensure!(before.len() == 4, "{before:?}");
+
+    let (all, now) = (ListParams::default(), DeleteParams::background());
+    request(Api::<Secret>::namespaced(client.clone(), SHOP).delete_collection(&now, &all)).await?;
+    request(Api::<Deployment>::namespaced(client.clone(), SHOP).delete_collection(&now, &all))
+        .await?;
+    let maps: Api<ConfigMap> = Api::namespaced(client.clone(), SHOP);
+    let later = serde_json::from_value(json!({"metadata": {"name": "later"}}))?;
+    request(maps.create(&PostParams::default(), &later)).await?;
+    let at = (first_deletion(sandbox).await? - 1).to_string();
+
+    let selection = ["secrets", "deployments", "--object-namespace", SHOP];
+    sandbox.plugin(&[&["put-back", "kv", "--at", &at, "--yes"], &selection[..]].concat()).await?;
+    sees(client, &before).await?;
+    ensure!(request(maps.get_opt("later")).await?.is_some(), "a later object is gone");
+
+    request(Api::<Secret>::namespaced(client.clone(), SHOP).delete_collection(&now, &all)).await?;
+    sandbox.plugin(&["restore", "kv", "--at", &at, "--yes"]).await?;
+    sees(client, &before).await?;
+    until("the later object is gone", TIMEOUT, async || {
+        let cached = request(maps.list(&ListParams::default().match_any())).await?;
+        Ok(Poll::ready_if(cached.items.is_empty(), || "the watch cache still has it".into()))
+    })
+    .await?;
+    request(maps.create(&PostParams::default(), &later)).await.map(drop)
 }
 
 /// It reaches etcd through the client Service, with the certificate for clients.

@@ -26,7 +26,7 @@ async fn a_survivor_is_saved_on_a_volume_of_the_class_that_the_policy_names() ->
         let has = pvc.spec.and_then(|spec| spec.storage_class_name);
         ensure!(has.as_deref() == Some(&class), "the volume has the class {has:?}");
         fill(sandbox, &cluster).await?;
-        majority_lost(sandbox, &cluster).await
+        Box::pin(majority_lost(sandbox, &cluster)).await
     })
     .await
 }

@@ -3,8 +3,9 @@
 use anyhow::{Context, Result, bail, ensure};
 use api::v1beta1::{ClusterStatus, Phase};
 use serde_json::{Value, json};
-use tests::scenario::{BackupStore, Sandbox, TIMEOUT, TestCluster};
+use tests::scenario::{BackupStore, Sandbox, TIMEOUT, TestCluster, is_ready};
 
+use super::is_member;
 use crate::data::{backup_now, filled_in};
 
 /// An empty bucket, wrong credentials, a missing bucket, an etcd older than the data, a truncated backup, and
@@ -97,12 +98,6 @@ async fn refused(sandbox: &Sandbox, cluster: &TestCluster, words: &str) -> Resul
     sandbox.say(&format!("{}: {}", cluster.name, status.message.as_deref().unwrap_or_default()));
     ensure!(!status.served && status.last_restore.is_none(), "the cluster serves: {status:?}");
     let pods = cluster.pods().await?;
-    ensure!(!pods.iter().any(|pod| is_member(cluster, pod)), "a member is ready");
+    ensure!(!pods.iter().any(|pod| is_member(pod) && is_ready(pod)), "a member is ready");
     Ok(())
-}
-
-/// Whether the pod is a ready member, and not the restore server.
-fn is_member(cluster: &TestCluster, pod: &k8s_openapi::api::core::v1::Pod) -> bool {
-    let name = kube::ResourceExt::name_any(pod);
-    name.starts_with(&format!("{}-0", cluster.name)) && tests::scenario::is_ready(pod)
 }

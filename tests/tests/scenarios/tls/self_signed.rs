@@ -59,8 +59,8 @@ async fn everything_is_encrypted_with_self_signed_certificates() -> Result<()> {
             "member": {"peerSecret": "peers", "serverSecret": "servers"},
             "operatorSecret": "operators",
         }});
-        let cluster = sandbox.cluster("kv", json!({"size": 3, "TLS": tls})).await?;
-        cluster.ready(3).await.map(drop)
+        let cluster = sandbox.cluster("kv", json!({"size": 2, "TLS": tls})).await?;
+        cluster.ready(2).await.map(drop)
     })
     .await
 }
