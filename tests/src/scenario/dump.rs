@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use super::names::OPERATORS;
+use super::own_operator;
 use crate::localkube::LocalKube;
 
 /// How many lines of one log are printed.
@@ -21,8 +23,8 @@ pub async fn print(kube: &LocalKube, namespace: &str, age: Duration) {
     show(kube, "members", &member_logs).await;
     pod_logs(kube, namespace, "sidecar", "app=etcd_backup_tool").await;
     pod_logs(kube, namespace, "chart etcd-backup", "app.kubernetes.io/name=etcd-backup").await;
-    pod_logs(kube, namespace, "operator of this namespace", "app.kubernetes.io/name=etcd-operator")
-        .await;
+    pod_logs(kube, namespace, "operator of this namespace", OPERATORS).await;
+    pod_logs(kube, &own_operator::namespace_for(namespace), "own operator", OPERATORS).await;
     operator_logs(kube, namespace, age).await;
 }
 
@@ -36,8 +38,7 @@ async fn pod_logs(kube: &LocalKube, namespace: &str, title: &str, selector: &str
 async fn operator_logs(kube: &LocalKube, namespace: &str, age: Duration) {
     show(kube, "operator", &["-n", "etcd-operator", "get", "pods,leases", "-o", "wide"]).await;
     let since = format!("--since={}s", age.as_secs() + 5);
-    let selector = "app.kubernetes.io/name=etcd-operator";
-    let logs = ["-n", "etcd-operator", "logs", "-l", selector, "--tail=-1", "--prefix", &since];
+    let logs = ["-n", "etcd-operator", "logs", "-l", OPERATORS, "--tail=-1", "--prefix", &since];
     match kube.kubectl().run(&logs).await {
         Ok(log) => {
             let of_namespace: Vec<&str> = log.lines().filter(|l| l.contains(namespace)).collect();

@@ -7,6 +7,7 @@
 //! BackupStore ── a volume, or a Bucket in an S3 server that pods reach
 //! WriteCounter ── counts the operator's write requests to the API server
 //! operator ── the operator that all scenarios share
+//! OwnOperator ── an operator for one sandbox, which the scenario may kill, stop and scale
 //! namespaced_operator ── an operator for one sandbox, from any images
 //! ```
 //!
@@ -21,15 +22,18 @@ pub mod data;
 mod dump;
 pub mod exposed;
 pub mod fault_points;
+mod feature;
 mod http;
 pub mod in_place;
 mod names;
 pub mod namespaced_operator;
 mod old_etcd;
 pub mod operator;
+mod own_operator;
 mod pod;
 pub mod production;
 pub mod protected;
+mod replicas;
 mod sandbox;
 mod stalls;
 pub mod storage_class;
@@ -45,6 +49,7 @@ pub use cluster::{ETCDCTL_TLS_FLAGS, ReadyCluster, TestCluster, away_from, prefe
 pub use http::get;
 pub use names::{MANAGER, MEMBERS, OPERATORS, SIDECARS, XTASK};
 pub use old_etcd::{OldEtcd, OldEtcdSetup};
+pub use own_operator::{OwnOperator, keep_shared_operator_out};
 pub use pod::{
     fingerprints, in_url, ip_of, is_node_ready, is_ready, member_numbers, node_of, restarts, uids,
     wait_for_node, wait_until_unreachable,

@@ -1,19 +1,18 @@
 //! An operator for one sandbox: `deploy/namespaced`, from any images. The operator that all scenarios share
-//! leaves this namespace to it.
+//! leaves this namespace to it, but takes over soon after it has ended. To kill or stop an operator, use
+//! [`OwnOperator`](super::OwnOperator).
 
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;
-use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
 use super::cluster::away_from;
 use super::names::OPERATORS;
 use super::operator::{NAME, apply_all, render};
-use super::pod::is_ready;
+use super::replicas::Replicas;
 use super::sandbox::Sandbox;
 use super::wait::{Poll, TIMEOUT, request, until};
 use crate::localkube::node::FAULTY;
@@ -103,20 +102,11 @@ async fn install(
 
 /// Waits until the operator holds its Lease. Until then the shared operator reconciles the namespace.
 pub async fn wait_ready(sandbox: &Sandbox) -> Result<()> {
-    let (pods, leases): (Api<Pod>, Api<Lease>) = (sandbox.api(), sandbox.api());
-    let ours = ListParams::default().labels(OPERATORS);
-    until("the operator of this namespace", TIMEOUT, async || {
-        let pods = request(pods.list(&ours)).await?.items;
-        let lease = request(leases.get_opt(NAME)).await?;
-        let holder = lease.and_then(|lease| lease.spec?.holder_identity).unwrap_or_default();
-        let is_leading = pods.iter().any(|pod| is_ready(pod) && pod.name_any() == holder);
-        Ok(Poll::ready_if(is_leading, || format!("{} pods, the Lease is {holder:?}'s", pods.len())))
-    })
-    .await
+    Replicas::of(&sandbox.client, sandbox.namespace()).leader().await.map(drop)
 }
 
-/// Moves an object, and the subjects of a binding, from the namespace `default` of the kustomization.
-fn set_namespace(manifest: &mut Value, namespace: &str) {
+/// Moves an object, and the subjects of a binding, from the namespace of the kustomization.
+pub(super) fn set_namespace(manifest: &mut Value, namespace: &str) {
     if let Some(metadata) = manifest.get_mut("metadata") {
         set(metadata, "namespace", json!(namespace));
     }
@@ -126,7 +116,11 @@ fn set_namespace(manifest: &mut Value, namespace: &str) {
     }
 }
 
-fn configure(container: &mut Value, images: &Images, more: &[(&str, String)]) -> Result<()> {
+pub(super) fn configure(
+    container: &mut Value,
+    images: &Images,
+    more: &[(&str, String)],
+) -> Result<()> {
     let env = container.get_mut("env").and_then(Value::as_array_mut).context("no variables")?;
     let ours = [
         ("INIT_IMAGE", images.init.clone()),
@@ -145,7 +139,7 @@ fn configure(container: &mut Value, images: &Images, more: &[(&str, String)]) ->
     Ok(())
 }
 
-fn set(object: &mut Value, key: &str, value: Value) {
+pub(super) fn set(object: &mut Value, key: &str, value: Value) {
     if let Some(object) = object.as_object_mut() {
         object.insert(key.to_owned(), value);
     }

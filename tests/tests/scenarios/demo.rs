@@ -1,4 +1,5 @@
-//! `cargo xtask demo --tls` as users run it. The demo kills the operator.
+//! `cargo xtask demo --tls` as users run it. The demo kills the operator in `etcd-operator`, so this
+//! scenario runs alone (`.config/nextest.toml`).
 
 use std::time::Duration;
 

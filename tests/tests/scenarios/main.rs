@@ -1,11 +1,9 @@
 //! Scenarios: the operator on a real Kubernetes, with faults.
 //!
-//! Each scenario has its own namespace and runs beside the others. They share one operator. The scenarios in
-//! `operator`, `replicas`, `nodes`, `demo` and `…::disturbing` disturb the others, so they run one after the other
-//! (`.config/nextest.toml`); the time limits of all scenarios allow for that. `partition`, the drain of every node and
-//! the reboot in `volumes` take nodes from all clusters and run alone. So do the scenarios that kill the operator, and
-//! those in `installation` and `changes::previous_release` that change the CRDs. Run the scenarios inside the local
-//! Kubernetes, as `cargo xtask test` and `cargo xtask kube exec` do.
+//! Each scenario has its own namespace and runs beside the others. They share one operator, and a scenario that kills,
+//! stops or scales an operator deploys an `OwnOperator`. Scenarios that disturb or need node n3 run one after the other.
+//! Those that take several nodes or change the CRDs run alone, and so does the demo (`.config/nextest.toml`). Run the
+//! scenarios inside the local Kubernetes, as `cargo xtask test` and `cargo xtask kube exec` do.
 //!
 //! `cargo xtask test` leaves out scenarios marked `ignore`; `cargo xtask test --all` runs all.
 

@@ -9,7 +9,7 @@ use serde_json::json;
 use tests::command::command;
 use tests::localkube::ProcessFault;
 use tests::scenario::{
-    Poll, Sandbox, TIMEOUT, TestCluster, holds_for, operator, restarts, until, within,
+    OwnOperator, Poll, Sandbox, TIMEOUT, TestCluster, holds_for, operator, restarts, until, within,
 };
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::ChildStdout;
@@ -18,16 +18,18 @@ use tokio::process::ChildStdout;
 #[ignore = "runs with --all"]
 async fn when_the_replica_that_works_hangs_the_other_takes_over() -> Result<()> {
     Sandbox::run("hung", async |sandbox| {
+        let operator = OwnOperator::deploy(sandbox).await?;
+        operator.scale(2).await?;
         let cluster = sandbox.cluster("hung", json!({"size": 3})).await?;
         let ready = cluster.ready(3).await?;
-        let leader = operator::leader(&sandbox.client).await?;
-        operator::fault(&sandbox.kube, &leader, ProcessFault::Stop).await?;
+        let leader = operator.leader().await?;
+        operator.fault(&leader, ProcessFault::Stop).await?;
         sandbox.say("the leader hangs");
-        let taken = takes_over(sandbox, &cluster, &ready.pods[2], &leader).await;
+        let taken = takes_over(sandbox, &operator, &cluster, &ready.pods[2], &leader).await;
         // The liveness probe may have restarted the container, and then there is no process to continue.
-        drop(operator::fault(&sandbox.kube, &leader, ProcessFault::Continue).await);
+        drop(operator.fault(&leader, ProcessFault::Continue).await);
         taken?;
-        steps_down(sandbox, &leader).await?;
+        steps_down(&operator, &leader).await?;
         cluster.ready(3).await.map(drop)
     })
     .await
@@ -35,13 +37,14 @@ async fn when_the_replica_that_works_hangs_the_other_takes_over() -> Result<()> 
 
 async fn takes_over(
     sandbox: &Sandbox,
+    operator: &OwnOperator<'_>,
     cluster: &TestCluster,
     victim: &Pod,
     old: &Pod,
 ) -> Result<()> {
     cluster.kill(victim).await?;
     until("another holder of the Lease", TIMEOUT, async || {
-        let holder = operator::lease_holder(&sandbox.client).await?;
+        let holder = operator.lease_holder().await?;
         let is_other = !holder.is_empty() && holder != old.name_any();
         Ok(Poll::ready_if(is_other, || format!("{holder:?}")))
     })
@@ -54,9 +57,9 @@ async fn takes_over(
 
 /// Waits until the old leader has ended, which it does as soon as it reads that another replica holds the
 /// Lease. Its container starts again as a candidate.
-async fn steps_down(sandbox: &Sandbox, old: &Pod) -> Result<()> {
+async fn steps_down(operator: &OwnOperator<'_>, old: &Pod) -> Result<()> {
     until("the old leader restarts", TIMEOUT, async || {
-        let pods = operator::pods(&sandbox.client).await?;
+        let pods = operator.pods().await?;
         let now = pods.iter().find(|pod| pod.uid() == old.uid());
         let Some(now) = now else { return Ok(Poll::Ready(())) };
         Ok(Poll::ready_if(restarts(now) > restarts(old), || "it has not restarted".into()))
@@ -68,58 +71,52 @@ async fn steps_down(sandbox: &Sandbox, old: &Pod) -> Result<()> {
 #[ignore = "runs with --all"]
 async fn a_deleted_lease_is_recreated_and_its_old_holder_steps_down() -> Result<()> {
     Sandbox::run("deleted", async |sandbox| {
+        let operator = OwnOperator::deploy(sandbox).await?;
+        operator.scale(2).await?;
         let cluster = sandbox.cluster("deleted", json!({"size": 1})).await?;
         cluster.ready(1).await?;
-        let old = operator::leader(&sandbox.client).await?;
-        let before = operator::lease_uid(&sandbox.client).await?;
-        sandbox
-            .kube
-            .kubectl()
-            .run(&["-n", operator::NAMESPACE, "delete", "lease", operator::NAME])
-            .await?;
+        let old = operator.leader().await?;
+        let before = operator.lease_uid().await?;
+        operator.kubectl(&["delete", "lease", operator::NAME]).await?;
         // Once another replica holds the new Lease, the old holder must not release that Lease when it ends.
         let next = until("a holder of a new Lease", TIMEOUT, async || {
-            let is_new = operator::lease_uid(&sandbox.client).await? != before;
-            let holder = operator::lease_holder(&sandbox.client).await?;
+            let is_new = operator.lease_uid().await? != before;
+            let holder = operator.lease_holder().await?;
             let is_held = is_new && !holder.is_empty();
             Ok(if is_held { Poll::Ready(holder) } else { Poll::Pending(holder) })
         })
         .await?;
         ensure!(next != old.name_any(), "the old holder did not step down");
         holds_for("the new holder's term", Duration::from_secs(20), async || {
-            let holder = operator::lease_holder(&sandbox.client).await?;
+            let holder = operator.lease_holder().await?;
             ensure!(holder == next, "the holder is {holder:?} and not {next}");
             Ok(())
         })
         .await?;
-        steps_down(sandbox, &old).await?;
+        steps_down(&operator, &old).await?;
         cluster.change(json!({"size": 2})).await?;
         cluster.ready(2).await.map(drop)
     })
     .await
 }
 
-#[tokio::test]
-async fn sigterm_ends_the_operator_and_releases_the_lease() -> Result<()> {
-    Sandbox::run("sigterm", async |sandbox| {
-        let leader = operator::leader(&sandbox.client).await?.name_any();
-        let mut kubectl = command("kubectl");
-        kubectl.args(["-n", operator::NAMESPACE, "logs", "-f", "--tail=1", &leader]);
-        let mut kubectl = kubectl.stdout(std::process::Stdio::piped()).spawn()?;
-        let mut lines =
-            BufReader::new(kubectl.stdout.take().context("kubectl has no output")?).lines();
-        // From the first line on, no line of the log is missed.
-        within("the operator's first line", Duration::from_mins(1), lines.next_line()).await??;
-        let stopping = ["-n", operator::NAMESPACE, "delete", "pod", &leader, "--wait=false"];
-        sandbox.kube.kubectl().run(&stopping).await?;
-        let log = within("the end of the log", Duration::from_mins(1), rest_of(lines)).await??;
-        ensure!(log.contains("\"stopping\""), "the log has no line `stopping`: {log}");
-        ensure!(log.contains("released the lease"), "the log is {log}");
-        let after = operator::leader(&sandbox.client).await?.name_any();
-        ensure!(after != leader, "the deleted replica leads");
-        Ok(())
-    })
-    .await
+/// SIGTERM ends the leader, which releases the Lease to another replica.
+pub(crate) async fn sigterm_releases_the_lease(operator: &OwnOperator<'_>) -> Result<()> {
+    operator.scale(2).await?;
+    let leader = operator.leader().await?.name_any();
+    let mut kubectl = command("kubectl");
+    kubectl.args(["-n", operator.namespace(), "logs", "-f", "--tail=1", &leader]);
+    let mut kubectl = kubectl.stdout(std::process::Stdio::piped()).spawn()?;
+    let mut lines = BufReader::new(kubectl.stdout.take().context("kubectl has no output")?).lines();
+    // From the first line on, no line of the log is missed.
+    within("the operator's first line", Duration::from_mins(1), lines.next_line()).await??;
+    operator.kubectl(&["delete", "pod", &leader, "--wait=false"]).await?;
+    let log = within("the end of the log", Duration::from_mins(1), rest_of(lines)).await??;
+    ensure!(log.contains("\"stopping\""), "the log has no line `stopping`: {log}");
+    ensure!(log.contains("released the lease"), "the log is {log}");
+    let after = operator.leader().await?.name_any();
+    ensure!(after != leader, "the deleted replica leads");
+    Ok(())
 }
 
 async fn rest_of(mut lines: Lines<BufReader<ChildStdout>>) -> Result<String> {

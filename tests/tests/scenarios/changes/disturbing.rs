@@ -1,4 +1,4 @@
-//! Changes that kill the shared operator or need all three nodes. They run one at a time.
+//! Changes during which the operator is killed, or that need all three nodes.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use api::v1beta1::ClusterStatus;
 use serde_json::json;
 use tests::localkube::layout::STORAGE_CLASS;
 use tests::scenario::storage_class::{second_class, storage_of};
-use tests::scenario::{Poll, Sandbox, TIMEOUT, TestCluster, operator, request, uids, until};
+use tests::scenario::{OwnOperator, Poll, Sandbox, TIMEOUT, TestCluster, request, uids, until};
 
 use super::auto_tls;
 use super::checks::{is_finished, keeps_members, recorded_modes, serves_only_tls, settled};
@@ -18,6 +18,7 @@ use super::checks::{is_finished, keeps_members, recorded_modes, serves_only_tls,
 #[ignore = "runs with --all"]
 async fn the_operator_is_killed_after_each_visible_step_and_no_write_is_lost() -> Result<()> {
     Sandbox::run_unaided("change-killed", async |sandbox| {
+        let operator = OwnOperator::deploy(sandbox).await?;
         let other = second_class(&sandbox.client).await?;
         let cluster = sandbox.cluster("kv", json!({"size": 3})).await?.following_its_secret();
         settled(sandbox, &cluster, Plain, None).await?;
@@ -28,7 +29,7 @@ async fn the_operator_is_killed_after_each_visible_step_and_no_write_is_lost() -
             (json!({"TLS": auto_tls("Refuse"), "storage": storage_of(other)}), Secure, other),
         ] {
             cluster.change(change).await?;
-            Box::pin(kill_until_finished(sandbox, &cluster, mode)).await?;
+            Box::pin(kill_until_finished(sandbox, &operator, &cluster, mode)).await?;
             settled(sandbox, &cluster, mode, Some(class)).await?;
         }
         serves_only_tls(&cluster).await?;
@@ -41,6 +42,7 @@ async fn the_operator_is_killed_after_each_visible_step_and_no_write_is_lost() -
 /// the recorded modes.
 async fn kill_until_finished(
     sandbox: &Sandbox,
+    operator: &OwnOperator<'_>,
     cluster: &TestCluster,
     mode: TlsMode,
 ) -> Result<()> {
@@ -59,7 +61,7 @@ async fn kill_until_finished(
         })
         .await?;
         let Some(state) = next else { break };
-        Box::pin(operator::crash(&sandbox.kube, &sandbox.client)).await?;
+        operator.crash().await?;
         sandbox.say(&format!("killed the operator at {state}"));
         seen.insert(state);
     }

@@ -1,5 +1,4 @@
-//! Recoveries during which the operator, the sidecar or a node fails. They disturb other scenarios, so they run
-//! one after the other.
+//! Recoveries during which the operator, the sidecar or a node fails.
 
 use std::time::Duration;
 
@@ -10,7 +9,7 @@ use kube::api::{DeleteParams, ListParams};
 use kube::{Api, ResourceExt};
 use serde_json::json;
 use tests::scenario::{
-    BackupStore, Poll, Sandbox, TIMEOUT, TestCluster, holds_for, operator, request, until,
+    BackupStore, OwnOperator, Poll, Sandbox, TIMEOUT, TestCluster, holds_for, request, until,
     wait_for_node,
 };
 
@@ -25,6 +24,7 @@ use crate::nodes::n3;
 #[ignore = "runs with --all"]
 async fn killed_at_every_stage_the_recovery_goes_on() -> Result<()> {
     Sandbox::run_unaided("recovery-killed", async |sandbox| {
+        let operator = OwnOperator::deploy(sandbox).await?;
         let bucket = BackupStore::bucket(sandbox).await?;
         let (left, gone) = tokio::try_join!(
             Box::pin(filled_in(sandbox, "left", 3, &BackupStore::Volume)),
@@ -43,7 +43,7 @@ async fn killed_at_every_stage_the_recovery_goes_on() -> Result<()> {
                 seen = left.until(what, TIMEOUT, is_so) => seen.map(drop)?,
                 seen = gone.until(what, TIMEOUT, is_so) => seen.map(drop)?,
             }
-            let who = operator::crash(&sandbox.kube, &sandbox.client).await?;
+            let who = operator.crash().await?;
             sandbox.say(&format!("{what}: {who} is killed, and the sidecars restart"));
             restart_sidecars(sandbox).await?;
         }
