@@ -13,41 +13,57 @@ use kube::ResourceExt;
 use serde_json::{Value, json};
 use tests::localkube::Node;
 use tests::scenario::{
-    Poll, ReadyCluster, Sandbox, StrictWriter, TIMEOUT, TestCluster, away_from, node_of, operator,
-    uids, until, wait_for_node,
+    Poll, ReadyCluster, Sandbox, StrictWriter, TIMEOUT, TestCluster, away_from, node_of, uids,
+    until, wait_for_node,
 };
 
+use crate::lifecycle::shared::emptied;
 use crate::rolling::with_other_cpu;
 
+/// A `replaceAfter` that outlasts every scenario. A scenario shortens it only once the fault is there.
+pub(crate) const NEVER: &str = "24h";
+
 #[tokio::test]
-async fn a_node_that_is_cut_off_costs_a_member_only_after_replace_after() -> Result<()> {
-    Sandbox::run_unaided("cut", async |sandbox| {
-        restore_nodes(sandbox).await?;
-        let (slow, fast) = tokio::try_join!(
-            one_on_each_node(sandbox, "slow"),
-            first_member_on_n3(sandbox, "fast", "5s"),
-        )?;
-        let (before, fast_before) = tokio::try_join!(slow.ready(3), fast.ready(3))?;
-        let (away, fast_away) = (on_n3(&before)?, on_n3(&fast_before)?);
-
-        sandbox.kube.cut(n3()).await?;
-        let outcome = while_cut(sandbox, &slow, &fast, [&away, &fast_away]);
-        let outcome = Box::pin(outcome).await;
-        sandbox.kube.mend(n3()).await?;
-        outcome?;
-
-        sandbox.say("the node is back");
-        let after = slow.ready(3).await?;
-        ensure!(
-            after.list.members == before.list.members,
-            "the members of the slow cluster changed"
-        );
-        ensure!(uids(&after.pods) == uids(&before.pods), "the pods of the slow cluster changed");
-        let after = fast.ready(3).await?;
-        ensure!(!after.names().contains(&fast_away), "the replaced member came back");
-        back_in_service(sandbox).await
+async fn a_cluster_outlasts_the_drain_the_partition_and_the_reboot_of_a_node() -> Result<()> {
+    Sandbox::run("node", async |sandbox| {
+        let create = async {
+            restore_nodes(sandbox).await?;
+            let cluster = one_on_each_node(sandbox, "steady").await?;
+            cluster.ready(3).await?;
+            Ok(cluster)
+        };
+        let cluster =
+            sandbox.feature("a member on each node", sandbox.never_stalled(create)).await?;
+        let drain = sandbox.never_stalled(drain::evicts_only_one_member(sandbox, &cluster));
+        sandbox.feature("drains", drain).await?;
+        let cut = sandbox.never_stalled(cut_costs_a_member_after_replace_after(sandbox, &cluster));
+        sandbox.feature("partition of a minority", cut).await?;
+        sandbox.feature("node reboots", members_return_after_a_reboot(sandbox, &cluster)).await
     })
     .await
+}
+
+async fn cut_costs_a_member_after_replace_after(
+    sandbox: &Sandbox,
+    slow: &TestCluster,
+) -> Result<()> {
+    let fast = first_member_on_n3(sandbox, "fast").await?;
+    let (before, fast_before) = tokio::try_join!(slow.ready(3), fast.ready(3))?;
+    let (away, fast_away) = (on_n3(&before)?, on_n3(&fast_before)?);
+
+    sandbox.kube.cut(n3()).await?;
+    let outcome = Box::pin(while_cut(sandbox, slow, &fast, [&away, &fast_away])).await;
+    sandbox.kube.mend(n3()).await?;
+    outcome?;
+
+    sandbox.say("the node is back");
+    wait_for_node(&sandbox.client, n3()).await?;
+    let after = slow.ready(3).await?;
+    ensure!(after.list.members == before.list.members, "the members of the slow cluster changed");
+    ensure!(uids(&after.pods) == uids(&before.pods), "the pods of the slow cluster changed");
+    let after = fast.ready(3).await?;
+    ensure!(!after.names().contains(&fast_away), "the replaced member came back");
+    fast.delete().await
 }
 
 async fn while_cut(
@@ -64,6 +80,7 @@ async fn while_cut(
     .await?;
     sandbox.say("the status names the time");
     let writer = slow.writer();
+    replace_after(fast, "5s").await?;
     until("the fast cluster has a new member", TIMEOUT, async || {
         let list = fast.members().await?;
         let is_gone = !list.members.iter().any(|member| member.name == *fast_away);
@@ -71,6 +88,7 @@ async fn while_cut(
         Ok(Poll::ready_if(is_gone && voters == 3, || format!("{:?}", list.members)))
     })
     .await?;
+    replace_after(fast, NEVER).await?;
     sandbox.say("the fast cluster has three members without the node");
     let members = slow.members().await?.members;
     ensure!(
@@ -81,39 +99,34 @@ async fn while_cut(
 }
 
 /// Two of three members serve all the time, so the operator could replace the third and must not.
-#[tokio::test]
-async fn members_of_a_node_that_reboots_return_on_their_data() -> Result<()> {
-    Sandbox::run("reboot", async |sandbox| {
-        restore_nodes(sandbox).await?;
-        let storage = json!({"volumeClaimTemplate": {"spec": {
-            "resources": {"requests": {"storage": "1Gi"}}
-        }}});
-        let spec = json!({"size": 3, "pod": {"antiAffinity": true}, "storage": storage});
-        let (plain, durable) = tokio::try_join!(
-            one_on_each_node(sandbox, "plain"),
-            sandbox.cluster("durable", spec),
-        )?;
-        let before = tokio::try_join!(plain.ready(3), durable.ready(3))?;
-        let writers = [plain.writer(), durable.writer()];
-        for writer in &writers {
-            writer.wait_for_puts(1).await?;
-        }
-        sandbox.kube.kill_node(n3()).await?;
-        sandbox.kube.start_node(n3()).await?;
-        back_in_service(sandbox).await?;
-        sandbox.say("the node is back");
-        for (cluster, before) in [(&plain, &before.0), (&durable, &before.1)] {
-            let after = cluster.ready(3).await?;
-            let same = after.list.members == before.list.members;
-            ensure!(same, "{}: {:?}", cluster.name, after.list.members);
-            ensure!(uids(&after.pods) == uids(&before.pods), "{} has other pods", cluster.name);
-        }
-        for writer in writers {
-            writer.finish().await?;
-        }
-        Ok(())
-    })
-    .await
+async fn members_return_after_a_reboot(sandbox: &Sandbox, plain: &TestCluster) -> Result<()> {
+    let storage = json!({"volumeClaimTemplate": {"spec": {
+        "resources": {"requests": {"storage": "1Gi"}}
+    }}});
+    let spec = json!({
+        "size": 3, "pod": {"antiAffinity": true}, "storage": storage, "recovery": {"replaceAfter": NEVER},
+    });
+    let durable = sandbox.cluster("durable", spec).await?;
+    // An earlier writer's keys would hide lost writes.
+    let before = tokio::try_join!(Box::pin(emptied(plain)), durable.ready(3))?;
+    let writers = [plain.writer(), durable.writer()];
+    for writer in &writers {
+        writer.wait_for_puts(1).await?;
+    }
+    sandbox.kube.kill_node(n3()).await?;
+    sandbox.kube.start_node(n3()).await?;
+    wait_for_node(&sandbox.client, n3()).await?;
+    sandbox.say("the node is back");
+    for (cluster, before) in [(plain, &before.0), (&durable, &before.1)] {
+        let after = cluster.ready(3).await?;
+        let same = after.list.members == before.list.members;
+        ensure!(same, "{}: {:?}", cluster.name, after.list.members);
+        ensure!(uids(&after.pods) == uids(&before.pods), "{} has other pods", cluster.name);
+    }
+    for writer in writers {
+        writer.finish().await?;
+    }
+    Ok(())
 }
 
 #[tokio::test]
@@ -123,11 +136,14 @@ async fn members_that_find_their_data_gone_stay_down_and_are_replaced() -> Resul
         restore_nodes(sandbox).await?;
         let (later, first) = tokio::try_join!(
             one_on_each_node(sandbox, "later"),
-            first_member_on_n3(sandbox, "first", "5m"),
+            first_member_on_n3(sandbox, "first"),
         )?;
         let (before, first_before) = tokio::try_join!(later.ready(3), first.ready(3))?;
         let (wiped, wiped_first) = (on_n3(&before)?, on_n3(&first_before)?);
-        ensure!(wiped_first == "first-0000", "the first member is not on n3");
+        ensure!(
+            first_before.names().first() == Some(&wiped_first),
+            "the first member is not on n3"
+        );
         let writers = [later.writer(), first.writer()];
 
         wipe(sandbox, &later, &wiped).await?;
@@ -149,7 +165,7 @@ async fn members_that_find_their_data_gone_stay_down_and_are_replaced() -> Resul
         for writer in writers {
             writer.finish().await?;
         }
-        back_in_service(sandbox).await
+        wait_for_node(&sandbox.client, n3()).await
     })
     .await
 }
@@ -204,13 +220,19 @@ async fn wipe(sandbox: &Sandbox, cluster: &TestCluster, pod: &str) -> Result<()>
 }
 
 async fn one_on_each_node(sandbox: &Sandbox, name: &str) -> Result<TestCluster> {
-    sandbox.cluster(name, json!({"size": 3, "pod": {"antiAffinity": true}})).await
+    let spec =
+        json!({"size": 3, "pod": {"antiAffinity": true}, "recovery": {"replaceAfter": NEVER}});
+    sandbox.cluster(name, spec).await
+}
+
+pub(crate) async fn replace_after(cluster: &TestCluster, duration: &str) -> Result<()> {
+    cluster.change(json!({"recovery": {"replaceAfter": duration}})).await
 }
 
 /// Creates a cluster whose first member is on n3 and whose others are not.
-async fn first_member_on_n3(sandbox: &Sandbox, name: &str, replace: &str) -> Result<TestCluster> {
+async fn first_member_on_n3(sandbox: &Sandbox, name: &str) -> Result<TestCluster> {
     let there: Value = json!({"nodeSelector": {"kubernetes.io/hostname": "n3"}});
-    let recovery = json!({"replaceAfter": replace});
+    let recovery = json!({"replaceAfter": NEVER});
     let spec = json!({"size": 1, "pod": there, "recovery": recovery});
     let cluster = sandbox.cluster(name, spec).await?;
     cluster.ready(1).await?;
@@ -234,13 +256,7 @@ async fn restore_nodes(sandbox: &Sandbox) -> Result<()> {
     sandbox.kube.kubectl().run(&["uncordon", "n1", "n2", "n3"]).await?;
     sandbox.kube.start_node(n3()).await?;
     sandbox.kube.mend(n3()).await?;
-    back_in_service(sandbox).await
-}
-
-/// Waits until n3 and the operator are ready for the next scenario.
-async fn back_in_service(sandbox: &Sandbox) -> Result<()> {
-    wait_for_node(&sandbox.client, n3()).await?;
-    operator::leader(&sandbox.client).await.map(drop)
+    wait_for_node(&sandbox.client, n3()).await
 }
 
 /// Waits until all nodes are Ready.

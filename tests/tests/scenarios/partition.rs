@@ -9,12 +9,12 @@ use k8s_openapi::api::core::v1::Pod;
 use serde_json::json;
 use tests::localkube::Node;
 use tests::scenario::{
-    BackupStore, ReadyCluster, Sandbox, TestCluster, holds_for, node_of, operator, uids,
+    BackupStore, ReadyCluster, Sandbox, TIMEOUT, TestCluster, holds_for, node_of, operator, uids,
     wait_until_unreachable,
 };
 
 use crate::data;
-use crate::nodes::wait_for_all_nodes;
+use crate::nodes::{NEVER, replace_after, wait_for_all_nodes};
 
 /// Longer than `replaceAfter`, and than the first intervals between reconciles of a cluster without quorum.
 const HELD: Duration = Duration::from_secs(15);
@@ -26,7 +26,7 @@ async fn two_of_three_nodes_are_cut_off_and_nothing_is_deleted_or_restored() -> 
     Sandbox::run("partition", async |sandbox| {
         connect_all_nodes(sandbox).await?;
         let spec = json!({"size": 3, "pod": {"antiAffinity": true},
-                          "recovery": {"replaceAfter": "5s"}});
+                          "recovery": {"replaceAfter": NEVER}});
         let cluster =
             Box::pin(data::filled_with(sandbox, "kv", spec, &BackupStore::Volume)).await?;
         data::backup_now(sandbox, "last").await?;
@@ -39,7 +39,7 @@ async fn two_of_three_nodes_are_cut_off_and_nothing_is_deleted_or_restored() -> 
         let away: Vec<Node> = Node::first(3).filter(|node| *node != here).collect();
         let outcome = Box::pin(cut_off(sandbox, &cluster, &before, &away)).await;
         // The node that returns first brings the quorum back, and the other one's member could then be replaced.
-        let extended = cluster.change(json!({"recovery": {"replaceAfter": "5m"}})).await;
+        let extended = replace_after(&cluster, NEVER).await;
         connect_all_nodes(sandbox).await?;
         outcome?;
         extended?;
@@ -71,6 +71,11 @@ async fn cut_off(
     }
     let message = cluster.phase(Phase::NoQuorum).await?.message;
     sandbox.say(&message.unwrap_or_default());
+    replace_after(cluster, "5s").await?;
+    let generation = cluster.get().await?.metadata.generation;
+    cluster
+        .until("the short replaceAfter", TIMEOUT, |it| it.observed_generation == generation)
+        .await?;
     // Kubernetes' default would evict the members only after this scenario has ended.
     let specs = before.pods.iter().filter_map(|pod| pod.spec.as_ref());
     let mut tolerations = specs.flat_map(|spec| spec.tolerations.iter().flatten());

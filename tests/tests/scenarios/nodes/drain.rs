@@ -15,21 +15,14 @@ use super::{one_on_each_node, restore_nodes};
 use crate::storage::storage;
 
 /// Drains only n3, which other scenarios avoid, so it can run beside them.
-#[tokio::test]
-async fn a_drain_evicts_one_member_and_no_second_one_and_no_write_fails() -> Result<()> {
-    Sandbox::run_unaided("drain-one", async |sandbox| {
-        restore_nodes(sandbox).await?;
-        let cluster = one_on_each_node(sandbox, "drained").await?;
-        cluster.ready(3).await?;
-        let writer = StrictWriter::start(&cluster);
-        let outcome = Box::pin(drained(sandbox, &cluster, "n3")).await;
-        // Also after an error, since the other scenarios need the node.
-        sandbox.kube.kubectl().run(&["uncordon", "n3"]).await?;
-        let gone = outcome?;
-        ensure!(!cluster.ready(3).await?.names().contains(&gone), "{gone} was not replaced");
-        writer.finish().await.map(drop)
-    })
-    .await
+pub(super) async fn evicts_only_one_member(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()> {
+    let writer = StrictWriter::start(cluster);
+    let outcome = Box::pin(drained(sandbox, cluster, "n3")).await;
+    // Also after an error, since the other scenarios need the node.
+    sandbox.kube.kubectl().run(&["uncordon", "n3"]).await?;
+    let gone = outcome?;
+    ensure!(!cluster.ready(3).await?.names().contains(&gone), "{gone} was not replaced");
+    writer.finish().await.map(drop)
 }
 
 /// Without volumes and backups a lost quorum is lost for good, and the writers' puts fail. Without

@@ -7,11 +7,11 @@ use kube::ResourceExt;
 use kube::api::ListParams;
 use serde_json::json;
 use tests::scenario::{
-    BackupStore, Sandbox, TIMEOUT, TestCluster, data, node_of, preferring, request,
+    BackupStore, Sandbox, TIMEOUT, TestCluster, data, node_of, preferring, request, wait_for_node,
     wait_until_unreachable,
 };
 
-use super::{back_in_service, n3, restore_nodes};
+use super::{n3, restore_nodes};
 
 /// Backups have to go on although the old pod still exists.
 #[tokio::test]
@@ -52,7 +52,7 @@ async fn on_a_dead_node(
         sandbox.kube.kill_node(n3()).await?;
         let outcome = Box::pin(meanwhile(sandbox, &cluster, &lost)).await;
         sandbox.kube.start_node(n3()).await?;
-        back_in_service(sandbox).await?;
+        wait_for_node(&sandbox.client, n3()).await?;
         outcome
     })
     .await

@@ -19,7 +19,7 @@ use tests::scenario::{
 };
 use tests::writer::{self, Writer};
 
-use super::{first_member_on_n3, n3, restore_nodes};
+use super::{NEVER, first_member_on_n3, n3, replace_after, restore_nodes};
 use crate::data::{all_keys, is_logged, lose};
 use crate::forecast::forecasts;
 use crate::recovery::recovered;
@@ -139,7 +139,7 @@ async fn one_member_in_a_dead_zone_is_replaced_and_two_are_declared_lost() -> Re
             let spec = json!({
                 "size": on_n3, "pod": {"nodeSelector": {"kubernetes.io/hostname": "n3"}},
                 "storage": storage_of(zonal_class(&sandbox.client).await?),
-                "backup": store.policy(&json!({})), "recovery": {"replaceAfter": "30s"},
+                "backup": store.policy(&json!({})), "recovery": {"replaceAfter": NEVER},
             });
             let cluster = sandbox.cluster(name, spec).await?;
             cluster.ready(on_n3).await?;
@@ -156,6 +156,7 @@ async fn one_member_in_a_dead_zone_is_replaced_and_two_are_declared_lost() -> Re
 
         sandbox.kube.kill_node(n3()).await?;
         wait_until_unreachable(&sandbox.client, n3()).await?;
+        replace_after(&one, "5s").await?;
         two.phase(Phase::NoQuorum).await?;
         give_up_the_zone(sandbox, &two).await?;
         recovered(sandbox, &two, 3).await?;
@@ -174,7 +175,7 @@ async fn one_member_in_a_dead_zone_is_replaced_and_two_are_declared_lost() -> Re
 async fn the_log_adds_what_a_survivor_has_missed_while_it_was_cut_off() -> Result<()> {
     with_faults("stale-survivor", async |sandbox| {
         let bucket = Bucket::start(sandbox).await?;
-        let cluster = first_member_on_n3(sandbox, "kv", "5m").await?;
+        let cluster = first_member_on_n3(sandbox, "kv").await?;
         let mut backup = bucket.policy();
         backup["changeLog"] = json!({});
         cluster.change(json!({"backup": backup})).await?;
@@ -275,9 +276,12 @@ async fn give_up_the_zone(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()
     let members = cluster.status().await?.member_statuses.into_iter();
     let lost = members.filter(|member| member.node.as_deref() == Some("n3"));
     let lost: Vec<String> = lost.map(|it| format!("pvc/data-{0} pod/{0}", it.name)).collect();
-    let commands = steps(RUNBOOK, "If the zone had a majority")?
-        .replace("ZONE", "zone-n3")
-        .replace("pvc/data-kv-0001 pod/kv-0001 pvc/data-kv-0002 pod/kv-0002", &lost.join(" "));
+    let commands = steps(RUNBOOK, "If the zone had a majority")?.replace("ZONE", "zone-n3");
+    let is_example = |word: &&str| word.starts_with("pvc/data-kv-") || word.starts_with("pod/kv-");
+    let examples = commands.split_whitespace().filter(is_example).collect::<Vec<_>>().join(" ");
+    let is_replaceable = !examples.is_empty() && commands.contains(&examples);
+    ensure!(is_replaceable, "the runbook does not name the lost members in one place: {commands}");
+    let commands = commands.replace(&examples, &lost.join(" "));
     let output = Shell::new(sandbox).await?.run(&commands).await?;
     sandbox.say(&format!("$ {commands}\n{output}"));
     Ok(())
