@@ -153,7 +153,7 @@ async fn a_user_that_a_restore_brings_back_is_named_before_and_after() -> Result
         let backup = BackupStore::Volume.policy(&json!({"changeLog": {}}));
         let spec = json!({"size": 1, "TLS": {"auto": {}}, "auth": {"enabled": true}, "backup": backup});
         let cluster = sandbox.cluster("kv", spec).await?.as_root();
-        cluster.ready(1).await?;
+        let member = cluster.ready(1).await?.names().pop_first().context("no member")?;
         has_passwords(&cluster).await?;
         cluster.until("any revision can be restored", TIMEOUT, is_logged).await?;
         let client = Box::pin(cluster.client()).await?;
@@ -168,7 +168,7 @@ async fn a_user_that_a_restore_brings_back_is_named_before_and_after() -> Result
         let root =
             "--user=root:$(kubectl get secret kv-root -o jsonpath={.data.password} | base64 -d)";
         let tls = cluster.etcdctl_flags().join(" ");
-        let etcdctl = format!("kubectl exec kv-0000 -c etcd -- etcdctl --dial-timeout=20s --command-timeout=20s {tls} {root}");
+        let etcdctl = format!("kubectl exec {member} -c etcd -- etcdctl --dial-timeout=20s --command-timeout=20s {tls} {root}");
         shell.run(&format!("{etcdctl} user delete leaver")).await?;
 
         let from_file = format!("--from-file {}", file.display());

@@ -30,12 +30,13 @@ async fn a_forgotten_restore_is_reported_with_the_command_that_brings_back_the_l
         let first = sandbox.cluster("kv", spec.clone()).await?;
         Box::pin(put(&first, "today")).await?;
         first.until("nothing is later", TIMEOUT, has_no_condition).await?;
+        let claim = only_claim(&first).await?;
         delete_and_wait(sandbox, &first).await?;
 
         let second = sandbox.cluster("kv", spec).await?;
         let message = second.condition(LATER_DATA).await?.message;
         sandbox.say(&message);
-        ensure!(message.contains(&first.uid) && message.contains("data-kv-0000"), "{message}");
+        ensure!(message.contains(&first.uid) && message.contains(&claim), "{message}");
         wait_for_event(sandbox, LATER_DATA, &first.uid).await?;
         second.condition(READY).await?;
         has_value(&second, "last-year").await?;
@@ -64,7 +65,7 @@ async fn old_volumes_are_reported_and_a_recreated_backup_keeps_its_data() -> Res
         Box::pin(put(&old, "evening")).await?;
         backup_now(sandbox, "named").await?;
         Box::pin(put(&old, "night")).await?;
-        let (volume, snapshot) = (member_volume(sandbox).await?, tempfile::tempdir()?);
+        let (volume, snapshot) = (member_volume(sandbox, &old).await?, tempfile::tempdir()?);
         copy_over(&volume, snapshot.path()).await?;
         Box::pin(put(&old, "day")).await?;
         let exported = exported(sandbox).await?;
@@ -125,10 +126,17 @@ async fn has_value(cluster: &TestCluster, expected: &str) -> Result<()> {
     Ok(())
 }
 
-/// The folder on this machine behind the first member's volume.
-async fn member_volume(sandbox: &Sandbox) -> Result<PathBuf> {
-    let claim = ["get", "pvc/data-kv-0000", "-o=jsonpath={.spec.volumeName}"];
-    let name = sandbox.kubectl(&claim, "").await?;
+/// The name of the only member's claim.
+async fn only_claim(cluster: &TestCluster) -> Result<String> {
+    let member = cluster.ready(1).await?.names().pop_first().context("no member")?;
+    Ok(api::objects::data_claim(&member))
+}
+
+/// The folder on this machine behind the only member's volume.
+async fn member_volume(sandbox: &Sandbox, cluster: &TestCluster) -> Result<PathBuf> {
+    let claim = only_claim(cluster).await?;
+    let name =
+        sandbox.kubectl(&["get", "pvc", &claim, "-o=jsonpath={.spec.volumeName}"], "").await?;
     let volume = ["get", "pv", name.trim(), "-o=jsonpath={.spec.local.path}"];
     let path = PathBuf::from(sandbox.kubectl(&volume, "").await?.trim());
     ensure!(path.join("data").is_dir(), "{} has no data", path.display());

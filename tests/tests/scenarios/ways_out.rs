@@ -4,6 +4,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use api::v1beta1::{ClusterStatus, EtcdRestorePhase};
+use kube::ResourceExt;
 use serde_json::json;
 use tests::localkube::ProcessFault;
 use tests::scenario::certificates::{Authority, OPERATOR, PEER, SERVER, put};
@@ -29,14 +30,16 @@ async fn the_command_in_the_status_restores_a_single_member_with_a_destroyed_dat
         let keys = data::keys(&cluster).await?;
         data::backup_now(sandbox, "last").await?;
 
-        let volume = ["get", "pvc/data-kv-0000", "-o=jsonpath={.spec.volumeName}"];
+        let pod = cluster.ready(1).await?.leader()?.clone();
+        let claim = api::objects::data_claim(&pod.name_any());
+        let volume = ["get", "pvc", &claim, "-o=jsonpath={.spec.volumeName}"];
         let volume = sandbox.kubectl(&volume, "").await?;
         let folder = ["get", "pv", &volume, "-o=jsonpath={.spec.local.path}"];
         let database = Path::new(&sandbox.kubectl(&folder, "").await?).join("data/member/snap/db");
         // The running etcd keeps its open file, so it cannot repair this one.
         std::fs::remove_file(&database)?;
         std::fs::write(&database, vec![0x55; 1 << 16])?;
-        cluster.fault(&sandbox.kube, &cluster.pod("kv-0000").await?, ProcessFault::Kill).await?;
+        cluster.fault(&sandbox.kube, &pod, ProcessFault::Kill).await?;
 
         let status = cluster.until("a command", TIMEOUT, |it| says(it, "`kubectl ")).await?;
         let message = status.message.unwrap_or_default();
@@ -50,7 +53,7 @@ async fn the_command_in_the_status_restores_a_single_member_with_a_destroyed_dat
 }
 
 /// Keeps the operator from deleting pods, so that a restore in place stays frozen.
-async fn forbid_deletions(sandbox: &Sandbox) -> Result<()> {
+async fn forbid_deletions(sandbox: &Sandbox, pod: &str) -> Result<()> {
     let name = sandbox.namespace();
     let metadata = json!({"name": name, "ownerReferences": [sandbox.owner().await?]});
     let rule = json!({"apiGroups": [""], "apiVersions": ["v1"], "operations": ["DELETE"], "resources": ["pods"]});
@@ -71,7 +74,7 @@ async fn forbid_deletions(sandbox: &Sandbox) -> Result<()> {
         sandbox.kubectl(&["create", "-f", "-"], &object.to_string()).await?;
     }
     until("the policy is in force", TIMEOUT, async || {
-        let tried = sandbox.kubectl(&["delete", "pod/kv-0000", "--dry-run=server"], "").await;
+        let tried = sandbox.kubectl(&["delete", "pod", pod, "--dry-run=server"], "").await;
         let is_denied = tried.is_err_and(|error| error.to_string().contains("pods stay here"));
         Ok(Poll::ready_if(is_denied, || "the pod can be deleted".into()))
     })
@@ -99,7 +102,7 @@ async fn the_freeze_of_a_restore_in_place_ends_when_the_members_lose_their_certi
         let pods = cluster.ready(1).await?.pods;
         data::backup_now(sandbox, "good").await?;
         let client = Box::pin(cluster.client()).await?;
-        forbid_deletions(sandbox).await?;
+        forbid_deletions(sandbox, &pods.first().context("no pod")?.name_any()).await?;
 
         start(sandbox, "back", json!({"backup": "good"})).await?;
         cluster.until("the member is to stop", TIMEOUT, |it| says(it, "pods stay here")).await?;

@@ -22,9 +22,9 @@ async fn a_learner_that_is_all_that_is_left_is_saved_and_every_key_is_back() -> 
         backup_now(sandbox, "first").await?;
         cluster.client().await?.put(b"fill/after-the-backup", b"1").await?;
         let before = keys(&cluster).await?;
-        let learner = held_learner(sandbox, &cluster).await?;
+        let voter = cluster.ready(1).await?.leader()?.clone();
+        let learner = held_learner(sandbox, &cluster, &voter.name_any()).await?;
         sandbox.say(&format!("{} has everything and no vote", learner.name_any()));
-        let voter = cluster.pod("kv-0000").await?;
         cluster.kill(&voter).await?;
         cluster.change(json!({"paused": false})).await?;
         recovered(sandbox, &cluster, 2).await?;
@@ -35,22 +35,23 @@ async fn a_learner_that_is_all_that_is_left_is_saved_and_every_key_is_back() -> 
 
 /// Creates a learner that has all data and is not promoted. The cluster is paused as soon as the learner's pod
 /// exists, and the member is added by hand.
-async fn held_learner(sandbox: &Sandbox, cluster: &TestCluster) -> Result<Pod> {
+async fn held_learner(sandbox: &Sandbox, cluster: &TestCluster, voter: &str) -> Result<Pod> {
     cluster.change(json!({"size": 2})).await?;
-    until("the pod of a second member", TIMEOUT, async || {
-        Ok(Poll::ready_if(cluster.pods().await?.len() == 2, || "one".into()))
+    let name = until("the pod of a second member", TIMEOUT, async || {
+        let second = cluster.pods().await?.iter().map(ResourceExt::name_any).find(|it| it != voter);
+        Ok(second.map_or_else(|| Poll::Pending("one".into()), Poll::Ready))
     })
     .await?;
     cluster.change(json!({"paused": true})).await?;
     cluster.phase(Phase::Paused).await?;
-    let host = format!("http://kv-0001.kv.{}.svc:2380", sandbox.namespace());
+    let host = format!("http://{name}.kv.{}.svc:2380", sandbox.namespace());
     let url = format!("--peer-urls={host}");
-    let add = ["member", "add", "kv-0001", "--learner", &url];
+    let add = ["member", "add", &name, "--learner", &url];
     // etcd refuses this if the operator has added the member before it saw the pause.
-    let added = sandbox.etcdctl("kv-0000", &add).await;
+    let added = sandbox.etcdctl(voter, &add).await;
     sandbox.say(&added.map_or_else(|error| format!("{error:#}"), |_| "added by hand".into()));
     until("a learner with all data", TIMEOUT, async || {
-        let learner = cluster.pod("kv-0001").await?;
+        let learner = cluster.pod(&name).await?;
         let status = Box::pin(cluster.connect(&learner).await?.status()).await?;
         ensure!(status.is_learner, "it was given a vote before the pause");
         let voter = Box::pin(cluster.client().await?.status()).await?;
