@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use crate::localkube::{Error, cache};
 
 /// The release's commit, and the tag of its image.
-pub const COMMIT: &str = "23fa460c";
+pub const COMMIT: &str = "eb67677e";
 
 /// The last release that cannot change the TLS mode or the volumes of a running cluster. It has an image too.
 pub const BEFORE_MODES: &str = "28d06b8e";

@@ -10,7 +10,7 @@ use crate::manifests::fields::anchor;
 /// Its tests name pages that do not exist.
 const MADE_UP: &str = "xtask/src/test/sources.rs";
 
-/// The links in the messages, help, CRDs, charts, alerts, examples and API docs of all releases up to 23fa460c. If such a
+/// The links in the messages, help, CRDs, charts, alerts, examples and API docs of all releases up to eb67677e. If such a
 /// page or section moves, a pointer stays. Add the new links of each release.
 const RELEASED: &[&str] = &[
     "architecture.md",
@@ -35,24 +35,31 @@ const RELEASED: &[&str] = &[
     "existing-etcd.md#what-to-keep",
     "fields.md",
     "install.md",
+    "install.md#pull-secrets",
     "kubeadm.md",
     "kubeadm.md#before-you-start",
     "kubeadm.md#on-a-new-machine",
+    "limits.md",
+    "limits.md#an-emptied-etcd",
     "metrics.md",
     "monitoring.md",
     "monitoring.md#alerts",
     "move.md",
     "network.md",
     "operations.md",
+    "operations.md#add-volumes-or-change-their-class",
     "operations.md#when-a-member-does-not-come-back",
     "pods.md",
     "production.md",
     "production.md#network",
     "rebuild.md",
     "rebuild.md#after-the-rebuild",
+    "rebuild.md#go-back-to-a-moment-before-the-loss",
     "rebuild.md#hand-the-cluster-back",
     "rebuild.md#rebuild-from-git",
+    "rebuild.md#two-clusters-have-written-under-one-name",
     "restore.md#several-clusters-had-the-name",
+    "runbook.md",
     "runbook.md#a-member-is-down",
     "runbook.md#changes-are-not-being-stored",
     "runbook.md#etcd-has-gone-back",
@@ -63,6 +70,7 @@ const RELEASED: &[&str] = &[
     "runbook.md#etcdchangelogbehind",
     "runbook.md#etcdclusterdegraded",
     "runbook.md#etcdclusterdown",
+    "runbook.md#etcdclusterrecovered",
     "runbook.md#etcdclusterunrecoverable",
     "runbook.md#etcddatabasenearlyfull",
     "runbook.md#etcdexternalbackupabsent",
@@ -82,6 +90,7 @@ const RELEASED: &[&str] = &[
     "runbook.md#no-usable-backup",
     "runbook.md#runbook",
     "runbook.md#the-backup-volume-is-being-deleted",
+    "runbook.md#the-backup-volume-is-unreachable",
     "runbook.md#the-database-is-nearly-full",
     "runbook.md#the-old-members-were-deleted",
     "runbook.md#the-operator-is-locked-out",

@@ -14,8 +14,9 @@ use crate::test::tools;
 
 const LIMIT: Duration = Duration::from_hours(1);
 
-/// Earlier releases whose programs some tests need: the last ones without attachments, a lineage and members' modes.
-const OLDER: [&str; 3] = ["dfdbd306", "af83306d", BEFORE_MODES];
+/// Earlier releases whose programs some tests need: the last ones without attachments, a lineage, members' modes and
+/// an ancestry.
+const OLDER: [&str; 4] = ["dfdbd306", "af83306d", BEFORE_MODES, "23fa460c"];
 
 /// The tests embed the paths of their source and programs, so they are built where they stay. Only what running them
 /// needs is kept. `programs` is a link to the folder in which they look for the programs.

@@ -29,7 +29,7 @@ use tests::scenario::{Poll, Sandbox, TIMEOUT, fingerprints, namespaced_operator,
 
 use self::helm::{Helm, LIMIT, chart, text};
 
-/// The commit with the charts of the release before.
+/// The last release whose CRDs differ from today's, so that an upgrade of its charts must change them.
 const RELEASE_BEFORE: &str = "23fa460c";
 
 /// The charts `etcd-operator` and `etcd` of the release before, from the repository's history.

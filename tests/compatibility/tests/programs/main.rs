@@ -23,29 +23,33 @@ mod release_28d06b8e;
 #[rustfmt::skip]
 #[path = "23fa460c.rs"]
 mod release_23fa460c;
+#[rustfmt::skip]
+mod eb67677e;
 
 use std::path::Path;
 
 use archive::digest::Digest;
 
 /// The commit and the version of each release.
-const RELEASES: [(&str, &str); 6] = [
+const RELEASES: [(&str, &str); 7] = [
     ("dbf227e", "0.1.0"),
     ("eb27553c", "0.1.0"),
     ("dfdbd306", "0.1.0"),
     ("af83306d", "0.1.0"),
     ("28d06b8e", "0.1.0"),
     ("23fa460c", "0.1.0"),
+    ("eb67677e", "0.1.1"),
 ];
 
 /// The files of releases, with their SHA-256.
-const FROZEN: [(&str, &str); 12] = [
+const FROZEN: [(&str, &str); 14] = [
     ("lists/dbf227e.txt", "33cc2eefaccfa99e1d50d15108ae02903f56d278f612518b240a9708b7b94c10"),
     ("lists/eb27553c.txt", "b7b9333bdebb64ea58ccf2998da705725604f729e46ad99ad826fb9b2956c169"),
     ("lists/dfdbd306.txt", "9c1c46bef73e8b434681bf391e4bafa527e78b03cee6e9977471b3f56a94edea"),
     ("lists/af83306d.txt", "e445b46c90861d814d989d7b0a96bdc75ec28a294b769a81e3b9eb08abcbda93"),
     ("lists/28d06b8e.txt", "792df2298e183731fe60253e0e5a63fbe0851649e7e5521bca82c532c03df1a7"),
     ("lists/23fa460c.txt", "d5a85e2e3636bc621e3f2127aa67fa52c94587450e8f48c1f9c201e00a1940aa"),
+    ("lists/eb67677e.txt", "58481a2ca6014e24f3daf9a6b44eb5b92607f2901298dfdafb4c0027a91e503f"),
     (
         "tests/programs/dbf227e.rs",
         "d28f46daddbcfa13907df7d7ee81f2334cb6d25d07ff91d7e51554bbac5ad597",
@@ -69,6 +73,10 @@ const FROZEN: [(&str, &str); 12] = [
     (
         "tests/programs/23fa460c.rs",
         "9f742974da45c983ced50661ee9dcf7d82d0eee5d109c1dd30b757d65e0eb059",
+    ),
+    (
+        "tests/programs/eb67677e.rs",
+        "9810c5fe94903e75b853851c1d3d62d460359fcd4886d17acc47e804522d2cc9",
     ),
 ];
 
@@ -100,6 +108,11 @@ fn the_program_of_28d06b8e_runs() {
 #[test]
 fn the_program_of_23fa460c_runs() {
     release_23fa460c::main();
+}
+
+#[test]
+fn the_program_of_eb67677e_runs() {
+    eb67677e::main();
 }
 
 /// The version is the image's default tag, so an upgrade between equal versions would keep the old operator.
