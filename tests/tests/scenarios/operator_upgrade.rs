@@ -33,16 +33,16 @@ use crate::recovery::recovered;
 /// Corresponds to the upgrade tests `TestBackupForOldCluster` and `TestDisasterRecovery` of the 2017 operator.
 #[tokio::test]
 async fn a_newer_operator_replaces_the_sidecar_and_recovers_from_the_volume() -> Result<()> {
-    unaided_on_a_volume("newer", async |sandbox, store| Box::pin(upgraded(sandbox, store, 3)).await)
+    unaided_on_a_volume("newer", async |sandbox, store| Box::pin(upgraded(sandbox, store, 1)).await)
         .await
 }
 
-/// The same with a bucket.
+/// The same with a bucket and three members.
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn a_newer_operator_replaces_the_sidecar_and_recovers_from_the_bucket() -> Result<()> {
     unaided_in_a_bucket("newer-s3", async |sandbox, store| {
-        Box::pin(upgraded(sandbox, store, 1)).await
+        Box::pin(upgraded(sandbox, store, 3)).await
     })
     .await
 }

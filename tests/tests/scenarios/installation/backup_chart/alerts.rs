@@ -93,7 +93,7 @@ async fn each_alert_fires_for_its_fault_alone_and_is_in_the_manual() -> Result<(
 #[tokio::test]
 async fn an_alert_fires_before_a_member_reaches_its_quota() -> Result<()> {
     let manifest: Value = serde_saphyr::from_str(CLUSTER_ALERTS)?;
-    let member = r#"{namespace="shop",etcd_cluster="kv",instance="kv-0000"}"#;
+    let member = r#"{namespace="shop",etcd_cluster="kv",instance="a-member"}"#;
     let firing = r#"count by (namespace, name) (ALERTS{alertname="EtcdDatabaseNearlyFull",alertstate="firing"})"#;
     let alert = json!({"labels": r#"{namespace="shop",name="kv"}"#, "value": 1});
     let tests = [
