@@ -3,14 +3,12 @@
 //! Each function returns arguments for cargo or nextest.
 
 use std::path::Path;
-use std::time::Duration;
 
-use ::tests::command::{command, on_path, run};
+use ::tests::command::on_path;
 use ::tests::localkube::workspace;
 use anyhow::{Context, Result};
+use xtask_start::machine::drop_root;
 
-/// In a user namespace a test has no privileges, and still reads a checkout in root's home.
-const DROP_ROOT: [&str; 3] = ["unshare", "--map-user=1000", "--map-group=1000"];
 /// What we expect on any Linux that has cloned the repository.
 const PROGRAMS: &str =
     "cargo rustc git sh gzip gunzip cat cp echo head mkdir sleep timeout touch true yes";
@@ -29,21 +27,11 @@ pub(super) async fn bare() -> Result<[String; 2]> {
 }
 
 async fn unprivileged(variables: &[&str]) -> Result<[String; 2]> {
-    let mut runner = Vec::new();
-    if rustix::process::geteuid().is_root() && can_drop_root().await {
-        runner.extend(DROP_ROOT);
-    }
+    let mut runner = tokio::task::spawn_blocking(|| drop_root(&workspace())).await?.to_vec();
     runner.push("env");
     runner.extend(variables);
     let runner = serde_json::to_string(&runner)?;
     Ok(["--config".to_owned(), format!("target.\"cfg(all())\".runner={runner}")])
-}
-
-/// Containers forbid user namespaces. In one, root also loses its access to a folder of another user.
-async fn can_drop_root() -> bool {
-    let mut test = command("env");
-    test.args(DROP_ROOT).args(["test", "-w"]).arg(workspace().join("target"));
-    Box::pin(run(&mut test, Duration::from_mins(1))).await.is_ok()
 }
 
 fn link_programs(folder: &Path) -> Result<()> {

@@ -1,11 +1,14 @@
 //! What this machine allows. The demo and the tests ask before they build or install anything.
 
 mod mounts;
+mod namespaces;
 mod probes;
 
 use std::collections::BTreeMap;
 
 use crate::error::{Result, ensure};
+
+pub use namespaces::drop_root;
 
 /// Where the containers of the local Kubernetes keep their files.
 pub const CONTAINERS: &str = probes::CONTAINERS;
@@ -65,7 +68,7 @@ impl Need {
             Self::Node => probes::node(),
             Self::Browser => probes::browser(),
             Self::Gcc => probes::installed("gcc"),
-            Self::UserNamespaces => probes::user_namespaces(),
+            Self::UserNamespaces => namespaces::probe(),
             Self::Iproute => probes::installable("ip"),
             Self::OtherUsers => probes::other_users(),
             Self::Mounts => probes::mounts(),

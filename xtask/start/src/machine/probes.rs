@@ -14,7 +14,7 @@ const GO_MINOR: u32 = 26;
 /// The oldest Node.js that the packages of the history page support.
 const NODE_MAJOR: u32 = 18;
 /// Runs in a mount namespace of its own, so nothing stays mounted.
-const MOUNT: &str = "mount -t tmpfs tmpfs /etc";
+pub(super) const MOUNT: &str = "mount -t tmpfs tmpfs /etc";
 
 pub(super) fn go() -> Result<()> {
     let missing = format!("Go 1.{GO_MINOR} is not on PATH");
@@ -46,12 +46,6 @@ pub(super) fn node() -> Result<()> {
 pub(super) fn browser() -> Result<()> {
     node()?;
     installable("chromium")
-}
-
-pub(super) fn user_namespaces() -> Result<()> {
-    installed("unshare")?;
-    let tried = output(&format!("unshare --map-root-user --net --mount {MOUNT}"));
-    tried.map(drop).context("this machine forbids them, as a default container does")
 }
 
 pub(super) fn other_users() -> Result<()> {
@@ -123,7 +117,7 @@ fn number_after(prefix: &str, text: &str) -> Option<u32> {
     text.strip_prefix(prefix)?.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()
 }
 
-fn output(line: &str) -> Result<String> {
+pub(super) fn output(line: &str) -> Result<String> {
     let mut words = line.split(' ');
     program::output(words.next().unwrap_or_default(), words)
 }
