@@ -24,6 +24,7 @@ mod previous_backup;
 mod protection;
 mod rebuild;
 mod restore;
+mod shared_memory;
 mod smallest;
 mod speed;
 mod standalone;
@@ -95,6 +96,9 @@ pub(crate) struct Options {
 
 impl Bench {
     pub(crate) async fn run(self) -> Result<ExitCode> {
+        if self.uses_shared_memory() {
+            shared_memory::require()?;
+        }
         match self {
             Self::Operator(options) => Box::pin(run_operator(&options)).await?,
             Self::Backup(options) => Box::pin(backup::run(&options)).await?,
@@ -113,6 +117,18 @@ impl Bench {
             Self::Smallest(options) => Box::pin(smallest::run(&options)).await?,
         }
         Ok(ExitCode::SUCCESS)
+    }
+
+    fn uses_shared_memory(&self) -> bool {
+        matches!(
+            self,
+            Self::Backup(_)
+                | Self::Speed(_)
+                | Self::Log(_)
+                | Self::Standalone(_)
+                | Self::Fleet(_)
+                | Self::Smallest(_)
+        )
     }
 }
 
