@@ -28,6 +28,8 @@ jobs:
       CARGO_INCREMENTAL: "0"
     steps:
       - uses: actions/checkout@v6
+      # The image lacks the components in rust-toolchain.toml.
+      - run: rustup toolchain install --no-self-update
       - run: cargo xtask fuzz --minutes 10
       - name: Keep the logs and the inputs that failed
         if: failure()

@@ -14,7 +14,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ inputs.command && 300 || 120 }}
+    timeout-minutes: ${{ inputs.command && 360 || 120 }}
     env:
       # Both would only cost CPU time and disk space.
       CARGO_INCREMENTAL: "0"
@@ -24,13 +24,25 @@ jobs:
       image: docker.io/library/rust:1.95-bookworm
       # The tests run a Kubernetes, with containers and network namespaces of its own.
       # Their files need a volume: an overlay cannot be mounted on that of this container.
-      options: --privileged --cgroupns=host --volume /var/lib/etcd-operator-kube --volume /var/lib/containers
+      # --init reaps the processes that they leave behind. The benchmarks keep etcd and stores in /dev/shm.
+      options: >-
+        --privileged --cgroupns=host --init --shm-size=4g
+        --volume /var/lib/etcd-operator-kube --volume /var/lib/containers
     steps:
+      # The tests drop root, and some then create a user namespace, to which Ubuntu gives no rights by default
+      # (actions/runner-images, issue 10443). The container is privileged, so this sets the runner's sysctl.
+      - name: Allow user namespaces
+        run: |
+          setting=/proc/sys/kernel/apparmor_restrict_unprivileged_userns
+          if [ -e "$setting" ]; then echo 0 >"$setting"; fi
       - uses: actions/checkout@v6
         with:
           fetch-depth: 0 # some tests use earlier releases
-      # The checkout belongs to the runner's user, and git runs as root here.
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      # Both belong to the runner's user. Git would refuse the checkout, and a test that has dropped root could not
+      # write to either. Chromium does not start without a writable home.
+      - run: chown root:root "$GITHUB_WORKSPACE" "$HOME"
+      # The image lacks clippy and rustfmt.
+      - run: rustup toolchain install --no-self-update
       - uses: actions/setup-go@v6
         with:
           go-version: "1.26"
