@@ -5632,7 +5632,7 @@ spec:
           value: json
         - name: LOG_LEVEL
           value: info
-        image: registry.example.com/etcd-operator:0.1.1
+        image: registry.example.com/etcd-operator:0.1.2
         livenessProbe:
           httpGet:
             path: /healthz
