@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::process::Command;
 
-use planner::version::Version;
+use etcd_version::Version;
 use xtask_start::demo_etcd::is_supported;
 use xtask_start::small_demo::{BINARIES, FEATURES};
 

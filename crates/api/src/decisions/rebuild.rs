@@ -9,7 +9,7 @@ mod site;
 mod tests;
 mod unproven;
 
-use planner::version::Version;
+use etcd_version::Version;
 
 pub use self::backup::BackupFacts;
 pub use self::finding::{Finding, NeededSecret, SecretSource};

@@ -33,10 +33,10 @@ pub const DEFAULT_REPOSITORY: &str = "quay.io/coreos/etcd";
 /// The version a new cluster gets when `spec.version` is absent: the newest 3.6 that is tested. It is chosen once,
 /// at the creation of the cluster, and recorded in `status.currentVersion`, so that a newer operator does not
 /// upgrade clusters by itself.
-pub use planner::version::DEFAULT as DEFAULT_VERSION;
+pub use etcd_version::DEFAULT as DEFAULT_VERSION;
 
 /// The oldest supported version. From 3.5.11 the probes `/livez` and `/readyz` exist.
-pub use planner::version::LOWEST as OLDEST_VERSION;
+pub use etcd_version::LOWEST as OLDEST_VERSION;
 
 /// The image for an etcd version without `v`; the tags of etcd have the `v`. If the repository has a digest, only
 /// the digest decides which image is pulled. The tag then makes another version a different image, which is tried

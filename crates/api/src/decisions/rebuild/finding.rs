@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use planner::version::Version;
+use etcd_version::Version;
 
 use crate::sidecar_protocol::attachments::SavedSecret;
 

@@ -122,7 +122,8 @@ fn wait_for_lagging_member(view: &ClusterView<'_>) -> Option<String> {
 fn wait_for_storage_version(view: &ClusterView<'_>, rollout: &Rollout) -> Option<String> {
     let from = &rollout.from.version;
     let to = &rollout.to.version;
-    if to.minor <= from.minor || !from.has_storage_version() {
+    let reports_storage_version = (from.major, from.minor) >= (3, 6);
+    if to.minor <= from.minor || !reports_storage_version {
         return None;
     }
     let is_current = |member: &Member| {
