@@ -13,7 +13,9 @@ use serde_json::{Value, json};
 
 use super::{
     cluster::TestCluster,
-    dump, operator,
+    dump,
+    feature::Features,
+    operator,
     pod::node_of,
     stalls,
     wait::{Poll, TIMEOUT, request, until},
@@ -31,6 +33,7 @@ pub struct Sandbox {
     pub kube: LocalKube,
     namespace: String,
     began: Instant,
+    features: Features,
 }
 
 impl Sandbox {
@@ -59,6 +62,19 @@ impl Sandbox {
         Box::pin(stalls::forbid(self.api(), Box::pin(steps)))
     }
 
+    /// Runs one step of a scenario that shows several features. A failure names the feature.
+    pub fn feature<'a, T: 'a>(
+        &'a self,
+        name: &'a str,
+        step: impl Future<Output = Result<T>> + 'a,
+    ) -> LocalBoxFuture<'a, Result<T>> {
+        let step = self.features.show(name, Box::pin(step));
+        Box::pin(async move {
+            self.say(&format!("== {name}"));
+            step.await
+        })
+    }
+
     /// As [`Sandbox::run`], without deploying the operator that all scenarios share.
     pub async fn run_without_operator(
         name: &str,
@@ -78,6 +94,7 @@ impl Sandbox {
         seed_random_choices()?;
         let sandbox = Self::create(kube, client, name).await?;
         let outcome = Box::pin(scenario(&sandbox)).await;
+        let outcome = outcome.map_err(|error| sandbox.features.blame(error));
         if let Err(error) = &outcome {
             eprintln!("failed after {:?}: {error:#}", sandbox.began.elapsed());
             dump::print(&sandbox.kube, &sandbox.namespace, sandbox.began.elapsed()).await;
@@ -92,7 +109,8 @@ impl Sandbox {
         namespace.metadata.generate_name = Some(format!("t-{name}-"));
         let made = request(namespaces.create(&PostParams::default(), &namespace)).await?;
         let namespace = made.name_any();
-        let sandbox = Self { client, kube, namespace, began: Instant::now() };
+        let features = Features::default();
+        let sandbox = Self { client, kube, namespace, began: Instant::now(), features };
         // Kubernetes admits no pod before this account exists.
         let accounts: Api<ServiceAccount> = sandbox.api();
         until("the namespace's service account", TIMEOUT, async || {

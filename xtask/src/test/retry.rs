@@ -12,12 +12,12 @@ use super::report::{Report, Test};
 
 /// These scenarios show that a cluster makes progress after a fault, so a missed deadline is a fault too.
 const NEVER: [&str; 7] = [
+    "healing::a_cluster_is_healed",
     "hibernation::ten_hibernations",
     "nodes::",
     "operator::killed_at_ten",
     "operator::killed_while_a_cluster_hibernates",
     "partition::",
-    "quorum::",
     "resize::seven_to_one",
 ];
 
@@ -81,7 +81,7 @@ mod tests {
 
     #[test]
     fn a_scenario_about_progress_is_not_retried() {
-        assert_eq!(filter(&report(&failed("quorum::is_kept", DEADLINE, ""))), None);
+        assert_eq!(filter(&report(&failed("nodes::reboot", DEADLINE, ""))), None);
     }
 
     #[test]

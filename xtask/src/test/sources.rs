@@ -34,6 +34,12 @@ impl Sources {
         Ok(Self(files))
     }
 
+    /// The module and the text of each file of scenarios.
+    #[cfg(test)]
+    pub(super) fn scenario_modules(&self) -> impl Iterator<Item = (String, &str)> {
+        self.0.iter().filter_map(|(file, text)| Some((module_of(file)?, text.as_str())))
+    }
+
     /// The names of the scenarios that are not ignored.
     pub(super) fn scenarios(&self) -> BTreeSet<String> {
         self.0.keys().flat_map(|file| self.scenarios_in(file)).collect()
