@@ -11,7 +11,7 @@ use clap::ValueEnum;
 use super::commands::cargo;
 use super::nextest::Nextest;
 use super::options::{Options, Part};
-use super::results::{Outcome, Results};
+use super::results::{self, Outcome, Results};
 use super::run::Run;
 use super::{checks, filters, install, kubernetes, runner, scripts};
 use crate::images::{self, Profile};
@@ -48,6 +48,7 @@ pub(super) async fn run(run: &mut Run, options: &Options) -> Result<()> {
     let all: Vec<String> = Part::value_variants().iter().map(|part| part.name()).collect();
     eprintln!("\n{}", results.summary(&all)?);
     run.finish().await?;
+    eprintln!("\n{}", results::last_commits(&all).await?);
     let has_failed = |name: &String| results.last(name).is_some_and(|last| last.error.is_some());
     let failed: Vec<String> = asked.iter().map(|part| part.name()).filter(has_failed).collect();
     ensure!(

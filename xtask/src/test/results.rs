@@ -30,7 +30,11 @@ impl Results {
     /// The results for the present files of the checkout. They are in the cache, because `--free-disk` deletes `target`.
     pub(super) async fn of_checkout() -> Result<Self> {
         let tree = tree_hash(&workspace()).await?;
-        Self::read(cache::folder()?.join(format!("results/{tree}.json")))
+        Self::of_tree(&folder()?, &tree)
+    }
+
+    fn of_tree(folder: &Path, tree: &str) -> Result<Self> {
+        Self::read(folder.join(format!("{tree}.json")))
     }
 
     fn read(file: PathBuf) -> Result<Self> {
@@ -56,6 +60,10 @@ impl Results {
         self.outcomes.iter().rfind(|outcome| outcome.part == part)
     }
 
+    fn has_passed(&self, part: &str) -> bool {
+        self.last(part).is_some_and(|last| last.error.is_none())
+    }
+
     /// One line for each part. A later success does not hide a failure.
     pub(super) fn summary(&self, parts: &[String]) -> Result<String> {
         let mut text = "Results for these files:".to_owned();
@@ -75,6 +83,32 @@ impl Results {
         }
         Ok(text)
     }
+}
+
+fn folder() -> Result<PathBuf> {
+    Ok(cache::folder()?.join("results"))
+}
+
+/// One line for each part, with the newest commit of this branch on which the part has passed on this machine.
+pub(super) async fn last_commits(parts: &[String]) -> Result<String> {
+    last_commits_in(&workspace(), &folder()?, parts).await
+}
+
+/// Results belong to files, so those of uncommitted files count as soon as a commit has exactly these files.
+async fn last_commits_in(root: &Path, folder: &Path, parts: &[String]) -> Result<String> {
+    let mut log = command("git");
+    log.current_dir(root).args(["log", "--abbrev=8", "--format=%T %h of %cs"]);
+    let log = run(&mut log, LIMIT).await?;
+    let mut history = Vec::new();
+    for (tree, commit) in log.lines().filter_map(|line| line.split_once(' ')) {
+        history.push((commit, Results::of_tree(folder, tree)?));
+    }
+    let mut text = "The last commit on which each part has passed on this machine:".to_owned();
+    for part in parts {
+        let newest = history.iter().find(|(_, results)| results.has_passed(part));
+        write!(text, "\n  {part:<16}{}", newest.map_or("none", |(commit, _)| commit))?;
+    }
+    Ok(text)
 }
 
 /// Git's hash of all files that are not ignored, committed or not. An index of its own leaves the user's alone.
@@ -110,6 +144,38 @@ mod tests {
         ];
         let summary = read().summary(&["a", "b", "c"].map(String::from)).unwrap();
         assert_eq!(summary, expected.join("\n"));
+    }
+
+    #[tokio::test]
+    async fn each_part_names_the_newest_commit_on_whose_files_it_has_passed() {
+        let (root, results) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let git = async |line: &str| {
+            let mut git = command("git");
+            git.current_dir(&root).env("GIT_CONFIG_GLOBAL", "/dev/null");
+            git.args(["-c", "user.name=t", "-c", "user.email=t@example.com"]);
+            run(git.args(line.split(' ')), LIMIT).await.unwrap()
+        };
+        git("init").await;
+        let mut commits = Vec::new();
+        let steps = [["a", "b", ""], ["a", "", "b"], ["c", "", ""]];
+        for (step, [first, second, failed]) in steps.into_iter().enumerate() {
+            std::fs::write(root.path().join("file"), step.to_string()).unwrap();
+            let tree = tree_hash(root.path()).await.unwrap();
+            for (part, error) in [(first, None), (second, None), (failed, Some("why".into()))] {
+                let outcome = Outcome { part: part.into(), seconds: 1, error };
+                Results::of_tree(results.path(), &tree).unwrap().add(outcome).unwrap();
+            }
+            // The files of the last step are never committed.
+            if first != "c" {
+                git("add file").await;
+                git("commit --message=step").await;
+                commits.push(git("rev-parse --short=8 HEAD").await.trim().to_owned());
+            }
+        }
+        let parts = ["a", "b", "c"].map(String::from);
+        let text = last_commits_in(root.path(), results.path(), &parts).await.unwrap();
+        let named: Vec<_> = text.lines().skip(1).map(|it| it.split_whitespace().nth(1)).collect();
+        assert_eq!(named, [Some(&*commits[1]), Some(&*commits[0]), Some("none")], "{text}");
     }
 
     #[tokio::test]
