@@ -1,10 +1,9 @@
 //! `cargo xtask test --changed`: the files that differ from `main`, and the packages of the workspace.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use ::tests::command::{command, run};
+use ::tests::command::run;
 use ::tests::localkube::workspace;
 use anyhow::{Context, Result};
 use serde::Deserialize;
@@ -19,7 +18,7 @@ const LIMIT: Duration = Duration::from_mins(2);
 /// Selects the tests, and prints the reasons.
 pub(super) async fn select() -> Result<Selection> {
     let root = workspace();
-    let files = files(&root).await?;
+    let files = xtask_start::checkout::edited_files(&root).map_err(anyhow::Error::msg)?;
     let selection = repository(&root).await?.select(&files);
     eprintln!("Files that differ from main: {}\n{selection}", files.len());
     Ok(selection)
@@ -28,17 +27,6 @@ pub(super) async fn select() -> Result<Selection> {
 pub(super) async fn repository(root: &Path) -> Result<Repository> {
     let (areas, sources) = (features::read(root)?, Sources::read(root)?);
     Ok(Repository { packages: packages().await?, areas, sources })
-}
-
-/// The files that differ from the merge base with `main`, committed or not. A renamed file counts under both names.
-async fn files(root: &Path) -> Result<BTreeSet<PathBuf>> {
-    let git = async |args: &[&str]| run(command("git").current_dir(root).args(args), LIMIT).await;
-    let base = git(&["merge-base", "HEAD", "main"]).await;
-    let base =
-        base.context("--changed needs a branch named main; run `git fetch origin main:main`")?;
-    let tracked = git(&["diff", "--name-only", "--no-renames", "-z", base.trim(), "--"]).await?;
-    let untracked = git(&["ls-files", "--others", "--exclude-standard", "-z"]).await?;
-    Ok((tracked + &untracked).split_terminator('\0').map(PathBuf::from).collect())
 }
 
 #[derive(Deserialize)]
@@ -75,27 +63,4 @@ async fn packages() -> Result<Vec<Package>> {
         Ok(Package { name: manifest.name, folder, dependencies, dev_dependencies })
     };
     metadata.packages.into_iter().map(package).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn committed_uncommitted_untracked_and_renamed_files_count_but_not_later_ones_of_main() {
-        let script = "
-            commit() { git add . && git -c user.name=t -c user.email=t@example.com commit -m step; }
-            git init --initial-branch=main
-            for file in same edited old; do echo $file >$file; done
-            echo ignored >.gitignore && commit
-            git branch topic && touch later && commit
-            git checkout topic && git mv old new && commit
-            echo more >>edited && touch 'not tracked' ignored";
-        let folder = tempfile::tempdir().unwrap();
-        let mut shell = command("sh");
-        shell.current_dir(&folder).env("GIT_CONFIG_GLOBAL", "/dev/null").args(["-ec", script]);
-        run(&mut shell, LIMIT).await.unwrap();
-        let expected = ["edited", "new", "not tracked", "old"].map(PathBuf::from);
-        assert_eq!(files(folder.path()).await.unwrap(), expected.into());
-    }
 }

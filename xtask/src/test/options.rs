@@ -6,7 +6,7 @@ use xtask_start::machine::{Machine, Need};
 #[derive(clap::Args)]
 #[allow(clippy::struct_excessive_bools, reason = "these are flags")]
 pub(crate) struct Options {
-    /// Only format, lints and plain `cargo test`. It installs nothing and needs no root
+    /// Only the fast tests of the packages that differ from the branch main. It installs nothing and needs no root
     #[arg(long, group = "which")]
     pub(super) fast: bool,
     /// Only the tests that the difference from the branch main can affect, uncommitted files included
@@ -38,8 +38,8 @@ impl Options {
         if self.all {
             machine.require("--all", &Need::ALL)?;
         }
-        // `--fast` and `--stage` leave out nothing that they select.
-        if self.strict && !self.fast && self.stage.is_empty() {
+        // `--stage` leaves out nothing that it selects.
+        if self.strict && self.stage.is_empty() {
             machine.require("--strict", &Need::ALL)?;
         }
         if self.keep {

@@ -2,7 +2,6 @@
 //!
 //! xtask shares crates with the tests. If it chose these settings itself, those crates would be compiled twice.
 
-use std::convert::Infallible;
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
@@ -10,23 +9,26 @@ use std::process::{Command, ExitCode};
 use xtask_start::compiler::{compile_once, use_huge_pages};
 use xtask_start::machine::{Machine, Need};
 use xtask_start::program::on_path;
-use xtask_start::small_demo;
+use xtask_start::{fast, small_demo, suite_build};
 
 const LINTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/lint-and-compile");
 
 fn main() -> ExitCode {
     let arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
-    let Err(error) = start(&arguments);
+    let Err(error) = start(&arguments) else { return ExitCode::SUCCESS };
     eprintln!("error: {error}");
     ExitCode::FAILURE
 }
 
-/// Replaces this process with cargo or the small demo.
-fn start(arguments: &[OsString]) -> Result<Infallible, String> {
+/// Runs the fast tests, or replaces this process with cargo or the small demo.
+fn start(arguments: &[OsString]) -> Result<(), String> {
     match words(arguments).as_slice() {
         words if asks_for_help(words) => {}
         ["demo", flags @ ..] if is_small_demo(flags)? => {
-            return small_demo::exec(flags.contains(&"--keep"));
+            return small_demo::exec(flags.contains(&"--keep")).map(drop);
+        }
+        ["test", flags @ ..] if has(flags, "--fast") && only(flags, &["--fast", "--strict"]) => {
+            return fast::run();
         }
         ["test", flags @ ..] => {
             check_for_tests(flags)?;
@@ -34,7 +36,12 @@ fn start(arguments: &[OsString]) -> Result<Infallible, String> {
         }
         _ => {}
     }
-    let mut cargo = cargo_run(arguments);
+    let build =
+        Build::for_command(&words(arguments), || suite_build::is_current().unwrap_or(false));
+    if build == Build::Suite {
+        suite_build::record()?;
+    }
+    let mut cargo = cargo_run(arguments, build);
     use_huge_pages(&mut cargo);
     Err(format!("cannot start cargo: {}", cargo.exec()))
 }
@@ -55,7 +62,7 @@ fn is_small_demo(flags: &[&str]) -> Result<bool, String> {
     Ok(false)
 }
 
-/// `--fast` needs nothing, and only xtask knows what each `--stage` needs.
+/// Only xtask knows what each `--stage` needs, and which flags conflict with `--fast`.
 fn check_for_tests(flags: &[&str]) -> Result<(), String> {
     if has(flags, "--fast") || has(flags, "--stage") {
         return Ok(());
@@ -91,27 +98,45 @@ fn only(flags: &[&str], allowed: &[&str]) -> bool {
     flags.iter().all(|flag| allowed.contains(flag))
 }
 
-fn cargo_run(arguments: &[OsString]) -> Command {
+/// How our own crates are compiled. All three use the same compiled dependencies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Build {
+    /// As plain cargo does, which is quickest after an edit.
+    Plain,
+    /// Without incremental data and debug information.
+    Once,
+    /// As `Once`, and each crate is linted while it is compiled.
+    Suite,
+}
+
+impl Build {
+    fn for_command(words: &[&str], is_suite_current: impl Fn() -> bool) -> Self {
+        match words {
+            ["test", flags @ ..] if only(flags, &["--strict", "--keep"]) => Self::Suite,
+            ["demo", ..] => Self::Suite,
+            ["images", "--dev"] | ["kube", ..] if is_suite_current() => Self::Suite,
+            // Without the linter, because this also compiles other profiles and earlier releases.
+            ["test", flags @ ..] if flags.contains(&"--all") => Self::Once,
+            _ => Self::Plain,
+        }
+    }
+}
+
+fn cargo_run(arguments: &[OsString], build: Build) -> Command {
     let mut cargo = Command::new("cargo");
     // Not by its package: libraries then get the features of the whole workspace, so the tests can reuse them.
     cargo.args(["run", "--bin", "xtask"]);
-    match words(arguments).as_slice() {
-        ["bench", ..] | ["help", "bench", ..] => {
-            cargo.args(["--features", "xtask/bench"]);
-        }
-        ["test", flags @ ..] if only(flags, &["--strict", "--keep"]) => as_the_suite(&mut cargo),
-        ["demo", ..] => as_the_suite(&mut cargo),
-        // Without the linter, because this also compiles other profiles and earlier releases.
-        ["test", flags @ ..] if flags.contains(&"--all") => compile_once(&mut cargo),
-        _ => {}
+    if let ["bench", ..] | ["help", "bench", ..] = words(arguments).as_slice() {
+        cargo.args(["--features", "xtask/bench"]);
+    }
+    if build != Build::Plain {
+        compile_once(&mut cargo);
+    }
+    if build == Build::Suite {
+        cargo.env("RUSTC_WORKSPACE_WRAPPER", LINTER);
     }
     cargo.arg("--").args(arguments);
     cargo
-}
-
-fn as_the_suite(cargo: &mut Command) {
-    compile_once(cargo);
-    cargo.env("RUSTC_WORKSPACE_WRAPPER", LINTER);
 }
 
 /// Lets every timer of this process and its descendants fire up to 2 ms late. Go's runtime otherwise wakes up every
@@ -125,9 +150,13 @@ fn coalesce_timers() {
 mod tests {
     use super::*;
 
+    fn build(line: &str, is_suite_current: bool) -> Build {
+        Build::for_command(&line.split(' ').collect::<Vec<_>>(), || is_suite_current)
+    }
+
     fn variables(line: &str) -> Vec<OsString> {
-        let arguments: Vec<OsString> = line.split(' ').map(OsString::from).collect();
-        cargo_run(&arguments).get_envs().map(|(name, _)| name.to_owned()).collect()
+        let cargo = cargo_run(&[], build(line, false));
+        cargo.get_envs().map(|(name, _)| name.to_owned()).collect()
     }
 
     #[test]
@@ -144,8 +173,15 @@ mod tests {
 
     #[test]
     fn the_commands_of_daily_work_compile_as_plain_cargo_does() {
-        for line in ["test --fast", "test --changed --keep", "images --dev"] {
+        for line in ["test --changed --keep", "images --dev", "kube up"] {
             assert!(variables(line).is_empty(), "{line}");
         }
+    }
+
+    #[test]
+    fn until_the_next_edit_the_image_and_kubernetes_reuse_what_the_suite_has_compiled() {
+        assert_eq!(build("images --dev", true), Build::Suite);
+        assert_eq!(build("kube load", true), Build::Suite);
+        assert_eq!(build("images", true), Build::Plain);
     }
 }

@@ -5,6 +5,7 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::checkout::workspace;
 use crate::compiler::{compile_once, use_huge_pages};
 use crate::demo_etcd::{self, Build};
 use crate::error::{Context, Result, ensure};
@@ -18,11 +19,10 @@ pub const BINARIES: [&str; 3] = [DEMO, "etcd-backup-sidecar", "etcd-restore-init
 pub const FEATURES: &str = "suite-features";
 /// The tests optimize these, which four keys do not need. A crate belongs here only if little depends on it, because
 /// the tests compile all of that again.
-const UNOPTIMIZED: [&str; 9] = [
+const UNOPTIMIZED: [&str; 8] = [
     "age",
     "deflate",
     "libdeflate-sys",
-    "planner",
     "schedule",
     "snapshot",
     "tonic",
@@ -92,12 +92,4 @@ fn compile(workspace: &Path) -> Result<()> {
     let status = cargo.status().map_err(|error| format!("cannot start cargo: {error}"))?;
     ensure!(status.success(), "cargo could not compile the demo; see its output above");
     Ok(())
-}
-
-/// Two checkouts may share one target folder, so the path that cargo sets at run time comes first.
-fn workspace() -> Result<PathBuf> {
-    let package = std::env::var_os("CARGO_MANIFEST_DIR");
-    let package = PathBuf::from(package.unwrap_or_else(|| env!("CARGO_MANIFEST_DIR").into()));
-    let root = package.ancestors().find(|folder| folder.join("xtask").is_dir());
-    Ok(root.ok_or("run the demo in a checkout")?.to_owned())
 }
