@@ -54,6 +54,26 @@ pub(super) fn places() -> Result<Vec<PathBuf>, Error> {
     Ok(mounted()?.iter().map(|hierarchy| hierarchy.root.join(CGROUP)).collect())
 }
 
+/// Makes a group beside that of the nodes, with the lowest share of the CPUs. `None` without a CPU controller.
+pub(super) fn make_with_lowest_share(name: &str) -> Result<Option<PathBuf>, Error> {
+    lowest_share_in(&mounted()?, name)
+}
+
+fn lowest_share_in(hierarchies: &[Hierarchy], name: &str) -> Result<Option<PathBuf>, Error> {
+    for hierarchy in hierarchies {
+        let (file, lowest) =
+            if hierarchy.is_v2 { ("cpu.weight", "1") } else { ("cpu.shares", "2") };
+        // The root of version 2 has no weight, so the nodes' group shows whether the controller is enabled.
+        if hierarchy.root.join(CGROUP).join(file).exists() {
+            let group = hierarchy.root.join(name);
+            make_group(hierarchy, &hierarchy.root, &group)?;
+            put(&group.join(file), lowest)?;
+            return Ok(Some(group));
+        }
+    }
+    Ok(None)
+}
+
 fn mounted() -> Result<Vec<Hierarchy>, Error> {
     Ok(hierarchies(&files::read("/proc/self/mountinfo")?))
 }
@@ -140,6 +160,23 @@ mod tests {
         let enabled = files::read(folder.path().join("cgroup.subtree_control")).unwrap();
         assert_eq!(enabled, "+cpu +memory +pids");
         assert!(folder.path().join("eto").is_dir());
+    }
+
+    #[test]
+    fn the_lowest_share_is_set_in_the_hierarchy_that_controls_the_cpus() {
+        for (is_v2, file, lowest) in [(false, "cpu.shares", "2"), (true, "cpu.weight", "1")] {
+            let ((_other, without_cpu), (folder, with_cpu)) = (v2_root(), v2_root());
+            let hierarchies = [without_cpu, Hierarchy { is_v2, ..with_cpu }];
+            assert_eq!(lowest_share_in(&hierarchies, "spare").unwrap(), None);
+            let (nodes, spare) = (folder.path().join(CGROUP), folder.path().join("spare"));
+            let controls =
+                ["cgroup.controllers", "cgroup.subtree_control"].map(|it| folder.path().join(it));
+            for path in controls.into_iter().chain([nodes.join(file), spare.join(file)]) {
+                files::write(path, "").unwrap();
+            }
+            assert_eq!(lowest_share_in(&hierarchies, "spare").unwrap().as_ref(), Some(&spare));
+            assert_eq!(files::read(spare.join(file)).unwrap(), lowest);
+        }
     }
 
     #[test]

@@ -58,7 +58,7 @@ pub(super) async fn base_for(
 ) -> Result<Vec<Archive>, Error> {
     let recipe = |built: &Built| {
         let is_default = built.version == programs.etcd_tools.version;
-        let is_cheap = is_default && versions == Etcd::Scenarios;
+        let is_cheap = is_default && matches!(versions, Etcd::ScenariosOfCi | Etcd::Scenarios);
         etcd(built, if is_cheap { "etcd-for-scenarios" } else { "etcd" })
     };
     let folder = cache::folder()?.join("images");

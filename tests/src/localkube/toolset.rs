@@ -34,8 +34,9 @@ pub enum Etcd {
     Default,
     /// Every minor version that the operator runs.
     All,
-    /// Every version that the scenarios run: also 3.5.17, whose learners answer `/readyz` with 200. The image of the default
-    /// version trades durability for speed.
+    /// As `All`, but the image of the default version trades durability for speed.
+    ScenariosOfCi,
+    /// As `ScenariosOfCi`, and 3.5.17, whose learners answer `/readyz` with 200.
     Scenarios,
 }
 
@@ -149,7 +150,7 @@ pub async fn build_for(
             let tools = default_etcd(progress).await?;
             (vec![tools.clone()], tools)
         }
-        Etcd::All | Etcd::Scenarios => {
+        Etcd::All | Etcd::ScenariosOfCi | Etcd::Scenarios => {
             let all = etcd_versions(progress).await?;
             let [_, tools, _] = &all;
             let (mut all, tools) = (all.to_vec(), tools.clone());
@@ -167,7 +168,7 @@ pub async fn build_for(
 pub fn expected(versions: Etcd) -> Result<Duration, Error> {
     let etcd = match versions {
         Etcd::Default => &["etcd-3.6"][..],
-        Etcd::All => &["etcd-3.5", "etcd-3.6", "etcd-3.7"],
+        Etcd::All | Etcd::ScenariosOfCi => &["etcd-3.5", "etcd-3.6", "etcd-3.7"],
         Etcd::Scenarios => &["etcd-3.5", "etcd-3.6", "etcd-3.7", "etcd-3.5.17"],
     };
     let kubernetes = conda::KUBERNETES.expected()?.unwrap_or(KUBERNETES.remaining()?);

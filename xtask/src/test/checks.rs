@@ -7,6 +7,7 @@ use ::tests::command::{self, CommandError, command};
 use ::tests::localkube::{programs, workspace};
 use ::tests::progress::Progress;
 use anyhow::{Context, Result, ensure};
+use tokio::process::Command;
 use xtask_start::machine::{Machine, Need};
 
 use super::commands::cargo;
@@ -17,7 +18,16 @@ use super::{nextest, tools};
 const WRAPPER: (&str, &str) = ("RUSTC_WORKSPACE_WRAPPER", "xtask/start/lint-and-compile");
 
 pub(super) async fn all(stages: &mut Stages, machine: &Machine) -> Result<()> {
-    format(stages).await?;
+    without_compiling(stages, machine).await?;
+    for (name, mut check) in compiling() {
+        stages.command(name, &mut check).await?;
+    }
+    Ok(())
+}
+
+/// The checks that take seconds.
+pub(super) async fn without_compiling(stages: &mut Stages, machine: &Machine) -> Result<()> {
+    stages.command("format", &mut cargo(&["fmt", "--all", "--check"])).await?;
     let name = "workflows";
     if stages.left_out.allows_check(machine, Need::Go, name) {
         // The files are named because actionlint finds them only beside a folder `.git`, which a worktree does not
@@ -42,31 +52,31 @@ pub(super) async fn all(stages: &mut Stages, machine: &Machine) -> Result<()> {
         deny.current_dir(workspace()).args(["--workspace", "check", "--hide-inclusion-graph"]);
         stages.command(name, deny.args(["licenses", "bans", "sources"])).await?;
     }
-    lints(stages).await?;
+    Ok(())
+}
+
+/// The checks that take minutes, with their names.
+pub(super) fn compiling() -> Vec<(&'static str, Command)> {
     // The fuzz targets are a workspace of their own.
     let mut fuzz = cargo(&["check", "--manifest-path", "tests/fuzz/Cargo.toml", "--locked"]);
     let target = std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
     fuzz.args(["--no-default-features", "--target-dir"]).arg(target).env_remove(WRAPPER.0);
-    stages.command("fuzz targets", &mut fuzz).await
+    lints().into_iter().chain([("fuzz targets", fuzz)]).collect()
 }
 
-pub(super) async fn format(stages: &mut Stages) -> Result<()> {
-    stages.command("format", &mut cargo(&["fmt", "--all", "--check"])).await
-}
-
-pub(super) async fn lints(stages: &mut Stages) -> Result<()> {
+fn lints() -> [(&'static str, Command); 2] {
     // With the wrapper, compiling a crate also lints it.
     if std::env::var_os(WRAPPER.0).is_some_and(|path| Path::new(&path).ends_with(WRAPPER.1)) {
-        stages.command("lint and compile the tests", &mut nextest::compile()).await?;
-        let mut rest = cargo(&["build", "--workspace", "--locked", "--all-targets"]);
-        return stages.command("lint and compile the rest", &mut rest).await;
+        let rest = cargo(&["build", "--workspace", "--locked", "--all-targets"]);
+        return [
+            ("lint and compile the tests", nextest::compile(&nextest::TARGETS)),
+            ("lint and compile the rest", rest),
+        ];
     }
+    let clippy =
+        |targets| cargo(&["clippy", "--workspace", "--locked", targets, "--", "-Dwarnings"]);
     // `--all-targets` leaves out the tests on Kubernetes, and cannot be combined with `--test`.
-    for (name, targets) in [("lints", "--all-targets"), ("lints of the scenarios", "--test=*")] {
-        let mut lint = cargo(&["clippy", "--workspace", "--locked", targets]);
-        stages.command(name, lint.args(["--", "-D", "warnings"])).await?;
-    }
-    Ok(())
+    [("lints", clippy("--all-targets")), ("lints of the scenarios", clippy("--test=*"))]
 }
 
 fn files_in(folder: &Path) -> Result<Vec<PathBuf>> {

@@ -54,7 +54,7 @@ pub(super) async fn programs(
     age::install(progress).await?;
     stores::minio(progress).await?;
     if has_scenarios {
-        programs::build(Etcd::Scenarios, progress).await?;
+        programs::build(Etcd::ScenariosOfCi, progress).await?;
         programs::helm(progress).await?;
         patroni::patronictl(progress).await?;
     }

@@ -24,7 +24,7 @@ pub(super) async fn install_packages(progress: &Progress) -> Result<()> {
 /// Starts the local Kubernetes, and tests `up` on the way: with one node, with all nodes after the API server was
 /// killed, and once more with nothing to do. If it was up before, it is neither killed nor restarted.
 pub(super) async fn start(version: Kubernetes, progress: &Progress) -> Result<()> {
-    let etcd = Etcd::Scenarios;
+    let etcd = Etcd::ScenariosOfCi;
     let is_up = LocalKube::attach().is_ok();
     layout::use_ipv6(false);
     if !is_up {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use ::tests::command::{command, run};
 use ::tests::localkube::{programs, workspace};
 use ::tests::progress::Progress;
-use anyhow::Result;
+use anyhow::{Context, Result};
 use tokio::process::Command;
 
 use super::commands::cargo;
@@ -18,15 +18,21 @@ use super::{kubernetes, tools};
 /// The profiles in `.config/nextest.toml`.
 const DEFAULT: &str = "default";
 const SCENARIOS: &str = "scenarios";
+/// Listing tests may first have to compile them.
+const LIST_LIMIT: Duration = Duration::from_hours(1);
 
 /// Always the whole workspace, so that its features stay the same and nothing is compiled twice. `--tests` would leave
 /// out the tests on Kubernetes.
 pub(super) const TARGETS: [&str; 6] = ["--workspace", "--locked", "--lib", "--bins", "--test", "*"];
 
-/// Compiles all tests.
-pub(super) fn compile() -> Command {
+/// The tests on Kubernetes.
+pub(super) const SCENARIO_TARGETS: [&str; 4] =
+    ["--workspace", "--locked", "--test=admission", "--test=scenarios"];
+
+/// Compiles these tests.
+pub(super) fn compile(targets: &[&str]) -> Command {
     let mut compile = cargo(&["test", "--no-run", "--quiet"]);
-    compile.args(TARGETS);
+    compile.args(targets);
     compile
 }
 
@@ -36,6 +42,10 @@ pub(super) struct Nextest {
     root: PathBuf,
     profile: &'static str,
     pub(super) filter: String,
+    /// The arguments that choose what cargo compiles.
+    targets: &'static [&'static str],
+    /// A list of the compiled targets. With it, nextest leaves cargo's lock of the build folder to others.
+    binaries: Option<PathBuf>,
     args: Vec<OsString>,
     env: Vec<(String, OsString)>,
 }
@@ -43,7 +53,7 @@ pub(super) struct Nextest {
 impl Nextest {
     /// The tests that are not ignored.
     pub(super) async fn of_workspace(filter: &str) -> Result<Self> {
-        Ok(Self::new(&workspace(), filter).await?.args(TARGETS))
+        Ok(Self { targets: &TARGETS, ..Self::new(&workspace(), filter).await? })
     }
 
     /// The tests that are ignored because they need other programs.
@@ -53,8 +63,25 @@ impl Nextest {
 
     /// Scenarios, inside the local Kubernetes. It has no network, but the tests are compiled already.
     pub(super) async fn on_kubernetes(filter: &str) -> Result<Self> {
-        let tests = Self { profile: SCENARIOS, ..Self::new(&workspace(), filter).await? };
-        tests.args(TARGETS).args(["--offline"]).with_etcd().await
+        let tests = Self::new(&workspace(), filter).await?;
+        let mut tests = Self { profile: SCENARIOS, targets: &SCENARIO_TARGETS, ..tests };
+        tests.binaries = Some(tests.list_binaries().await?);
+        tests.env("CARGO_NET_OFFLINE", "true").with_etcd().await
+    }
+
+    async fn list_binaries(&self) -> Result<PathBuf> {
+        let mut list = self.list();
+        list.args(["--list-type=binaries-only", "--message-format=json"]);
+        let json = run(&mut list, LIST_LIMIT).await?;
+        let file = self.root.join(format!("target/{}-binaries.json", self.profile));
+        std::fs::write(&file, json).with_context(|| format!("writing {}", file.display()))?;
+        Ok(file)
+    }
+
+    fn list(&self) -> Command {
+        let mut list = command(&self.program);
+        list.current_dir(&self.root).args(["nextest", "list"]).args(self.targets);
+        list
     }
 
     /// Tests of the workspace in `root`.
@@ -64,6 +91,8 @@ impl Nextest {
             root: root.to_owned(),
             profile: DEFAULT,
             filter: filter.to_owned(),
+            targets: &[],
+            binaries: None,
             args: Vec::new(),
             env: Vec::new(),
         })
@@ -91,10 +120,9 @@ impl Nextest {
 
     /// How many tests there are. None of them runs.
     pub(super) async fn count(&self) -> Result<usize> {
-        let mut list = command(&self.program);
-        list.current_dir(&self.root).args(["nextest", "list", "--message-format=oneline"]);
-        list.args(&self.args).args(["--filterset", &self.filter]);
-        Ok(run(&mut list, Duration::from_hours(1)).await?.lines().count())
+        let mut list = self.list();
+        list.args(&self.args).args(["--message-format=oneline", "--filterset", &self.filter]);
+        Ok(run(&mut list, LIST_LIMIT).await?.lines().count())
     }
 
     /// The file in which nextest reports its last run.
@@ -104,12 +132,25 @@ impl Nextest {
 
     /// The command for the tests of `filter`, which is [`Self::filter`] or a part of it.
     pub(super) fn command(&self, filter: &str) -> Result<Command> {
+        self.command_with(self.binaries.as_deref(), filter)
+    }
+
+    /// The command that repeats this run after an edit, so it also compiles.
+    pub(super) fn by_hand(&self) -> Result<Command> {
+        self.command_with(None, &self.filter)
+    }
+
+    fn command_with(&self, binaries: Option<&Path>, filter: &str) -> Result<Command> {
         let mut nextest = if self.profile == SCENARIOS {
             kubernetes::inside(&self.program)?
         } else {
             command(&self.program)
         };
         nextest.current_dir(&self.root).args(["nextest", "run", "--profile", self.profile]);
+        match binaries {
+            Some(file) => nextest.arg("--binaries-metadata").arg(file),
+            None => nextest.args(self.targets),
+        };
         nextest.args(&self.args).args(["--filterset", filter]).envs(self.env.iter().cloned());
         // Dozens of Go programs run at once. With one thread and fewer collections, each needs less CPU time.
         nextest.env("GOMAXPROCS", "1").env("GOGC", "300");

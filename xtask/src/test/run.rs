@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use ::tests::command;
 use ::tests::localkube::programs::Kubernetes;
-use ::tests::localkube::{self, LocalKube};
+use ::tests::localkube::{self, LocalKube, SpareCpu};
 use ::tests::progress::Progress;
 use anyhow::Result;
+use tokio::process::Command;
 use xtask_start::machine::{Machine, Need};
 
 use super::commands::cargo;
@@ -31,25 +32,48 @@ impl Run {
         Self { machine, stages: Stages::default(), progress: Progress::new(), stays_up }
     }
 
-    /// `--fast`.
-    pub(super) async fn fast(&mut self) -> Result<()> {
-        checks::format(&mut self.stages).await?;
-        checks::lints(&mut self.stages).await?;
-        self.cargo_test().await
-    }
-
-    async fn cargo_test(&mut self) -> Result<()> {
-        self.stages.command("cargo test", &mut cargo(&["test", "--locked", "--quiet"])).await
-    }
-
     /// What CI runs, as far as the machine allows. It stops at the first stage that fails.
-    pub(super) async fn usual(&mut self, selection: &Selection) -> Result<()> {
+    ///
+    /// Scenarios leave the CPUs idle for a third of their time. So they come first, and all other tests are compiled
+    /// meanwhile.
+    pub(super) async fn suite(&mut self) -> Result<()> {
+        if !self.machine.has(Need::Pip) || !self.machine.has(Need::Kubernetes) {
+            return Box::pin(self.selected(&Selection::everything())).await;
+        }
+        let compiling = [("compile the scenarios", nextest::compile(&nextest::SCENARIO_TARGETS))];
+        Box::pin(self.check_and_build(compiling.into(), true)).await?;
+        let outcome = Box::pin(self.scenarios_beside_the_compiler()).await;
+        outcome.and(self.finish().await)?;
+        Box::pin(self.without_kubernetes(filters::OUTSIDE_KUBERNETES)).await
+    }
+
+    async fn scenarios_beside_the_compiler(&mut self) -> Result<()> {
+        let (name, scenarios) = Box::pin(self.start_kubernetes(filters::ON_KUBERNETES)).await?;
+        let spare = SpareCpu::reserve()?;
+        let compiling = async {
+            for (name, check) in checks::compiling() {
+                let name = format!("{name}, beside the scenarios");
+                Stages::default().command(&name, &mut spare.limit(&check)).await?;
+            }
+            Ok(())
+        };
+        let testing = self.stages.tests(&name, &scenarios);
+        // Not `try_join`: nextest and cargo would leave their children running.
+        let (tested, compiled) = tokio::join!(Box::pin(testing), Box::pin(compiling));
+        tested.and(compiled)
+    }
+
+    /// The selected tests, as far as the machine allows. The cheap stages come first.
+    pub(super) async fn selected(&mut self, selection: &Selection) -> Result<()> {
         if let Some(why) = self.machine.obstacles.get(&Need::Pip).cloned() {
             return Box::pin(self.without_nextest(&why)).await;
         }
         let scenarios = selection.on_kubernetes();
         let obstacle = self.machine.obstacles.get(&Need::Kubernetes).cloned();
-        Box::pin(self.check_and_build(scenarios.is_some() && obstacle.is_none())).await?;
+        let mut compiling = checks::compiling();
+        compiling.push(("compile the tests", nextest::compile(&nextest::TARGETS)));
+        Box::pin(self.check_and_build(compiling, scenarios.is_some() && obstacle.is_none()))
+            .await?;
         Box::pin(self.without_kubernetes(&selection.without_kubernetes())).await?;
         let Some(scenarios) = scenarios else { return Ok(()) };
         if let Some(why) = obstacle {
@@ -72,37 +96,51 @@ impl Run {
     /// Tests with servers rely on nextest to give each a process of its own, so only plain `cargo test` is left.
     async fn without_nextest(&mut self, why: &str) -> Result<()> {
         checks::all(&mut self.stages, &self.machine).await?;
-        self.cargo_test().await?;
+        self.stages.command("cargo test", &mut cargo(&["test", "--locked", "--quiet"])).await?;
         let ignored = count_listed(&["--tests", "--", "--ignored"]).await?;
         let scenarios = count_listed(&["--test=admission", "--test=scenarios", "--"]).await?;
         self.stages.left_out.add_tests(ignored + scenarios, Need::Pip, why);
         Ok(())
     }
 
-    /// Runs the static checks and compiles the tests. What the tests need is installed and built meanwhile.
-    async fn check_and_build(&mut self, has_scenarios: bool) -> Result<()> {
+    /// Runs the quick checks, and then the stages `compiling`. What the tests need is installed and built meanwhile.
+    async fn check_and_build(
+        &mut self,
+        compiling: Vec<(&str, Command)>,
+        has_scenarios: bool,
+    ) -> Result<()> {
         // The checks and `install::packages` both need these, and two runs of apt would get in each other's way.
         let tools = install::tools(&self.machine, &self.progress);
         self.stages.work("tools", "cargo xtask test", tools).await?;
         let machine = self.machine.clone();
         let installing = Box::pin(async move {
             install::packages(&machine, has_scenarios, &Progress::Silent).await?;
-            // `build` waits for this and reports its errors.
+            // `install` waits for this and reports its errors.
             tokio::spawn(async move {
                 install::programs(&machine, has_scenarios, &Progress::Silent).await
             });
             Ok::<(), anyhow::Error>(())
         });
         // Not `try_join`: a failed check must not kill apt in the middle of an installation.
-        let checking = checks::all(&mut self.stages, &self.machine);
+        let checking = Box::pin(async {
+            checks::without_compiling(&mut self.stages, &self.machine).await?;
+            for (name, mut command) in compiling {
+                self.stages.command(name, &mut command).await?;
+            }
+            Ok::<(), anyhow::Error>(())
+        });
         let (checked, installed) = tokio::join!(checking, installing);
         checked.and(installed)?;
-        self.build(has_scenarios).await
+        self.install(has_scenarios).await
     }
 
     /// Compiles the tests, and installs or builds the programs that they need.
     pub(super) async fn build(&mut self, has_scenarios: bool) -> Result<()> {
-        self.stages.command("compile the tests", &mut nextest::compile()).await?;
+        self.stages.command("compile the tests", &mut nextest::compile(&nextest::TARGETS)).await?;
+        self.install(has_scenarios).await
+    }
+
+    async fn install(&mut self, has_scenarios: bool) -> Result<()> {
         let building = async {
             install::packages(&self.machine, has_scenarios, &self.progress).await?;
             install::programs(&self.machine, has_scenarios, &self.progress).await
@@ -135,8 +173,14 @@ impl Run {
         self.stages.tests(name, &tests.with_etcd().await?).await
     }
 
-    /// Kubernetes starts only now, because even an idle one would take CPU time from the other tests.
-    async fn on_kubernetes(&mut self, scenarios: &str) -> Result<()> {
+    async fn on_kubernetes(&mut self, filter: &str) -> Result<()> {
+        let (name, scenarios) = Box::pin(self.start_kubernetes(filter)).await?;
+        self.stages.tests(&name, &scenarios).await
+    }
+
+    /// Returns the name and the tests of the scenarios' stage. Kubernetes runs only for that stage, because even an idle
+    /// one would take CPU time from the other tests.
+    async fn start_kubernetes(&mut self, filter: &str) -> Result<(String, Nextest)> {
         let version = match LocalKube::attach() {
             Ok(running) => running.version()?,
             Err(_) => Kubernetes::usual()?,
@@ -152,7 +196,7 @@ impl Run {
         let starting = Box::pin(kubernetes::start(version, progress));
         self.stages.work("local Kubernetes", "cargo xtask kube up", starting).await?;
         let name = format!("scenarios on Kubernetes {}", version.programs(progress).await?.version);
-        self.stages.tests(&name, &Nextest::on_kubernetes(scenarios).await?).await
+        Ok((name, Nextest::on_kubernetes(filter).await?))
     }
 }
 

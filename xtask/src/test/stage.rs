@@ -66,7 +66,7 @@ impl Stages {
             failed = second.failures().count();
         }
         self.count(first.count(), failed);
-        ensure!(failed == 0, stage.failure(&quoted(&nextest.command(&nextest.filter)?)));
+        ensure!(failed == 0, stage.failure(&quoted(&nextest.by_hand()?)));
         stage.end();
         Ok(())
     }
