@@ -52,12 +52,17 @@ fn files_without_fast_tests_are_reported() {
 fn cargo_knows_every_target_that_an_edit_selects() {
     let json = output(&workspace(), "cargo", &["metadata", "--format-version=1", "--no-deps"]);
     let metadata: Value = serde_json::from_str(&json).unwrap();
+    let mut test_targets = BTreeSet::new();
     for package in metadata["packages"].as_array().unwrap() {
         let flag = |target: &Value| match target["kind"][0].as_str().unwrap() {
             "lib" => "--lib".to_owned(),
             kind => format!("--{kind}={}", target["name"].as_str().unwrap()),
         };
         let known: BTreeSet<_> = package["targets"].as_array().unwrap().iter().map(flag).collect();
+        // Cargo looks for the name in all selected packages.
+        for target in known.iter().filter(|it| it.starts_with("--test=")) {
+            assert!(test_targets.insert(target.clone()), "rename one of the two targets {target}");
+        }
         let selected = plan(&[package["manifest_path"].as_str().unwrap()]).targets;
         assert!(!selected.is_empty() && selected.is_subset(&known), "{selected:?} of {known:?}");
     }
@@ -80,7 +85,16 @@ fn dependencies_keep_the_features_that_they_have_in_the_whole_workspace() {
 
 #[test]
 fn every_listed_slow_test_exists() {
-    let arguments = ["grep", "--untracked", "-ohE", "fn [a-z0-9_]{12,}", "--", "*.rs"];
+    let arguments = [
+        "-c",
+        "safe.directory=*",
+        "grep",
+        "--untracked",
+        "-ohE",
+        "fn [a-z0-9_]{12,}",
+        "--",
+        "*.rs",
+    ];
     let functions = output(&workspace(), "git", &arguments);
     let functions: BTreeSet<&str> = functions.lines().map(|it| &it["fn ".len()..]).collect();
     let exists = |test: &&str| test.split("::").any(|part| functions.contains(part));

@@ -14,7 +14,7 @@ use testbed::{
 
 use crate::harness::{Archive, Run};
 
-testbed::internal::on_default_version!(with_a_password_only_root_takes_backups);
+testbed::on_each_version!(with_a_password_only_root_takes_backups);
 
 async fn with_a_password_only_root_takes_backups(version: Version) {
     let cluster = Cluster::start(version, 1).await;

@@ -18,7 +18,7 @@ const USER: i64 = 1_000_680_000;
 
 /// More than any container requests by default, so that each gets it from the `LimitRange`.
 const LEAST_CPU: &str = "---\n{apiVersion: v1, kind: LimitRange, metadata: {name: least}, \
-                         spec: {limits: [{type: Container, min: {cpu: 60m}}]}}";
+                         spec: {limits: [{type: Container, min: {cpu: 110m}}]}}";
 
 /// The version to which [`upgraded`] takes a cluster.
 const NEW_VERSION: &str = "3.7.3";
@@ -98,7 +98,7 @@ fn follows_the_rules(pod: &Pod) -> Result<()> {
     let token = spec.get("automountServiceAccountToken");
     ensure!(token == Some(&json!(false)), "it gets a token");
     let cpu = spec.pointer("/containers/0/resources/requests/cpu");
-    ensure!(cpu == Some(&json!("60m")), "it asks for {cpu:?}");
+    ensure!(cpu == Some(&json!("110m")), "it asks for {cpu:?}");
     Ok(())
 }
 

@@ -157,3 +157,20 @@ impl Nextest {
         Ok(nextest)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    /// The other stages leave these targets out, so one that is missing here would never run.
+    #[test]
+    fn every_target_on_kubernetes_is_compiled_for_its_stage() {
+        let entries = std::fs::read_dir(workspace().join("tests/tests")).unwrap();
+        let name = |entry: std::fs::DirEntry| entry.path().file_stem().unwrap().to_owned();
+        let found: BTreeSet<OsString> = entries.map(Result::unwrap).map(name).collect();
+        let named = SCENARIO_TARGETS.iter().filter_map(|flag| flag.strip_prefix("--test="));
+        assert_eq!(named.map(OsString::from).collect::<BTreeSet<_>>(), found);
+    }
+}

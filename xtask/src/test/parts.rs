@@ -43,6 +43,11 @@ pub(super) async fn run(run: &mut Run, options: &Options) -> Result<()> {
         if let Some(error) = &error {
             eprintln!("error: {error}");
         }
+        ensure!(
+            results.are_current().await?,
+            "files changed while the part {} ran, so its result belongs to no commit; run it again",
+            part.name()
+        );
         results.add(Outcome { part: part.name(), seconds: start.elapsed().as_secs(), error })?;
     }
     let all: Vec<String> = Part::value_variants().iter().map(|part| part.name()).collect();

@@ -33,6 +33,11 @@ impl Results {
         Self::of_tree(&folder()?, &tree)
     }
 
+    /// Whether the checkout still has the files that these results belong to.
+    pub(super) async fn are_current(&self) -> Result<bool> {
+        Ok(Self::of_checkout().await?.file == self.file)
+    }
+
     fn of_tree(folder: &Path, tree: &str) -> Result<Self> {
         Self::read(folder.join(format!("{tree}.json")))
     }

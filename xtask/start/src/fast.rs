@@ -15,9 +15,8 @@ use crate::compiler::use_huge_pages;
 use crate::error::{Context, Result, ensure};
 
 const SLOW_TESTS: &str = include_str!("../slow-tests.txt");
-/// The targets, by package, that take minutes or need Kubernetes.
-const SLOW_TARGETS: [(&str, &str); 3] =
-    [("planner", "model"), ("tests", "admission"), ("tests", "scenarios")];
+/// The test targets that take minutes or need Kubernetes.
+const SLOW_TARGETS: [&str; 3] = ["admission", "model", "scenarios"];
 
 /// Fails if a test fails.
 pub fn run() -> Result<()> {
@@ -33,16 +32,21 @@ pub fn run() -> Result<()> {
     );
     let edited = plan.packages.iter().cloned().collect::<Vec<_>>().join(", ");
     eprintln!("== the fast tests of {edited}");
-    let mut cargo = Command::new("cargo");
-    cargo.current_dir(&root).args(["test", "--no-fail-fast"]).args(plan.selection());
-    cargo.args(["--", "--quiet", "--exact"]).args(slow_tests().flat_map(|name| ["--skip", name]));
-    use_huge_pages(&mut cargo);
-    let status = cargo.status().map_err(|error| format!("cannot start cargo: {error}"))?;
+    let status = plan.cargo_test(&root).arg("--quiet").status().context("cannot start cargo")?;
     ensure!(status.success(), "the fast tests of {edited} failed; see the output above");
-    eprintln!(
-        "The fast tests of {edited} passed. Before a pull request, run `cargo xtask test --changed`."
-    );
+    let ignored = count(plan.cargo_test(&root).arg("--ignored"))?;
+    let passed = count(&mut plan.cargo_test(&root))?.saturating_sub(ignored);
+    ensure!(passed > 0, "the edited code compiles, but none of its tests is fast; use --changed");
+    eprintln!("{passed} fast tests of {edited} passed. Before a pull request, run --changed.");
     Ok(())
+}
+
+/// The number of tests that the command selects. None of them runs.
+fn count(cargo_test: &mut Command) -> Result<usize> {
+    let list =
+        cargo_test.args(["--list", "--format=terse"]).output().context("cannot start cargo")?;
+    ensure!(list.status.success(), "cargo could not list the tests");
+    Ok(String::from_utf8_lossy(&list.stdout).lines().count())
 }
 
 /// The full names of the tests that are left out.
@@ -90,8 +94,14 @@ impl Plan {
         self.packages.union(&self.binaries).map(|name| format!("--package={name}"))
     }
 
-    fn selection(&self) -> impl Iterator<Item = String> {
-        self.package_flags().chain(self.targets.iter().cloned())
+    /// Further arguments go to the test binaries.
+    fn cargo_test(&self, root: &Path) -> Command {
+        let mut cargo = Command::new("cargo");
+        cargo.current_dir(root).args(["test", "--no-fail-fast"]);
+        cargo.args(self.package_flags()).args(&self.targets);
+        cargo.args(["--", "--exact"]).args(slow_tests().flat_map(|name| ["--skip", name]));
+        use_huge_pages(&mut cargo);
+        cargo
     }
 }
 
@@ -116,7 +126,7 @@ impl Package {
     }
 
     fn targets_for(&self, file: &Path) -> Vec<String> {
-        let is_fast = |target: &String| !SLOW_TARGETS.contains(&(&self.name, target));
+        let is_fast = |target: &String| !SLOW_TARGETS.contains(&target.as_str());
         let flag = |target: String| format!("--test={target}");
         let tests = self.test_targets();
         let has_file = |target: &&String| {
