@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use super::names::OPERATORS;
-use super::own_operator;
+use super::names::{OPERATORS, own_operator_namespace};
 use crate::localkube::LocalKube;
 
 /// How many lines of one log are printed.
@@ -24,7 +23,7 @@ pub async fn print(kube: &LocalKube, namespace: &str, age: Duration) {
     pod_logs(kube, namespace, "sidecar", "app=etcd_backup_tool").await;
     pod_logs(kube, namespace, "chart etcd-backup", "app.kubernetes.io/name=etcd-backup").await;
     pod_logs(kube, namespace, "operator of this namespace", OPERATORS).await;
-    pod_logs(kube, &own_operator::namespace_for(namespace), "own operator", OPERATORS).await;
+    pod_logs(kube, &own_operator_namespace(namespace), "own operator", OPERATORS).await;
     operator_logs(kube, namespace, age).await;
 }
 

@@ -12,6 +12,7 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
 use super::names::MANAGER;
+pub use super::names::NAME;
 use super::pod::is_ready;
 use super::replicas::{Replicas, summary};
 use super::wait::{Poll, TIMEOUT, request, until, within};
@@ -21,8 +22,6 @@ use crate::localkube::{LocalKube, workspace};
 
 /// The operator's namespace.
 pub const NAMESPACE: &str = "etcd-operator";
-/// The name of the operator's Deployment, container and Lease.
-pub const NAME: &str = "etcd-operator";
 /// The number of replicas in `deploy/operator`.
 const REPLICAS: i32 = 2;
 /// The pods' annotation with the build of their image. The image's tag is always the same.

@@ -18,7 +18,7 @@ use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
-use super::names::MANAGER;
+use super::names::{MANAGER, own_operator_namespace};
 use super::namespaced_operator::{Images, configure, set, set_namespace};
 use super::operator::{NAME, apply_all, render};
 use super::pod::{is_ready, node_of};
@@ -45,7 +45,7 @@ impl<'a> OwnOperator<'a> {
         Box::pin(keep_shared_operator_out(sandbox)).await?;
         let manifests = Box::pin(manifests(sandbox, variables)).await?;
         Box::pin(apply_all(&sandbox.kube, &manifests)).await?;
-        let operator = Self { sandbox, namespace: namespace_for(sandbox.namespace()) };
+        let operator = Self { sandbox, namespace: own_operator_namespace(sandbox.namespace()) };
         Box::pin(operator.leader()).await?;
         Ok(operator)
     }
@@ -182,14 +182,9 @@ pub async fn keep_shared_operator_out(sandbox: &Sandbox) -> Result<()> {
     Ok(())
 }
 
-/// The namespace of a sandbox's own operator.
-pub(super) fn namespace_for(sandbox: &str) -> String {
-    format!("{sandbox}-operator")
-}
-
 /// `deploy/operator`, with names that do not clash with those of the shared operator.
 async fn manifests(sandbox: &Sandbox, variables: &[(&str, String)]) -> Result<Vec<Value>> {
-    let (namespace, owner) = (namespace_for(sandbox.namespace()), sandbox.owner().await?);
+    let (namespace, owner) = (own_operator_namespace(sandbox.namespace()), sandbox.owner().await?);
     let variables = [&[("WATCH_NAMESPACE", sandbox.namespace().to_owned())], variables].concat();
     let mut manifests = render(&sandbox.kube, &workspace().join("deploy/operator")).await?;
     for manifest in &mut manifests {

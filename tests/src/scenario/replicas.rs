@@ -6,8 +6,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 
-use super::names::OPERATORS;
-use super::operator::NAME;
+use super::names::{NAME, OPERATORS};
 use super::pod::is_ready;
 use super::wait::{Poll, TIMEOUT, request, until};
 

@@ -16,6 +16,7 @@ pub(crate) fn workspace() -> Result<PathBuf> {
 
 /// The files that differ from the merge base with `main`, committed or not. A renamed file counts under both names.
 pub fn edited_files(root: &Path) -> Result<BTreeSet<PathBuf>> {
+    program::on_path("git").ok_or("git is not on PATH; install it")?;
     let base = git(root, &["merge-base", "HEAD", "main"])
         .context("this command needs a branch named main; run `git fetch origin main:main`")?;
     let tracked = git(root, &["diff", "--name-only", "--no-renames", "-z", base.trim(), "--"])?;

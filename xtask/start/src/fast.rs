@@ -59,7 +59,7 @@ pub fn slow_tests() -> impl Iterator<Item = &'static str> {
 pub struct Plan {
     /// The names of the packages whose tests run.
     packages: BTreeSet<String>,
-    /// The packages without a library.
+    /// The packages with a binary and no library.
     binaries: BTreeSet<String>,
     /// Cargo's flags for the targets, such as `--lib`.
     pub targets: BTreeSet<String>,
@@ -71,7 +71,10 @@ impl Plan {
     /// The paths of `files` start at `root`.
     pub fn new(root: &Path, files: &BTreeSet<PathBuf>) -> Result<Self> {
         let members = Package::all(root)?;
-        let binaries = members.iter().filter(|it| !it.has_library()).map(|it| it.name.clone());
+        let binaries = members
+            .iter()
+            .filter(|it| it.has_binary() && !it.has_library())
+            .map(|it| it.name.clone());
         let mut plan = Self { binaries: binaries.collect(), ..Self::default() };
         for file in files {
             let path = root.join(file);
@@ -109,6 +112,8 @@ impl Plan {
 struct Package {
     name: String,
     folder: PathBuf,
+    /// Whether its `src/main.rs` is a test, as that of `layers` is.
+    is_one_test: bool,
 }
 
 impl Package {
@@ -116,9 +121,16 @@ impl Package {
         let members = between(&root.join("Cargo.toml"), "\nmembers = [", "]")?;
         let read = |member: &str| {
             let folder = root.join(member);
-            Ok(Self { name: between(&folder.join("Cargo.toml"), "name = \"", "\"")?, folder })
+            let manifest = folder.join("Cargo.toml");
+            let name = between(&manifest, "name = \"", "\"")?;
+            let is_one_test = between(&manifest, "[[test]]", "\"src/main.rs\"").is_ok();
+            Ok(Self { name, folder, is_one_test })
         };
         members.split('"').skip(1).step_by(2).map(read).collect()
+    }
+
+    fn has_binary(&self) -> bool {
+        !self.is_one_test && self.folder.join("src/main.rs").exists()
     }
 
     fn has_library(&self) -> bool {
@@ -137,8 +149,10 @@ impl Package {
             return Some(target.clone()).filter(is_fast).map(flag).into_iter().collect();
         }
         let mut targets = Vec::new();
-        let is_binary = self.folder.join("src/main.rs").exists();
-        if is_binary {
+        if self.is_one_test {
+            targets.push(flag(self.name.clone()));
+        }
+        if self.has_binary() {
             targets.push(format!("--bin={}", self.name));
         }
         if self.has_library() {

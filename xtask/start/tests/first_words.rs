@@ -57,9 +57,15 @@ fn the_tests_first_say_what_they_leave_out() {
 
 #[test]
 #[ignore = "needs timeout and id"]
-fn help_the_fast_tests_and_a_demo_that_finds_etcd_need_no_go() {
-    for line in ["test --all --help", "test --fast --strict", "demo --no-kubernetes"] {
+fn help_and_a_demo_that_finds_etcd_need_no_go() {
+    for line in ["test --all --help", "demo --no-kubernetes"] {
         let said = said(line, true);
         assert!(!said.contains(NO_GO) && said.contains(COMPILES), "{line}: {said}");
     }
+}
+
+#[test]
+#[ignore = "needs timeout and id"]
+fn the_fast_tests_start_without_go_and_without_compiling_xtask() {
+    assert_eq!(said("test --fast --strict", false), "error: git is not on PATH; install it\n");
 }
