@@ -74,6 +74,7 @@ async fn protect(
         let Some(chosen) = stop.run_until_cancelled(finding).await else { return Ok(()) };
         let archive = chosen.archive.clone();
         tracing::info!(%archive, "protecting etcd");
+        fault::point("before-session");
         let ending = Box::pin(session::run(options, reporter, chosen, stop)).await?;
         reporter.end_session();
         in_use = Some(match ending {

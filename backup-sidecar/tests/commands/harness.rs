@@ -23,7 +23,7 @@ use self::hold::{FaultPoints, Held};
 /// A store for backups, with its flags for the program.
 pub struct Archive {
     url: String,
-    environment: Vec<(String, String)>,
+    pub environment: Vec<(String, String)>,
     folder: TempDir,
     temporary: TempDir,
 }

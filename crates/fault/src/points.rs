@@ -83,9 +83,9 @@ const SIDECAR: [&str; 14] = [
     "mid-repair",
 ];
 
-/// Points of `put-back`. A running sidecar never reaches them, so no [`Program`] lists them.
+/// Points of `put-back` and `serve --standalone`. The operator's sidecar never reaches them, so no [`Program`] lists them.
 #[cfg(debug_assertions)]
-const PUT_BACK: [&str; 2] = ["mid-put-back", "before-settle"];
+const WITHOUT_OPERATOR: [&str; 3] = ["mid-put-back", "before-settle", "before-session"];
 
 /// Points of a restore.
 const RESTORE_INIT: [&str; 8] = [
@@ -143,7 +143,7 @@ impl Program {
 pub(crate) fn is_listed(name: &str) -> bool {
     let step = name.strip_prefix("before-").or_else(|| name.strip_prefix("after-"));
     step.is_some_and(|step| STEPS.contains(&step))
-        || [&BETWEEN[..], &SIDECAR[..], &PUT_BACK[..], &RESTORE_INIT[..]]
+        || [&BETWEEN[..], &SIDECAR[..], &WITHOUT_OPERATOR[..], &RESTORE_INIT[..]]
             .iter()
             .any(|all| all.contains(&name))
 }

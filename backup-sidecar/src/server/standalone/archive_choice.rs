@@ -66,7 +66,7 @@ pub(super) async fn find(
     }
 }
 
-/// Tries once, and reports the result in the status.
+/// Tries once, and reports a failure in the status. The session reports the success.
 async fn attempt(
     options: &Options,
     reporter: &Reporter,
@@ -76,8 +76,7 @@ async fn attempt(
     let chosen = timeout(TIMEOUT, Box::pin(choose(options, &member, in_use))).await;
     let timed_out = |_| Err(archive::Error::Timeout("listing the backups".into()).into());
     let chosen = chosen.unwrap_or_else(timed_out);
-    reporter.report(Subject::Archive, chosen.as_ref().err().cloned());
-    chosen
+    chosen.inspect_err(|problem| reporter.report(Subject::Archive, Some(problem.clone())))
 }
 
 /// Chooses the archive for the etcd of `member`. Fails if unencrypted backups would follow encrypted ones by mistake.

@@ -120,6 +120,8 @@ impl Reporter {
         }
         // This checks that the store and its copy are separate, and that etcd has no v2 keys.
         shared.checks.begin(Subject::Setup);
+        // Only now, because until the session has its checks, this one shows that nothing is known yet.
+        content.checks.holds(Subject::Archive);
         let uid = uid.to_owned();
         content.session = Some(Session { uid, shared, is_surveyed: false });
     }
@@ -133,7 +135,7 @@ impl Reporter {
         let mut content = self.lock();
         content.health = health(registry, metrics, &content.problem_metric);
         content.session = None;
-        // The status shows this check as pending until the next session's archive is chosen, or that fails.
+        // The status shows this check as pending until the next session begins, or the choice of its archive fails.
         content.checks.begin(Subject::Archive);
     }
 

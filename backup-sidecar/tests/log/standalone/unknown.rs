@@ -13,10 +13,28 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::newcomers::back_up_and_replace_data;
 use super::process::{Standalone, WITH_LOG, WITHOUT_LOG};
 use crate::{
-    harness::Archive,
+    harness::{Archive, hold::FaultPoints},
     proxy::{Deed, Proxy, is},
     scene::Scene,
 };
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn the_status_vouches_for_nothing_between_the_choice_of_the_archive_and_its_checks() {
+    let mut scene = Scene::with(Version::V3_6, &[], Archive::in_a_folder()).await;
+    let points = FaultPoints::listen().await;
+    scene.archive.environment.push((fault::VARIABLE.into(), points.address()));
+    let running = Standalone::spawn(&scene, WITHOUT_LOG, &[]).await;
+
+    let held = points.hold_at("before-session").await;
+    let status = running.status().await;
+    assert!(!status.ready && !status.pending.is_empty(), "{status:?}");
+
+    held.release();
+    let status = running.wait("all is checked", |it| it.pending.is_empty()).await;
+    assert!(status.problems.is_empty(), "{status:?}");
+    running.stop().await;
+}
 
 #[tokio::test]
 #[ignore = "needs etcd and SeaweedFS"]
