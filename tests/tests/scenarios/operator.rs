@@ -30,7 +30,7 @@ async fn while_the_operator_is_away_nothing_changes_and_afterwards_all_is_healed
         let writer = cluster.writer();
         operator
             .without(async || {
-                sandbox.say("the operator is away");
+                sandbox.say("the operator is down");
                 cluster.kill(ready.follower()?).await?;
                 two_pods(&cluster).await
             })

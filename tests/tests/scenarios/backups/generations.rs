@@ -16,7 +16,7 @@ async fn clusters_of_one_name_use_a_bucket_once_its_errors_are_corrected() -> Re
         let (mut store, first) = sandbox.feature("errors of the store", step).await?;
         let step = deletion::final_backup(sandbox, &store, &first);
         sandbox.feature("the final backup", step).await?;
-        let step = store_errors::private_authority(sandbox, &mut store);
+        let step = store_errors::private_ca(sandbox, &mut store);
         let (_front, third, copy) = sandbox.feature("a store with a private CA", step).await?;
         sandbox.feature("the final backup", deletion::sees_earlier_backups(&third)).await?;
         let step = schedule::oldest_are_deleted(sandbox, &store, &copy);

@@ -60,7 +60,7 @@ async fn a_missing_credentials_secret_is_reported_until_the_policy_names_another
 
 /// A store with a private CA is used once the policy names the CA. Returns the store's TLS proxy, the cluster `kv`, and
 /// a cluster that is restored from it and has the policy [`schedule::frequent`].
-pub(super) async fn private_authority(
+pub(super) async fn private_ca(
     sandbox: &Sandbox,
     store: &mut BackupStore,
 ) -> Result<(Front, TestCluster, TestCluster)> {

@@ -19,7 +19,7 @@ use x509_parser::pem::parse_x509_pem;
 use super::{all_present_new_certificates, presented_certificates};
 use crate::data::backup_now;
 
-/// How long certificates and authorities are valid where the scenario waits for them to age. The operator renews them
+/// How long certificates and CAs are valid where the scenario waits for them to age. The operator renews them
 /// when a third of that is left. For the second rotation all members are replaced within that third, which takes over a
 /// minute on a busy machine.
 const LIFE: Duration = Duration::from_mins(7);
@@ -111,7 +111,7 @@ async fn all_replaced(
     old: &[ByteString],
     limit: Duration,
 ) -> Result<()> {
-    until("certificates of both new authorities", limit, async || {
+    until("certificates of both new CAs", limit, async || {
         let now = certificates(sandbox, &cluster.name).await?;
         let left = now.iter().filter(|one| old.contains(one)).count();
         Ok(Poll::ready_if(left == 0, || format!("{left} of {} are as before", now.len())))
@@ -121,8 +121,8 @@ async fn all_replaced(
     Ok(())
 }
 
-/// Gives the authority in this Secret a certificate that is in the last third of its life, and returns it. The name
-/// and the key stay, so everything that the authority has signed remains valid.
+/// Gives the CA in this Secret a certificate that is in the last third of its life, and returns it. The name
+/// and the key stay, so everything that the CA has signed remains valid.
 async fn backdate(sandbox: &Sandbox, secret: &str) -> Result<ByteString> {
     let secrets = sandbox.api::<Secret>();
     let data = request(secrets.get(secret)).await?.data.unwrap_or_default();
