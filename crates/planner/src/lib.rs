@@ -28,7 +28,8 @@
 //!
 //! - **A rule for the members of a cluster with a quorum** is a file in `running/`. It takes a `ClusterView`, and gets a
 //!   place in the ordered list in `running/serving.rs`. Rules that must work without a quorum take `Inputs`.
-//! - **A reason to replace a member** goes into `members/health.rs`.
+//! - **An unhealthy member** needs no rule: `members/deadline.rs` replaces it, and lists the exceptions. A reason to
+//!   replace it sooner goes into `members/health.rs`.
 //! - **An input** is a field of [`Circumstances`], because the released [`Desired`] and [`Observed`] cannot grow.
 //!   `values/inputs.rs` carries it to the rules.
 

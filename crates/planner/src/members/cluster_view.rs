@@ -10,6 +10,8 @@ use jiff::Timestamp;
 
 use crate::values::databases::AlarmKind;
 use crate::values::desired::Desired;
+use crate::values::healing::{Healing, NO_OUTAGE};
+use crate::values::inputs::Inputs;
 use crate::values::modes::{Modes, UNCHANGED};
 use crate::values::observed::{Member, MemberPod, Members, Observed, PodRole, quorum};
 
@@ -20,18 +22,24 @@ pub(crate) struct ClusterView<'a> {
     pub(crate) observed: &'a Observed,
     pub(crate) members: &'a Members,
     pub(crate) modes: &'a Modes,
+    pub(crate) healing: &'a Healing,
     pub(crate) now: Timestamp,
 }
 
 impl<'a> ClusterView<'a> {
-    /// Builds a view in which no member's mode needs to change, for rules that start no rollout.
+    pub(crate) fn of(inputs: Inputs<'a>, members: &'a Members) -> Self {
+        let Inputs { desired, observed, modes, healing, now, .. } = inputs;
+        Self { desired, observed, members, modes, healing, now }
+    }
+
+    /// Builds a view without changes of mode and without deadlines, for rules that neither start a rollout nor heal.
     pub(crate) fn new(
         desired: &'a Desired,
         observed: &'a Observed,
         members: &'a Members,
         now: Timestamp,
     ) -> Self {
-        Self { desired, observed, members, modes: &UNCHANGED, now }
+        Self { desired, observed, members, modes: &UNCHANGED, healing: &NO_OUTAGE, now }
     }
 
     pub(crate) fn all(&self) -> impl Iterator<Item = &'a Member> + use<'a> {

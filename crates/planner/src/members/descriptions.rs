@@ -1,6 +1,7 @@
-//! Describes, for the status, the members that a cluster without a quorum waits for. Members with the same problem are
+//! Describes, for the status, the members that a cluster waits for. Members with the same problem are
 //! named together.
 
+use crate::members::cluster_view::{ClusterView, has_volume};
 use crate::members::health::{AUTH_REQUIRED, UNLABELLED, VOLUME_UNREACHABLE};
 use crate::values::desired::Desired;
 use crate::values::node::NodeState;
@@ -37,6 +38,18 @@ pub(crate) fn describe_members(
     let descriptions =
         groups.iter().map(|(reason, names)| format!("{} ({})", list(names), reason.words(names)));
     descriptions.collect::<Vec<_>>().join(", ")
+}
+
+/// Says that a new member which does not start is not replaced, and how the user can have that done.
+pub(crate) fn last_attempt(view: &ClusterView<'_>, number: u32) -> String {
+    let name = view.desired.cluster.member(number);
+    let claim =
+        if has_volume(view.observed, number) { format!(" pvc/data-{name}") } else { String::new() };
+    format!(
+        "the new members before it failed too, so it is not replaced: find the cause with `kubectl -n {namespace} \
+         describe pod {name}` and in its log, and then retry with `kubectl -n {namespace} delete pod/{name}{claim}`",
+        namespace = view.desired.cluster.namespace
+    )
 }
 
 /// `a`, `a and b`, or `a, b and c`.

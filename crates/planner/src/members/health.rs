@@ -1,4 +1,4 @@
-//! Decides whether a member is healthy, may recover, or must be replaced.
+//! Says what is wrong with a member, and whether that cause has a remedy of its own. `deadline.rs` covers all causes.
 //!
 //! A member whose volume outlives its pod *returns*: it gets a new pod and keeps its identity. A member that is
 //! *replaced* is removed from etcd, and a new one joins. A node is *away* while it is not Ready, so its pods may still
@@ -42,7 +42,7 @@ pub(crate) const VOLUME_UNREACHABLE: &str =
 pub(crate) enum MemberHealth {
     /// The member answers, and its data, volume, node and pod have no problem.
     Healthy,
-    /// The member may recover by itself, so it is not replaced.
+    /// The member may recover by itself, so only the general deadline applies.
     Waiting(String),
     /// The member is replaced at this time unless it is healthy before.
     ReplaceAt { why: String, until: Timestamp },
@@ -52,6 +52,19 @@ pub(crate) enum MemberHealth {
     Replace(String),
     /// The operator did not add the member and does not change it.
     Unmanaged,
+}
+
+impl MemberHealth {
+    /// What is wrong with a member that the operator added.
+    pub(crate) fn why(&self) -> Option<&str> {
+        match self {
+            Self::Healthy | Self::Unmanaged => None,
+            Self::Waiting(why)
+            | Self::ReplaceAt { why, .. }
+            | Self::Return(why)
+            | Self::Replace(why) => Some(why),
+        }
+    }
 }
 
 impl ClusterView<'_> {
@@ -81,6 +94,12 @@ impl ClusterView<'_> {
             return MemberHealth::Replace("its pod was created for a different membership".into());
         }
         self.health_by_pod(member, pod)
+    }
+
+    /// Whether the member crash-loops in a pod or with an image that a rollout has just given it.
+    pub(crate) fn crashes_after_own_change(&self, member: &Member) -> bool {
+        self.pod(member).is_some_and(|pod| matches!(pod.state, PodState::CrashLooping(_)))
+            && (self.image_is_changing(member) || self.is_recreated(member))
     }
 
     /// Whether the pod has a new image with which the container has not started yet. The pod's state then still
@@ -199,7 +218,6 @@ impl ClusterView<'_> {
             PodState::CrashLooping(since) => {
                 self.replace_after_timeout(*since, "it is crash-looping".into())
             }
-            // No deadline applies: the pod of a replacement would lack the same node, image or volume.
             PodState::Pending(why) => MemberHealth::Waiting(format!("its pod is pending: {why}")),
             // `Outdated`: etcd does not run, and the pod has an old template. `started`: the member's etcd has run
             // before. One that never ran has no data, so replacing it loses nothing.
@@ -231,13 +249,20 @@ impl ClusterView<'_> {
     /// Judges a problem that began at `since`: the member is replaced once it has lasted for
     /// `spec.recovery.replaceAfter`.
     fn replace_after_timeout(&self, since: Timestamp, why: String) -> MemberHealth {
-        // `replace_after` can be too long for a timestamp.
-        let until = since.checked_add(self.desired.replace_after).unwrap_or(Timestamp::MAX);
+        let until = self.deadline_after(since);
         if self.now >= until {
             MemberHealth::Replace(why)
         } else {
             MemberHealth::ReplaceAt { why, until }
         }
+    }
+
+    /// When a problem that began at `since` has lasted for `spec.recovery.replaceAfter` beside a quorum. After an
+    /// outage of all nodes, the last one to return would otherwise lose its member.
+    pub(crate) fn deadline_after(&self, since: Timestamp) -> Timestamp {
+        let start = self.healing.quorum_since.map_or(since, |quorum| quorum.max(since));
+        // `replace_after` can be too long for a timestamp.
+        start.checked_add(self.desired.replace_after).unwrap_or(Timestamp::MAX)
     }
 }
 

@@ -2,9 +2,10 @@
 
 pub(crate) mod authentication;
 pub(crate) mod cluster_view;
+pub(crate) mod deadline;
 pub(crate) mod descriptions;
 pub(crate) mod health;
 pub(crate) mod quorum_loss;
-mod removal;
+pub(crate) mod removal;
 pub(crate) mod revisions;
 pub(crate) mod unmanaged;

@@ -4,12 +4,31 @@
 //! node that is not Ready, or a deleted pod whose `preStop` hook keeps etcd running. Only members that the operator
 //! added have a `number`.
 
+use jiff::SignedDuration;
+
 use crate::members::cluster_view::ClusterView;
 use crate::members::health::MemberHealth;
 use crate::values::observed::{Member, quorum};
 use crate::values::plan::{PlannedStep, Step};
 
+/// After this time without a node for a successor, the old member makes room if it can.
+pub(crate) const UNSCHEDULABLE_AFTER: SignedDuration = SignedDuration::from_secs(10);
+
 impl<'a> ClusterView<'a> {
+    /// How long a successor has waited that can be scheduled only on a node that a member frees. `None` before
+    /// [`UNSCHEDULABLE_AFTER`].
+    ///
+    /// Anti-affinity must be the only obstacle on as many nodes as there are voters. Otherwise the node that becomes
+    /// free may be unfit for another reason.
+    pub(crate) fn waited_for_node_of_member(&self) -> Option<SignedDuration> {
+        let members = self.numbers();
+        let new = self.observed.revisions.iter().filter(|(number, _)| !members.contains(number));
+        new.filter_map(|(_, revision)| revision.unschedulable.as_ref())
+            .filter(|pending| pending.kept_apart_from >= self.voters().count())
+            .map(|pending| self.now.duration_since(pending.since))
+            .find(|waited| *waited >= UNSCHEDULABLE_AFTER)
+    }
+
     /// Whether a member that needs replacing may be removed now.
     ///
     /// A learner may always go, and an unhealthy voter if the healthy ones are a quorum of the present membership. A

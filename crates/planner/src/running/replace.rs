@@ -5,7 +5,7 @@
 //! that of its pod and its volume.
 
 use crate::members::cluster_view::{ClusterView, differs_from_new_pods};
-use crate::members::health::MemberHealth;
+use crate::members::deadline::Prospect;
 use crate::running::scale_up;
 use crate::values::node::NodeState;
 use crate::values::observed::{MemberPod, PodRole, PodState};
@@ -16,14 +16,14 @@ const OUTDATED: &str = "it was created from an earlier spec";
 /// Removes one member that does not come back, if the others keep a quorum. Then a new one joins.
 pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
     view.managed().find_map(|member| {
-        let MemberHealth::Replace(why) = view.health(member) else { return None };
+        view.prospect(member).filter(|prospect| *prospect == Prospect::Removed)?;
         // A voter that still answers is removed only if the cluster has its full size and every voter is healthy.
         // Otherwise an outage of the kubelets, during which etcd runs on, would cost one voter after another.
         if !view.can_replace(member) {
             return None;
         }
         // For the leader, this step moves the leadership first.
-        view.remove(member, &why)
+        view.remove(member, view.health(member).why()?)
     })
 }
 
@@ -31,7 +31,8 @@ pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
 /// safe because the healthy quorum holds all data.
 ///
 /// While a running etcd is being adopted, a pod with data stays. If that etcd was restarted empty, it has the same
-/// cluster and member IDs as before, so its quorum does not prove that the data exists.
+/// cluster and member IDs as before, so its quorum does not prove that the data exists. Nor does it say anything about
+/// somebody else's data on a new volume.
 pub(crate) fn leftover_pod(view: &ClusterView<'_>) -> Option<PlannedStep> {
     if !view.has_healthy_quorum() {
         return None;
@@ -39,13 +40,20 @@ pub(crate) fn leftover_pod(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let members = view.numbers();
     let waiting = scale_up::waiting(view);
     let (number, pod) = view.observed.pods.iter().find(|(number, pod)| {
-        let may_be_last_copy = pod.marked && view.is_adopting();
+        let may_be_last_copy =
+            pod.marked && view.is_adopting() || view.healing.foreign_data.contains(number);
         let is_needed = members.contains(number) || waiting.contains(number) || may_be_last_copy;
         !pod.is_about_to_end() && !is_needed
     })?;
     // This compares the pod with one that would be created now, whatever `PodState` it is in.
     let is_outdated = !pod.marked && differs_from_new_pods(view, *number);
-    let reason = if is_outdated { OUTDATED } else { reason(pod) };
+    let reason = if is_outdated {
+        OUTDATED
+    } else if !pod.marked && view.is_start_overdue(*number) {
+        "it has not started in time"
+    } else {
+        reason(pod)
+    };
     let why = format!("deleting pod {}: {reason}", view.desired.cluster.member(*number));
     Some((Step::DeletePod { number: *number }, why))
 }

@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 
 use crate::members::cluster_view::ClusterView;
 use crate::members::health::{MemberHealth, ReturnStep, return_step};
+use crate::running::succession;
 use crate::values::desired::Desired;
 use crate::values::inputs::Inputs;
 use crate::values::observed::{Member, MemberVolume, Observed, PodState};
@@ -17,7 +18,10 @@ use crate::values::plan::{Phase, Plan, PlannedStep, PodData, Step};
 
 /// Lets one member return while a quorum answers.
 pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
-    let is_to_return = |member: &&Member| matches!(view.health(member), MemberHealth::Return(_));
+    let is_to_return = |member: &&Member| {
+        matches!(view.health(member), MemberHealth::Return(_))
+            && !succession::yields_its_node(view, member)
+    };
     let member = view.managed().find(is_to_return)?;
     let number = member.number?;
     let volume = view.observed.volumes.get(&number)?;

@@ -17,6 +17,7 @@ use std::collections::BTreeSet;
 use jiff::SignedDuration;
 
 use crate::members::cluster_view::{ClusterView, differs_from_new_pods};
+use crate::members::descriptions::last_attempt;
 use crate::members::health::FAILED_POD_DELAY;
 use crate::running::rollout;
 use crate::running::shutdown::{waits_for_successor, wanted_members};
@@ -40,7 +41,7 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
         None
     };
     // No message for a pod that replaces a member in a rollout, because the rollout reports it.
-    let is_replacing = rollout::being_replaced(view).is_some();
+    let is_replacing = rollout::being_replaced(view).is_some() && view.overdue().is_none();
     if step.is_some() || is_replacing {
         return Ok(step);
     }
@@ -80,10 +81,24 @@ fn parallel_joiners(view: &ClusterView<'_>) -> BTreeSet<u32> {
     if are_learners_new && is_odd && may_grow(view) { waiting(view) } else { BTreeSet::new() }
 }
 
+/// The members that a new pod will find when it joins: all but a voter that is removed once that pod has started.
+fn staying(view: &ClusterView<'_>) -> BTreeSet<u32> {
+    let overdue = view.overdue().and_then(|voter| voter.number);
+    view.numbers().into_iter().filter(|number| Some(*number) != overdue).collect()
+}
+
+/// How many new members are wanted.
+fn missing(view: &ClusterView<'_>) -> usize {
+    let overdue = usize::from(view.overdue().is_some());
+    (wanted_members(view) + overdue).saturating_sub(view.count())
+}
+
 /// Whether a member is missing, and none was added by hand. A new pod's `--initial-cluster` cannot name such a member,
 /// and etcd refuses to start with an incomplete list. It does name the old members of an etcd that is being adopted.
 fn may_grow(view: &ClusterView<'_>) -> bool {
+    // The waiting pods are not made for a membership with an overdue voter.
     view.count() < wanted_members(view)
+        && view.overdue().is_none()
         && view.all().all(|member| member.number.is_some() || view.is_old(member))
 }
 
@@ -119,19 +134,19 @@ fn is_ready(pod: &MemberPod) -> bool {
 }
 
 /// Creates one more waiting pod, if one is needed. It will join after those that are `waiting` already.
-fn create_pod(view: &ClusterView<'_>, waiting: BTreeSet<u32>) -> Option<PlannedStep> {
+pub(crate) fn create_pod(view: &ClusterView<'_>, waiting: BTreeSet<u32>) -> Option<PlannedStep> {
     let max_waiting = view.members.learner_limit.max(MAX_WAITING_PODS);
-    if waiting.len() >= max_waiting || view.count() + waiting.len() >= wanted_members(view) {
+    if waiting.len() >= max_waiting || waiting.len() >= missing(view) {
         return None;
     }
     let number = view.observed.next_number()?;
-    let mut initial = view.numbers();
+    let mut initial = staying(view);
     initial.extend(waiting);
     initial.insert(number);
     // Only a pod beyond the spec's size is a successor. The others fill gaps.
     let is_one_more = initial.len() > view.desired.size;
     // A member needs a successor if its pod is shutting down, for a rollout, or to move to another node.
-    let replaced = waits_for_successor(view).filter(|_| is_one_more);
+    let replaced = view.overdue().or_else(|| waits_for_successor(view).filter(|_| is_one_more));
     let instead_of = replaced.and_then(|member| member.number);
     let mut why = format!("creating pod {}", view.desired.cluster.member(number));
     if let Some(replaced) = replaced {
@@ -143,9 +158,9 @@ fn create_pod(view: &ClusterView<'_>, waiting: BTreeSet<u32>) -> Option<PlannedS
 /// The pods that wait to join. Each one's `--initial-cluster` is the membership that it will find: the current members,
 /// the pods before it, and itself. Other pods that are not members can never join.
 pub(crate) fn waiting(view: &ClusterView<'_>) -> BTreeSet<u32> {
-    let mut expected = view.numbers();
-    let wanted = wanted_members(view).saturating_sub(view.count());
-    let members = expected.clone();
+    let mut expected = staying(view);
+    let wanted = missing(view);
+    let members = view.numbers();
     let mut waiting = BTreeSet::new();
     for (number, pod) in &view.observed.pods {
         // Recreating an outdated pod is cheap now, but needs a rollout once its member has joined.
@@ -153,7 +168,7 @@ pub(crate) fn waiting(view: &ClusterView<'_>) -> BTreeSet<u32> {
         if members.contains(number)
             || waiting.len() >= wanted
             || is_outdated
-            || !can_join(view, pod)
+            || !can_join(view, *number, pod)
         {
             continue;
         }
@@ -168,14 +183,17 @@ pub(crate) fn waiting(view: &ClusterView<'_>) -> BTreeSet<u32> {
     waiting
 }
 
-/// Whether etcd can still start in this pod. A failed or crash-looping pod still counts for a while. That delays its
+/// Whether etcd can still start in this pod. A pod that does not start still counts for a while. That delays its
 /// deletion by `replace::leftover_pod`, since the next pod may fail for the same reason.
-fn can_join(view: &ClusterView<'_>, pod: &MemberPod) -> bool {
+fn can_join(view: &ClusterView<'_>, number: u32, pod: &MemberPod) -> bool {
+    let is_kept = view.keeps_waiting_pod(number);
     let within = |since, limit: SignedDuration| view.now.duration_since(since) < limit;
     let waits = match &pod.state {
-        PodState::Pending(_) | PodState::Gated => true,
+        PodState::Pending(_) | PodState::Gated => {
+            is_ready(pod) || is_kept || !view.is_start_overdue(number)
+        }
         PodState::Failed(since) => within(*since, FAILED_POD_DELAY),
-        PodState::CrashLooping(since) => within(*since, view.desired.replace_after),
+        PodState::CrashLooping(since) => is_kept || within(*since, view.desired.replace_after),
         // In the first three states, the pod has an old template, has lost its data, or could not restore its backup.
         // In the others etcd already runs, so the pod is not waiting to join.
         PodState::Outdated
@@ -195,7 +213,7 @@ fn can_join(view: &ClusterView<'_>, pod: &MemberPod) -> bool {
 fn message(view: &ClusterView<'_>, number: u32) -> Option<String> {
     let name = view.desired.cluster.member(number);
     let pod = view.observed.pods.get(&number)?;
-    Some(match &pod.state {
+    let message = match &pod.state {
         PodState::Pending(why) => format!("waiting for pod {name}: {why}"),
         PodState::Failed(_) => format!("pod {name} failed before it joined and is being recreated"),
         PodState::CrashLooping(_) => {
@@ -203,5 +221,7 @@ fn message(view: &ClusterView<'_>, number: u32) -> Option<String> {
         }
         _ if !pod.published => format!("waiting for the DNS record of {name}"),
         _ => format!("{name} is waiting for its turn to join"),
-    })
+    };
+    let is_given_up = view.is_last_attempt(number) && view.is_start_overdue(number);
+    Some(if is_given_up { format!("{message}; {}", last_attempt(view, number)) } else { message })
 }

@@ -6,6 +6,7 @@
 //!   restart empty.
 //! - Rolling back a failed image comes early, because it needs no healthy quorum.
 //! - Leftover pods are deleted before the next member is removed, so that the pods of removed members do not pile up.
+//! - An overdue voter gets its successor before it returns on its volume, because its return may fail again and again.
 //! - Members are removed before learners are promoted, because etcd refuses a promotion while the learner lags, and
 //!   retrying it would keep all later rules from running.
 //! - New members come after repairs, because a joining pod's `--initial-cluster` must match the membership. They also
@@ -19,22 +20,25 @@
 //! `view.all()`, `view.voters()` and `view.healthy_voters()` include them.
 
 use crate::members::cluster_view::ClusterView;
-use crate::members::descriptions::list;
+use crate::members::deadline::{Exception, Prospect};
+use crate::members::descriptions::{last_attempt, list};
 use crate::members::health::MemberHealth;
 use crate::running::shutdown::wanted_members;
 use crate::running::{
     maintenance, replace, return_on_volume, rollout, scale_down, scale_up, shutdown, spread,
+    succession,
 };
 use crate::starting::adoption;
 use crate::values::inputs::Inputs;
+use crate::values::node::UNUSUAL_WAIT;
 use crate::values::observed::{Member, Members, quorum};
 use crate::values::plan::{Decision, Phase, Plan, PlannedStep, RecordChange, Requeue, Step};
 
 /// Returns the step of the first rule that has one. Without any, the message lists what the members and the rules wait
 /// for.
 pub(crate) fn plan(inputs: Inputs<'_>, members: &Members) -> Plan {
-    let Inputs { desired, observed, modes, now, .. } = inputs;
-    let view = ClusterView { desired, observed, members, modes, now };
+    let Inputs { desired, observed, .. } = inputs;
+    let view = ClusterView::of(inputs, members);
     let phase = phase(&view);
     // `is_running` says that a maintenance task, such as a defragmentation, is in progress.
     let is_healthy = phase == Phase::Running && !maintenance::is_running(&view);
@@ -63,6 +67,7 @@ pub(crate) fn plan(inputs: Inputs<'_>, members: &Members) -> Plan {
         .or_else(|| replace::leftover_pod(&view))
         .or_else(|| replace::leftover_volume(&view))
         .or_else(|| step_of(scale_down::next(&view)))
+        .or_else(|| succession::step(&view))
         .or_else(|| return_on_volume::step(&view))
         .or_else(|| replace::step(&view))
         // Handles members that still run while their pod is deleted or their node shuts down.
@@ -198,19 +203,20 @@ fn problem(view: &ClusterView<'_>, member: &Member, name: &str) -> Option<String
         MemberHealth::Healthy => None,
         // A member does not answer while it is being defragmented, so that is expected.
         MemberHealth::Waiting(_) if maintenance::is_defragmenting(view, member) => None,
-        MemberHealth::Waiting(_) if member.learner && !member.started => {
+        MemberHealth::Waiting(_) if member.learner && !member.started && !is_unusual(view, member) => {
             let advice = adoption::advice_for_learner(view, member).unwrap_or_default();
             Some(format!("waiting for {name} to start{advice}"))
         }
-        // Neither is replaced: the member may recover by itself, or returns in a new pod on its volume.
-        MemberHealth::Waiting(why) | MemberHealth::Return(why) => Some(format!("{name}: {why}")),
-        MemberHealth::ReplaceAt { why, until } => Some(format!(
-            "{name}: {why}; it will be replaced at {} unless it recovers",
-            until.strftime("%H:%M:%SZ")
-        )),
-        MemberHealth::Replace(why) => Some(format!(
-            "{name}: {why}; it will be replaced as soon as the other members have a healthy quorum"
-        )),
+        MemberHealth::Waiting(why) | MemberHealth::Return(why) if !is_unusual(view, member) => {
+            Some(format!("{name}: {why}"))
+        }
+        MemberHealth::Waiting(why)
+        | MemberHealth::Return(why)
+        | MemberHealth::ReplaceAt { why, .. }
+        | MemberHealth::Replace(why) => {
+            let next = what_follows(view, member).map(|next| format!("; {next}"));
+            Some(format!("{name}: {why}{}", next.unwrap_or_default()))
+        }
         MemberHealth::Unmanaged if view.is_old(member) => (!member.healthy).then(|| {
             // At this step of an adoption the user stops the old members, so do not advise a restart.
             if adoption::old_members_may_stop(view) {
@@ -227,4 +233,37 @@ fn problem(view: &ClusterView<'_>, member: &Member, name: &str) -> Option<String
             member.id
         )),
     }
+}
+
+/// Whether the member has been down for too long for an ordinary start. Only then does its message mention a
+/// replacement. During an adoption none follows.
+fn is_unusual(view: &ClusterView<'_>, member: &Member) -> bool {
+    let outage = member.number.and_then(|number| view.healing.outages.get(&number));
+    let usual = UNUSUAL_WAIT.min(view.desired.replace_after);
+    outage.is_some_and(|outage| view.now.duration_since(outage.since) >= usual)
+        && !view.is_adopting()
+}
+
+/// What becomes of a member that is not healthy. `None` if the description of its problem or of another member says so.
+fn what_follows(view: &ClusterView<'_>, member: &Member) -> Option<String> {
+    Some(match view.prospect(member)? {
+        Prospect::ReplacedAt(until) => {
+            format!("it will be replaced at {} unless it recovers", until.strftime("%H:%M:%SZ"))
+        }
+        Prospect::Removed => {
+            "it will be replaced as soon as the other members have a healthy quorum".into()
+        }
+        Prospect::Succeeded => {
+            "it will be replaced as soon as the pod of its successor has started".into()
+        }
+        Prospect::Kept(Exception::NoPlace) if member.learner => last_attempt(view, member.number?),
+        Prospect::Kept(Exception::NoPlace) => match &view.observed.pod_refusal {
+            Some(why) => format!("it is kept, because Kubernetes refuses its successor: {why}"),
+            None => "it is kept until there is a place for its successor".into(),
+        },
+        Prospect::Kept(Exception::OwnAccess) if !member.healthy => {
+            "it is not replaced while it may take part in the cluster: check that the operator can reach its pod".into()
+        }
+        Prospect::Kept(_) => return None,
+    })
 }

@@ -3,8 +3,8 @@
 //! After nodes were drained one after the other, one node often runs most members. If that node fails, the quorum is
 //! lost.
 //!
-//! The operator picks the member when it observes the nodes (`sharing.moves`). A member with a volume moves by getting
-//! a new pod. One without a volume is replaced by a new member. No step here names a node: the anti-affinity of the
+//! The operator picks the member when it observes the nodes (`sharing.moves`). A member whose volume can follow it
+//! moves by getting a new pod. Any other is replaced by a new member. No step here names a node: the anti-affinity of the
 //! new pod steers the scheduler to a node without a member.
 
 use crate::members::cluster_view::{ClusterView, has_volume};
@@ -13,9 +13,9 @@ use crate::members::revisions::has_caught_up;
 use crate::values::observed::Member;
 use crate::values::plan::{PlannedStep, Step};
 
-/// The moving member, if it has no volume and Kubernetes accepts new pods. `scale_up` then adds its replacement.
+/// The moving member, if no volume follows it and Kubernetes accepts new pods. `scale_up` then adds its replacement.
 pub(crate) fn being_replaced<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
-    moving(view).filter(|member| !is_on_volume(view, member) && view.observed.pod_refusal.is_none())
+    moving(view).filter(|member| !keeps_volume(view, member) && view.observed.pod_refusal.is_none())
 }
 
 /// Takes the next step of a move: removes a member whose replacement votes, or deletes the pod of a member with a
@@ -24,7 +24,7 @@ pub(crate) fn being_replaced<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
 pub(crate) fn step(view: &ClusterView<'_>, is_healthy: bool) -> Option<PlannedStep> {
     let member = moving(view)?;
     let voters = view.voters().count();
-    if !is_on_volume(view, member) {
+    if !keeps_volume(view, member) {
         // `has_caught_up` requires a healthy, ready member that is at most `MAX_LAG` Raft entries behind the leader.
         let has_data = |other: &Member| other.id == member.id || has_caught_up(view, other);
         // An extra voter is the replacement, or remains after `spec.size` was lowered. Either way this member can go.
@@ -67,7 +67,8 @@ fn moving<'a>(view: &ClusterView<'a>) -> Option<&'a Member> {
     view.voters().find(|member| may_move && member.number == Some(number))
 }
 
-/// Whether the member has a volume that is not being deleted, so that its data outlives its pod.
-fn is_on_volume(view: &ClusterView<'_>, member: &Member) -> bool {
-    member.number.is_some_and(|number| has_volume(view.observed, number))
+/// Whether the member has a volume that follows it to the other node.
+fn keeps_volume(view: &ClusterView<'_>, member: &Member) -> bool {
+    !view.healing.moves_by_replacement
+        && member.number.is_some_and(|number| has_volume(view.observed, number))
 }

@@ -1,6 +1,7 @@
 //! What a decision depends on besides the spec and [`crate::Observed`].
 
 use crate::values::desired::Desired;
+use crate::values::healing::Healing;
 use crate::values::modes::Modes;
 use crate::values::preflight::Preflight;
 use crate::values::record::InPlaceRestore;
@@ -25,6 +26,9 @@ pub struct Circumstances {
     /// The members' storage and TLS.
     #[doc(hidden)]
     pub modes: Modes,
+    /// How long members have been down.
+    #[doc(hidden)]
+    pub healing: Healing,
 }
 
 /// Whose certificates cannot be used, and why.

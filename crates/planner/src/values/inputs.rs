@@ -4,6 +4,7 @@ use jiff::Timestamp;
 
 use crate::values::circumstances::{Circumstances, InPlace, UnusableCertificates};
 use crate::values::desired::Desired;
+use crate::values::healing::Healing;
 use crate::values::modes::Modes;
 use crate::values::observed::Observed;
 use crate::values::preflight::Preflight;
@@ -21,6 +22,8 @@ pub(crate) struct Inputs<'a> {
     pub(crate) preflight: &'a Preflight,
     /// The storage and TLS settings that members have and should get.
     pub(crate) modes: &'a Modes,
+    /// How long members have been down.
+    pub(crate) healing: &'a Healing,
     /// Set only if certificates cannot be used.
     pub(crate) certificates: Option<&'a UnusableCertificates>,
     pub(crate) now: Timestamp,
@@ -40,6 +43,7 @@ impl<'a> Inputs<'a> {
             // `Circumstances` calls its `Preflight` field `way`.
             preflight: &circumstances.way,
             modes: &circumstances.modes,
+            healing: &circumstances.healing,
             certificates: circumstances.certificates.as_ref(),
             now,
         }

@@ -4,6 +4,7 @@ pub(crate) mod backups;
 pub(crate) mod circumstances;
 pub(crate) mod databases;
 pub(crate) mod desired;
+pub(crate) mod healing;
 pub(crate) mod inputs;
 pub(crate) mod modes;
 pub mod names;

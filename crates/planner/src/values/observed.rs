@@ -84,6 +84,13 @@ impl Observed {
         }
     }
 
+    /// Whether this pod was that of a member, and etcd no longer lists it.
+    pub(crate) fn was_removed(&self, number: u32) -> bool {
+        let is_unlisted = |members: &Members| !members.numbers().contains(&number);
+        self.pods.get(&number).is_some_and(|pod| pod.marked)
+            && self.trusted_membership().is_ok_and(is_unlisted)
+    }
+
     /// The node of this member's pod, or else the one that its pod was on.
     pub(crate) fn node_of(&self, number: u32) -> Option<&NodeState> {
         let recorded = self.record.members.get(&number).map(|member| &member.node);

@@ -175,14 +175,17 @@ fn may_be_image_failure(revision: &MemberRevision, pod: &MemberPod) -> bool {
 }
 
 /// The numbers and revisions of the pods that have the spec's template. A pod with outdated flags or CAs
-/// (`must_recreate`) is left out, because it is one of the old pods that the rollout has yet to replace.
+/// (`must_recreate`) is left out, because it is one of the old pods that the rollout has yet to replace. So is the pod of
+/// a removed member, whose etcd exits whatever its template.
 pub(super) fn with_desired_template<'a>(
     desired: &'a Desired,
     observed: &'a Observed,
 ) -> impl Iterator<Item = (u32, &'a MemberRevision)> {
     let all = observed.revisions.iter().map(|(&number, revision)| (number, revision));
-    all.filter(|(_, revision)| {
-        revision.template.as_ref() == Some(&desired.template) && !revision.must_recreate
+    all.filter(|(number, revision)| {
+        revision.template.as_ref() == Some(&desired.template)
+            && !revision.must_recreate
+            && !observed.was_removed(*number)
     })
 }
 

@@ -19,8 +19,6 @@
 //! preparation is over, and `stopped` once the new image has failed. `recreating` is the member whose turn it is to get
 //! a new pod or a successor. *Managed* members are those that the operator has added, and only they have a `number`.
 
-use jiff::SignedDuration;
-
 use crate::members::cluster_view::{ClusterView, has_volume, is_outdated, needs_successor};
 use crate::members::revisions::{
     MAX_LAG, has_caught_up, has_other_image, is_changing, needs_change, revision, runs_its_image,
@@ -29,10 +27,7 @@ use crate::running::rollout::failure::blocked_by;
 use crate::running::rollout::prepare;
 use crate::values::observed::Member;
 use crate::values::plan::{Decision, PlannedStep, RecordChange, Step};
-use crate::values::revision::{MemberRevision, Rollout, Unschedulable};
-
-/// After this time without a node for the new member, the old member leaves first if that makes room.
-const UNSCHEDULABLE_AFTER: SignedDuration = SignedDuration::from_secs(10);
+use crate::values::revision::{MemberRevision, Rollout};
 
 /// Confirms a member's new image once the member has caught up with it. That clears the `change` in its revision.
 pub(super) fn confirm_image(view: &ClusterView<'_>) -> Option<PlannedStep> {
@@ -192,26 +187,12 @@ pub(super) fn remove_replaced(view: &ClusterView<'_>) -> Option<PlannedStep> {
     // A voter beyond the size is the successor, unless `spec.size` was lowered. Then a member must leave anyway.
     let why = if voters > view.desired.size {
         "a new member has taken its place"
-    } else if may_leave_first && needs_node_of_member(view, voters) {
+    } else if may_leave_first && view.waited_for_node_of_member().is_some() {
         "the new member cannot be scheduled on another node"
     } else {
         return None;
     };
     (view.keeps_quorum_without(old) && others.all(is_ready)).then(|| view.remove(old, why))?
-}
-
-/// Whether the successor can be scheduled only on a node that a member frees. Anti-affinity must be the only obstacle
-/// on as many nodes as there are `voters`. Otherwise the node that becomes free may be unfit for another reason.
-fn needs_node_of_member(view: &ClusterView<'_>, voters: usize) -> bool {
-    let members = view.numbers();
-    let mut new = view.observed.revisions.iter().filter(|(number, _)| !members.contains(number));
-    new.any(|(_, revision)| {
-        let is_late =
-            |pending: &Unschedulable| view.now.duration_since(pending.since) >= UNSCHEDULABLE_AFTER;
-        let unschedulable = revision.unschedulable.as_ref();
-        // `kept_apart_from` counts the nodes that would take the pod if no other member ran there.
-        unschedulable.is_some_and(|pending| pending.kept_apart_from >= voters && is_late(pending))
-    })
 }
 
 /// Describes the change of this member for the status, such as `upgrading kv-0002 from 3.6.16 to 3.7.3 (2 of 3)`.
