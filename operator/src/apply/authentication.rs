@@ -7,15 +7,19 @@
 //! The Secrets come first (`certificates/load.rs`), so the operator has every password that it sets. That the Secret for
 //! clients names a user is the record that the operator has switched authentication on. Every step can be repeated.
 
+mod backup;
+
 use api::condition::{self, reason, status};
 use api::objects;
-use etcd::{Login, MemberClient};
+use api::v1beta1::RestoreCause;
+use etcd::{ClusterId, Login, MemberClient};
 use jiff::SignedDuration;
 use k8s_openapi::api::apps::v1::Deployment;
 use kube::Client;
 use kube::runtime::reflector::ObjectRef;
 use planner::{Phase, Plan};
 
+use crate::apply::sidecar::BackupContext;
 use crate::certificates::connection::{self, EtcdUsers};
 use crate::certificates::secrets::SecretStore;
 use crate::clock::now;
@@ -28,9 +32,7 @@ use crate::spec::{SpecProblem, ValidatedCluster};
 
 /// Makes etcd's authentication as the spec says. The result is what keeps it from being so.
 pub async fn follow_spec(
-    client: &Client,
-    caches: &Caches,
-    cluster: &ValidatedCluster,
+    at: &BackupContext<'_>,
     current: &ClusterState,
     plan: &Plan,
     last: &mut LastAuthentication,
@@ -52,7 +54,7 @@ pub async fn follow_spec(
     let waits_for = match (member, users) {
         (None, _) => "all members are healthy",
         (_, None) => "the Secrets with etcd's users are written",
-        _ if is_on && !sidecar_has_user(caches, cluster, current) => {
+        _ if is_on && !sidecar_has_user(at.caches, at.cluster, current) => {
             "the backup sidecar has root's password"
         }
         (Some((members, member)), Some(users)) => {
@@ -61,25 +63,26 @@ pub async fn follow_spec(
                 return None;
             }
             let changed = if is_on {
-                let restored = restored_user(current);
-                let is_first = !is_on_already && is_just_restored(current);
-                let switched = async {
-                    if let Some(restored) = restored.as_deref().filter(|_| is_first) {
-                        let what = "limiting the clients' user to the roles of the source";
-                        let narrowed = narrow(member, wanted.users.clients.name(), restored).await;
-                        narrowed.map_err(|source| Error::Etcd { what, source })?;
-                    }
-                    switch_on(member, &wanted.users, restored.as_deref()).await
-                };
-                Box::pin(switched).await
+                Box::pin(set_up(member, current, &wanted.users, !is_on_already)).await
             } else {
-                Box::pin(switch_off(client, cluster, member)).await.map(|()| true)
+                Box::pin(switch_off(at.client, at.cluster, member)).await.map(|()| true)
             };
             return match changed {
-                Ok(is_checked) => {
-                    if is_checked {
-                        last.note(wanted, now());
+                Ok(false) => {
+                    last.note_enabled(wanted.cluster_id);
+                    None
+                }
+                Ok(true) => {
+                    // A backup from before the operator enabled authentication needs no user: see `grant`.
+                    let was_found_on =
+                        is_on && !is_on_already && !last.has_enabled(wanted.cluster_id);
+                    if was_found_on && may_get_roles(current) {
+                        let pending = backup::pending(at, current, ClusterId(wanted.cluster_id));
+                        if let Some(message) = Box::pin(pending).await {
+                            return Some(problem(reason::WAITING, message));
+                        }
                     }
+                    last.note(wanted, now());
                     None
                 }
                 // A member that does not answer now is asked again.
@@ -137,6 +140,30 @@ fn mounts(sidecar: &Deployment, secret: &str) -> bool {
     is_replaced && secrets.any(|one| one.name == secret)
 }
 
+/// Like [`switch_on`], with the roles that the origin of the data allows. `is_first`: the status does not say yet that
+/// authentication is on.
+async fn set_up(
+    member: &MemberClient,
+    current: &ClusterState,
+    users: &EtcdUsers,
+    is_first: bool,
+) -> Result<bool, Error> {
+    let (user, restored) = (users.clients.name(), restored_user(current));
+    if is_first && has_own_history(current) {
+        let what = "reading the clients' user";
+        let roles = member.roles(user).await.map_err(|source| Error::Etcd { what, source })?;
+        if roles.is_none() {
+            // Nobody has narrowed a user that was never ready, so an earlier recovery makes no difference.
+            return Box::pin(switch_on(member, users, None)).await;
+        }
+    }
+    if let Some(restored) = restored.as_deref().filter(|_| is_first && is_just_restored(current)) {
+        let what = "limiting the clients' user to the roles of the source";
+        narrow(member, user, restored).await.map_err(|source| Error::Etcd { what, source })?;
+    }
+    Box::pin(switch_on(member, users, restored.as_deref())).await
+}
+
 /// Switches authentication on. Once it is on, the users get the passwords of the Secrets: after a restore etcd has those
 /// of the backup. `false` if that is still to be checked. For `restored`, see [`grant`].
 async fn switch_on(
@@ -173,6 +200,26 @@ async fn switch_on(
 fn restored_user(current: &ClusterState) -> Option<String> {
     let last = current.cluster.status.as_ref()?.last_restore.as_ref()?;
     Some(objects::client_user(cluster_in(&last.backup.location).unwrap_or(&current.name.name)))
+}
+
+/// Whether the data began in this cluster, and was only ever restored by a recovery or after a hibernation.
+fn has_own_history(current: &ClusterState) -> bool {
+    let Some(status) = &current.cluster.status else { return true };
+    status.last_restore.as_ref().is_none_or(|last| {
+        last.cause == RestoreCause::Recovery
+            && last.asked.is_none()
+            // Earlier releases did not record `asked`.
+            && current.cluster.spec.restore.is_none()
+            && status.in_place_restores.is_empty()
+            && status.records().restored_in_place.is_none()
+    })
+}
+
+/// Whether the operator may change the roles of the clients' user. After a restore under the same name, they are those
+/// of the backup.
+fn may_get_roles(current: &ClusterState) -> bool {
+    has_own_history(current)
+        || restored_user(current) != Some(objects::client_user(&current.name.name))
 }
 
 /// Whether the roles are still those of the backup. Later an administrator may have granted more on purpose.
@@ -228,11 +275,82 @@ async fn switch_off(
 #[allow(clippy::large_futures, reason = "a test has a stack of its own")]
 mod tests {
     use etcd::{Endpoint, Timeouts, User};
-    use serde_json::json;
+    use serde_json::{Value, json};
     use testbed::cluster::Cluster;
     use testbed::programs::Version;
 
     use super::*;
+    use crate::observe::state::fixture::{pinned, state};
+
+    /// The cluster `kv` after a restore from a backup of the cluster `source`.
+    fn after_restore(
+        source: &str,
+        cause: &str,
+        asked: Option<&str>,
+        records: &Value,
+    ) -> ClusterState {
+        let mut backup = pinned("u-1", "b");
+        backup["location"] = json!(format!("s3://b/v1/shop/{source}/u-1/snapshots/b"));
+        let last = json!({
+            "cause": cause, "asked": asked, "backup": backup, "revision": 7, "time": "2020-01-01T00:00:00Z",
+        });
+        state(&json!({"size": 1}), &json!({"lastRestore": last, "records": records}))
+    }
+
+    fn after_recovery() -> ClusterState {
+        after_restore("kv", "Recovery", None, &json!({}))
+    }
+
+    fn after_restore_in_place() -> ClusterState {
+        after_restore("kv", "Recovery", None, &json!({"restoredInPlace": {"name": "back"}}))
+    }
+
+    #[test]
+    fn only_roles_that_the_operator_may_have_granted_need_a_backup() {
+        for (current, is_own, expected) in [
+            (state(&json!({"size": 1}), &json!({})), true, true),
+            (after_recovery(), true, true),
+            (after_restore("other", "Manual", Some("hash"), &json!({})), false, true),
+            (after_restore("kv", "Manual", Some("hash"), &json!({})), false, false),
+            (after_restore("kv", "Recovery", Some("hash"), &json!({})), false, false),
+            (after_restore_in_place(), false, false),
+        ] {
+            let found = (has_own_history(&current), may_get_roles(&current));
+            assert_eq!(found, (is_own, expected), "{:?}", current.cluster.status);
+        }
+    }
+
+    #[tokio::test]
+    #[ignore = "needs etcd"]
+    async fn after_a_recovery_only_a_user_that_was_never_ready_gets_all_keys_on_real_etcd() {
+        let version = Version::V3_6;
+        let etcd = Cluster::start(version, 1).await;
+        let url = etcd.members[0].place.client_url.clone();
+        let run = |words: &str| version.etcdctl(&url, &words.split(' ').collect::<Vec<_>>());
+        for words in ["user add root:quince", "user grant-role root root", "auth enable"] {
+            run(words);
+        }
+        let users = EtcdUsers {
+            root: User::new(etcd::ROOT, "quince"),
+            clients: User::new("kv-client", "plum"),
+        };
+        let endpoint = Endpoint { url: url.clone(), server_name: None };
+        let member = MemberClient::connect_as(&endpoint, None, &users.root, &Timeouts::default())
+            .await
+            .unwrap();
+        let has_access = async |current: ClusterState, is_first: bool| {
+            set_up(&member, &current, &users, is_first).await.unwrap();
+            member.has_permissions("kv-client").await.unwrap()
+        };
+        // Its role may have been narrowed since the backup.
+        for (current, is_first) in [(after_recovery(), false), (after_restore_in_place(), true)] {
+            assert!(!has_access(current, is_first).await);
+            run("--user=root:quince user delete kv-client");
+        }
+        assert!(has_access(after_recovery(), true).await);
+        member.revoke_role("kv-client", "kv-client").await.unwrap();
+        assert!(!has_access(after_recovery(), true).await, "a revoked role is back");
+    }
 
     /// After a restore etcd has the passwords of the backup, and the Secrets of a new cluster have others.
     #[tokio::test]

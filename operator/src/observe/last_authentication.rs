@@ -21,16 +21,30 @@ pub struct DesiredAuthentication {
 
 /// The last time that it was so.
 #[derive(Default)]
-pub struct LastAuthentication(Option<(Timestamp, DesiredAuthentication)>);
+pub struct LastAuthentication {
+    seen: Option<(Timestamp, DesiredAuthentication)>,
+    /// The ID of the etcd cluster in which this process has enabled authentication. The cached status may not say so yet.
+    enabled_in: Option<u64>,
+}
 
 impl LastAuthentication {
     /// Whether this was so a short while ago.
     pub fn is_recent(&self, wanted: &DesiredAuthentication, now: Timestamp) -> bool {
-        self.0.as_ref().is_some_and(|(at, was)| was == wanted && now.duration_since(*at) < AGAIN)
+        self.seen.as_ref().is_some_and(|(at, was)| was == wanted && now.duration_since(*at) < AGAIN)
     }
 
     /// Remembers that it is so now.
     pub fn note(&mut self, wanted: DesiredAuthentication, now: Timestamp) {
-        self.0 = Some((now, wanted));
+        self.seen = Some((now, wanted));
+    }
+
+    /// Whether this process has enabled authentication in this etcd cluster.
+    pub fn has_enabled(&self, cluster_id: u64) -> bool {
+        self.enabled_in == Some(cluster_id)
+    }
+
+    /// Remembers that it has.
+    pub fn note_enabled(&mut self, cluster_id: u64) {
+        self.enabled_in = Some(cluster_id);
     }
 }

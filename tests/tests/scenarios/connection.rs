@@ -16,7 +16,8 @@ use tests::scenario::{
 };
 
 use crate::auth::has_three;
-use crate::data::{backup_now, filled, keys, same_keys};
+use crate::data::{backup_now, etcdctl, filled, keys, lose, on_a_volume, same_keys};
+use crate::recovery::recovered;
 
 /// A name that only the spec gives to the members.
 const NAME: &str = "etcd.example.com";
@@ -41,7 +42,7 @@ pub(crate) async fn applications_write_while_authentication_is_switched_on(
     ensure!(annotations.contains_key("example.com/a"), "{annotations:?}");
     let pod = ready.leader()?.name_any();
     let health = ["endpoint", "health", "--endpoints=https://127.0.0.1:2379"];
-    crate::data::etcdctl(sandbox, cluster, &pod, &health).await?;
+    etcdctl(sandbox, cluster, &pod, &health).await?;
 
     let writer = StrictWriter::start(cluster);
     writer.wait_for_puts(20).await?;
@@ -99,6 +100,30 @@ async fn without_tls_operator_and_sidecar_use_the_generated_root_password() -> R
         copy.change(json!({"auth": {"enabled": false}})).await?;
         copy.ready(3).await?;
         same_keys(&copy, &before).await
+    })
+    .await
+}
+
+/// Without a change log, nothing but the operator orders a backup of the new user.
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn a_user_that_was_added_after_authentication_was_on_survives_a_recovery() -> Result<()> {
+    on_a_volume("added-user", async |sandbox, store| {
+        let spec = json!({"size": 1, "TLS": {"auto": {}}, "backup": store.policy(&json!({}))});
+        let cluster = sandbox.cluster("kv", spec).await?;
+        let pods = cluster.ready(1).await?.pods;
+        let member = pods.first().context("no member")?.name_any();
+        for words in ["user add root:plum", "user grant-role root root", "auth enable"] {
+            etcdctl(sandbox, &cluster, &member, &words.split(' ').collect::<Vec<_>>()).await?;
+        }
+        backup_now(sandbox, "without-the-user").await?;
+        switch_on(&cluster).await?;
+
+        let as_root = cluster.as_root();
+        lose(sandbox, &as_root, &pods).await?;
+        recovered(sandbox, &as_root, 1).await?;
+        cluster.client().await?.put(b"recovered", b"1").await?;
+        Ok(())
     })
     .await
 }

@@ -3,7 +3,7 @@
 use crate::apply::authentication;
 use crate::clock::now;
 use crate::controllers::context::Context;
-use crate::controllers::decision::Decision;
+use crate::controllers::decision::{Decision, backup_context};
 use crate::observe::history::History;
 
 /// Switches etcd's authentication on or off. The status says what keeps the operator from it, or that clients are
@@ -11,8 +11,8 @@ use crate::observe::history::History;
 pub async fn apply(decided: Decision, ctx: &Context, history: &mut History) -> Decision {
     let Decision { current, cluster, plan, .. } = &decided;
     let last = &mut history.authentication;
-    let problem =
-        authentication::follow_spec(&ctx.client, &ctx.caches, cluster, current, plan, last).await;
+    let at = &backup_context(cluster, ctx);
+    let problem = authentication::follow_spec(at, current, plan, last).await;
     let problem = match problem {
         None => history.client_access.problem(current, now()).await,
         problem => problem,
