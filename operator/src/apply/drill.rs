@@ -3,6 +3,7 @@
 //! A pod is deleted only after the status has its result, and everything before that can be repeated. So the operator
 //! may be killed at any point.
 
+mod create;
 pub mod turns;
 
 use std::collections::HashSet;
@@ -17,7 +18,6 @@ use kube::ResourceExt;
 use planner::Phase;
 
 use crate::apply::corrupt_members;
-use crate::apply::create_pod::create;
 use crate::apply::sidecar::BackupContext;
 use crate::clock::now;
 use crate::error::Error;
@@ -26,7 +26,7 @@ use crate::k8s::watches::Caches;
 use crate::k8s::{is_unacceptable, message};
 use crate::observe::{drill, state::ClusterState};
 use crate::resources::compute::MEMBER;
-use crate::resources::drill::{DrillRun, pod, with_disk_space};
+use crate::resources::drill::{DrillRun, memory_needed, pod, with_disk_space};
 use crate::sidecar::log_size;
 use crate::sidecar::state::{BackupState, DesiredBackup};
 use crate::spec::backup::ValidatedBackup;
@@ -229,18 +229,10 @@ impl DrillRunner<'_> {
             members.filter_map(|it| it.db_size_bytes).max().unwrap_or_default().unsigned_abs();
         let log = self.log_size(backup, run.store).await.unwrap_or_default();
         let (pods, pod) = (self.pods(), pod(self.at.cluster, backup, run));
-        let created = match create(
-            &pods,
-            &with_disk_space(MEMBER.add_to(&pod), backup, database, log),
-            MEMBER,
-            false,
-        )
-        .await
-        {
-            // A LimitRange may refuse our amounts.
-            Err(error) if is_unacceptable(&error) => create(&pods, &pod, MEMBER, false).await,
-            created => created,
-        };
+        let sized = with_disk_space(MEMBER.add_to(&pod), backup, database, log);
+        let created =
+            Box::pin(create::first_accepted(&pods, &sized, &pod, memory_needed(database, log)))
+                .await;
         fault::point("after-drill");
         match created {
             Err(error) if is_unacceptable(&error) => Ok(Some(drill::undecided(format!(

@@ -1,7 +1,7 @@
 //! The pod of a restore drill: `etcd-restore-init drill` in etcd's own image. It reads through the sidecar, and has no
 //! certificate of the cluster's etcd.
 
-use api::{annotations, labels, objects, ports};
+use api::{annotations, labels, objects, ports, quantity};
 use k8s_openapi::api::core::v1::{
     Affinity, Container, EmptyDirVolumeSource, Pod, PodAffinityTerm, PodAntiAffinity,
     PodReadinessGate, PodSpec, Volume, WeightedPodAffinityTerm,
@@ -26,6 +26,8 @@ const BASE_BYTES: u64 = 256 << 20;
 const LOG_BYTES: u64 = 4 << 30;
 /// By how much a change log typically shrinks in the store.
 const COMPRESSION: u64 = 4;
+/// The memory that etcd needs in addition to its database, as docs/production.md advises for members.
+const BASE_MEMORY: u64 = 512 << 20;
 
 /// One drill.
 pub struct DrillRun<'a> {
@@ -87,11 +89,38 @@ pub fn with_disk_space(mut pod: Pod, backup: &ValidatedBackup, database: u64, lo
         let resources = container.resources.get_or_insert_default();
         for (amounts, bytes) in [(&mut resources.requests, request), (&mut resources.limits, limit)]
         {
-            let amount = Quantity(format!("{}Mi", bytes.div_ceil(1 << 20)));
-            amounts.get_or_insert_default().insert("ephemeral-storage".into(), amount);
+            amounts.get_or_insert_default().insert("ephemeral-storage".into(), mebibytes(bytes));
         }
     }
     pod
+}
+
+/// The memory for a database of this size, after `log` stored bytes of the change log were applied to it.
+pub fn memory_needed(database: u64, log: u64) -> u64 {
+    let log = log.saturating_mul(COMPRESSION).min(LOG_BYTES);
+    database.saturating_add(log).saturating_add(BASE_MEMORY)
+}
+
+/// Lowers the memory request of every container to `bytes`. Init containers count too, because a quota charges the
+/// larger request.
+pub fn with_memory_request(mut pod: Pod, bytes: u64) -> Pod {
+    let Some(spec) = &mut pod.spec else { return pod };
+    for container in spec.init_containers.iter_mut().flatten().chain(&mut spec.containers) {
+        let resources = container.resources.get_or_insert_default();
+        // A missing request defaults to the limit. Without both, a LimitRange may set any amount.
+        let present = [&resources.requests, &resources.limits]
+            .into_iter()
+            .find_map(|amounts| amounts.as_ref()?.get("memory"))
+            .and_then(|amount| quantity::bytes(&amount.0));
+        if present.is_none_or(|present| present > u128::from(bytes)) {
+            resources.requests.get_or_insert_default().insert("memory".into(), mebibytes(bytes));
+        }
+    }
+    pod
+}
+
+fn mebibytes(bytes: u64) -> Quantity {
+    Quantity(format!("{}Mi", bytes.div_ceil(1 << 20)))
 }
 
 fn install(cluster: &ValidatedCluster, image: &str) -> Container {

@@ -155,6 +155,23 @@ async fn a_recovery_waits_for_a_missing_key_and_restores_nothing_older() -> Resu
 
 #[tokio::test]
 #[ignore = "runs with --all"]
+async fn a_drill_runs_although_the_quota_has_no_room_for_another_member() -> Result<()> {
+    on_a_volume("drill-quota", async |sandbox, store| {
+        // About 1Gi is left beside the member and the sidecar.
+        sandbox
+            .kubectl(&["create", "quota", "memory", "--hard=requests.memory=3648Mi"], "")
+            .await?;
+        let pod = json!({"resources": {"requests": {"memory": "2560Mi"}}});
+        let spec = json!({"size": 1, "pod": pod, "backup": store.policy(&json!({"drill": {}}))});
+        let cluster = sandbox.cluster("kv", spec).await?;
+        cluster.ready(1).await?;
+        drill(sandbox, &cluster, "small", 1).await.map(drop)
+    })
+    .await
+}
+
+#[tokio::test]
+#[ignore = "runs with --all"]
 async fn a_drill_marks_damage_but_nothing_for_its_own_failures() -> Result<()> {
     on_a_volume("drills", async |sandbox, store| {
         let cluster = sandbox.cluster("kv", store.spec(&json!({"drill": {}}))).await?;
