@@ -21,7 +21,7 @@ spec:
   TLS:
     auto: {}
   # Without storage, a member's data is lost with its pod. For real data, uncomment this.
-  # storage: {volumeClaimTemplate: {spec: {resources: {requests: {storage: 8Gi}}}}}
+  # storage: {volumeClaimTemplate: {spec: {resources: {requests: {storage: 10Gi}}}}}
   backup:
     storageType: S3
     s3:

@@ -10,10 +10,10 @@ spec:
   TLS:
     auto: {}
   # Without storage, a member's data is lost with its pod. For real data, uncomment this.
-  # storage: {volumeClaimTemplate: {spec: {resources: {requests: {storage: 8Gi}}}}}
+  # storage: {volumeClaimTemplate: {spec: {resources: {requests: {storage: 10Gi}}}}}
   backup:
     pv:
-      volumeSizeInMB: 2048
+      volumeSizeInMB: 10240
       # Use a class with the reclaimPolicy Retain. With Delete, the backups are deleted together with the namespace or
       # the PersistentVolumeClaim.
       # storageClassName: retained

@@ -9,9 +9,9 @@ spec:
   storage:
     volumeClaimTemplate:
       spec:
-        resources: {requests: {storage: 2Gi}}
+        resources: {requests: {storage: 10Gi}}
   backup:
-    pv: {volumeSizeInMB: 2048}
+    pv: {volumeSizeInMB: 10240}
     # Stores every change, so that you can restore any second of the last 24 hours.
     changeLog: {}
     # Restores the newest backup on trial every day, and compares the result with the cluster.

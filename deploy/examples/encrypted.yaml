@@ -12,8 +12,8 @@ spec:
   storage:
     volumeClaimTemplate:
       spec:
-        resources: {requests: {storage: 2Gi}}
+        resources: {requests: {storage: 10Gi}}
   backup:
-    pv: {volumeSizeInMB: 2048}
+    pv: {volumeSizeInMB: 10240}
     changeLog: {}
     drill: {}

@@ -33,7 +33,7 @@ spec:
     keep: true
     volumeClaimTemplate:
       spec:
-        resources: {requests: {storage: 8Gi}}
+        resources: {requests: {storage: 10Gi}}
   backup:
     storageType: S3
     s3: {bucket: etcd-backups, credentialsSecret: bucket-credentials}

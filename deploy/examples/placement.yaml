@@ -11,7 +11,7 @@ spec:
   TLS:
     auto: {}
   # Without storage, a member's data is lost with its pod. For real data, uncomment this.
-  # storage: {volumeClaimTemplate: {spec: {resources: {requests: {storage: 8Gi}}}}}
+  # storage: {volumeClaimTemplate: {spec: {resources: {requests: {storage: 10Gi}}}}}
   version: 3.6.16
   pod:
     antiAffinity: true

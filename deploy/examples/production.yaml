@@ -48,7 +48,7 @@ spec:
     keep: true
     volumeClaimTemplate:
       spec:
-        resources: {requests: {storage: 8Gi}}
+        resources: {requests: {storage: 10Gi}}
   backup:
     # Unlike a volume, a bucket lets the sidecar leave a dead node or zone.
     storageType: S3

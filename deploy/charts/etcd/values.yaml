@@ -57,6 +57,7 @@ auth:
 persistence:
   # False: members keep their data in their pods. Volumes can be added later, but not removed.
   enabled: true
+  # Some providers have a higher minimum, such as 10Gi on Vultr.
   size: 8Gi
   # Empty: global.storageClass, global.defaultStorageClass, or the default class. "-": volumes without a class.
   # Another class or access mode replaces the members one by one.
@@ -71,7 +72,7 @@ persistence:
   # you have said what becomes of them; its message has the command.
   keep: true
 
-# Backups: spec.backup of a Cluster, such as {pv: {volumeSizeInMB: 2048}} or {storageType: S3, s3: {bucket: …}}.
+# Backups: spec.backup of a Cluster, such as {pv: {volumeSizeInMB: 10240}} or {storageType: S3, s3: {bucket: …}}.
 # These fields are off unless you set them:
 #   changeLog: {}                                          store every change
 #   drill: {rto: 2m}                                       restore the newest backup on trial every day
