@@ -35,9 +35,9 @@ impl Args {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Decide whether etcd may start. It may on a data directory with a write-ahead log, and on an empty one only if no
-    /// data can be lost: never in a pod that has served, and for a joining member not until the existing members list
-    /// it.
+    /// Decide whether etcd may start. It may on its own data directory with a write-ahead log, and on an empty one only
+    /// if no data can be lost: never in a pod that has served, and for a joining member not until the existing members
+    /// list it.
     Guard(Box<GuardArgs>),
 
     /// Copy this binary and the trusted CA certificates into a folder that is shared with an init container of another

@@ -32,7 +32,7 @@ use crate::data_dir::child_process;
 use crate::drill::args::DrillArgs;
 use crate::guard::args::GuardArgs;
 use crate::guard::config::Config;
-use crate::guard::startup_probe;
+use crate::guard::{GuardDecision, ownership, startup_probe};
 use crate::hooks::pre_stop::PreStopArgs;
 use crate::hooks::{etcd_version, install, pre_stop};
 use crate::restore::args::RunArgs;
@@ -66,11 +66,16 @@ fn main() -> ExitCode {
 
 fn guard(args: GuardArgs) -> ExitCode {
     let termination_log = args.termination_log.clone();
-    // Not fatal: etcd does not need this program, and reports a full disk itself.
-    if let Some(Err(error)) = args.install_to.as_deref().map(install::into) {
-        eprintln!("the binary for the other containers is missing: {error:#}");
-    }
+    let install_to = args.install_to.clone();
     let outcome = Config::try_from(args).and_then(|config| {
+        // This comes first, because the binary is installed on the same volume.
+        if let Some(message) = ownership::check(&config)? {
+            return Ok(GuardDecision::ForeignData(message));
+        }
+        // Not fatal: etcd does not need this program, and reports a full disk itself.
+        if let Some(Err(error)) = install_to.as_deref().map(install::into) {
+            eprintln!("the binary for the other containers is missing: {error:#}");
+        }
         let runtime = runtime()?;
         let verdict = runtime.block_on(guard::run(config));
         // A running DNS lookup must not delay the exit.

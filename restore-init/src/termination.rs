@@ -3,6 +3,7 @@
 use std::{collections::BTreeSet, fs, io::Write, path::Path, process::ExitCode};
 
 use api::drill::{DrillReport, DrillResult};
+use api::internal::data_owner::EXIT_FOREIGN_DATA;
 use api::restore::{RESTORED, RestoreReport};
 use archive_reader::Code;
 use serde::Serialize;
@@ -42,6 +43,10 @@ pub(crate) fn report_guard(outcome: anyhow::Result<GuardDecision>, log: &Path) -
         Ok(GuardDecision::DataLost(message)) => {
             write_message(log, "DataLost", &message);
             ExitCode::from(3)
+        }
+        Ok(GuardDecision::ForeignData(message)) => {
+            write_message(log, "ForeignData", &message);
+            ExitCode::from(EXIT_FOREIGN_DATA)
         }
         Ok(GuardDecision::Ended(signal)) => {
             eprintln!("terminated by a signal before etcd could start");

@@ -6,6 +6,7 @@ pub(crate) mod crc32c;
 mod difference;
 mod edge;
 mod leased;
+pub(crate) mod members;
 mod position;
 mod records;
 pub(crate) mod space;

@@ -69,6 +69,10 @@ impl Facts {
         self.contents.raft_term
     }
 
+    pub(crate) fn into_members(self) -> Vec<Member> {
+        self.members.into_values().collect()
+    }
+
     pub(crate) fn count(&mut self, bucket: &str, entries: u64) {
         match self.contents.buckets.get_mut(bucket) {
             Some(count) => *count += entries,

@@ -2,4 +2,5 @@
 
 pub use crate::checker::structure::{DIGEST, Structure};
 pub use crate::checker::{sampling_checker, take_key_sample};
+pub use crate::database::members::members;
 pub use crate::key_sample::{KeySample, rank};

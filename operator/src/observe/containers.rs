@@ -50,8 +50,8 @@ pub fn start_failure(pod: &Pod) -> Option<StartFailure> {
     Some(StartFailure { why: exit_message(etcd), since, ended: true })
 }
 
-/// Whether the guard cannot do its work and waits for a restart. It reports lost data by another
-/// exit code.
+/// Whether the guard cannot do its work and waits for a restart. It reports lost and foreign data by
+/// other exit codes.
 fn has_failed(guard: &ContainerStatus) -> bool {
     let waits = guard.state.as_ref().is_some_and(|state| state.waiting.is_some());
     waits && last_end(guard).is_some_and(|end| end.exit_code == 1)
@@ -187,6 +187,7 @@ mod tests {
                 NEVER,
                 None,
             ),
+            (&crashed(4, "Error"), waits("PodInitializing"), NEVER, None),
             (&waits("ErrImagePull"), waits("PodInitializing"), ONCE, None),
             (
                 &waits("ImagePullBackOff"),

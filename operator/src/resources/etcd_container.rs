@@ -1,5 +1,6 @@
 //! The containers of a member's pod: the init container `guard` and etcd.
 
+use api::internal::data_owner::DataOwner;
 use api::{annotations, objects, ports};
 use k8s_openapi::api::core::v1::{
     Container, ContainerPort, EnvVar, ExecAction, HTTPGetAction, Probe, VolumeMount,
@@ -37,6 +38,13 @@ pub fn initial_cluster(cluster: &ValidatedCluster, number: u32, start: &MemberSt
         .iter()
         .flat_map(|member| member.peer_urls.iter().map(|url| format!("{}={url}", member.name)));
     numbers.into_iter().map(pair).chain(of_old).collect::<Vec<_>>().join(",")
+}
+
+/// The value of [`annotations::DATA_OWNER`] for a new member.
+pub fn data_owner(cluster: &ValidatedCluster, number: u32) -> String {
+    let member = cluster.name.member(number);
+    DataOwner { namespace: &cluster.name.namespace, member: &member, cluster_uid: &cluster.uid }
+        .to_string()
 }
 
 /// etcd itself.

@@ -6,7 +6,7 @@
 use std::{fs, path::Path};
 
 use anyhow::{Context, bail};
-use api::annotations::SERVED;
+use api::annotations::{DATA_OWNER, SERVED};
 
 /// Whether the operator has recorded that this pod served. Fails if the file cannot be read, because the pod may
 /// have served.
@@ -17,9 +17,19 @@ pub(crate) fn has_served(file: &Path) -> anyhow::Result<bool> {
     served(&text)
 }
 
+/// The member whose data the volume must hold. `None` also if the file cannot be read: a member with a write-ahead log
+/// starts without it, and any other fails in [`has_served`].
+pub(crate) fn data_owner(file: &Path) -> Option<String> {
+    let text = fs::read_to_string(file).ok()?;
+    quoted_value(&text, DATA_OWNER).map(|value| value.trim_matches('"').to_owned())
+}
+
+fn quoted_value<'a>(text: &'a str, key: &str) -> Option<&'a str> {
+    text.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('='))
+}
+
 fn served(text: &str) -> anyhow::Result<bool> {
-    let mut values = text.lines().filter_map(|line| line.strip_prefix(SERVED)?.strip_prefix('='));
-    match values.next() {
+    match quoted_value(text, SERVED) {
         None | Some(r#""false""#) => Ok(false),
         Some(r#""true""#) => Ok(true),
         Some(other) => bail!("the annotation {SERVED} is {other}; set it to \"true\" or \"false\""),

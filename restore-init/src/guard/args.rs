@@ -6,7 +6,8 @@ use clap::ValueEnum;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct GuardArgs {
-    /// etcd's data directory; the guard only reads it
+    /// etcd's data directory; the guard only reads it. If the pod's annotations name its owner, that is recorded in
+    /// `DIR.owner`
     #[arg(long, value_name = "DIR", default_value = "/var/etcd/data")]
     pub data_dir: PathBuf,
 
@@ -44,8 +45,8 @@ pub(crate) struct GuardArgs {
     #[arg(long, value_name = "FILE")]
     pub annotations: PathBuf,
 
-    /// First copy this binary and the trusted CA certificates into this folder for the other containers, as `install`
-    /// does
+    /// Copy this binary and the trusted CA certificates into this folder for the other containers, as `install` does,
+    /// unless the data is not this member's
     #[arg(long, value_name = "DIR")]
     pub install_to: Option<PathBuf>,
 

@@ -1,6 +1,8 @@
 //! Decides whether etcd may start on this data directory.
 //!
 //! ```text
+//! somebody else's data? ── yes ─────────────────────────────────────────> ForeignData
+//!        │ no
 //! data dir has a WAL? ──── yes ─────────────────────────────────────────> start
 //!        │ no
 //! has this pod served? ─── yes ─────────────────────────────────────────> DataLost
@@ -11,13 +13,14 @@
 //!        └ listed as a member that has started before ──────────────────> DataLost
 //! ```
 //!
-//! The write-ahead log (WAL) is checked first, so that after a reboot of all nodes etcd starts without other members
+//! The write-ahead log (WAL) is checked early, so that after a reboot of all nodes etcd starts without other members
 //! and without the annotation. A directory without a WAL counts as empty, because etcd creates the WAL last. In a new
 //! pod etcd completes such a directory. In a pod that has served, such a directory means lost data.
 
 mod annotations;
 pub(crate) mod args;
 pub(crate) mod config;
+pub(crate) mod ownership;
 mod peers;
 pub(crate) mod startup_probe;
 mod tls;
@@ -36,6 +39,8 @@ pub(crate) enum GuardDecision {
     Start(String),
     /// etcd must not start; with the message for users.
     DataLost(String),
+    /// etcd must not start, and the volume must be kept; with the message for users.
+    ForeignData(String),
     /// This signal came before the decision.
     Ended(u8),
 }
@@ -77,6 +82,10 @@ async fn decide(config: &Config) -> anyhow::Result<GuardDecision> {
         return Ok(GuardDecision::DataLost(lost_since_started(&config.name, &config.data_dir)));
     }
     wait_for_member_list::wait_by_name(joining, &listed.others).await;
+    // Another member may have started in the same folder during the wait.
+    if let Some(message) = ownership::check(config)? {
+        return Ok(GuardDecision::ForeignData(message));
+    }
     Ok(GuardDecision::Start(format!("the members list {}", joining.peer_url)))
 }
 

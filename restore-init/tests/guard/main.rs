@@ -14,4 +14,5 @@ mod harness;
 mod joining;
 mod misbehaving;
 mod mixed_schemes;
+mod ownership;
 mod states;

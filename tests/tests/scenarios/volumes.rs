@@ -1,5 +1,6 @@
 //! Members with their data on volumes: the data stays when the pods are deleted.
 
+mod foreign_data;
 mod retained;
 mod reverted;
 

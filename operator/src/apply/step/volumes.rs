@@ -3,6 +3,7 @@
 //! A PVC has the image of its member as an annotation. So the member returns with that image, also without a quorum.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use api::{annotations, image, labels};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
@@ -11,6 +12,7 @@ use planner::Membership;
 use serde_json::{Value, json};
 
 use crate::apply::dry_run::CREATING_A_CLAIM;
+use crate::apply::foreign_data;
 use crate::apply::step::StepRunner;
 use crate::apply::step::rollout::BEFORE_THE_FIRST;
 use crate::apply::volume_sizes::as_claimed;
@@ -18,6 +20,7 @@ use crate::error::Error;
 use crate::k8s::objects::Objects;
 use crate::observe::pod_image::desired_image;
 use crate::observe::volumes::is_ours;
+use crate::resources::etcd_container::data_owner;
 use crate::resources::member_start::MemberStart;
 use crate::resources::pod::member_pod;
 use crate::resources::volume::{member_claim, mode_annotations};
@@ -32,6 +35,8 @@ impl StepRunner<'_> {
         let Some(storage) = &self.cluster.storage else { return Ok(()) };
         let mut claim = member_claim(self.cluster, storage, number);
         claim.annotations_mut().extend(mode_annotations(self.cluster.tls_mode(), storage));
+        let owner = data_owner(self.cluster, number);
+        claim.annotations_mut().insert(annotations::DATA_OWNER.into(), owner);
         match self.claims().create(&claim, CREATING_A_CLAIM).await {
             Ok(_) => Ok(()),
             Err(Error::Conflict { .. }) => self.claimed(&claim.name_any()).await,
@@ -96,13 +101,19 @@ impl StepRunner<'_> {
         self.claims().patch(claim.as_ref(), change, "marking a claim").await.map(drop)
     }
 
-    /// Deletes the PVC that was read. Kubernetes keeps it until no pod uses it.
+    /// Deletes the PVC that was read. Kubernetes keeps it until no pod uses it. A PVC with somebody else's data is
+    /// only released, whichever rule has given up its member.
     pub async fn delete_volume(&self, number: u32) -> Result<StepOutcome, Error> {
         let Some(claim) = self.current.claims.get(&number) else { return Ok(StepOutcome::Done) };
         if claim.metadata.deletion_timestamp.is_some() {
             return Ok(StepOutcome::Done);
         }
-        self.claims().delete_unchanged(claim.as_ref(), "deleting a claim").await?;
+        match foreign_data::finding(self.current, number) {
+            Some(finding) => {
+                foreign_data::release(self.client, self.current, claim, &finding).await?;
+            }
+            None => self.claims().delete_unchanged(claim.as_ref(), "deleting a claim").await?,
+        }
         Ok(StepOutcome::Done)
     }
 
@@ -139,6 +150,7 @@ impl StepRunner<'_> {
         let claim = self.current.claims.get(&number).filter(|_| marked);
         let noted = claim.map(|claim| as_noted(as_claimed(&own, claim), claim));
         let mut pod = member_pod(noted.as_ref().unwrap_or(&own), number, &start, self.init_image);
+        copy_data_owner(&mut pod, self.current.claims.get(&number).map(Arc::as_ref));
         if marked {
             pod.annotations_mut().insert(annotations::SERVED.into(), "true".into());
         }
@@ -167,6 +179,15 @@ fn as_noted(cluster: ValidatedCluster, claim: &PersistentVolumeClaim) -> Validat
     match (noted(annotations::ETCD_VERSION), noted(annotations::IMAGE)) {
         (Some(version), Some(image)) => ValidatedCluster { version, image, ..cluster },
         _ => cluster,
+    }
+}
+
+/// The PVC names the owner of its data: a member of an earlier Cluster if it was taken over, and none if an earlier
+/// release has created it.
+fn copy_data_owner(pod: &mut Pod, claim: Option<&PersistentVolumeClaim>) {
+    pod.annotations_mut().remove(annotations::DATA_OWNER);
+    if let Some(owner) = claim.and_then(|claim| claim.annotations().get(annotations::DATA_OWNER)) {
+        pod.annotations_mut().insert(annotations::DATA_OWNER.into(), owner.clone());
     }
 }
 

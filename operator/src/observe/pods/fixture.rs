@@ -52,3 +52,15 @@ pub fn running() -> Value {
 pub fn waiting(reason: &str) -> Value {
     json!({"waiting": {"reason": reason}})
 }
+
+/// A pod whose etcd waits for a guard with this state and last state.
+pub fn guarded(state: &Value, last: &Value) -> Pod {
+    let etcd = container("etcd", &waiting("PodInitializing"), &json!({}));
+    pod("Pending", &container("guard", state, last), &etcd)
+}
+
+/// The state of a guard that has found another owner's data.
+pub fn refused_data() -> Value {
+    let report = json!({"reason": "ForeignData", "message": "it holds data of u-0"});
+    json!({"terminated": {"exitCode": 4, "message": format!("{report}\n")}})
+}

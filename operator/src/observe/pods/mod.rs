@@ -3,6 +3,7 @@
 pub mod dns;
 #[cfg(test)]
 pub(crate) mod fixture;
+pub mod foreign_data;
 pub mod restore;
 pub mod state;
 
@@ -52,12 +53,14 @@ pub fn is_marked(pod: &Pod) -> bool {
     pod.annotations().get(annotations::SERVED).is_some_and(|value| value == "true")
 }
 
-/// Whether the pod's etcd never ran and the pod was created from another template than this one.
+/// Whether the pod's etcd never ran and the pod was created from another template than this one. A pod
+/// on foreign data stays, since it reports that.
 pub fn is_outdated(pod: &Pod, template: &str) -> bool {
     let made_from = pod.annotations().get(annotations::TEMPLATE);
     let waits =
         never_ran(pod) && !is_marked(pod) && matches!(state::pod_state(pod), PodState::Pending(_));
-    waits && made_from.is_some_and(|made_from| made_from != template)
+    let is_refused = foreign_data::refusal(pod).is_some();
+    waits && !is_refused && made_from.is_some_and(|made_from| made_from != template)
 }
 
 /// Whether the pod's etcd does not run and the pod was created from another policy than this one. A
@@ -81,9 +84,10 @@ pub fn is_down_by(pod: &Pod, policy: &str) -> bool {
     is_down(pod) && made_from.is_some_and(|made_from| made_from == policy)
 }
 
-/// Whether the pod is pending or crash-looping.
+/// Whether the pod is pending or crash-looping, for a reason that may be in the spec.
 pub fn is_down(pod: &Pod) -> bool {
     matches!(state::pod_state(pod), PodState::Pending(_) | PodState::CrashLooping(_))
+        && foreign_data::refusal(pod).is_none()
 }
 
 fn role(pod: &Pod, name: &ClusterName) -> PodRole {
@@ -101,7 +105,9 @@ fn role(pod: &Pod, name: &ClusterName) -> PodRole {
 mod tests {
     use super::*;
     use crate::k8s::containers::GUARD_CONTAINER;
-    use crate::observe::pods::fixture::{container, exited, pod, running, waiting};
+    use crate::observe::pods::fixture::{
+        container, exited, guarded, pod, refused_data, running, waiting,
+    };
     use serde_json::{Value, json};
 
     #[test]
@@ -136,6 +142,18 @@ mod tests {
         }))
         .unwrap();
         assert!(is_outdated(&unscheduled, "new"));
+    }
+
+    #[test]
+    fn a_pod_on_foreign_data_is_pending_and_neither_outdated_nor_a_fault_of_its_template() {
+        let mut pod = guarded(&waiting("CrashLoopBackOff"), &refused_data());
+        let made_from = [annotations::TEMPLATE, annotations::POLICY];
+        pod.metadata.annotations =
+            Some(made_from.map(|key| (key.to_owned(), "old".to_owned())).into());
+        pod.status.as_mut().unwrap().container_statuses.as_mut().unwrap()[0].restart_count = 0;
+        assert_eq!(state::pod_state(&pod), PodState::Pending("it holds data of u-0".into()));
+        assert!(never_ran(&pod) && !is_outdated(&pod, "new"));
+        assert!(!is_down_since(&pod, "new") && !is_down_by(&pod, "old"));
     }
 
     #[test]

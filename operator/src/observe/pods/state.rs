@@ -8,7 +8,7 @@ use crate::k8s::containers::{
     CRASH_LOOP, ETCD_CONTAINER, GUARD_CONTAINER, RESTORE_CONTAINER, container,
 };
 use crate::observe::pod_image::image_change;
-use crate::observe::pods::restore;
+use crate::observe::pods::{foreign_data, restore};
 
 /// The exit code of `etcd-restore-init guard` if the data that was there is gone.
 const DATA_LOST: i32 = 3;
@@ -33,6 +33,10 @@ pub fn pod_state(pod: &Pod) -> PodState {
             return PodState::Pending("etcd is restarting with another image".into());
         }
         return etcd.map_or_else(|| PodState::Pending(pending(pod)), |etcd| main(etcd, since));
+    }
+    // Not a crash loop, for which the member would be replaced.
+    if let Some(why) = foreign_data::refusal(pod) {
+        return PodState::Pending(why);
     }
     if exit_code(guard) == Some(DATA_LOST) || last_exit_code(guard) == Some(DATA_LOST) {
         return PodState::DataLost;
