@@ -23,6 +23,7 @@ mod fingerprints;
 mod freeze;
 mod hash;
 mod health;
+mod http;
 mod id;
 mod kv;
 mod maintenance;
@@ -32,6 +33,7 @@ mod refusal;
 mod snapshot;
 mod status;
 mod tls;
+mod traffic;
 mod user;
 mod v2;
 mod watch;
@@ -60,5 +62,6 @@ pub use watch::{AuthState, KeyChange, MAX_BEHIND, Moment, Revision, Watch, Watch
 #[doc(hidden)]
 pub mod internal {
     pub use crate::kv::read_locally;
+    pub use crate::traffic::{Traffic, leader_traffic};
     pub use crate::v2::find_v2_keys;
 }

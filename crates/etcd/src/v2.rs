@@ -1,25 +1,15 @@
 //! Finds keys in the v2 store of etcd 3.4 and 3.5, which no snapshot contains.
 
-use std::{sync::Arc, time::Duration};
-
-use rustls::ClientConfig;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::time::timeout;
-use tokio_rustls::TlsConnector;
+use std::time::Duration;
 
 use crate::{
     client::MemberClient,
     connection::Window,
     endpoint::{Endpoint, Timeouts},
-    refusal::dial,
+    http,
     tls::Tls,
     user::User,
 };
-
-/// With HTTP/1.0 the answer has no chunks, and ends with the connection.
-const REQUEST: &[u8] = b"GET /v2/keys/?recursive=true HTTP/1.0\r\nHost: localhost\r\n\r\n";
-/// About 10,000 empty folders fit into this. A larger store counts as having keys.
-const MAX_ANSWER: u64 = 1 << 20;
 
 enum Answer {
     HasKeys(bool),
@@ -81,30 +71,14 @@ async fn at_advertised_urls(
 }
 
 async fn ask(endpoint: &Endpoint, tls: Option<&Tls>, limit: Duration) -> Option<Answer> {
-    let asking = async {
-        let (name, stream) = dial(endpoint).await?;
-        let Some(tls) = tls else { return exchange(stream).await };
-        let mut config = ClientConfig::clone(&tls.config());
-        config.alpn_protocols.clear();
-        exchange(TlsConnector::from(Arc::new(config)).connect(name, stream).await.ok()?).await
-    };
-    timeout(limit, Box::pin(asking)).await.ok()?
-}
-
-async fn exchange(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> Option<Answer> {
-    // A gRPC server may close or reset the connection at any point.
-    if stream.write_all(REQUEST).await.is_err() || stream.flush().await.is_err() {
+    let answer = http::get(endpoint, tls, "/v2/keys/?recursive=true", limit).await?;
+    if !answer.text.starts_with("HTTP/") {
         return Some(Answer::NotHttp);
     }
-    let (mut stream, mut answer) = (stream.take(MAX_ANSWER), Vec::new());
-    let read = stream.read_to_end(&mut answer).await;
-    let answer = String::from_utf8_lossy(&answer);
-    if !answer.starts_with("HTTP/") {
-        return Some(Answer::NotHttp);
-    }
-    // Folders have no value. Error 110 asks for a v2 user, which exists only where that store is in use.
-    let has_keys = answer.contains(r#""value":"#)
-        || answer.contains(r#""errorCode":110"#)
-        || stream.limit() == 0;
-    (has_keys || read.is_ok()).then_some(Answer::HasKeys(has_keys))
+    // Folders have no value. Error 110 asks for a v2 user, which exists only where that store is in use. An answer is
+    // too long with about 10,000 empty folders.
+    let has_keys = answer.text.contains(r#""value":"#)
+        || answer.text.contains(r#""errorCode":110"#)
+        || answer.is_too_long;
+    (has_keys || !answer.is_broken).then_some(Answer::HasKeys(has_keys))
 }

@@ -22,6 +22,7 @@ mod network;
 mod quorum;
 mod snapshot;
 mod tls;
+mod traffic;
 mod v2;
 mod voters;
 mod watch;
