@@ -6,9 +6,10 @@
 //! Every third seed starts from `production.yaml`. A third of those write to a volume instead, with the bucket as a copy.
 //! The other seeds draw each option of the spec independently, so some have a manifest that cannot rebuild its cluster.
 //!
-//! A seed has seven operations and faults besides its writes. A third of them are held at a fault point while the next
-//! one starts, and some are killed there. `kubernetes/plan.rs` lists them. Every seed ends by losing all members, and
-//! then the namespace, which it rebuilds from the same manifest. A third of the seeds rehearse that rebuild first.
+//! A seed has six operations and faults besides its writes. A third of them are held at a fault point while the next
+//! one starts, and some are killed there. `kubernetes/plan.rs` lists them. Every seed then breaks one or two members
+//! in turn, and any six consecutive seeds do so in every way. It ends by losing all members, and then the namespace,
+//! which it rebuilds from the same manifest. A third of the seeds rehearse that rebuild first.
 //!
 //! | Rule | What must hold |
 //! |---|---|
@@ -35,6 +36,9 @@
 //! `loss_report.rs` has the rule for what a recovery reports as lost, and `forecast.rs` that for what the plugin promises.
 //! The fixed plan `copy-becomes-first-store.json` loses all members after the edit in `promotion.rs`.
 //!
+//! `healing.rs`, `spread.rs` and `client_service.rs` have the rules for broken members, for their nodes, and for `Ready`.
+//! The fixed plan `broken-members.json` has each of those faults once. Runs take turns to kill node n3.
+//!
 //! The window is 30 seconds with a change log, and 75 seconds for the copy. Without a log, it begins at the newest
 //! backup in the status. A copy that holds backups and then hangs or refuses may lag for 15 minutes, so the first store
 //! is kept during that time.
@@ -47,20 +51,24 @@
 //! - It may instead revert the volume of a single member, and then lose that member. The status must report the revert
 //!   and name a backup of each history. The recovery must wait for the annotation `recover-from`, and give the last
 //!   state of the chosen history.
-//! - There are no faults of nodes, full volumes, webhooks, adoptions or takeovers of volumes. Users and leases are not
+//! - There are no partitions of nodes, full volumes, webhooks, adoptions or takeovers of volumes. Users and leases are not
 //!   compared, and backups are not counted.
 //! - A seed kills a program at a random fault point. The soak tries each point in turn.
 
+mod breakage;
 mod check;
 mod client;
+mod client_service;
 mod edits;
 mod faults;
 mod forecast;
 mod from_git;
 pub mod generate;
+mod healing;
 mod known_modes;
 mod loss_report;
 mod modes;
+mod nodes;
 mod objects;
 mod plan;
 mod promotion;
@@ -73,6 +81,7 @@ mod revert;
 mod settle;
 mod setup;
 mod site;
+mod spread;
 mod steps;
 mod view;
 mod world;
@@ -162,7 +171,7 @@ pub fn run_inside(binaries: Option<&Path>, folder: &Path) -> Result<()> {
         let ran = steps::run(&mut world, &points, &plan, &mut outcome.ran).await;
         outcome.violations.extend(world.violation.take());
         fs::write(folder.join("ledger.json"), serde_json::to_vec(&world.ledger)?)?;
-        ran
+        ran.and(world.close_all_nodes().await)
     };
     let runtime = runtime()?;
     let ran = runtime.block_on(Sandbox::run_without_operator("random", in_sandbox));

@@ -37,6 +37,11 @@ pub enum Rule {
     NeverEmpty,
     ReallyLost,
     Forecast,
+    Heals,
+    Kept,
+    Bounded,
+    Spread,
+    Reachable,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

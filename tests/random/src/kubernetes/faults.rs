@@ -19,7 +19,7 @@ use tests::{
 use super::{
     client,
     modes::claim_of,
-    objects::{CLAIM, NAME, POD, QUOTA, SECRET, text},
+    objects::{CLAIM, NAME, POD, QUOTA, SECRET, SERVICE, text},
     plan::{Resource, Secret, Share, Store},
     requests::{KEY_FILE, KEY_SECRET},
     settle::POLL,
@@ -293,6 +293,7 @@ impl World<'_> {
         let (field, kind) = match resource {
             Resource::Pods => ("pods", POD),
             Resource::Claims => ("persistentvolumeclaims", CLAIM),
+            Resource::Services => ("services", SERVICE),
         };
         let limit = if zero { 0 } else { self.objects.list(kind, "").await?.len() };
         let hard = json!({field: limit.to_string()});

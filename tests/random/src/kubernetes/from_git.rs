@@ -235,17 +235,17 @@ impl World<'_> {
         Ok(())
     }
 
-    async fn judge_writing(&mut self) -> Result<()> {
+    pub async fn judge_writing(&mut self) -> Result<()> {
         let start = Instant::now();
-        let restored = self.ledger.current();
+        let before = self.ledger.current();
         while start.elapsed() < STUCK {
             self.write(1).await?;
-            if self.ledger[self.ledger.current()].data != self.ledger[restored].data {
+            if self.ledger[self.ledger.current()].data != self.ledger[before].data {
                 return Ok(());
             }
             tokio::time::sleep(POLL).await;
         }
-        self.fail(Rule::Clients, "write", "the new cluster accepts no write")
+        self.fail(Rule::Clients, "write", "the cluster accepts no write")
     }
 
     /// Judges the first answer that a client gets.

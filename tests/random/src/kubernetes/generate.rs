@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use fastrand::Rng;
 
 use super::plan::{
-    Config, Feature, Moment, Obstacle, Operation, Plan, Policy, Resource, Secret, Share, Start,
-    Store, Twist,
+    Breakage, Config, Feature, Moment, Obstacle, Operation, Plan, Policy, Resource, Secret, Share,
+    Start, Store, Twist,
 };
 
 /// Not counting writes and the ending.
-const LENGTH: usize = 7;
+const LENGTH: usize = 6;
 /// A seed enables this many groups, so that rare operations meet often.
 const ENABLED: usize = 3;
 
@@ -43,7 +43,18 @@ const FURTHER_OPTIONS: [Feature; 5] = [
 
 const APPROVAL: [Kind; 1] = [(1, |_| Operation::ApprovePlainClients)];
 
-const GROUPS: [&[Kind]; 15] = [
+/// The ending of a seed takes one of these in turn, so any six consecutive seeds have every breakage. The first and the
+/// fourth need volumes, which the seeds that start from `production.yaml` have.
+const BREAKAGES: [&[Breakage]; 6] = [
+    &[Breakage::LostDisk, Breakage::CutOff],
+    &[Breakage::DeadNode],
+    &[Breakage::DamagedData],
+    &[Breakage::FullNode, Breakage::Frozen],
+    &[Breakage::BadImage],
+    &[Breakage::Finalizer],
+];
+
+const GROUPS: [&[Kind]; 16] = [
     &[(2, |_| Operation::Scale), (2, |_| Operation::Restart), (1, |_| Operation::Upgrade)],
     &[(4, restore), (1, |_| Operation::BackUp)],
     &[(6, recreate)],
@@ -64,6 +75,7 @@ const GROUPS: [&[Kind]; 15] = [
     &[(3, quota), (2, restore), (1, |_| Operation::Restart)],
     &[(3, lose_namespace), (1, |_| Operation::RotateKey)],
     &[(3, rebuild_from_git)],
+    &[(5, break_member), (2, |_| Operation::LoseService)],
     &[(6, |_| Operation::PromoteCopy), (1, lose)],
     &[
         (4, |_| Operation::AddVolumes),
@@ -104,7 +116,7 @@ pub fn plan(seed: u64) -> Plan {
     for _ in 0..LENGTH {
         add(&mut operations, &kinds, &config, &mut rng);
     }
-    operations.extend(ending(&config, &operations, &mut rng));
+    operations.extend(ending(seed, &config, &operations, &mut rng));
     operations.extend(final_rebuild(&config, &operations, &mut rng));
     Plan { config, operations }
 }
@@ -234,6 +246,13 @@ fn applies(operation: Operation, config: &Config, before: &[Operation]) -> bool 
         Operation::DeleteSecret { .. } => has_had_tls,
         Operation::Pause | Operation::Hibernate => since_resume.all(|it| *it != operation),
         Operation::Resume => since_resume.any(is_stop),
+        Operation::Break { how } => {
+            has_three_members(config, before)
+                && (has_volumes || !how.needs_volume())
+                && !has_faults
+                && !since_resume.any(is_stop)
+        }
+        Operation::LoseService => !has_faults && !since_resume.any(is_stop),
         Operation::Repair => has_faults,
         Operation::LoseNamespace { .. } => {
             has_key && (has_bucket || has_copy) && !has_faults && !is_locked_out(config)
@@ -259,6 +278,13 @@ fn has_copy(config: &Config, operations: &[Operation]) -> bool {
     })
 }
 
+fn has_three_members(config: &Config, operations: &[Operation]) -> bool {
+    let sized = [Feature::ThreeMembers, Feature::Production];
+    let at_first = sized.iter().any(|it| config.features.contains(it));
+    let changes = operations.iter().filter(|it| **it == Operation::Scale).count();
+    at_first == changes.is_multiple_of(2)
+}
+
 /// Whether a fault may threaten the data until it is repaired.
 fn may_remain(operation: Operation) -> bool {
     matches!(
@@ -272,8 +298,8 @@ fn may_remain(operation: Operation) -> bool {
     )
 }
 
-/// Checks the central rule with the faults that remain, and then without any.
-fn ending(config: &Config, operations: &[Operation], rng: &mut Rng) -> Vec<Operation> {
+/// Checks the central rule with the faults that remain, and then without any. Breaks members in between.
+fn ending(seed: u64, config: &Config, operations: &[Operation], rng: &mut Rng) -> Vec<Operation> {
     let mut recent = operations.iter().rev().take_while(|it| **it != Operation::Repair);
     let first = recent.any(|it| may_remain(*it)).then(|| check(rng));
     // These come last, because a restore of the past would need the old password, the deleted object, or a revision
@@ -290,8 +316,20 @@ fn ending(config: &Config, operations: &[Operation], rng: &mut Rng) -> Vec<Opera
     let change = pick(rng, &changes);
     // The first check gives the status the time to report the faults, which no restart may then hide.
     let before = first.map(|it| [it, Operation::KillSidecar, Operation::KillOperator]);
-    let after = [Some(Operation::Repair), Some(Operation::Commit), change, Some(check(rng))];
-    before.into_iter().flatten().chain(after.into_iter().flatten()).collect()
+    let mut ending: Vec<_> = before.into_iter().flatten().collect();
+    ending.extend([Operation::Repair, Operation::Commit]);
+    ending.extend(breakages(seed, config, operations));
+    ending.extend(change);
+    ending.push(check(rng));
+    ending
+}
+
+/// A single member gets two more for as long as that takes.
+fn breakages(seed: u64, config: &Config, before: &[Operation]) -> Vec<Operation> {
+    let turn = (0..).zip(BREAKAGES).filter(|(index, _)| *index == seed % 6);
+    let breaks = turn.flat_map(|(_, all)| all).map(|&how| Operation::Break { how });
+    let scale = (!has_three_members(config, before)).then_some(Operation::Scale);
+    scale.into_iter().chain(breaks).chain(scale).collect()
 }
 
 fn final_rebuild(config: &Config, before: &[Operation], rng: &mut Rng) -> Vec<Operation> {
@@ -345,6 +383,10 @@ fn change(rng: &mut Rng) -> Operation {
 fn lose(rng: &mut Rng) -> Operation {
     let members = pick(rng, &[Share::One, Share::Majority, Share::All]);
     Operation::Lose { members, with_volumes: rng.u8(..3) > 0 }
+}
+
+fn break_member(rng: &mut Rng) -> Operation {
+    Operation::Break { how: pick(rng, &BREAKAGES.concat()) }
 }
 
 fn lose_namespace(rng: &mut Rng) -> Operation {
@@ -410,6 +452,7 @@ mod tests {
             include_str!("../../kubernetes/tls-on-and-off.json"),
             include_str!("../../kubernetes/copy-becomes-first-store.json"),
             include_str!("../../kubernetes/rehearsal.json"),
+            include_str!("../../kubernetes/broken-members.json"),
         ];
         let fixed: Vec<Plan> = files.iter().map(|it| serde_json::from_str(it).unwrap()).collect();
         for plans in [fixed, (0..200).map(plan).collect()] {
@@ -429,9 +472,32 @@ mod tests {
                 "Commit",
                 "Rehearse",
                 "Decline",
+                "LoseService",
             ] {
                 assert!(names.contains(name), "{name}");
             }
+        }
+    }
+
+    #[test]
+    fn any_six_consecutive_seeds_and_the_fixed_plan_break_members_in_every_way() {
+        let breakages = |plan: Plan| {
+            let mut names = BTreeSet::new();
+            for (index, &operation) in plan.operations.iter().enumerate() {
+                if matches!(operation, Operation::Break { .. }) {
+                    assert!(applies(operation, &plan.config, &plan.operations[..index]));
+                    names.insert(operation.name());
+                }
+            }
+            assert!(!names.is_empty());
+            names
+        };
+        let fixed = include_str!("../../kubernetes/broken-members.json");
+        let all = breakages(serde_json::from_str(fixed).unwrap());
+        assert_eq!(all.len(), BREAKAGES.concat().len());
+        for first in 0..100 {
+            let found: BTreeSet<_> = (first..first + 6).map(plan).flat_map(breakages).collect();
+            assert_eq!(found, all, "from seed {first}");
         }
     }
 

@@ -25,6 +25,7 @@ pub const CLUSTER: Kind = Kind(OURS, "Cluster", "clusters");
 pub const BACKUP: Kind = Kind(OURS, "Backup", "backups");
 pub const RESTORE: Kind = Kind(OURS, "EtcdRestore", "etcdrestores");
 pub const POD: Kind = Kind("v1", "Pod", "pods");
+pub const SERVICE: Kind = Kind("v1", "Service", "services");
 pub const SECRET: Kind = Kind("v1", "Secret", "secrets");
 pub const CLAIM: Kind = Kind("v1", "PersistentVolumeClaim", "persistentvolumeclaims");
 pub const EVENT: Kind = Kind("v1", "Event", "events");

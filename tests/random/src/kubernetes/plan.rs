@@ -82,6 +82,12 @@ pub enum Operation {
         members: Share,
         with_volumes: bool,
     },
+    /// Breaks one of three members, and waits until the cluster is whole again.
+    Break {
+        how: Breakage,
+    },
+    /// Deletes the client Service while a quota refuses a new one.
+    LoseService,
     /// Waits for a healthy status, deletes the namespace, and applies what `export` prints.
     LoseNamespace {
         /// The other store is used if this one is not a bucket.
@@ -152,6 +158,42 @@ pub enum Operation {
     Kill {
         after: u8,
     },
+}
+
+/// What happens to a member. Each leaves it a pod that does not serve.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Breakage {
+    /// Its volume can no longer be mounted.
+    LostDisk,
+    /// The only node that can use its volume takes no pod.
+    FullNode,
+    /// Its database is overwritten, so etcd crash-loops.
+    DamagedData,
+    /// Its pod gets an image that cannot start.
+    BadImage,
+    /// Its pod is deleted, but a finalizer holds it.
+    Finalizer,
+    /// Its etcd gets SIGSTOP.
+    Frozen,
+    /// Its etcd runs, but hears nothing from its peers.
+    CutOff,
+    /// It moves to node n3, which loses power until the member is replaced.
+    DeadNode,
+}
+
+impl Breakage {
+    pub fn needs_volume(self) -> bool {
+        matches!(self, Self::LostDisk | Self::FullNode)
+    }
+
+    pub fn keeps_etcd_running(self) -> bool {
+        matches!(self, Self::Frozen | Self::CutOff)
+    }
+
+    /// Whether the cause is an edit of the pod, which a user can revert.
+    pub fn edits_pod(self) -> bool {
+        matches!(self, Self::BadImage | Self::Finalizer)
+    }
 }
 
 /// A change of `spec.backup`.
@@ -228,10 +270,14 @@ pub enum Secret {
 pub enum Resource {
     Pods,
     Claims,
+    Services,
 }
 
 impl Operation {
     pub fn name(self) -> String {
+        if let Self::Break { how } = self {
+            return format!("{how:?}");
+        }
         format!("{self:?}").chars().take_while(char::is_ascii_alphabetic).collect()
     }
 

@@ -58,7 +58,7 @@ impl World<'_> {
     }
 
     /// Sets a field of the spec, or removes it. Returns whether that is a change.
-    async fn specify(&mut self, field: &str, value: Value) -> Result<bool> {
+    pub async fn specify(&mut self, field: &str, value: Value) -> Result<bool> {
         if self.spec[field] == value {
             return Ok(false);
         }

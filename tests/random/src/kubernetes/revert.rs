@@ -30,7 +30,8 @@ impl World<'_> {
             return Ok(false);
         }
         let Some(view) = self.await_promise(false).await? else { return Ok(false) };
-        let volume = self.volume(&view).await?;
+        let member = view.members.first().context("the cluster has no member")?.name_any();
+        let volume = self.volume(&member).await?;
         let [data, copy] = ["data", "copy"].map(|name| volume.join(name));
         let copied = self.ledger.current();
         self.copy_while_hibernated(&data, &copy, copied).await?;
@@ -51,9 +52,8 @@ impl World<'_> {
         Ok(true)
     }
 
-    /// The folder of the only member's volume.
-    async fn volume(&self, view: &View) -> Result<PathBuf> {
-        let member = view.members.first().context("the cluster has no member")?.name_any();
+    /// The folder of a member's volume.
+    pub async fn volume(&self, member: &str) -> Result<PathBuf> {
         let claim = self.objects.get(CLAIM, &format!("data-{member}")).await?;
         let get =
             ["get", "pv", text(&claim["spec"]["volumeName"]), "-o=jsonpath={.spec.local.path}"];

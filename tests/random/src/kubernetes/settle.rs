@@ -48,10 +48,13 @@ impl World<'_> {
             // An approval changes no generation, so the status may still be from before it.
             let is_changing = self.modes.plain_access == PlainAccess::Approved
                 || view.condition("StorageReady")["reason"] == "VolumesChanging";
-            let is_done = !is_stopped
+            let has_ended = !is_stopped
                 && !is_changing
                 && view.is_running()
                 && self.have_requests_ended().await?;
+            let majority =
+                if has_ended { Box::pin(self.unreported_majority(&view)).await? } else { None };
+            let is_done = has_ended && majority.is_none();
             if is_done && was_done && self.observe().await?.is_some() {
                 return self.judge().await;
             }
@@ -69,7 +72,10 @@ impl World<'_> {
             }
             let is_lost = self.work.is_check && view.is_in("Unrecoverable") && idle > STUCK;
             if is_lost || start.elapsed() > LIMIT {
-                return self.give_up(is_held_up);
+                return match majority {
+                    Some(details) => self.fail(Rule::Spread, "majority", &details),
+                    None => self.give_up(is_held_up),
+                };
             }
         }
     }

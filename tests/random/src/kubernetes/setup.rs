@@ -3,7 +3,7 @@
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 use testbed::s3::{ACCESS_KEY, SECRET_KEY, Server};
-use tests::localkube::{layout::control_address, node::QUIET, workspace};
+use tests::localkube::{layout::control_address, workspace};
 
 use super::{
     objects::{SECRET, set},
@@ -77,7 +77,7 @@ impl World<'_> {
             json!({"size": 1, "backup": {"pv": {"volumeSizeInMB": 1024}}})
         };
         spec["version"] = json!(version(config.minor));
-        spec["pod"]["nodeSelector"] = json!({QUIET.0: QUIET.1});
+        spec["pod"]["nodeSelector"] = self.open_quiet_nodes().await?;
         for feature in &config.features {
             match feature {
                 Feature::Production

@@ -31,6 +31,7 @@ pub async fn run(
 ) -> Result<()> {
     world.create(&plan.config).await?;
     world.settled_policy = world.spec["backup"].clone();
+    world.begin_work();
     world.settle().await?;
     world.stays_healthy(Duration::ZERO).await?;
     world.must_stay_healthy = true;
@@ -40,6 +41,7 @@ pub async fn run(
     let mut is_midway = false;
     for (step, &operation) in plan.operations.iter().enumerate() {
         world.step = step;
+        world.newcomers.clear();
         world.must_stay_healthy &= operation.is_routine();
         world.sandbox.say(&format!("operation {step}: {operation:?}"));
         match operation {
@@ -143,6 +145,8 @@ async fn begin(world: &mut World<'_>, plan: &Plan, operation: Operation) -> Resu
         Operation::Restore { to } => world.restore(to).await,
         Operation::Recreate { from } => world.recreate(from).await,
         Operation::Lose { members, with_volumes } => world.lose(members, with_volumes).await,
+        Operation::Break { how } => Box::pin(world.break_member(how)).await,
+        Operation::LoseService => Box::pin(world.lose_service()).await,
         Operation::LoseNamespace { from, twist } => world.lose_namespace(from, twist).await,
         Operation::Commit => Box::pin(world.commit()).await,
         Operation::Rehearse => Box::pin(world.rehearse()).await,

@@ -21,6 +21,7 @@ const BAD_IF_FALSE: [&str; 5] =
     ["Available", "RestoreProven", "TLSReady", "AuthReady", "StorageReady"];
 /// These say that the stores hold data which the cluster does not serve.
 const LATER_DATA: [&str; 2] = ["StartedEmpty", "LaterData"];
+pub const TOGETHER: &str = "MembersTogether";
 
 pub struct View {
     pub cluster: Value,
@@ -32,11 +33,43 @@ impl View {
         &self.cluster["status"]
     }
 
+    /// Whether the status describes the present spec.
+    pub fn is_current(&self) -> bool {
+        self.status()["observedGeneration"] == self.cluster["metadata"]["generation"]
+    }
+
     /// Whether the status has this phase, and describes the present spec.
     pub fn is_in(&self, phase: &str) -> bool {
-        let is_current =
-            self.status()["observedGeneration"] == self.cluster["metadata"]["generation"];
-        is_current && self.status()["phase"] == phase
+        self.is_current() && self.status()["phase"] == phase
+    }
+
+    pub fn is_stalled(&self) -> bool {
+        self.condition("Stalled")["status"] == "True"
+    }
+
+    /// Whether the status lists as many members as specified, all healthy voters. A removed member may still have a pod.
+    pub fn has_all_voters(&self) -> bool {
+        let rows = items(&self.status()["memberStatuses"]);
+        let votes = |row: &Value| row["role"] == "Leader" || row["role"] == "Follower";
+        self.cluster["spec"]["size"] == rows.len()
+            && rows.iter().all(|row| row["health"] == "Healthy" && votes(row))
+    }
+
+    pub fn calls_healthy(&self, member: &str) -> bool {
+        let rows = items(&self.status()["memberStatuses"]);
+        rows.iter().any(|row| row["name"] == member && row["health"] == "Healthy")
+    }
+
+    /// The node of each pod that has one.
+    pub fn nodes(&self) -> Vec<&str> {
+        self.members.iter().filter_map(|pod| pod.spec.as_ref()?.node_name.as_deref()).collect()
+    }
+
+    /// The node with more than half of at least three pods.
+    pub fn node_of_majority(&self) -> Option<&str> {
+        let nodes = self.nodes();
+        let count = |node: &str| nodes.iter().filter(|it| **it == node).count();
+        nodes.iter().copied().find(|node| nodes.len() >= 3 && count(node) * 2 > nodes.len())
     }
 
     /// Whether the status and the pods agree that the cluster runs as specified.
@@ -112,7 +145,9 @@ impl View {
         let is_notable = |it: &&Value| {
             let name = text(&it["type"]);
             match text(&it["status"]) {
-                "True" => BAD_IF_TRUE.contains(&name) || LATER_DATA.contains(&name),
+                "True" => {
+                    BAD_IF_TRUE.contains(&name) || LATER_DATA.contains(&name) || name == TOGETHER
+                }
                 "False" if BAD_IF_FALSE.contains(&name) => name != "Available",
                 _ => name == "BackupHealthy",
             }

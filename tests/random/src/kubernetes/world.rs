@@ -51,6 +51,10 @@ pub struct World<'a> {
     pub rivals: usize,
     /// The UID of the last Cluster whose rebuild was rehearsed.
     pub rehearsed: Option<String>,
+    /// Every member that has had a pod, by its Cluster's UID and its name.
+    pub known_members: BTreeSet<(String, String)>,
+    /// The members that the operator has created without a request during the present operation.
+    pub newcomers: Vec<String>,
 
     pub ledger: Ledger,
     /// The first state of the present Cluster.
@@ -159,6 +163,8 @@ impl<'a> World<'a> {
             modes: Modes::default(),
             rivals: 0,
             rehearsed: None,
+            known_members: BTreeSet::new(),
+            newcomers: Vec::new(),
             ledger: Ledger::default(),
             born: 0,
             doubts: BTreeMap::new(),
@@ -255,6 +261,8 @@ impl<'a> World<'a> {
             return self.fail(Rule::Quiet, "alarm", "nothing is wrong, but backups are unhealthy");
         }
         Box::pin(self.judge_modes(&view)).await?;
+        Box::pin(self.judge_service(&view)).await?;
+        self.judge_turnover(&view)?;
         Ok(view)
     }
 
