@@ -32,8 +32,8 @@ pub mod current {
     pub use crate::resources::status::legacy;
     pub use crate::resources::status::modes::{MemberModes, TlsMode};
     pub use crate::resources::status::records::{
-        BackupFailure, CredentialsRecord, DroppedChanges, LaterRecord, LostChanges, Records,
-        RestoredInPlace, SeenRevision, StartRecord,
+        BackupFailure, CredentialsRecord, DroppedChanges, FailedJoin, LaterRecord, LostChanges,
+        Records, RestoredInPlace, SeenRevision, StartRecord,
     };
 }
 

@@ -87,7 +87,7 @@ impl DryRun<'_> {
             ask: Vec::new(),
             old: Vec::new(),
             leaving: None,
-            off: Vec::new(),
+            off: crate::resources::placement::NodeLimits::default(),
         }
     }
 

@@ -131,6 +131,9 @@ mod tests {
             chosen: None,
             restore_request: None,
             way: planner::Preflight::default(),
+            healing: planner::internal::Healing::default(),
+            replication: BTreeMap::new(),
+            move_limits: crate::resources::placement::NodeLimits::default(),
             certificates: Arc::default(),
         }
     }

@@ -20,6 +20,7 @@ use crate::controllers::waiting_pods;
 use crate::k8s::events::EventRecorder;
 use crate::k8s::watches::Caches;
 use crate::metrics::Metrics;
+use crate::observe::move_turns::MoveTurns;
 use crate::pace::{self, Pace};
 use crate::sidecar::watch::SidecarWatches;
 
@@ -42,6 +43,8 @@ pub struct Context {
     pub backup: memory::BackupMemory,
     /// Which cluster's restore drill runs next.
     pub drills: Turns,
+    /// Which clusters may replace a member in order to spread their members.
+    pub moves: MoveTurns,
     /// When this replica started to reconcile.
     pub started: Timestamp,
     /// Writes Events.

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use api::cluster::Cluster;
 use api::condition::{TLS_READY, reason};
 use jiff::Timestamp;
-use kube::runtime::reflector::{ObjectRef, Store};
+use kube::runtime::reflector::ObjectRef;
+use planner::internal::Prospect;
 use planner::{Circumstances, Plan, UnusableCertificates};
 
 use crate::apply::modes::obstacles;
@@ -16,7 +17,7 @@ use crate::apply::{needed_backup, restore_source, volume_sizes};
 use crate::certificates::cache::Certificates;
 use crate::clock::now;
 use crate::controllers::context::Context;
-use crate::controllers::{evidence, freeze};
+use crate::controllers::{evidence, freeze, healing};
 use crate::error::Error;
 use crate::k8s::watches::{GuardedCluster, ReadFrom};
 use crate::observe::adoption_obstacle::Obstacle;
@@ -39,6 +40,8 @@ pub struct Decision {
     pub cluster: ValidatedCluster,
     /// The decision.
     pub plan: Plan,
+    /// What becomes of the members that are not healthy.
+    pub prospects: Vec<Prospect>,
     /// Whether a recovery waits until the user has chosen one of two histories.
     pub must_choose_history: bool,
     /// What keeps the cluster from taking over the etcd of `spec.adopt`.
@@ -63,7 +66,7 @@ impl Decision {
     #[must_use]
     pub fn after_refusal(mut self, why: String) -> Self {
         self.current.observed.pod_refusal = Some(why);
-        self.plan = plan(&self.cluster, &self.current, now());
+        (self.plan, self.prospects) = plan(&self.cluster, &self.current, now());
         self
     }
 }
@@ -101,9 +104,7 @@ pub async fn decide(
     let open_choice = narrowed.as_ref().err().cloned();
     current.observed.archive = narrowed.unwrap_or_else(planner::Archive::Unknown);
 
-    let nodes = caches.nodes.as_ref().map(Store::state);
-    current.observed.sharing =
-        history.volume_nodes.sharing(client, nodes.as_deref(), &current, now()).await?;
+    Box::pin(healing::observe(&mut current, &mut cluster, ctx, history)).await?;
     let may_run = Box::pin(evidence::collect(&current, &cluster, ctx, history)).await?;
     may_run.add_to(&mut current.observed, now());
 
@@ -121,13 +122,13 @@ pub async fn decide(
         init_image: &ctx.init_image,
     };
     current.way = Box::pin(check.run(&report, &mut history.no_room, now())).await;
-    let mut plan = plan(&cluster, &current, now());
+    let (mut plan, prospects) = plan(&cluster, &current, now());
     let must_choose_history = open_choice.is_some();
     if let Some(choice) = open_choice.filter(|_| plan.phase == planner::Phase::QuorumLost) {
         // The planner waits as it does for any unknown archive, and would blame the sidecar.
         plan.message = choice;
     }
-    Ok(Some(Decision { current, cluster, plan, must_choose_history, adoption_obstacle }))
+    Ok(Some(Decision { current, cluster, plan, prospects, must_choose_history, adoption_obstacle }))
 }
 
 /// The spec as far as it can be followed now, and what is wrong with it.
@@ -151,9 +152,15 @@ fn validated(current: &ClusterState, ctx: &Context, history: &History) -> Valida
 }
 
 /// The planner's decision, which nothing here overrides: the model checks exactly this function.
-fn plan(cluster: &ValidatedCluster, current: &ClusterState, now: Timestamp) -> Plan {
+fn plan(
+    cluster: &ValidatedCluster,
+    current: &ClusterState,
+    now: Timestamp,
+) -> (Plan, Vec<Prospect>) {
     let circumstances = circumstances(cluster, current, now);
-    planner::plan_with(&cluster.desired, &current.observed, &circumstances, now)
+    let (desired, observed) = (&cluster.desired, &current.observed);
+    let plan = planner::plan_with(desired, observed, &circumstances, now);
+    (plan, planner::internal::prospects(desired, observed, &circumstances, now))
 }
 
 /// What the planner must know besides the spec and the observations.
@@ -165,6 +172,7 @@ fn circumstances(
     let mut all = Circumstances::default();
     all.in_place = in_place::read(current, now);
     all.modes = cluster.modes.clone();
+    all.healing = current.healing.clone();
     all.way = current.way.clone();
     all.failed_copy = freeze::problem(&current.cluster).map(|problem| problem.message);
     all.blocked = cluster.blocked().map(|problem| problem.message.clone());

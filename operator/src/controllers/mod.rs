@@ -11,6 +11,7 @@ pub mod etcd_restore;
 pub mod evidence;
 pub mod freeze;
 pub mod frozen_users;
+pub mod healing;
 pub mod instance_label;
 pub mod memory;
 pub mod other_operator;

@@ -17,14 +17,16 @@ use crate::observe::maintenance_tasks::MaintenanceTasks;
 use crate::observe::missing_pods::MissingPods;
 use crate::observe::no_room::NoRoom;
 use crate::observe::old_etcd::OldEtcd;
+use crate::observe::outages::Outages;
 use crate::observe::raft_snapshots::RaftSnapshots;
 use crate::observe::refused_pods::RefusedPods;
 use crate::observe::refused_sizes::RefusedSizes;
 use crate::observe::refused_writes::RefusedWrites;
+use crate::observe::replication::Replication;
 use crate::observe::seen_revision::HighestSeen;
-use crate::observe::shared_nodes::VolumeNodes;
 use crate::observe::short_reads::ShortReads;
 use crate::observe::start::StartCheck;
+use crate::observe::volume_nodes::VolumeNodes;
 use crate::observe::waits::Waits;
 use crate::sidecar::comparison::Comparisons;
 use crate::sidecar::pins::BackupPin;
@@ -34,6 +36,10 @@ use crate::sidecar::pins::BackupPin;
 pub struct History {
     /// Since when pods crash-loop.
     pub crash_loops: CrashLoops,
+    /// When the etcd of unhealthy members first started.
+    pub outages: Outages,
+    /// What the leader has said about unhealthy members.
+    pub replication: Replication,
     /// Members without a pod, with the heartbeats of their nodes at that time.
     pub missing_pods: MissingPods,
     /// The reads of etcd that were cut short.

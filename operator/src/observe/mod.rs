@@ -13,6 +13,7 @@ pub mod containers;
 pub mod copy_source;
 pub mod corruption;
 pub mod crash_loops;
+pub mod crowds;
 pub mod databases;
 pub mod divergence;
 pub mod drill;
@@ -36,12 +37,14 @@ pub mod member_answer;
 pub mod member_timeout;
 pub mod missing_pods;
 pub mod modes;
+pub mod move_turns;
 pub mod name_clash;
 pub mod no_room;
 pub mod node_probes;
 pub mod nodes;
 pub mod old_etcd;
 pub mod old_members;
+pub mod outages;
 pub mod pod_image;
 pub mod pod_shutdown;
 pub mod pods;
@@ -51,6 +54,7 @@ pub mod refused_pods;
 pub mod refused_sizes;
 pub mod refused_writes;
 pub mod replaced_stateful_set;
+pub mod replication;
 pub mod restore_kind;
 pub mod revisions;
 pub mod scheduling;
@@ -62,6 +66,7 @@ pub mod start;
 pub mod state;
 pub mod suspects;
 pub mod unlabelled_pods;
+pub mod volume_nodes;
 pub mod volumes;
 pub mod votes;
 pub mod waits;
@@ -191,6 +196,9 @@ pub async fn read(
         chosen: None,
         restore_request,
         way: planner::Preflight::default(),
+        healing: planner::internal::Healing::default(),
+        replication: BTreeMap::new(),
+        move_limits: crate::resources::placement::NodeLimits::default(),
         certificates,
     }))
 }

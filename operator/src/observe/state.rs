@@ -13,7 +13,7 @@ use api::labels::COMPONENT_MEMBER as MEMBER;
 use api::v1beta1::EtcdRestore;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
-use planner::internal::TlsMode;
+use planner::internal::{Healing, TlsMode};
 use planner::names::ClusterName;
 use planner::{MemberPod, Members, Observed, PodState};
 
@@ -22,6 +22,7 @@ use crate::observe::copy_source::CopySource;
 use crate::observe::etcd::EtcdState;
 use crate::observe::volumes::{MemberVolumes, asks_for_another_size};
 use crate::observe::{containers, failed_restore, pods};
+use crate::resources::placement::NodeLimits;
 use crate::resources::pod::template;
 use crate::spec::ValidatedCluster;
 use crate::spec::pod_template::template_hash;
@@ -50,6 +51,12 @@ pub struct ClusterState {
     pub restore_request: Option<Arc<EtcdRestore>>,
     /// Whether members that stop could be created again.
     pub way: planner::Preflight,
+    /// How long members have been down.
+    pub healing: Healing,
+    /// How many bytes the leader has sent to members that catch up, by member number.
+    pub replication: BTreeMap<u32, u64>,
+    /// Where the successor of a member that moves must not run.
+    pub move_limits: NodeLimits,
     /// How members are reached, and what is wrong with the certificates.
     pub certificates: Arc<Certificates>,
 }

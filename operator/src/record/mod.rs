@@ -1,6 +1,7 @@
 //! What the status of a Cluster remembers for the operator, in both forms.
 
 pub mod corrupt_members;
+pub mod failed_joins;
 pub mod hibernation;
 pub mod last_good_pods;
 pub mod restore;

@@ -1,5 +1,7 @@
 //! How a member starts: as the first one, from a backup, or in an existing cluster.
 
+use crate::resources::placement::NodeLimits;
+
 /// How a member starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MemberStart {
@@ -17,8 +19,8 @@ pub enum MemberStart {
         old: Vec<etcd::Member>,
         /// The member that this one replaces. This one may run on the same node.
         leaving: Option<u32>,
-        /// The nodes on which this member must not run.
-        off: Vec<String>,
+        /// The nodes on which this member must not or should not run.
+        off: NodeLimits,
     },
 }
 

@@ -6,30 +6,53 @@
 use api::labels;
 use k8s_openapi::api::core::v1::{
     Affinity, NodeAffinity, NodeSelectorRequirement, NodeSelectorTerm, PodAffinityTerm,
-    PodAntiAffinity, TopologySpreadConstraint, WeightedPodAffinityTerm,
+    PodAntiAffinity, PreferredSchedulingTerm, TopologySpreadConstraint, WeightedPodAffinityTerm,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
+use kube::core::{Selector, SelectorExt};
 
 use crate::resources::label_selector;
 use crate::spec::ValidatedCluster;
 
 /// The node label that stands for one machine.
 pub const HOSTNAME_TOPOLOGY: &str = "kubernetes.io/hostname";
+/// The node label that stands for a zone.
+pub const ZONE_TOPOLOGY: &str = "topology.kubernetes.io/zone";
 /// The architectures of the operator's image, as in the node label `kubernetes.io/arch`.
 const ARCHITECTURES: [&str; 2] = ["amd64", "arm64"];
 
+/// The cluster's pods that are not members. They share most labels with the members.
+const OTHER_COMPONENTS: [&str; 5] = [
+    labels::COMPONENT_BACKUP,
+    labels::COMPONENT_READER,
+    labels::COMPONENT_TRIAL,
+    labels::COMPONENT_DRILL,
+    labels::COMPONENT_NODE_PROBE,
+];
+
+/// Nodes from which one new member is kept.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NodeLimits {
+    /// It must not run on these nodes.
+    pub excluded_nodes: Vec<String>,
+    /// Nor in these zones.
+    pub excluded_zones: Vec<String>,
+    /// It prefers other nodes than these.
+    pub avoided_nodes: Vec<String>,
+}
+
 /// What distinguishes the placement of one member from that of the others.
 #[derive(Default)]
-pub struct Placement<'a> {
+pub struct Placement {
     /// The member's number.
     pub number: u32,
     /// The member that it replaces.
     pub leaving: Option<u32>,
-    /// The nodes on which it must not run.
-    pub excluded_nodes: &'a [String],
+    /// The nodes from which it is kept.
+    pub limits: NodeLimits,
 }
 
-impl Placement<'_> {
+impl Placement {
     /// The user's affinity, and a rule for members on different nodes. With `antiAffinity` that rule is required,
     /// otherwise preferred. It counts only members, while the 2017 operator's rule also counted helper pods.
     pub fn affinity(&self, cluster: &ValidatedCluster) -> Affinity {
@@ -37,6 +60,7 @@ impl Placement<'_> {
         affinity.node_affinity = Some(on_supported_nodes(affinity.node_affinity));
         let anti = affinity.pod_anti_affinity.get_or_insert_default();
         for selector in selectors(anti) {
+            count_only_members(cluster, selector);
             self.ignore_leaving(cluster, selector);
             // The scheduler also applies the rules of running pods to a new one.
             exclude(selector, labels::SUCCESSOR_OF, cluster.name.member(self.number));
@@ -59,7 +83,7 @@ impl Placement<'_> {
                 .get_or_insert_default()
                 .push(preferred);
         }
-        on_other_nodes(affinity, self.excluded_nodes)
+        on_other_nodes(affinity, &self.limits)
     }
 
     /// The user's spread constraints. One without a selector would count no pods, so it gets the selector of the
@@ -68,6 +92,7 @@ impl Placement<'_> {
         let mut constraints = cluster.pod.topology_spread_constraints.clone();
         for constraint in &mut constraints {
             let selector = constraint.label_selector.get_or_insert_with(|| label_selector(cluster));
+            count_only_members(cluster, selector);
             self.ignore_leaving(cluster, selector);
         }
         constraints
@@ -77,6 +102,45 @@ impl Placement<'_> {
         if let Some(leaving) = self.leaving {
             exclude(selector, labels::NODE, cluster.name.member(leaving));
         }
+    }
+}
+
+/// Whether the user's rules keep the members in different zones, or prefer that.
+pub fn spreads_over_zones(cluster: &ValidatedCluster) -> bool {
+    let is_of_members = |selector: &LabelSelector| selects_members(cluster, selector);
+    let by_constraint = cluster.pod.topology_spread_constraints.iter().any(|it| {
+        it.topology_key == ZONE_TOPOLOGY && it.label_selector.as_ref().is_none_or(is_of_members)
+    });
+    let rules = cluster.pod.affinity.iter().filter_map(|it| it.pod_anti_affinity.as_ref());
+    let mut terms = rules.flat_map(|rules| {
+        let required = rules.required_during_scheduling_ignored_during_execution.iter().flatten();
+        let preferred = rules.preferred_during_scheduling_ignored_during_execution.iter().flatten();
+        required.chain(preferred.map(|weighted| &weighted.pod_affinity_term))
+    });
+    by_constraint
+        || terms.any(|it| {
+            it.topology_key == ZONE_TOPOLOGY
+                && it.label_selector.as_ref().is_some_and(is_of_members)
+        })
+}
+
+fn selects_members(cluster: &ValidatedCluster, selector: &LabelSelector) -> bool {
+    let mut of_member = cluster.pod.labels.clone();
+    of_member.extend(labels::of_member(&cluster.name.name, &cluster.uid, &cluster.name.member(0)));
+    Selector::try_from(selector.clone()).is_ok_and(|selector| selector.matches(&of_member))
+}
+
+/// Keeps a rule that is about the members from also counting the sidecar and other pods of the cluster, which would
+/// then need nodes of their own.
+fn count_only_members(cluster: &ValidatedCluster, selector: &mut LabelSelector) {
+    let names_component =
+        selector.match_labels.as_ref().is_some_and(|it| it.contains_key(labels::COMPONENT));
+    if selects_members(cluster, selector) && !names_component {
+        selector.match_expressions.get_or_insert_default().push(LabelSelectorRequirement {
+            key: labels::COMPONENT.into(),
+            operator: "NotIn".into(),
+            values: Some(OTHER_COMPONENTS.map(str::to_owned).into()),
+        });
     }
 }
 
@@ -109,18 +173,30 @@ pub fn on_supported_nodes(affinity: Option<NodeAffinity>) -> NodeAffinity {
     affinity
 }
 
-/// Adds the rule that the pod does not run on these nodes.
-fn on_other_nodes(mut affinity: Affinity, off: &[String]) -> Affinity {
-    if off.is_empty() {
-        return affinity;
-    }
-    let except = |node: &String| NodeSelectorRequirement {
-        key: "metadata.name".into(),
+/// Adds the rules for these limits.
+fn on_other_nodes(mut affinity: Affinity, limits: &NodeLimits) -> Affinity {
+    let not_in = |key: &str, values: Vec<String>| NodeSelectorRequirement {
+        key: key.into(),
         operator: "NotIn".into(),
-        values: Some(vec![node.clone()]),
+        values: Some(values),
     };
-    for term in required(affinity.node_affinity.get_or_insert_default()) {
-        term.match_fields.get_or_insert_default().extend(off.iter().map(except));
+    // A requirement on a field can have only one value.
+    let except = |node: &String| not_in("metadata.name", vec![node.clone()]);
+    let nodes = affinity.node_affinity.get_or_insert_default();
+    for term in required(nodes) {
+        for node in &limits.excluded_nodes {
+            term.match_fields.get_or_insert_default().push(except(node));
+        }
+        if !limits.excluded_zones.is_empty() {
+            let zones = not_in(ZONE_TOPOLOGY, limits.excluded_zones.clone());
+            term.match_expressions.get_or_insert_default().push(zones);
+        }
+    }
+    if !limits.avoided_nodes.is_empty() {
+        let match_fields = Some(limits.avoided_nodes.iter().map(except).collect());
+        let preference = NodeSelectorTerm { match_fields, match_expressions: None };
+        let preferred = &mut nodes.preferred_during_scheduling_ignored_during_execution;
+        preferred.get_or_insert_default().push(PreferredSchedulingTerm { weight: 100, preference });
     }
     affinity
 }
@@ -138,7 +214,6 @@ fn required(affinity: &mut NodeAffinity) -> &mut [NodeSelectorTerm] {
 #[cfg(test)]
 mod tests {
     use kube::ResourceExt;
-    use kube::core::{Selector, SelectorExt};
     use serde_json::json;
 
     use super::*;
@@ -146,7 +221,9 @@ mod tests {
     use crate::resources::pod::member_pod;
     use crate::spec::validate;
 
-    const SUCCESSOR: Placement<'_> = Placement { number: 5, leaving: Some(3), excluded_nodes: &[] };
+    fn successor() -> Placement {
+        Placement { number: 5, leaving: Some(3), limits: NodeLimits::default() }
+    }
 
     fn of(pod: &serde_json::Value) -> ValidatedCluster {
         let cluster = json!({
@@ -182,7 +259,7 @@ mod tests {
     /// Otherwise, with a member on each of three nodes, the new member could run beside either of the other two.
     #[test]
     fn a_new_member_may_run_beside_the_member_that_it_replaces() {
-        let anti = SUCCESSOR.affinity(&of(&json!({}))).pod_anti_affinity.unwrap();
+        let anti = successor().affinity(&of(&json!({}))).pod_anti_affinity.unwrap();
         let preferred = anti.preferred_during_scheduling_ignored_during_execution.unwrap();
         let selector = preferred[0].pod_affinity_term.label_selector.clone().unwrap();
         assert!(selector.match_labels.is_some_and(|labels| !labels.is_empty()));
@@ -229,7 +306,7 @@ mod tests {
                 ask: vec![],
                 old: vec![],
                 leaving,
-                off: vec![],
+                off: NodeLimits::default(),
             };
             member_pod(&cluster, number, &start, "init:1")
         });
@@ -243,7 +320,63 @@ mod tests {
             let users: Vec<_> = selectors(&mut rules).take(2).map(|it| selected(it)).collect();
             assert_eq!(users, [expected; 2], "{}", pod.name_any());
         }
-        let spread = SUCCESSOR.spread_constraints(&cluster).remove(0);
+        let spread = successor().spread_constraints(&cluster).remove(0);
         assert_eq!(selected(&spread.label_selector.unwrap()), [false, true, true]);
+    }
+
+    #[test]
+    fn the_users_rules_about_members_count_no_other_pod_of_the_cluster() {
+        let others = [
+            labels::of_sidecar("orders", "u-1"),
+            labels::of_reader("orders", "u-1"),
+            labels::of_trial("orders", "u-1", "orders-0001"),
+            labels::of_drill("orders", "u-1"),
+            labels::of_node_probe("orders", "u-1"),
+        ];
+        let member = labels::of_member("orders", "u-1", "orders-0001");
+        for (wanted, is_about_members) in [
+            (json!({labels::NAME: "etcd", labels::INSTANCE: "orders"}), true),
+            (json!({labels::CLUSTER: "orders"}), true),
+            (json!({labels::APP: labels::APP_BACKUP}), false),
+        ] {
+            let term =
+                json!({"topologyKey": ZONE_TOPOLOGY, "labelSelector": {"matchLabels": wanted}});
+            let mut constraint = term.clone();
+            constraint["maxSkew"] = json!(1);
+            constraint["whenUnsatisfiable"] = json!("DoNotSchedule");
+            let anti = json!({"requiredDuringSchedulingIgnoredDuringExecution": [term]});
+            let by_rule = of(&json!({"affinity": {"podAntiAffinity": anti}}));
+            let by_constraint = of(&json!({"topologySpreadConstraints": [constraint]}));
+            let mut rules = Placement::default().affinity(&by_rule).pod_anti_affinity.unwrap();
+            let of_rule = selectors(&mut rules).next().cloned();
+            let of_constraint =
+                Placement::default().spread_constraints(&by_constraint).remove(0).label_selector;
+            for (cluster, selector) in [(by_rule, of_rule), (by_constraint, of_constraint)] {
+                let selector = Selector::try_from(selector.unwrap()).unwrap();
+                assert_eq!(selector.matches(&member), is_about_members, "{wanted}");
+                assert_eq!(
+                    others.iter().any(|it| selector.matches(it)),
+                    !is_about_members,
+                    "{wanted}"
+                );
+                assert_eq!(spreads_over_zones(&cluster), is_about_members, "{wanted}");
+            }
+        }
+        assert!(!spreads_over_zones(&of(&json!({"antiAffinity": true}))));
+    }
+
+    #[test]
+    fn a_new_member_is_kept_from_excluded_nodes_and_zones_and_prefers_others_to_avoided_ones() {
+        let [excluded_nodes, excluded_zones, avoided_nodes] =
+            ["n1", "a", "n2"].map(|name| vec![name.to_owned()]);
+        let limits = NodeLimits { excluded_nodes, excluded_zones, avoided_nodes };
+        let affinity = Placement { limits, ..successor() }.affinity(&of(&json!({})));
+        let nodes = serde_json::to_value(affinity.node_affinity).unwrap();
+        let not_in = |key, value| json!({"key": key, "operator": "NotIn", "values": [value]});
+        let term = &nodes["requiredDuringSchedulingIgnoredDuringExecution"]["nodeSelectorTerms"][0];
+        assert_eq!(term["matchFields"], json!([not_in("metadata.name", "n1")]));
+        assert_eq!(term["matchExpressions"][1], not_in(ZONE_TOPOLOGY, "a"));
+        let preferred = &nodes["preferredDuringSchedulingIgnoredDuringExecution"][0]["preference"];
+        assert_eq!(preferred["matchFields"], json!([not_in("metadata.name", "n2")]));
     }
 }

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use crate::resources::etcd_container::{ANNOTATIONS_FILE, PODINFO_VOLUME};
 use crate::resources::member_start::MemberStart;
 use crate::resources::mounts::DATA_VOLUME;
-use crate::resources::placement::Placement;
+use crate::resources::placement::{NodeLimits, Placement};
 use crate::resources::{
     certificates, etcd_container, merged, metadata, pod_settings, pre_stop, restore_container,
     token_key,
@@ -41,7 +41,7 @@ pub fn member_pod(
         MemberStart::Seed | MemberStart::Joiner { .. } => labels::of_member,
     };
     let mut meta = metadata(cluster, member.clone());
-    let placement = Placement { number, leaving: leaving(start), excluded_nodes: off(start) };
+    let placement = Placement { number, leaving: leaving(start), limits: off(start) };
     let mut own_labels = labels(&cluster.name.name, &cluster.uid, &member);
     if let Some(old) = placement.leaving {
         own_labels.insert(labels::SUCCESSOR_OF.to_owned(), cluster.name.member(old));
@@ -81,10 +81,10 @@ pub(crate) fn leaving(start: &MemberStart) -> Option<u32> {
     }
 }
 
-pub(crate) fn off(start: &MemberStart) -> &[String] {
+fn off(start: &MemberStart) -> NodeLimits {
     match start {
-        MemberStart::Joiner { off, .. } => off,
-        MemberStart::Seed | MemberStart::Restored(_) => &[],
+        MemberStart::Joiner { off, .. } => off.clone(),
+        MemberStart::Seed | MemberStart::Restored(_) => NodeLimits::default(),
     }
 }
 

@@ -45,7 +45,7 @@ fn joiner_pod() {
         ask: vec!["http://10.1.2.3:2380".into()],
         old: Vec::new(),
         leaving: None,
-        off: Vec::new(),
+        off: crate::resources::placement::NodeLimits::default(),
     };
     insta::assert_yaml_snapshot!(member_pod(&cluster(), 7, &start, "guard:1"));
 }
@@ -65,7 +65,7 @@ fn a_joiner_knows_the_old_members_of_an_adopted_etcd() {
         ask: Vec::new(),
         old: vec![old],
         leaving: None,
-        off: Vec::new(),
+        off: crate::resources::placement::NodeLimits::default(),
     };
     let pod = member_pod(&cluster(), 0, &start, "guard:1");
     let spec = pod.spec.unwrap();
@@ -130,7 +130,7 @@ fn encrypted_joiner_pod() {
         ask: vec!["https://10.1.2.3:2380".into()],
         old: Vec::new(),
         leaving: None,
-        off: Vec::new(),
+        off: crate::resources::placement::NodeLimits::default(),
     };
     insta::assert_yaml_snapshot!(member_pod(&cluster, 7, &start, "guard:1"));
 }

@@ -177,6 +177,9 @@ pub(crate) mod tests {
             chosen: None,
             restore_request: None,
             way: planner::Preflight::default(),
+            healing: planner::internal::Healing::default(),
+            replication: BTreeMap::new(),
+            move_limits: crate::resources::placement::NodeLimits::default(),
             claims: BTreeMap::new(),
             certificates: Arc::default(),
         }

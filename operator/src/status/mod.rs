@@ -32,7 +32,7 @@ use kube::ResourceExt;
 use planner::Plan;
 
 use crate::observe::state::ClusterState;
-use crate::record::last_good_pods;
+use crate::record::{failed_joins, last_good_pods};
 use crate::spec::{self, ValidatedCluster};
 
 /// The status after this reconcile. It equals the one before if nothing changed. `is_refused`: Kubernetes refuses
@@ -60,6 +60,7 @@ pub fn status(
     records.future_target = spec::restore::future_target(&current.cluster, now);
     records.credentials = credentials::observed(records.credentials.take(), current, now);
     records.reads_nodes = Some(cluster.sees_nodes);
+    records.failed_joins = failed_joins::remaining(&current.cluster, plan.phase);
     after.phase = Some(phase(plan.phase));
     after.message = Some(with_frozen_source(message, before.adoption.as_ref()));
     after.observed_generation = current.cluster.metadata.generation;

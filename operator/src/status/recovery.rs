@@ -259,6 +259,9 @@ mod tests {
             chosen: None,
             restore_request: None,
             way: planner::Preflight::default(),
+            healing: planner::internal::Healing::default(),
+            replication: std::collections::BTreeMap::new(),
+            move_limits: crate::resources::placement::NodeLimits::default(),
             claims: std::collections::BTreeMap::new(),
             certificates: Arc::default(),
         }

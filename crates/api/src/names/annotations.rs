@@ -90,7 +90,7 @@ pub const ETCD_VERSION: &str = "etcd.version";
 /// On the pod of a new member that replaces another one: the name of the old member.
 pub const INSTEAD_OF: &str = "etcd.coreos.com/instead-of";
 
-/// On the pod of a member that shares a node and could not be moved to another one: the name of that node. While
+/// On the pod of a member that shares a node or a zone and could not be moved: the name of its node. While
 /// the member moves with its volume, also on the `PersistentVolumeClaim`.
 pub const MOVED_FROM: &str = "etcd.coreos.com/moved-from";
 

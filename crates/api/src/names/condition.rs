@@ -72,6 +72,10 @@ pub const STARTED_EMPTY: &str = "StartedEmpty";
 /// or ignores it. Unknown until a new cluster has been compared with its stores. Absent otherwise.
 pub const LATER_DATA: &str = "LaterData";
 
+/// True while a majority of the members shares a node, or a zone if the spec spreads over zones, although another node
+/// could take one of them. Absent otherwise.
+pub const MEMBERS_TOGETHER: &str = "MembersTogether";
+
 /// Values of a condition's `status`.
 pub mod status {
     /// The condition holds.
@@ -141,6 +145,10 @@ pub mod reason {
     /// Kubernetes refuses to create a pod or its volume: a quota, a limit range or a policy. `ReplicaSets` have the
     /// same reason.
     pub const FAILED_CREATE: &str = "FailedCreate";
+    /// A majority of the members shares a node.
+    pub const SAME_NODE: &str = "SameNode";
+    /// A majority of the members shares a zone.
+    pub const SAME_ZONE: &str = "SameZone";
     /// All members are healthy.
     pub const MEMBERS_HEALTHY: &str = "MembersHealthy";
     /// The spec says paused.

@@ -98,7 +98,8 @@ fn due(current: &ClusterState) -> Option<Recorded> {
 }
 
 fn joiner(cluster: &ValidatedCluster, number: u32) -> Pod {
-    let (ask, old, off) = (Vec::new(), Vec::new(), Vec::new());
+    let (ask, old, off) =
+        (Vec::new(), Vec::new(), crate::resources::placement::NodeLimits::default());
     let start = MemberStart::Joiner { initial: vec![0, 1], ask, old, leaving: None, off };
     member_pod(cluster, number, &start, "init")
 }

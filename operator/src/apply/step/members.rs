@@ -36,6 +36,10 @@ impl StepRunner<'_> {
         number: u32,
     ) -> Result<StepOutcome, Error> {
         Box::pin(self.try_successor(number)).await?;
+        let mut members = self.current.members().into_iter().flat_map(|it| &it.members);
+        if members.any(|member| member.id == id && member.learner && !member.healthy) {
+            self.record_failed_join(number).await?;
+        }
         let alarm = planner::Alarm { member: id, kind: planner::AlarmKind::Corrupt };
         if self.current.observed.space.alarms.contains(&alarm) {
             self.note_corrupt(NamedMember::new(id, &self.cluster.name.member(number))).await?;

@@ -6,7 +6,7 @@ use api::leaving::OPERATOR_GRACE;
 use api::{annotations, ports};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
-use planner::Image;
+use planner::{Image, MemberPod, PodState};
 use serde_json::json;
 
 use crate::apply::create_pod::create;
@@ -20,12 +20,14 @@ use crate::error::Error;
 use crate::k8s::objects::{DeleteOptions, Objects};
 use crate::k8s::owner::is_owned;
 use crate::k8s::{is_another, is_namespace_ending, is_not_found, is_unacceptable, message};
+use crate::observe::crowds::node_name;
 use crate::observe::etcd::host_port;
 use crate::observe::pod_image::desired_image;
-use crate::observe::shared_nodes;
-use crate::observe::volumes::is_unscheduled;
+use crate::observe::state::ClusterState;
+use crate::record::failed_joins;
 use crate::resources::compute::MEMBER;
 use crate::resources::member_start::MemberStart;
+use crate::resources::placement::NodeLimits;
 use crate::resources::pod::member_pod;
 use crate::spec::ValidatedCluster;
 use crate::status::outcome::StepOutcome;
@@ -44,14 +46,7 @@ impl StepRunner<'_> {
         leaving: Option<u32>,
     ) -> Result<StepOutcome, Error> {
         let ask = self.peer_addresses(number);
-        // A member that leaves a shared node must not move to another shared node.
-        let moving = leaving.filter(|_| leaving == self.current.observed.sharing.moves);
-        let off = match moving {
-            Some(old) => {
-                Box::pin(shared_nodes::excluded_nodes(self.client, self.current, old)).await?
-            }
-            None => Vec::new(),
-        };
+        let off = self.node_limits(leaving);
         let old = self.old_members();
         let start = MemberStart::Joiner { initial, ask, old, leaving, off };
         let begun = self.create_new_member(number, &start).await;
@@ -59,6 +54,36 @@ impl StepRunner<'_> {
             Err(error) if leaving.is_some() && is_unacceptable(&error) => Ok(refused(&error)),
             begun => self.unless_last_good_template(begun),
         }
+    }
+
+    /// A member that moves must get a better node. For one that is down, any node is better than none.
+    fn node_limits(&self, leaving: Option<u32>) -> NodeLimits {
+        let ClusterState { observed, healing, move_limits, cluster, .. } = self.current;
+        let is_moving = leaving.is_some_and(|old| {
+            observed.sharing.moves == Some(old) && !healing.outages.contains_key(&old)
+        });
+        let mut limits = if is_moving { move_limits.clone() } else { NodeLimits::default() };
+        let failed = failed_joins::read(cluster).iter();
+        limits.avoided_nodes = failed.filter_map(|it| it.node.clone()).collect();
+        limits
+    }
+
+    /// Records that this new member is given up, before it is removed or its pod is deleted.
+    pub(crate) async fn record_failed_join(&mut self, number: u32) -> Result<(), Error> {
+        let member = self.current.name.member(number);
+        let node = self.current.pods.get(&number).and_then(|pod| node_name(pod)).map(str::to_owned);
+        self.update_status(|status| failed_joins::add(status, member, node)).await.map(drop)
+    }
+
+    /// Whether this pod has had its time to become a member.
+    fn has_not_started_in_time(&self, number: u32) -> bool {
+        let pod = self.current.observed.pods.get(&number);
+        let has_failed =
+            |pod: &MemberPod| !pod.marked && !(pod.published && pod.state == PodState::Gated);
+        let waited = self.current.healing.outages.get(&number);
+        let waited = waited.map(|outage| clock::now().duration_since(outage.since));
+        pod.is_some_and(has_failed)
+            && waited.is_some_and(|it| it >= self.cluster.desired.replace_after)
     }
 
     /// A refused pod is no error while there is a last good template. The next reconcile decides on that.
@@ -177,25 +202,29 @@ impl StepRunner<'_> {
     }
 
     /// Deletes a pod, and then its PVC if it has one.
-    pub async fn delete_pod(&self, number: u32) -> Result<StepOutcome, Error> {
+    pub async fn delete_pod(&mut self, number: u32) -> Result<StepOutcome, Error> {
+        if self.has_not_started_in_time(number) {
+            self.record_failed_join(number).await?;
+        }
         self.annotate_failed_move(number).await?;
         self.remove_pod(number).await?;
         self.delete_volume(number).await
     }
 
-    /// If a new member found no node, annotates the pod that it was to replace, so that the next try waits.
+    /// If a new member is given up, annotates the pod that it was to replace, so that the next try waits. A rollout and
+    /// a member that is down have their own reasons for a successor.
     async fn annotate_failed_move(&self, number: u32) -> Result<(), Error> {
-        let new = self.current.pods.get(&number).filter(|pod| is_unscheduled(pod));
-        let old = new.and_then(|pod| pod.annotations().get(annotations::INSTEAD_OF));
-        let old = old.and_then(|old| self.current.pods.get(&self.current.name.number(old)?));
-        match old {
+        let ClusterState { pods, name, observed, healing, .. } = self.current;
+        let new = pods.get(&number).filter(|_| observed.record.rollout.is_none());
+        let old = new.and_then(|pod| name.number(pod.annotations().get(annotations::INSTEAD_OF)?));
+        match old.filter(|old| !healing.outages.contains_key(old)).and_then(|old| pods.get(&old)) {
             Some(old) => self.annotate_node(old).await,
             None => Ok(()),
         }
     }
 
     async fn annotate_node(&self, pod: &Pod) -> Result<(), Error> {
-        let node = pod.spec.as_ref().and_then(|spec| spec.node_name.as_ref());
+        let node = node_name(pod);
         let failed = json!({annotations::MOVED_FROM: node, annotations::MOVE_FAILED: clock::now()});
         let change = json!({"metadata": {"annotations": failed}});
         match self.pods().patch(pod, change, "marking a pod").await {

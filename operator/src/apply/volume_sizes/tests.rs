@@ -57,6 +57,9 @@ fn current(claim: PersistentVolumeClaim) -> ClusterState {
         chosen: None,
         restore_request: None,
         way: planner::Preflight::default(),
+        healing: planner::internal::Healing::default(),
+        replication: std::collections::BTreeMap::new(),
+        move_limits: crate::resources::placement::NodeLimits::default(),
         certificates: Arc::default(),
     }
 }

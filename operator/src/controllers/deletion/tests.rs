@@ -155,6 +155,7 @@ pub(crate) fn context(client: kube::Client, caches: Caches) -> Context {
         restores_with_etcdutl: false,
         certificates: cache::CertificateCache::for_tests(),
         backup: BackupMemory::new(defaults, watches),
+        moves: crate::observe::move_turns::MoveTurns::default(),
         drills: crate::apply::drill::turns::Turns::new(2),
         started: clock::now(),
         metrics: Metrics::register(registry.registry()),

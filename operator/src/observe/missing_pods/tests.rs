@@ -140,6 +140,9 @@ fn current(ip: &str, cluster_id: u64, id: Option<MemberId>) -> ClusterState {
         chosen: None,
         restore_request: None,
         way: planner::Preflight::default(),
+        healing: planner::internal::Healing::default(),
+        replication: BTreeMap::new(),
+        move_limits: crate::resources::placement::NodeLimits::default(),
         certificates: Arc::new(Certificates {
             connections: Some(EtcdConnections::default()),
             ..Certificates::default()

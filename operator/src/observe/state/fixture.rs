@@ -33,6 +33,9 @@ pub fn state(spec: &Value, status: &Value) -> ClusterState {
         chosen: None,
         restore_request: None,
         way: planner::Preflight::default(),
+        healing: planner::internal::Healing::default(),
+        replication: BTreeMap::new(),
+        move_limits: crate::resources::placement::NodeLimits::default(),
         certificates: Arc::default(),
     }
 }

@@ -14,9 +14,8 @@ pub struct RecoveryPolicy {
     /// recovery.
     pub quorum_loss: QuorumLossPolicy,
 
-    /// How long a member may be failed, crash-looping or on an unreachable node before it is replaced, such as 90s, 5m
-    /// or 1h30m. A member is replaced only while the others have a healthy quorum. A member whose pod and data are gone
-    /// is replaced at once.
+    /// How long a member may be unhealthy beside a healthy quorum before it is replaced, such as 90s, 5m or 1h30m. An
+    /// etcd that runs gets at least 15 minutes. A member whose pod and data are gone is replaced at once.
     pub replace_after: Duration,
 }
 

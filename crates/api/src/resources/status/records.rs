@@ -65,6 +65,23 @@ pub struct Records {
     /// The ID of the first backup of this cluster that the operator has seen, even if it no longer exists.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub first_backup: Option<String>,
+    /// The last new members that were given up before they voted. Emptied when the cluster matches its spec, or the
+    /// spec changes.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub failed_joins: Vec<FailedJoin>,
+}
+
+/// A new member that was given up before it voted.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+#[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct FailedJoin {
+    /// Its name.
+    pub member: String,
+    /// The node of its pod, which the next member avoids.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
 }
 
 /// A revision that a member has reported.

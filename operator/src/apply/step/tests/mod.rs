@@ -72,6 +72,9 @@ pub(crate) fn current() -> ClusterState {
         chosen: None,
         restore_request: None,
         way: planner::Preflight::default(),
+        healing: planner::internal::Healing::default(),
+        replication: BTreeMap::new(),
+        move_limits: crate::resources::placement::NodeLimits::default(),
         claims: BTreeMap::new(),
         certificates: Arc::default(),
     }
