@@ -15,10 +15,13 @@ use crate::certificates::check;
 use crate::certificates::connection::EtcdUsers;
 use crate::certificates::connections::EtcdConnections;
 use crate::certificates::gateway::Gateway;
+use crate::certificates::in_use::CertificatesInUse;
 use crate::certificates::issued::Validity;
 use crate::certificates::load::{CertificateSettings, LoadedSecrets, SecretLoader};
+use crate::certificates::member_trust::started;
 use crate::certificates::problem::CertificateProblem;
 use crate::certificates::secrets::SecretContent;
+use crate::certificates::served::ServedCertificates;
 use crate::clock;
 use crate::error::Error;
 use crate::k8s::watches::{Caches, ReadFrom};
@@ -53,8 +56,8 @@ pub struct Certificates {
     pub problems: Vec<CertificateProblem>,
     /// A sentence for the user, for example that a certificate ends soon.
     pub notice: Option<String>,
-    /// CAs that have to sign now, and that some members do not trust yet.
-    pub next_cas: Vec<String>,
+    /// UIDs of the pods that have to be recreated, so that etcd loads what the Secrets hold.
+    pub outdated_pods: Vec<String>,
     /// etcd's users while the operator manages its authentication.
     pub users: Option<EtcdUsers>,
     /// Whether the operator's certificate names etcd's user root.
@@ -78,6 +81,15 @@ impl Certificates {
         self.problems.iter().all(|problem| problem.condition != TLS_READY)
     }
 
+    /// Adds the judgement of what the members use.
+    fn with(mut self, in_use: CertificatesInUse) -> Self {
+        self.problems.extend(in_use.problem);
+        self.outdated_pods.extend(in_use.outdated_pods);
+        let notices: Vec<String> = self.notice.take().into_iter().chain(in_use.notice).collect();
+        self.notice = (!notices.is_empty()).then(|| notices.join("; "));
+        self
+    }
+
     /// Without `spec.TLS` and `spec.auth`.
     fn plain() -> Self {
         let connections = || Some(EtcdConnections::default());
@@ -87,7 +99,10 @@ impl Certificates {
 
 /// What is remembered of one cluster.
 #[derive(Clone, Default)]
-pub struct CachedCertificates(Option<LastRead>);
+pub struct CachedCertificates {
+    last: Option<LastRead>,
+    served: ServedCertificates,
+}
 
 #[derive(Clone)]
 struct LastRead {
@@ -95,6 +110,8 @@ struct LastRead {
     policy: CertificatePolicy,
     own: Option<SecretContent>,
     user: Option<User>,
+    /// Whether the Secrets had a problem with the operator's certificate.
+    has_own_problem: bool,
     certificates: Arc<Certificates>,
 }
 
@@ -116,7 +133,7 @@ struct CertificatePolicy {
 impl CachedCertificates {
     /// The connections to etcd. `None` if the Secrets were not read yet, or the cluster needs none.
     pub fn connections(&self) -> Option<EtcdConnections> {
-        self.0.as_ref()?.certificates.connections.clone()
+        self.last.as_ref()?.certificates.connections.clone()
     }
 }
 
@@ -148,7 +165,7 @@ pub async fn ensure(
     let is_sidecar_silent = backups.is_some_and(|it| it.reason == reason::SIDECAR_UNREACHABLE);
     let freshness = if backups_fail { ReadFrom::Fresh } else { freshness };
     let now = clock::now();
-    let last = memory.0.as_ref().filter(|last| last.policy == policy);
+    let last = memory.last.as_ref().filter(|last| last.policy == policy);
     if let Some(last) = last
         && now.duration_since(last.at) < last.is_valid_for(settings, freshness)
         && !(is_sidecar_silent && now.duration_since(last.at) >= REREAD_WITHOUT_SIDECAR)
@@ -162,9 +179,19 @@ pub async fn ensure(
         Ok(loaded) => loaded,
         Err(error) => return last.map(|last| last.without_renewal(&error, now)).ok_or(error),
     };
-    let found = Arc::new(certificates(&loaded, last));
-    let LoadedSecrets { own, user, .. } = loaded;
-    memory.0 = Some(LastRead { at: now, policy, own, user, certificates: Arc::clone(&found) });
+    let members = started(caches, &validated, &settings.domain);
+    let mut outdated = Box::pin(memory.served.check(&loaded.ordered, &members, now)).await;
+    outdated.extend_from_slice(&loaded.outdated);
+    let found = Arc::new(certificates(&loaded, last).with(CertificatesInUse::of(&outdated)));
+    let LoadedSecrets { own, user, problems, .. } = loaded;
+    memory.last = Some(LastRead {
+        at: now,
+        policy,
+        own,
+        user,
+        has_own_problem: has_own_problem(&problems),
+        certificates: Arc::clone(&found),
+    });
     Ok(found)
 }
 
@@ -211,7 +238,7 @@ fn has_own_problem(problems: &[CertificateProblem]) -> bool {
 
 /// The certificates to work with. What cannot be used now does not replace what was used before.
 fn certificates(loaded: &LoadedSecrets, last: Option<&LastRead>) -> Certificates {
-    let LoadedSecrets { tls, own, user, problems, notice, next_cas, .. } = loaded;
+    let LoadedSecrets { tls, own, user, problems, notice, .. } = loaded;
     let concerns_members = problems.iter().any(|problem| problem.concerns_members);
     let previous = last.and_then(|last| last.certificates.connections.clone());
     // Members run on with their certificates of before, so their addresses are still those.
@@ -222,8 +249,7 @@ fn certificates(loaded: &LoadedSecrets, last: Option<&LastRead>) -> Certificates
     // Open connections are kept unless something has changed. After a problem the same certificate may work, since
     // members may trust its CA by now.
     let same = last.filter(|last| last.own == *own && last.user == *user);
-    let same =
-        same.filter(|last| loaded.is_starting || !has_own_problem(&last.certificates.problems));
+    let same = same.filter(|last| loaded.is_starting || !last.has_own_problem);
     let same = same.and_then(|last| last.certificates.connections.clone());
     let connections = match (same, own, reach.encrypted) {
         _ if has_own_problem(problems) && !loaded.is_starting && previous.is_some() => previous,
@@ -249,7 +275,7 @@ fn certificates(loaded: &LoadedSecrets, last: Option<&LastRead>) -> Certificates
         Some(last) if concerns_members => last.certificates.tls.clone(),
         _ => tls.clone(),
     };
-    let (problems, notice, next_cas) = (problems.clone(), notice.clone(), next_cas.clone());
+    let (problems, notice) = (problems.clone(), notice.clone());
     let users = loaded.users.clone();
     let is_root = own.as_ref().is_some_and(check::is_of_root);
     Certificates {
@@ -258,7 +284,7 @@ fn certificates(loaded: &LoadedSecrets, last: Option<&LastRead>) -> Certificates
         old_members,
         problems,
         notice,
-        next_cas,
+        outdated_pods: loaded.distrusting_pods.clone(),
         users,
         is_root,
         user_fingerprint: loaded.user_fingerprint.clone(),
@@ -364,6 +390,7 @@ mod tests {
             policy: CertificatePolicy::default(),
             own: None,
             user: None,
+            has_own_problem: false,
             certificates,
         };
         let notice = |minutes| {

@@ -12,7 +12,7 @@
 //!                    └──> <cluster>-client-tls     for the user
 //! ```
 
-use api::objects;
+use api::{objects, ports};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Secret;
 use planner::names::UrlScheme;
@@ -20,8 +20,10 @@ use planner::names::UrlScheme;
 use crate::certificates::secrets::{
     CURRENT, GATEWAY, PairKeys, SecretContent, SecretStore, TRUSTED, pair, text,
 };
+use crate::certificates::served::OrderedCertificate;
 use crate::certificates::x509::CertifiedKey;
 use crate::certificates::x509::ca::{CaOptions, CertificateAuthority, TrustedBy};
+use crate::certificates::x509::chain;
 use crate::certificates::x509::leaf::{CertificateRequest, Purpose};
 use crate::certificates::{authorities, x509};
 use crate::error::Error;
@@ -69,7 +71,14 @@ pub struct IssuedCertificates {
     pub notice: Option<String>,
     /// Successors that have to sign now, and that some members do not trust yet.
     pub next_cas: Vec<String>,
+    /// Why members refuse what a CA signs.
+    pub problem: Option<String>,
+    /// What the members should serve.
+    pub ordered: Vec<OrderedCertificate>,
 }
+
+/// A CA, and the certificate that it has signed for a port of the members.
+type Signed = (CertificateAuthority, Option<OrderedCertificate>);
 
 /// What pods are made with. It depends on names alone, not on the Secrets' content.
 pub fn settings(cluster: &ValidatedCluster) -> TlsSettings {
@@ -108,29 +117,50 @@ impl CertificateIssuer<'_> {
     pub async fn ensure(&self, now: Timestamp) -> Result<IssuedCertificates, Error> {
         // Both, before one fails: a missing CA does not keep the other from renewing certificates.
         let (peers, clients) = (self.for_peers(now).await, self.for_clients(now).await);
-        let (peers, (clients, own, issued)) = (peers?, clients?);
+        let ((peers, peer), ((clients, server), own, issued)) = (peers?, clients?);
         let (of_clients, not_issued) =
             issued.map_or_else(|why| (None, Some(why)), |it| (Some(it), None));
         let trusts = format!("{},{}", peers.annotation(), clients.annotation());
         let tls = TlsSettings { trusts: Some(trusts), ..settings(self.cluster) };
         let awaited = [peers.awaited(now)?, clients.awaited(now)?];
-        let next_cas: Vec<String> = awaited.into_iter().flatten().collect();
+        let name = &self.cluster.name.name;
+        let cas = [(&peers, objects::peer_ca(name)), (&clients, objects::client_ca(name))];
+        let expired = cas.iter().find_map(|(ca, secret)| expired(ca, secret, now));
+        // With an expired CA, a member that restarts alone could not rejoin.
+        let next_cas: Vec<String> =
+            if expired.is_some() { Vec::new() } else { awaited.into_iter().flatten().collect() };
+        let problem = expired.or_else(|| cas.iter().find_map(|(ca, it)| self.distrusted(ca, it)));
         let notice = (!next_cas.is_empty()).then(|| {
             "a new CA has to start signing soon, and members that started before it was created do not trust it yet: \
              they are recreated one at a time, as long as all members are healthy and no upgrade has failed"
                 .to_owned()
         });
         let notice = notice.or(not_issued);
-        Ok(IssuedCertificates { tls, own, clients: of_clients, notice, next_cas })
+        let ordered = peer.into_iter().chain(server).collect();
+        Ok(IssuedCertificates { tls, own, clients: of_clients, notice, next_cas, problem, ordered })
+    }
+
+    /// Why members refuse a CA that somebody else has put into its Secret.
+    fn distrusted(&self, ca: &CertificateAuthority, secret: &str) -> Option<String> {
+        let signer = x509::fingerprint(&ca.current.certificate);
+        let lacks_it = |pod: &String| !pod.is_empty() && pod.split(',').all(|one| one != signer);
+        self.trusts.iter().any(lacks_it).then(|| {
+            format!(
+                "members started with another CA than the one in Secret {secret}, and etcd reads CAs only when it \
+                 starts: restore the previous Secret. If it is lost and all members have volumes, delete their pods \
+                 all at once"
+            )
+        })
     }
 
     /// The traffic between members.
-    async fn for_peers(&self, now: Timestamp) -> Result<CertificateAuthority, Error> {
+    async fn for_peers(&self, now: Timestamp) -> Result<Signed, Error> {
         let name = &self.cluster.name;
         let ca = self.ca(&objects::peer_ca(&name.name), "peers", now).await?;
         let requests = self.of_member(certificate_names::of_members(name, self.domain), &name.name);
-        self.certificates(&objects::peer_tls(&name.name), &ca, &requests, now).await?;
-        Ok(ca)
+        let peer_tls = objects::peer_tls(&name.name);
+        let secret = self.certificates(&peer_tls, &ca, &requests, now).await?;
+        Ok((ca, ordered(ports::PEER, &peer_tls, &secret)))
     }
 
     /// The traffic between members and clients: the CA, the operator's certificate, and the clients' or why it
@@ -138,14 +168,16 @@ impl CertificateIssuer<'_> {
     async fn for_clients(
         &self,
         now: Timestamp,
-    ) -> Result<(CertificateAuthority, SecretContent, Result<Secret, String>), Error> {
+    ) -> Result<(Signed, SecretContent, Result<Secret, String>), Error> {
         let name = &self.cluster.name;
         let ca = self.ca(&objects::client_ca(&name.name), "clients", now).await?;
         let others = &self.cluster.service.names;
         // etcd's JSON API forwards requests with the member's client certificate. If that named a user, a request
         // without a token would have that user's rights.
         let server = self.of_member(certificate_names::of_servers(name, self.domain, others), "");
-        self.certificates(&objects::server_tls(&name.name), &ca, &server, now).await?;
+        let server_tls = objects::server_tls(&name.name);
+        let server = self.certificates(&server_tls, &ca, &server, now).await?;
+        let server = ordered(ports::CLIENT, &server_tls, &server);
         let root = [(CURRENT, request(ROOT, Vec::new(), Purpose::Client))];
         let operator_tls = objects::operator_tls(&name.name);
         let secret = self.certificates(&operator_tls, &ca, &root, now).await?;
@@ -162,7 +194,7 @@ impl CertificateIssuer<'_> {
             }
             issued => Ok(issued?),
         };
-        Ok((ca, own, of_clients))
+        Ok(((ca, server), own, of_clients))
     }
 
     /// A member's two certificates: for its listeners, and for its own connections. The second has no names, since etcd
@@ -197,6 +229,22 @@ impl CertificateIssuer<'_> {
         let life = self.validity.leaf;
         authorities::certificates(&self.store, secret, ca, requests, life, now).await
     }
+}
+
+/// Why a CA cannot be used, if it has expired before all members trusted its successor.
+fn expired(ca: &CertificateAuthority, secret: &str, now: Timestamp) -> Option<String> {
+    let until = chain::validity(&ca.current.certificate)?.until;
+    (until < now).then(|| {
+        format!(
+            "the CA in Secret {secret} expired on {}, before all members trusted its successor. If all members have \
+             volumes, delete their pods all at once. Otherwise see docs/runbook.md",
+            until.strftime("%Y-%m-%d at %H:%M UTC")
+        )
+    })
+}
+
+fn ordered(port: u16, name: &str, secret: &Secret) -> Option<OrderedCertificate> {
+    OrderedCertificate::new(port, name, &text(secret, CURRENT.0)?)
 }
 
 fn request(common_name: &str, names: Vec<String>, purpose: Purpose) -> CertificateRequest {

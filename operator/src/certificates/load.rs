@@ -1,26 +1,34 @@
 //! Reads what the Secrets of a cluster hold. With `TLS: {auto: {}}`, certificates that are missing or due are issued.
 
+use std::sync::Arc;
+
 use api::cluster::Cluster;
+use api::condition::DEGRADED;
 use api::v1beta1::{AuthPolicy, StaticTls};
 use api::{annotations, objects};
 use etcd::User;
 use jiff::Timestamp;
 use k8s_openapi::ByteString;
+use k8s_openapi::api::core::v1::Pod;
 use kube::{Client, ResourceExt};
 use planner::internal::TlsMode;
 use planner::names::UrlScheme;
 
 use crate::certificates::connection::{ConnectionSecret, EtcdUsers};
 use crate::certificates::gateway::Gateway;
+use crate::certificates::in_use::OutdatedMember;
 use crate::certificates::issued::{self, CertificateIssuer, IssuedCertificates, Validity};
 use crate::certificates::member_trust::started;
 use crate::certificates::problem::CertificateProblem;
 use crate::certificates::root_user::RootSecret;
 use crate::certificates::secrets::{SecretContent, SecretStore, TRUSTED};
+use crate::certificates::served::OrderedCertificate;
 use crate::certificates::token_key::TokenKey;
 use crate::certificates::user_check::{CertificateCheck, UserCertificates};
-use crate::certificates::{user, x509};
+use crate::certificates::x509::chain;
+use crate::certificates::{client_renewal, user};
 use crate::error::Error;
+use crate::k8s::events::EventRecorder;
 use crate::k8s::is_refused;
 use crate::k8s::owner::is_owned;
 use crate::k8s::watches::Caches;
@@ -55,8 +63,12 @@ pub struct LoadedSecrets {
     pub problems: Vec<CertificateProblem>,
     /// A sentence for the user.
     pub notice: Option<String>,
-    /// CAs that have to sign now, and that some members do not trust yet.
-    pub next_cas: Vec<String>,
+    /// UIDs of the pods that do not trust a generated CA which has to sign now.
+    pub distrusting_pods: Vec<String>,
+    /// Members that have not loaded a renewed CA of the user.
+    pub outdated: Vec<OutdatedMember>,
+    /// What the members should serve.
+    pub ordered: Vec<OrderedCertificate>,
     /// The user's server certificate, as etcd's JSON API uses it.
     pub gateway: Option<Gateway>,
     /// Whether some members are still plain, so that nothing may depend on the certificates.
@@ -144,6 +156,9 @@ impl SecretLoader<'_> {
             None
         };
         let before = connection.as_ref().and_then(ConnectionSecret::user);
+        let published = connection.as_ref().and_then(ConnectionSecret::secret);
+        let renewal = published.zip(loaded.for_clients.as_ref());
+        let renewal = renewal.and_then(|(secret, wanted)| client_renewal::event(secret, wanted));
         let has_root_certificate =
             spec.tls.as_ref().is_some_and(|tls| tls.auto.is_some()) && !loaded.is_starting;
         let is_named = root_secret.is_some();
@@ -172,6 +187,12 @@ impl SecretLoader<'_> {
             let users = root.clone().zip(clients);
             loaded.users = users.map(|(root, clients)| EtcdUsers { root, clients });
         }
+        let is_published = loaded.problems.iter().all(|problem| problem.condition != DEGRADED);
+        if let Some(event) = renewal.filter(|_| is_published) {
+            // Not with the status: the rest of the reconcile may fail, and the Secret no longer shows the renewal.
+            let recorder = EventRecorder::new(self.client, "etcd-operator");
+            Box::pin(recorder.publish(self.cluster, &[event])).await;
+        }
         if is_named || !has_root_certificate {
             loaded.user = root;
             loaded.user_fingerprint = fingerprint;
@@ -188,7 +209,7 @@ impl SecretLoader<'_> {
         let (cluster, domain) = (self.validated, &*self.settings.domain);
         let started = started(self.caches, cluster, domain);
         let check = CertificateCheck { cluster, domain, started: &started, now: self.now };
-        let UserCertificates { tls, own, gateway, problem, own_problem, notice } =
+        let UserCertificates { tls, own, gateway, problem, own_problem, notice, outdated, ordered } =
             user::read(wanted, &store, &check).await?;
         let problems: Vec<_> = problem.into_iter().chain(own_problem).collect();
         let trusted = own.as_ref().filter(|_| problems.is_empty()).map(|own| &own.ca_bundle);
@@ -204,6 +225,8 @@ impl SecretLoader<'_> {
             for_clients,
             problems,
             notice,
+            outdated,
+            ordered,
             gateway,
             ..LoadedSecrets::default()
         })
@@ -211,7 +234,8 @@ impl SecretLoader<'_> {
 
     async fn issued(&self, store: SecretStore<'_>) -> Result<LoadedSecrets, Error> {
         let (cluster, now) = (self.validated, self.now);
-        let trusts = self.trusts();
+        let pods = self.pods();
+        let trusts: Vec<String> = pods.iter().map(|pod| trusts(pod).to_owned()).collect();
         let issuer = CertificateIssuer {
             store,
             cluster,
@@ -223,15 +247,24 @@ impl SecretLoader<'_> {
         let tls = issued::settings(cluster);
         if cluster.desired.paused {
             let own = issuer.read().await?;
-            let notice = own.as_ref().and_then(|own| ends_while_paused(own, now));
-            return Ok(LoadedSecrets { tls, own, notice, ..LoadedSecrets::default() });
+            let ending = own.as_ref().map(|own| while_paused(own, now)).unwrap_or_default();
+            return Ok(LoadedSecrets { tls, own, ..ending });
         }
         match issuer.ensure(now).await {
             Ok(certificates) => {
-                let IssuedCertificates { tls, own, clients, notice, next_cas } = certificates;
-                let (own, for_clients) = (Some(own), clients.and_then(|secret| secret.data));
-                let none = LoadedSecrets::default();
-                Ok(LoadedSecrets { tls, own, for_clients, notice, next_cas, ..none })
+                let IssuedCertificates { tls, own, clients, notice, next_cas, problem, ordered } =
+                    certificates;
+                let problem = problem.map(|why| CertificateProblem::unusable(why).of_operator());
+                Ok(LoadedSecrets {
+                    tls,
+                    own: Some(own),
+                    for_clients: clients.and_then(|secret| secret.data),
+                    ordered: if problem.is_none() { ordered } else { Vec::new() },
+                    problems: problem.into_iter().collect(),
+                    notice,
+                    distrusting_pods: distrusting(&pods, &next_cas),
+                    ..LoadedSecrets::default()
+                })
             }
             Err(error) if is_lasting(&error) => {
                 let problem = CertificateProblem::missing(error.message());
@@ -244,14 +277,12 @@ impl SecretLoader<'_> {
         }
     }
 
-    /// What the pods of the members say of the CAs that they trust.
-    fn trusts(&self) -> Vec<String> {
+    /// The pods that have to trust a CA before it signs.
+    fn pods(&self) -> Vec<Arc<Pod>> {
         let pods = self.caches.pods.of_cluster(&self.validated.name);
         // A pod that is being deleted may stay for as long as its node does not answer.
         let stays = pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none());
-        let ours = stays.filter(|pod| is_owned(&pod.metadata, &self.validated.uid));
-        ours.map(|pod| pod.annotations().get(annotations::TRUSTS).cloned().unwrap_or_default())
-            .collect()
+        stays.filter(|pod| is_owned(&pod.metadata, &self.validated.uid)).cloned().collect()
     }
 
     /// Whether a member runs, or can return on its volume. Otherwise no member trusts the CAs any more.
@@ -265,6 +296,17 @@ impl SecretLoader<'_> {
     }
 }
 
+/// What the pod says of the CAs that it trusts.
+fn trusts(pod: &Pod) -> &str {
+    pod.annotations().get(annotations::TRUSTS).map_or("", String::as_str)
+}
+
+/// UIDs of the pods that lack one of these CAs.
+pub(super) fn distrusting(pods: &[Arc<Pod>], cas: &[String]) -> Vec<String> {
+    let lacks_one = |pod: &Pod| cas.iter().any(|ca| trusts(pod).split(',').all(|one| one != ca));
+    pods.iter().filter(|pod| lacks_one(pod)).filter_map(|pod| pod.metadata.uid.clone()).collect()
+}
+
 /// Whether only the user can correct it. What Kubernetes refuses, for example because of a quota or a policy, counts
 /// too: members are healed with the certificates that are there.
 fn is_lasting(error: &Error) -> bool {
@@ -272,11 +314,20 @@ fn is_lasting(error: &Error) -> bool {
         || is_refused(error)
 }
 
-/// Certificates that are issued together end together, so the operator's stands for all.
-fn ends_while_paused(own: &SecretContent, now: Timestamp) -> Option<String> {
-    let end = x509::ends_soon(&own.certificate, now)?.strftime("%Y-%m-%d at %H:%M UTC");
-    Some(format!(
-        "the certificates expire on {end} and are not renewed while the cluster is paused: set spec.paused to false \
-         before then"
-    ))
+/// The notice or the problem of a paused cluster. Certificates that are issued together expire together, so the
+/// operator's stands for all.
+pub(super) fn while_paused(own: &SecretContent, now: Timestamp) -> LoadedSecrets {
+    let Some(first) = chain::ending(&own.certificate, &own.ca_bundle, now) else {
+        return LoadedSecrets::default();
+    };
+    let end = first.until.strftime("%Y-%m-%d at %H:%M UTC");
+    let remedy = "are not renewed while the cluster is paused: set spec.paused to false";
+    if first.until < now {
+        let message = format!("the certificates expired on {end} and {remedy}");
+        let problems = vec![CertificateProblem::unusable(message).of_operator()];
+        LoadedSecrets { problems, ..LoadedSecrets::default() }
+    } else {
+        let notice = Some(format!("the certificates expire on {end} and {remedy} before then"));
+        LoadedSecrets { notice, ..LoadedSecrets::default() }
+    }
 }

@@ -1,13 +1,17 @@
 //! Checks the user's certificates: each one, all together, and against the members that run.
 
+use api::ports;
 use jiff::Timestamp;
 use planner::names::{ClusterName, UrlScheme};
 
 use crate::certificates::check::{CertificateUse, RefusedCertificate, accepted, readable};
 use crate::certificates::gateway::Gateway;
+use crate::certificates::in_use::OutdatedMember;
 use crate::certificates::member_trust::{self, MemberTrust};
 use crate::certificates::problem::CertificateProblem;
+use crate::certificates::renewed_cas;
 use crate::certificates::secrets::SecretContent;
+use crate::certificates::served::OrderedCertificate;
 use crate::certificates::x509::chain;
 use crate::spec::tls::{CertificateRole, TlsSecret, TlsSettings};
 use crate::spec::{ValidatedCluster, certificate_names};
@@ -78,7 +82,30 @@ impl CertificateCheck<'_> {
         };
         let notice = self.ending(peer.as_ref(), server.as_ref(), own.as_ref());
         let gateway = server.as_ref().map(|server| Gateway::of(server, self.now));
-        UserCertificates { tls, own, gateway, problem, own_problem, notice }
+        // While a Secret is wrong, a member that restarts might not rejoin.
+        let (peer, server) =
+            if problem.is_none() { (peer.as_ref(), server.as_ref()) } else { (None, None) };
+        let outdated = self.with_previous_cas(peer, server, own.as_ref());
+        let ordered = [(ports::PEER, peer), (ports::CLIENT, server)].map(|(port, content)| {
+            content.and_then(|it| OrderedCertificate::new(port, &it.secret, &it.certificate))
+        });
+        let ordered = ordered.into_iter().flatten().collect();
+        UserCertificates { tls, own, gateway, problem, own_problem, notice, outdated, ordered }
+    }
+
+    /// The members that have not loaded a renewed CA.
+    fn with_previous_cas(
+        &self,
+        peer: Option<&SecretContent>,
+        server: Option<&SecretContent>,
+        own: Option<&SecretContent>,
+    ) -> Vec<OutdatedMember> {
+        let roles = [(CertificateRole::Peer, peer, peer), (CertificateRole::Server, own, server)];
+        let each = roles.into_iter().flat_map(|(role, shown, by)| {
+            let members = self.started.iter();
+            members.filter_map(move |member| renewed_cas::find(member, role, shown, by?, self.now))
+        });
+        each.collect()
     }
 
     /// The URLs of members for each other. Running members know each other by the URLs of their start.
@@ -132,8 +159,7 @@ impl CertificateCheck<'_> {
         role: CertificateRole,
     ) -> Result<(), RefusedCertificate> {
         let refuses = |one: &&MemberTrust| {
-            let ca_bundle = one.trusted(role, &by.ca_bundle);
-            let then = SecretContent { ca_bundle, ..by.clone() };
+            let then = one.trusted(role, shown, by, None);
             accepted(shown, &then, CertificateUse::ByClient, self.now).is_err()
         };
         let all: Vec<&str> = self.started.iter().filter(refuses).map(|one| &*one.name).collect();
@@ -275,4 +301,8 @@ pub struct UserCertificates {
     pub own_problem: Option<CertificateProblem>,
     /// A reminder of a certificate that ends soon.
     pub notice: Option<String>,
+    /// Members that have not loaded a renewed CA.
+    pub outdated: Vec<OutdatedMember>,
+    /// What the members should serve.
+    pub ordered: Vec<OrderedCertificate>,
 }

@@ -26,13 +26,13 @@ use crate::resources::certificates::ANY_PEER_BEFORE_3_7;
 const CROWDED: &str = "anti-affinity rules";
 
 /// The revisions of the members, by number, without members whose image has no known version. Pods
-/// that do not trust one of the `next_cas` are to be recreated.
+/// whose UID is in `outdated_pods` are to be recreated for their certificates.
 pub fn rollout(
     pods: &BTreeMap<u32, Arc<Pod>>,
     pull_pods: &BTreeMap<u32, Arc<Pod>>,
     nodes: &Nodes,
     etcd: &EtcdState,
-    next_cas: &[String],
+    outdated_pods: &[String],
 ) -> BTreeMap<u32, MemberRevision> {
     let index = leader_index(etcd);
     let have_left_3_5 = have_left_3_5(pods);
@@ -40,6 +40,7 @@ pub fn rollout(
         let status = etcd.answers.get(&number).and_then(|answer| answer.status.as_ref().ok());
         let lag =
             |status: &etcd::MemberStatus| Some(index?.saturating_sub(status.raft_applied_index));
+        let is_outdated = pod.metadata.uid.as_ref().is_some_and(|uid| outdated_pods.contains(uid));
         let runs = MemberRevision {
             image: desired_image(pod)?,
             reports: status.and_then(|status| status.version.parse().ok()),
@@ -48,7 +49,7 @@ pub fn rollout(
             change: image_change(pod).map(|change| since_its_node_is_back(change, pod, nodes)),
             pull: pull_pods.get(&number).and_then(|pull_pod| read_pull(pull_pod, pod)),
             template: pod.annotations().get(annotations::POLICY).cloned(),
-            must_recreate: have_left_3_5 && is_of_3_5(pod) || !trusts(pod, next_cas),
+            must_recreate: have_left_3_5 && is_of_3_5(pod) || is_outdated,
             unschedulable: unschedulable(pod),
             failure: start_failure(pod),
         };
@@ -63,13 +64,6 @@ fn have_left_3_5(pods: &BTreeMap<u32, Arc<Pod>>) -> bool {
     let versions = pods.values().filter_map(|pod| desired_image(pod));
     let lowest = versions.map(|image| (image.version.major, image.version.minor)).min();
     lowest.is_some_and(|lowest| lowest >= (3, 6))
-}
-
-/// Whether the pod trusts all next CAs. etcd reads the ones that it trusts only
-/// when it starts.
-fn trusts(pod: &Pod, next_cas: &[String]) -> bool {
-    let trusted = pod.annotations().get(annotations::TRUSTS).map_or("", String::as_str);
-    next_cas.iter().all(|next| trusted.split(',').any(|one| one == next))
 }
 
 fn is_of_3_5(pod: &Pod) -> bool {
@@ -326,22 +320,21 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_that_does_not_trust_the_next_authority_is_recreated() {
-        let pod = |trusts: &str| {
-            let noted = json!({annotations::ETCD_VERSION: "3.6.16", annotations::POLICY: "as-now",
-                annotations::TRUSTS: trusts});
-            let pod = json!({"metadata": {"annotations": noted}, "spec": {"containers": [
+    fn a_pod_with_outdated_certificates_is_recreated() {
+        let pod = |uid: &str| {
+            let noted = json!({annotations::ETCD_VERSION: "3.6.16", annotations::POLICY: "as-now"});
+            let pod = json!({"metadata": {"uid": uid, "annotations": noted}, "spec": {"containers": [
                 {"name": ETCD_CONTAINER, "image": "etcd"}]}});
             Arc::new(serde_json::from_value::<Pod>(pod).unwrap())
         };
-        let pods: BTreeMap<u32, _> = (0..).zip([pod("a,b"), pod("a,b,c")]).collect();
-        let policies = |next_cas: &[String]| {
+        let pods: BTreeMap<u32, _> = (0..).zip([pod("p-1"), pod("p-2")]).collect();
+        let policies = |outdated: &[String]| {
             let nodes = Nodes::of(&[] as &[Node]);
-            let all = rollout(&pods, &BTreeMap::new(), &nodes, &EtcdState::default(), next_cas);
+            let all = rollout(&pods, &BTreeMap::new(), &nodes, &EtcdState::default(), outdated);
             all.into_values().map(|revision| revision.must_recreate).collect::<Vec<_>>()
         };
         assert_eq!(policies(&[]), [false, false]);
-        assert_eq!(policies(&["b".into(), "c".into()]), [true, false]);
+        assert_eq!(policies(&["p-0".into(), "p-1".into()]), [true, false]);
     }
 
     #[test]

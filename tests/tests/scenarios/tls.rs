@@ -1,5 +1,6 @@
 //! Clusters with TLS do all that others do, and refuse clients without a certificate.
 
+mod renewed_ca;
 mod rotation;
 mod self_signed;
 mod upgrade;

@@ -1,5 +1,6 @@
 //! Certificates that the operator issues, over years, and those of the user, with all that can be wrong with them.
 
+mod in_use;
 mod plain_members;
 pub mod stored;
 pub mod user;

@@ -18,7 +18,12 @@ use crate::spec::tls::{STANDARD_KEYS, TlsSettings};
 const PLAIN_ENDPOINT: &str = "http://orders-client.shop.svc:2379";
 
 /// The certificates of a serving cluster, given its least secure mode and that of new members.
-async fn load(server: &FakeApiServer, tls: &Value, least: &str, new: &str) -> Arc<Certificates> {
+pub(super) async fn load(
+    server: &FakeApiServer,
+    tls: &Value,
+    least: &str,
+    new: &str,
+) -> Arc<Certificates> {
     let (client, _serving) = server.serve();
     let (caches, _triggers) = Caches::watch(&client, Some("shop"), false);
     let modes = json!({"leastSecure": least, "mostSecure": new, "newMembers": new,

@@ -159,8 +159,7 @@ async fn a_new_certificate_is_for_the_names_by_which_the_members_that_run_know_e
     let started = |domain: Option<&str>| MemberTrust {
         name: "orders-0001".into(),
         domain: domain.map(str::to_owned),
-        has_plain_url: false,
-        trusts: None,
+        ..MemberTrust::default()
     };
     let long = format!("{HOST}.home.arpa");
     for (host, known_by, is_good) in [
@@ -195,9 +194,8 @@ async fn members_that_do_not_know_the_authority_of_a_new_certificate_are_named()
     };
     let started = |annotation: &str| MemberTrust {
         name: "orders-0001".into(),
-        domain: None,
-        has_plain_url: false,
         trusts: Some(annotation.split(',').map(str::to_owned).collect()),
+        ..MemberTrust::default()
     };
     let (then, prepared) = (annotation(&old.certificate).await, annotation(&both).await);
     for (annotation, by, trusted, is_good) in [

@@ -3,6 +3,7 @@
 
 use jiff::Timestamp;
 use x509_parser::certificate::X509Certificate;
+use x509_parser::parse_x509_certificate;
 use x509_parser::pem::Pem;
 
 use crate::certificates::x509::has_to_remind;
@@ -21,6 +22,24 @@ pub struct ParsedCertificate {
     pub until: Timestamp,
     /// It is trusted, and has signed another one of the chain.
     pub is_ca: bool,
+}
+
+impl ParsedCertificate {
+    /// Whether the user has to be reminded of it.
+    pub fn expires_soon(self, now: Timestamp) -> bool {
+        has_to_remind((self.from, self.until), now)
+    }
+}
+
+/// The first certificate of a PEM text.
+pub fn validity(certificate: &str) -> Option<ParsedCertificate> {
+    validity_of_der(&read(certificate).first()?.contents)
+}
+
+/// A certificate as a handshake carries it.
+pub fn validity_of_der(certificate: &[u8]) -> Option<ParsedCertificate> {
+    let (_, parsed) = parse_x509_certificate(certificate).ok()?;
+    Some(link(&parsed, false))
 }
 
 /// The certificate, its intermediates and its CA, as far as `chain` and `ca_bundle` (PEM) hold them. The chain
@@ -53,7 +72,7 @@ pub fn links(chain: &str, ca_bundle: &str) -> Vec<ParsedCertificate> {
 /// The certificate of a chain that ends first, if the user has to be reminded of it now.
 pub fn ending(chain: &str, ca_bundle: &str, now: Timestamp) -> Option<ParsedCertificate> {
     let all = links(chain, ca_bundle).into_iter();
-    all.filter(|link| has_to_remind((link.from, link.until), now)).min_by_key(|link| link.until)
+    all.filter(|link| link.expires_soon(now)).min_by_key(|link| link.until)
 }
 
 /// A hash of subject and public key. Two certificates of a CA with the same hash verify the same signatures.
