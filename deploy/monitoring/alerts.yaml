@@ -44,6 +44,16 @@ spec:
             summary: "{{ $labels.namespace }}/{{ $labels.name }} has been degraded for 15 minutes."
             description: "The condition Degraded says why. For example, a member may be down, the database may be full, or writes may reach another etcd."
             runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdclusterdegraded{{ end }}"
+        - alert: EtcdMembersTogether
+          expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="MembersTogether",status="True"}) == 1
+          # The operator first tries to move a member, and moves few clusters at a time.
+          for: 1h
+          labels:
+            severity: warning
+          annotations:
+            summary: "A majority of the members of {{ $labels.namespace }}/{{ $labels.name }} shares a node or a zone."
+            description: "Losing it would lose the quorum. The condition MembersTogether names the members, and says why none has moved."
+            runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdmemberstogether{{ end }}"
         - alert: EtcdDatabaseNearlyFull
           # etcd compares the whole file with the quota, including its free pages. One full member stops all writes.
           expr: >-

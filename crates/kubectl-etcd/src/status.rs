@@ -31,7 +31,7 @@ use crate::sidecar::Exited;
 use crate::target::Target;
 
 /// Conditions that report a problem when they are True.
-const BAD_IF_TRUE: [&str; 8] = [
+const BAD_IF_TRUE: [&str; 9] = [
     condition::UNRECOVERABLE,
     condition::DEGRADED,
     condition::STALLED,
@@ -40,6 +40,7 @@ const BAD_IF_TRUE: [&str; 8] = [
     condition::IGNORED_FIELD,
     condition::STARTED_EMPTY,
     condition::LATER_DATA,
+    condition::MEMBERS_TOGETHER,
 ];
 /// While these are Unknown, nobody can say that the data is safe.
 const BAD_IF_UNKNOWN: [&str; 2] = [condition::BACKUP_HEALTHY, condition::LATER_DATA];
@@ -58,7 +59,7 @@ pub(crate) async fn run(kubernetes: &Kubernetes, args: &StatusArgs) -> Result<()
             cluster.metadata.managed_fields = None;
             let now = output::now();
             let placement = Box::pin(Placement::read(kubernetes, &cluster)).await;
-            let answers = outlook::answers(&cluster, &placement, &kubernetes.kubectl(), now);
+            let answers = outlook::answers(&cluster, &placement, now);
             let protection = Box::pin(Protection::read(kubernetes, &cluster)).await;
             print(&cluster, &answers, &protection, args.output, now)?;
             !attention(&cluster, &protection, now).is_empty()

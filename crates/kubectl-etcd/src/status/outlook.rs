@@ -16,17 +16,12 @@ use self::quorum::Voters;
 use super::placement::Placement;
 use super::text::Fact;
 
-/// One answer for each kind of loss, the smallest first. Commands in them begin with `kubectl`.
-pub(super) fn answers(
-    cluster: &Cluster,
-    placement: &Placement,
-    kubectl: &str,
-    now: Timestamp,
-) -> Vec<Answer> {
+/// One answer for each kind of loss, the smallest first.
+pub(super) fn answers(cluster: &Cluster, placement: &Placement, now: Timestamp) -> Vec<Answer> {
     let status = cluster.status.clone().unwrap_or_default();
     let backups = Backups { cluster, status: &status, now };
     let all_members = backups.without_members(placement);
-    let voters = Voters::of(cluster, &status, &all_members, kubectl);
+    let voters = Voters::of(cluster, &status, &all_members);
     let forecasts = [
         (Loss::Member, voters.without_a_member()),
         (Loss::Node, voters.without_a_node()),

@@ -32,12 +32,7 @@ fn cluster(conditions: &Value) -> Cluster {
 
 fn screen(cluster: &Cluster, now: Timestamp) -> String {
     let placement = Placement { zones: Err("forbidden".into()), first_bucket: None, copy: None };
-    super::screen(
-        cluster,
-        &outlook::answers(cluster, &placement, "kubectl", now),
-        &Protection::Off,
-        now,
-    )
+    super::screen(cluster, &outlook::answers(cluster, &placement, now), &Protection::Off, now)
 }
 
 fn attention(cluster: &Cluster, now: Timestamp) -> Vec<String> {
@@ -114,6 +109,12 @@ fn later_data_and_backups_of_which_nothing_is_known_need_attention() {
         let cluster = cluster(&json!([condition(type_, status, "details")]));
         assert_eq!(attention(&cluster, now()), [format!("{type_} is {status} (Why): details")]);
     }
+}
+
+#[test]
+fn a_majority_that_stays_together_needs_attention() {
+    let cluster = cluster(&json!([condition("MembersTogether", "True", "details")]));
+    assert_eq!(attention(&cluster, now()), ["MembersTogether is True (Why): details"]);
 }
 
 #[test]

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use api::cluster::Cluster;
 use api::current::ClusterStatus;
-use api::objects;
 use api::v1beta1::{Health, MemberStatus, Role, StorageType};
 
 use super::answer::{Forecast, Outcome, listed};
@@ -16,7 +15,6 @@ pub(super) struct Voters<'a> {
     healthy: Vec<&'a MemberStatus>,
     /// What happens if all of them are lost.
     all_lost: &'a Forecast,
-    kubectl: &'a str,
 }
 
 /// A node or a zone, with its healthy voters.
@@ -26,18 +24,13 @@ struct Domain<'a> {
 }
 
 impl<'a> Voters<'a> {
-    pub fn of(
-        cluster: &'a Cluster,
-        status: &'a ClusterStatus,
-        all_lost: &'a Forecast,
-        kubectl: &'a str,
-    ) -> Self {
+    pub fn of(cluster: &'a Cluster, status: &'a ClusterStatus, all_lost: &'a Forecast) -> Self {
         let voters = status
             .member_statuses
             .iter()
             .filter(|it| !matches!(it.role, Role::Learner | Role::Unstarted));
         let healthy = voters.clone().filter(|it| it.health == Health::Healthy).collect();
-        Self { cluster, count: voters.count(), healthy, all_lost, kubectl }
+        Self { cluster, count: voters.count(), healthy, all_lost }
     }
 
     pub fn without_a_member(&self) -> Forecast {
@@ -63,7 +56,7 @@ impl<'a> Voters<'a> {
             Ok(zone) => {
                 let mut forecast = self.without(&zone, "in");
                 if forecast.outcome != Outcome::Unaffected {
-                    forecast.notes.extend(self.how_to_spread(&zone));
+                    forecast.notes.extend(self.how_to_spread());
                 }
                 forecast
             }
@@ -138,18 +131,12 @@ impl<'a> Voters<'a> {
         forecast
     }
 
-    /// The command deletes a member's data, so it is offered only while all others are healthy.
-    fn how_to_spread(&self, zone: &Domain<'_>) -> Option<String> {
+    /// The operator moves a member only while all are healthy.
+    fn how_to_spread(&self) -> Option<String> {
         let is_whole = usize::try_from(self.cluster.spec.size) == Ok(self.count)
             && self.healthy.len() == self.count;
-        let member = zone.members.last().filter(|_| is_whole && self.count >= 3)?;
-        let storage = self.cluster.spec.storage.as_ref();
-        let claim =
-            storage.map(|_| format!("pvc/{} ", objects::data_claim(member))).unwrap_or_default();
-        Some(format!(
-            "once spec.pod spreads members over three zones with room, replace one: `{} delete {claim}pod/{member}`",
-            self.kubectl
-        ))
+        let advice = "the operator moves one once spec.pod spreads members over zones, and a third zone has a free node";
+        (is_whole && self.count >= 3).then(|| advice.to_owned())
     }
 }
 

@@ -55,7 +55,7 @@ impl Case {
 
     fn answers(&self) -> Vec<Answer> {
         let cluster = serde_json::from_value(self.cluster.clone()).unwrap();
-        answers(&cluster, &self.placement, "kubectl -n shop", NOW.parse().unwrap())
+        answers(&cluster, &self.placement, NOW.parse().unwrap())
     }
 
     fn outcomes(&self) -> Vec<Outcome> {
@@ -91,18 +91,18 @@ fn a_majority_in_one_place_means_downtime() {
     let zone = production().with("/status/memberStatuses/1/node", "a2");
     assert_eq!(zone.outcomes()[..3], [Unaffected, Unaffected, Downtime]);
     zone.says("DOWNTIME: kv-0 and kv-1 are in a,");
-    zone.says("`kubectl -n shop delete pvc/data-kv-1 pod/kv-1`");
+    zone.says("the operator moves one once spec.pod spreads members over zones");
     let node = production().with("/status/memberStatuses/1/node", "a1");
     assert_eq!(node.outcomes()[..3], [Unaffected, Downtime, Downtime]);
 }
 
 #[test]
-fn without_a_spare_voter_any_loss_means_downtime_and_no_deletion_is_advised() {
+fn without_a_spare_voter_any_loss_means_downtime_and_no_move_is_promised() {
     for (field, value) in [("health", "Unhealthy"), ("health", "Unknown"), ("role", "Learner")] {
         let case = production().with("/status/memberStatuses/1/node", "a2");
         let case = case.with(&format!("/status/memberStatuses/2/{field}"), value);
         assert_eq!(case.outcomes()[..3], [Downtime; 3]);
-        assert!(!case.text().contains("delete"), "{}", case.text());
+        assert!(!case.text().contains("moves"), "{}", case.text());
     }
 }
 
