@@ -7,21 +7,21 @@ mod spread;
 mod zone_loss;
 
 use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use api::v1beta1::Phase;
 use kube::ResourceExt;
 use serde_json::{Value, json};
 use tests::localkube::Node;
 use tests::scenario::{
-    Poll, ReadyCluster, Sandbox, StrictWriter, TIMEOUT, TestCluster, away_from, node_of, uids,
-    until, wait_for_node,
+    Poll, ReadyCluster, Sandbox, StrictWriter, TIMEOUT, TestCluster, away_from, holds_for, node_of,
+    uids, until, wait_for_node, wait_until_unreachable,
 };
 
 use crate::lifecycle::shared::emptied;
 use crate::rolling::with_other_cpu;
-
-/// A `replaceAfter` that outlasts every scenario. A scenario shortens it only once the fault is there.
-pub(crate) const NEVER: &str = "24h";
+use crate::stuck::{NEVER, cut_off_from_peers, is_removed, remove_after, replace_after};
 
 #[tokio::test]
 async fn a_cluster_outlasts_the_drain_the_partition_and_the_reboot_of_a_node() -> Result<()> {
@@ -80,7 +80,7 @@ async fn while_cut(
     .await?;
     sandbox.say("the status names the time");
     let writer = slow.writer();
-    replace_after(fast, "5s").await?;
+    remove_after(fast, fast_away, "5s").await?;
     until("the fast cluster has a new member", TIMEOUT, async || {
         let list = fast.members().await?;
         let is_gone = !list.members.iter().any(|member| member.name == *fast_away);
@@ -88,7 +88,6 @@ async fn while_cut(
         Ok(Poll::ready_if(is_gone && voters == 3, || format!("{:?}", list.members)))
     })
     .await?;
-    replace_after(fast, NEVER).await?;
     sandbox.say("the fast cluster has three members without the node");
     let members = slow.members().await?.members;
     ensure!(
@@ -155,7 +154,7 @@ async fn members_that_find_their_data_gone_stay_down_and_are_replaced() -> Resul
         for (cluster, before, wiped) in
             [(&later, &before, &wiped), (&first, &first_before, &wiped_first)]
         {
-            is_replaced(cluster, wiped).await?;
+            is_removed(cluster, wiped).await?;
             let after = cluster.ready(3).await?;
             ensure!(!after.names().contains(wiped), "{wiped} runs without its data");
             let kept = before.list.cluster_id == after.list.cluster_id;
@@ -199,13 +198,40 @@ async fn members_get_new_pods_on_no_fewer_nodes_although_no_node_is_free() -> Re
     .await
 }
 
-/// Waits until etcd no longer lists the member.
-async fn is_replaced(cluster: &TestCluster, wiped: &str) -> Result<()> {
-    let url = format!("//{wiped}.");
-    until(&format!("{wiped} is replaced"), TIMEOUT, async || {
-        let list = cluster.members().await?;
-        let mut urls = list.members.iter().flat_map(|member| &member.peer_urls);
-        Ok(Poll::ready_if(!urls.any(|one| one.contains(&url)), || "etcd lists it".into()))
+/// After a power failure, nodes return one by one. Here a member that is cut off stands for the second node.
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn the_last_node_gets_replace_after_from_the_return_of_the_quorum() -> Result<()> {
+    const REPLACE_AFTER: Duration = Duration::from_secs(45);
+    with_faults("last-node", async |sandbox| {
+        let cluster = one_on_each_node(sandbox, "kv").await?;
+        let before = cluster.ready(3).await?;
+        let last = on_n3(&before)?;
+        let second = before.pods.iter().find(|pod| pod.name_any() != last).context("no pod")?;
+        cut_off_from_peers(sandbox, second, true).await?;
+        sandbox.kube.kill_node(n3()).await?;
+        wait_until_unreachable(&sandbox.client, n3()).await?;
+        cluster.phase(Phase::NoQuorum).await?;
+        replace_after(&cluster, &format!("{}s", REPLACE_AFTER.as_secs())).await?;
+        holds_for("there is no quorum", REPLACE_AFTER, async || {
+            let phase = cluster.status().await?.phase;
+            ensure!(phase == Some(Phase::NoQuorum), "the phase is {phase:?}");
+            Ok(())
+        })
+        .await?;
+
+        let returned = Instant::now();
+        cut_off_from_peers(sandbox, second, false).await?;
+        is_removed(&cluster, &last).await?;
+
+        // The status has its times in whole seconds.
+        let took = returned.elapsed() + Duration::from_secs(1);
+        ensure!(took >= REPLACE_AFTER, "{last} was removed {took:?} after the quorum's return");
+        replace_after(&cluster, NEVER).await?;
+        restore_nodes(sandbox).await?;
+        let kept = before.names().intersection(&cluster.ready(3).await?.names()).count();
+        ensure!(kept == 2, "{kept} of the two others are left");
+        Ok(())
     })
     .await
 }
@@ -223,10 +249,6 @@ async fn one_on_each_node(sandbox: &Sandbox, name: &str) -> Result<TestCluster> 
     let spec =
         json!({"size": 3, "pod": {"antiAffinity": true}, "recovery": {"replaceAfter": NEVER}});
     sandbox.cluster(name, spec).await
-}
-
-pub(crate) async fn replace_after(cluster: &TestCluster, duration: &str) -> Result<()> {
-    cluster.change(json!({"recovery": {"replaceAfter": duration}})).await
 }
 
 /// Creates a cluster whose first member is on n3 and whose others are not.
@@ -250,8 +272,18 @@ pub(crate) fn n3() -> Node {
     Node::first(3).last().unwrap_or(Node::FIRST)
 }
 
+/// Repairs node n3 afterwards, also after a failure.
+async fn with_faults(name: &str, scenario: impl AsyncFnOnce(&Sandbox) -> Result<()>) -> Result<()> {
+    Sandbox::run(name, async |sandbox| {
+        restore_nodes(sandbox).await?;
+        let outcome = Box::pin(scenario(sandbox)).await;
+        outcome.and(restore_nodes(sandbox).await)
+    })
+    .await
+}
+
 /// A run that was killed may have left node n3 off or disconnected, or a node cordoned or tainted.
-async fn restore_nodes(sandbox: &Sandbox) -> Result<()> {
+pub(crate) async fn restore_nodes(sandbox: &Sandbox) -> Result<()> {
     sandbox.kubectl(&["patch", "node", "n3", "-p", r#"{"spec":{"taints":null}}"#], "").await?;
     sandbox.kube.kubectl().run(&["uncordon", "n1", "n2", "n3"]).await?;
     sandbox.kube.start_node(n3()).await?;

@@ -16,19 +16,25 @@ use kube::ResourceExt;
 use kube::api::ListParams;
 use kube::runtime::{WatchStreamExt, watcher};
 use serde_json::json;
+use tests::localkube::node::ZONE;
 use tests::previous_release;
+use tests::scenario::certificates::{Authority, OPERATOR, PEER, SERVER, put};
 use tests::scenario::in_place;
 use tests::scenario::namespaced_operator::{self, Images};
 use tests::scenario::protected::{Protection, drill};
+use tests::scenario::storage_class::{storage_of, zonal_class};
 use tests::scenario::{
-    BackupStore, Poll, Sandbox, TIMEOUT, TestCluster, fingerprints, is_ready, request, until,
+    BackupStore, Poll, Sandbox, TIMEOUT, TestCluster, fingerprints, is_ready, request, restarts,
+    uids, until,
 };
 
 use crate::data::{
     all_keys, backup_now, filled_in, in_a_bucket, is_logged, keys, kill_all, lose, same_keys,
     unaided_in_a_bucket, unaided_on_a_volume,
 };
+use crate::nodes::restore_nodes;
 use crate::recovery::recovered;
+use crate::stuck::{NEVER, is_spread, replace_after};
 
 /// Corresponds to the upgrade tests `TestBackupForOldCluster` and `TestDisasterRecovery` of the 2017 operator.
 #[tokio::test]
@@ -91,6 +97,65 @@ async fn from_previous(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
     recovered(sandbox, &cluster, 3).await?;
     tests::keys::same(&written, &all_keys(&cluster).await?)?;
     made_with(&cluster, &newer.init).await
+}
+
+/// Each member has its own node and zone, and a volume that cannot move. This needs node n3.
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn spread_members_of_the_previous_release_are_neither_restarted_nor_replaced() -> Result<()> {
+    Sandbox::run_unaided("previous-spread", async |sandbox| {
+        restore_nodes(sandbox).await?;
+        let (folder, older) =
+            (previous_release::folder()?, Images::tagged(previous_release::COMMIT));
+        namespaced_operator::deploy_from(sandbox, &folder, &older, &[]).await?;
+        let clusters = Box::pin(spread_clusters(sandbox)).await?;
+        let (mut before, mut healthy) = (Vec::new(), BTreeSet::new());
+        for cluster in &clusters {
+            let ready = is_spread(cluster, 3).await?;
+            made_with(cluster, &older.init).await?;
+            healthy.extend(conditions(&ready.status));
+            before.push(ready);
+        }
+
+        let newer = Images::tagged("dev");
+        let upgrade = Box::pin(namespaced_operator::deploy(sandbox, &newer, &[]));
+        Box::pin(raises_no_condition(sandbox, &healthy, upgrade)).await?;
+
+        for (cluster, before) in clusters.iter().zip(before) {
+            // A status of this generation shows that the new operator manages the cluster.
+            replace_after(cluster, NEVER).await?;
+            let after = cluster.ready(3).await?;
+            let runs = |pods: &[Pod]| (uids(pods), pods.iter().map(restarts).collect::<Vec<_>>());
+            let (was, is) = (runs(&before.pods), runs(&after.pods));
+            ensure!(was == is, "the pods of {} were {was:?} and are {is:?}", cluster.name);
+            ensure!(after.list.members == before.list.members, "{:?}", after.list.members);
+        }
+        Ok(())
+    })
+    .await
+}
+
+/// One cluster with `TLS.auto` and a spread constraint, and one with the user's certificates and anti-affinity.
+async fn spread_clusters(sandbox: &Sandbox) -> Result<[TestCluster; 2]> {
+    let storage = storage_of(zonal_class(&sandbox.client).await?);
+    let spread = json!({"topologyKey": ZONE, "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule"});
+    let pod = json!({"antiAffinity": false, "topologySpreadConstraints": [spread]});
+    let auto = json!({"size": 3, "pod": pod, "storage": storage, "TLS": {"auto": {}}});
+
+    let ca = Authority::new()?;
+    let host = format!("*.own.{}.svc", sandbox.namespace());
+    let hosts = [format!("{host}.cluster.local"), host];
+    for (secret, keys) in [("peers", PEER), ("servers", SERVER), ("operators", OPERATOR)] {
+        put(sandbox, secret, keys, ca.sign(&ca.pem, secret, &hosts, false)?).await?;
+    }
+    let member = json!({"peerSecret": "peers", "serverSecret": "servers"});
+    let tls = json!({"static": {"member": member, "operatorSecret": "operators"}});
+    let selector = json!({"matchLabels": {api::labels::INSTANCE: "own"}});
+    let rule = json!({"topologyKey": ZONE, "labelSelector": selector});
+    let rules = json!({"requiredDuringSchedulingIgnoredDuringExecution": [rule]});
+    let pod = json!({"affinity": {"podAntiAffinity": rules}});
+    let own = json!({"size": 3, "pod": pod, "storage": storage, "TLS": tls});
+    Ok([sandbox.cluster("auto", auto).await?, sandbox.cluster("own", own).await?])
 }
 
 /// The backup policy, and the addresses of the stores that the drills have read.

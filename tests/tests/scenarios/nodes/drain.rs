@@ -3,15 +3,18 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
+use api::v1beta1::ClusterStatus;
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::EvictParams;
 use kube::{Api, Client, Config, ResourceExt};
 use serde_json::json;
 use tests::command::{command, run};
-use tests::scenario::{Poll, Sandbox, StrictWriter, TIMEOUT, TestCluster, node_of, request, until};
+use tests::scenario::{
+    Poll, Sandbox, StrictWriter, TIMEOUT, TestCluster, node_of, preferring, request, uids, until,
+};
 
-use super::{one_on_each_node, restore_nodes};
+use super::{n3, one_on_each_node, restore_nodes, with_faults};
 use crate::storage::storage;
 
 /// Drains only n3, which other scenarios avoid, so it can run beside them.
@@ -72,6 +75,31 @@ async fn each_node_is_drained_in_turn_while_all_serve_and_then_each_has_a_member
         for writer in others {
             writer.finish().await?;
         }
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn the_only_member_with_a_volume_says_that_it_blocks_the_drain() -> Result<()> {
+    with_faults("blocked-drain", async |sandbox| {
+        let pod = json!({"affinity": preferring("n3")});
+        let spec = json!({"size": 1, "pod": pod, "storage": storage("64Mi")});
+        let cluster = sandbox.cluster("kv", spec).await?;
+        let before = cluster.ready(1).await?;
+        ensure!(node_of(before.leader()?)? == n3(), "the member is not on n3");
+        let says_so = |status: &ClusterStatus| {
+            status.message.as_deref().is_some_and(|it| it.contains("blocks the drain"))
+        };
+
+        sandbox.kubectl(&["cordon", "n3"], "").await?;
+        cluster.until("the message names the drain", TIMEOUT, says_so).await?;
+        refused(sandbox, before.leader()?).await?;
+
+        sandbox.kubectl(&["uncordon", "n3"], "").await?;
+        cluster.until("the message is gone", TIMEOUT, |status| !says_so(status)).await?;
+        ensure!(uids(&cluster.ready(1).await?.pods) == uids(&before.pods), "it has another pod");
         Ok(())
     })
     .await

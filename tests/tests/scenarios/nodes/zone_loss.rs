@@ -19,12 +19,13 @@ use tests::scenario::{
 };
 use tests::writer::{self, Writer};
 
-use super::{NEVER, first_member_on_n3, n3, replace_after, restore_nodes};
+use super::{first_member_on_n3, n3, with_faults};
 use crate::data::{all_keys, is_logged, lose};
 use crate::forecast::forecasts;
 use crate::recovery::recovered;
 use crate::shell::{Shell, steps};
 use crate::store_change::make_the_copy_the_first_store;
+use crate::stuck::{NEVER, is_spread, remove_after};
 
 const RUNBOOK: &str = include_str!("../../../../docs/runbook.md");
 /// The default of `changeLog.maxLoss`.
@@ -50,23 +51,14 @@ async fn the_log_outlasts_a_dead_zone_and_then_the_loss_of_all_members() -> Resu
 
 #[tokio::test]
 #[ignore = "runs with --all"]
-async fn the_same_holds_for_a_zone_that_is_cut_off_first_and_the_members_spread_again() -> Result<()>
-{
+async fn the_same_holds_for_a_zone_that_is_cut_off_first() -> Result<()> {
     with_faults("zone-cut", async |sandbox| {
         let (site, writer) = start(sandbox, |_| {}).await?;
         sandbox.kube.cut(n3()).await?;
         protection_returns(sandbox, &site, &writer).await?;
         the_rest_is_lost_and_recovered(sandbox, &site.cluster, writer).await?;
         the_node_returns(sandbox, &site.cluster).await?;
-
-        forecasts(sandbox, "kv", &[("Zone", "Downtime")]).await?;
-        let screen = sandbox.plugin(&["status", "kv"]).await?;
-        let command =
-            screen.split('`').find(|it| it.contains(" delete pvc/")).context("no command")?;
-        let keys = all_keys(&site.cluster).await?;
-        Shell::new(sandbox).await?.run(command).await?;
-        forecasts(sandbox, "kv", &SURVIVES).await?;
-        tests::keys::same(&keys, &all_keys(&site.cluster).await?)
+        forecasts(sandbox, "kv", &SURVIVES).await.map(drop)
     })
     .await
 }
@@ -156,7 +148,9 @@ async fn one_member_in_a_dead_zone_is_replaced_and_two_are_declared_lost() -> Re
 
         sandbox.kube.kill_node(n3()).await?;
         wait_until_unreachable(&sandbox.client, n3()).await?;
-        replace_after(&one, "5s").await?;
+        let mut members = one.status().await?.member_statuses.into_iter();
+        let dead = members.find(|it| it.node.as_deref() == Some("n3")).context("none is on n3")?;
+        remove_after(&one, &dead.name, "5s").await?;
         two.phase(Phase::NoQuorum).await?;
         give_up_the_zone(sandbox, &two).await?;
         recovered(sandbox, &two, 3).await?;
@@ -200,16 +194,6 @@ async fn the_log_adds_what_a_survivor_has_missed_while_it_was_cut_off() -> Resul
         ensure!(last.backup.revision == 2, "this is not the survivor's backup: {last:?}");
         ensure!(last.message.as_ref().is_some_and(|it| it.starts_with("restored")), "{last:?}");
         writer::check(&site.cluster, written).await
-    })
-    .await
-}
-
-/// Repairs node n3 afterwards, also after a failure.
-async fn with_faults(name: &str, scenario: impl AsyncFnOnce(&Sandbox) -> Result<()>) -> Result<()> {
-    Sandbox::run(name, async |sandbox| {
-        restore_nodes(sandbox).await?;
-        let outcome = Box::pin(scenario(sandbox)).await;
-        outcome.and(restore_nodes(sandbox).await)
     })
     .await
 }
@@ -287,7 +271,8 @@ async fn give_up_the_zone(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()
     Ok(())
 }
 
-/// Its disk still has the old member, sidecar and operator.
+/// Its disk still has the old member, sidecar and operator. Meanwhile two members share a zone, and their volumes cannot
+/// move.
 async fn the_node_returns(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()> {
     let (before, keys) = (Box::pin(cluster.ready(3)).await?, all_keys(cluster).await?);
     sandbox.kube.start_node(n3()).await?;
@@ -302,9 +287,10 @@ async fn the_node_returns(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()
     Box::pin(drill(sandbox, cluster, "after-the-return", 1)).await?;
     Box::pin(cluster.condition(BACKUP_HEALTHY)).await?;
     nodes_of_ready(sandbox, SIDECARS, 1).await?;
+    let after = Box::pin(is_spread(cluster, 3)).await?;
+    let kept = before.names().intersection(&after.names()).count();
+    ensure!(kept == 2, "{:?} became {:?}", before.names(), after.names());
     nodes_of_ready(sandbox, MEMBERS, 3).await?;
-    let after = Box::pin(cluster.ready(3)).await?;
-    ensure!(after.list.members == before.list.members, "the members are {:?}", after.list.members);
     ensure!(after.status.recoveries == 1, "{} recoveries", after.status.recoveries);
     tests::keys::same(&keys, &all_keys(cluster).await?)
 }
