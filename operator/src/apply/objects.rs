@@ -147,10 +147,15 @@ pub async fn apply_one<K: Namespaced + Serialize + Cached>(
     }
 }
 
-/// Whether the object has all wanted values, and none that it had from an earlier spec.
+/// Whether the object has all wanted values, and none that it had from an earlier spec or release.
 fn is_applied<K: Resource + Serialize>(wanted: &K, there: &K) -> bool {
     let given = |object: &K| object.annotations().get(annotations::GIVEN).cloned();
-    given(wanted) == given(there) && is_contained(&json(wanted), &json(there))
+    // Earlier releases also had this label in the selector of the headless Service.
+    let by_name = |object: &Value| object.pointer("/spec/selector")?.get(labels::CLUSTER).cloned();
+    let (wanted_json, there_json) = (json(wanted), json(there));
+    given(wanted) == given(there)
+        && by_name(&wanted_json) == by_name(&there_json)
+        && is_contained(&wanted_json, &there_json)
 }
 
 /// The kind, as messages name it.
@@ -236,6 +241,24 @@ mod tests {
         let mut by_hand = plain.clone();
         by_hand.spec.as_mut().unwrap().type_ = Some("NodePort".into());
         assert!(is_applied(&plain, &by_hand));
+    }
+
+    #[test]
+    fn an_upgrade_changes_the_selector_of_the_headless_service_and_not_that_for_clients() {
+        let cluster: Cluster = serde_json::from_value(json!({
+            "metadata": {"name": "orders", "namespace": "shop", "uid": "u-1"}, "spec": {"size": 3}
+        }))
+        .unwrap();
+        let cluster = validate(&cluster);
+        let is_left_alone = |wanted: Service| {
+            let mut released = wanted.clone();
+            released.spec.as_mut().unwrap().selector =
+                Some(labels::member_selector("orders", "u-1"));
+            assert!(is_applied(&wanted, &wanted));
+            is_applied(&wanted, &released)
+        };
+        assert!(is_left_alone(services::client_service(&cluster)));
+        assert!(!is_left_alone(services::headless_service(&cluster)));
     }
 
     /// The body of the apply that is attempted, if the API server has this object.

@@ -1,7 +1,7 @@
 //! The two Services: DNS names for members, and an address for clients.
 
 use api::v1beta1::{ServicePolicy, ServiceType};
-use api::{annotations, objects, ports};
+use api::{annotations, labels, objects, ports};
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde_json::{Value, json};
@@ -14,13 +14,16 @@ pub const IP_FAMILY_POLICY: &str = "PreferDualStack";
 
 /// Gives every member its DNS name, also before its pod is ready: members need the names to find each other.
 pub fn headless_service(cluster: &ValidatedCluster) -> Service {
+    // Some policies, such as that of AKS Automatic, refuse two Services with equal selectors. The UID implies the name.
+    let mut members = selector(cluster);
+    members.remove(labels::CLUSTER);
     Service {
         metadata: metadata(cluster, objects::headless_service(&cluster.name.name)),
         spec: Some(ServiceSpec {
             cluster_ip: Some("None".into()),
             ip_family_policy: Some(IP_FAMILY_POLICY.into()),
             publish_not_ready_addresses: Some(true),
-            selector: Some(selector(cluster)),
+            selector: Some(members),
             ports: Some(vec![
                 port(ports::CLIENT_NAME, ports::CLIENT),
                 port(ports::PEER_NAME, ports::PEER),
@@ -79,5 +82,49 @@ fn port(name: &str, number: u16) -> ServicePort {
         target_port: Some(IntOrString::Int(i32::from(number))),
         protocol: Some("TCP".into()),
         ..ServicePort::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::{BTreeMap, BTreeSet};
+
+    use super::*;
+    use crate::resources::sidecar::mode::SidecarMode;
+    use crate::resources::sidecar::service::service;
+    use crate::spec::validate;
+
+    #[test]
+    fn all_selectors_differ_and_both_services_of_the_members_select_only_them() {
+        let metadata = json!({"name": "kv", "namespace": "shop", "uid": "u-1"});
+        let cluster = json!({"metadata": metadata, "spec": {"size": 3}});
+        let cluster = validate(&serde_json::from_value(cluster).unwrap());
+        let selectors = [
+            headless_service(&cluster),
+            client_service(&cluster),
+            service(&cluster, &SidecarMode::backup(&cluster)),
+            service(&cluster, &SidecarMode::restore(&cluster, None)),
+        ]
+        .map(|it| it.spec.unwrap().selector.unwrap());
+        assert_eq!(selectors.iter().collect::<BTreeSet<_>>().len(), selectors.len());
+
+        for selector in &selectors[..2] {
+            let selects = |pod: &BTreeMap<String, String>| {
+                selector.iter().all(|(key, value)| pod.get(key) == Some(value))
+            };
+            // The members of every release have at least these labels.
+            assert!(selects(&labels::member_selector("kv", "u-1")));
+            for other in [
+                labels::of_member("kv", "u-0", "kv-0000"),
+                labels::of_restoring_member("kv", "u-1", "kv-0000"),
+                labels::of_trial("kv", "u-1", "kv-0000"),
+                labels::of_sidecar("kv", "u-1"),
+                labels::of_reader("kv", "u-1"),
+                labels::of_drill("kv", "u-1"),
+                labels::of_node_probe("kv", "u-1"),
+            ] {
+                assert!(!selects(&other), "{other:?}");
+            }
+        }
     }
 }
