@@ -7,6 +7,7 @@ use crate::controllers::deletion::namespace;
 use crate::error::Error;
 use crate::k8s::watches::GuardedCluster;
 use crate::k8s::{cluster_status, is_ruled_out, is_unacceptable};
+use crate::observe::client_service;
 use crate::observe::history::History;
 use crate::observe::later_data::LaterData;
 use crate::observe::state::ClusterState;
@@ -20,10 +21,14 @@ use crate::status::later_data::{self, with_later_data};
 use crate::status::outcome::StepOutcome;
 use crate::status::plain_clients::with_plain_clients;
 use crate::status::pod_readiness::until_pods_are_ready;
+use crate::status::progress::findings;
 use crate::status::ready::{with_only_cause, with_ready};
 use crate::status::rebuildable::with_rebuildable;
 use crate::status::sidecar_wait::with_sidecar_cause;
 use crate::status::{backups, events, recovery};
+use api::labels::CLUSTER_UID;
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt;
 use kube::runtime::reflector::ObjectRef;
 use planner::{Plan, Step};
 use std::sync::Arc;
@@ -47,6 +52,8 @@ pub async fn report(
     let plan = with_plain_clients(plan, cluster);
     let plan = with_sidecar_cause(plan, &current.observed, backups);
     let plan = &Box::pin(namespace::as_reported(plan, current, &ctx.client)).await;
+    let missing_service =
+        Box::pin(client_service::missing(&ctx.client, &ctx.caches.services, current)).await;
     let creates = plan.step.as_ref().is_some_and(Step::creates_member);
     let is_refused = creates && attempt.as_ref().is_err_and(is_unacceptable);
     count(current, ctx);
@@ -62,10 +69,14 @@ pub async fn report(
         must_choose_history: decided.must_choose_history,
         adoption_obstacle: decided.adoption_obstacle.as_ref(),
         is_ruled_out: attempt.as_ref().is_err_and(is_ruled_out),
+        prospects: &decided.prospects,
+        missing_service: missing_service.as_deref(),
+        sidecar: backups.seen.status.as_deref(),
+        copying_pods: &copying_pods(decided, ctx),
     };
-    let causes = situation.causes(&after.conditions, now());
-    let after =
-        with_ready(after, &before, current.cluster.spec.size, &causes, &mut history.waits, now());
+    let found = findings(&situation, &after.conditions, now());
+    let size = current.cluster.spec.size;
+    let after = with_ready(after, &before, size, found, &mut history.progress, now());
     let after = with_drills(after, &before, drills, now());
     let has_served = current.observed.has_served();
     let agreed = current.members().and(revision(current));
@@ -128,7 +139,7 @@ pub async fn report_undecided(
     let generation = cluster.metadata.generation;
     let cause = Cause::of_undecided(&problem, is_ruled_out(error));
     let after = status::conditions::with_problem(before.clone(), problem, generation, now());
-    let after = with_only_cause(after, &cause, generation, &mut history.waits, now());
+    let after = with_only_cause(after, &cause, generation, &mut history.progress, now());
     let (namespace, name) = (key.namespace.as_deref().unwrap_or_default(), &key.name);
     ctx.metrics.conditions(namespace, name, &after.conditions);
     if after != before {
@@ -150,6 +161,17 @@ fn with_failure(plan: Plan, attempt: &StepAttempt) -> Plan {
     let is_said = plan.message.contains(&why);
     let message = if is_said { plan.message } else { format!("{}: {why}", plan.message) };
     Plan { message, ..plan }
+}
+
+/// All pods of a new cluster that copies a running etcd. That of the restore server is among them.
+fn copying_pods(decided: &Decision, ctx: &Context) -> Vec<Arc<Pod>> {
+    let Decision { current, cluster, .. } = decided;
+    if current.copied.is_none() {
+        return Vec::new();
+    }
+    let mut pods = ctx.caches.pods.of_cluster(&current.name);
+    pods.retain(|pod| pod.labels().get(CLUSTER_UID) == Some(&cluster.uid));
+    pods
 }
 
 fn count(current: &ClusterState, ctx: &Context) {

@@ -2,21 +2,27 @@
 //!
 //! The conditions alone do not say that: one condition may hold several causes, and several may repeat one.
 
+use std::sync::Arc;
+
 use api::condition::{
     AUTH_READY, BACKUP_HEALTHY, DEGRADED, PROGRESSING, STORAGE_READY, TLS_READY, UNSUPPORTED_FIELD,
     UNSUPPORTED_VERSION, reason, status,
 };
+use api::internal::Report;
 use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use planner::internal::{recovery_needs_approval, rollout_needs_user};
+use planner::internal::{Exception, Prospect, recovery_needs_approval, rollout_needs_user};
 use planner::{Archive, Phase, Plan, PodState, RestoreSource};
 
 use crate::observe::adoption_obstacle::Obstacle;
 use crate::observe::pods::restore::failure_reason;
+use crate::observe::progress_clock::CauseKey;
 use crate::observe::state::ClusterState;
 use crate::spec::{SpecProblem, ValidatedCluster, in_place};
 
-/// What ends a cause. An earlier variant outranks a later one.
+/// What ends a cause. An earlier variant outranks a later one. The first stalls a cluster at once, and the others share
+/// one clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Need {
     /// Only a person can help.
@@ -53,6 +59,11 @@ impl Cause {
         )
     }
 
+    /// What the clock tells causes apart by.
+    pub fn key(&self) -> CauseKey {
+        (self.reason.clone(), self.need == Need::User)
+    }
+
     /// A cluster with an invalid backup policy still serves as its spec says.
     pub fn concerns_members(&self) -> bool {
         self.reason != reason::INVALID_POLICY
@@ -73,6 +84,14 @@ pub struct Situation<'a> {
     pub adoption_obstacle: Option<&'a Obstacle>,
     /// Whether a policy or a validation rule has refused a write.
     pub is_ruled_out: bool,
+    /// What becomes of the members that are not healthy.
+    pub prospects: &'a [Prospect],
+    /// The name of the Service for clients, if it is missing.
+    pub missing_service: Option<&'a str>,
+    /// What the backup sidecar has reported last.
+    pub sidecar: Option<&'a Report>,
+    /// The pods that may be copying the etcd of `spec.adopt`.
+    pub copying_pods: &'a [Arc<Pod>],
 }
 
 impl Situation<'_> {
@@ -88,21 +107,34 @@ impl Situation<'_> {
         let problems = self.cluster.problems.iter();
         let problems = problems
             .filter_map(|it| Some(Cause::new(self.of_problem(it)?, it.reason, &it.message)));
+        let unreported =
+            [failed_rollout, self.missing_source(), self.kept_member(), self.service()];
         let mut all: Vec<_> =
-            reported.chain(problems).chain(failed_rollout).chain(self.missing_source()).collect();
+            reported.chain(problems).chain(unreported.into_iter().flatten()).collect();
         // Another cause may say why the members do not answer.
         all.sort_by_key(|cause| cause.reason == reason::NO_QUORUM);
         all
     }
 
+    /// Whether members that the operator did not add are expected.
+    pub fn is_adopting(&self) -> bool {
+        self.cluster.desired.adopts.is_some()
+            && !self.current.observed.record.old_members.is_empty()
+    }
+
     /// For the causes that are no [`SpecProblem`].
     fn of_condition(&self, condition: &Condition, all: &[Condition]) -> Option<Need> {
         match (&*condition.type_, &*condition.status, &*condition.reason) {
-            (PROGRESSING, status::TRUE, _) if self.is_held_up() => Some(Need::Arrival),
             (PROGRESSING, status::TRUE, _) => Some(Need::Work),
             (PROGRESSING, _, why) => self.of_standstill(why, all),
             (DEGRADED, status::TRUE, reason::FAILED_CREATE) => Some(self.of_refusal()),
             (AUTH_READY, status::FALSE, reason::AUTH_REQUIRED) => Some(Need::Arrival),
+            // Unlike the plan's message, this one says how to compare the members.
+            (DEGRADED, status::TRUE, reason::CORRUPT)
+                if self.current.observed.space.is_disputed =>
+            {
+                Some(Need::User)
+            }
             (DEGRADED, status::TRUE, reason::CORRUPT) => Some(self.unless_members_change()),
             (BACKUP_HEALTHY, status::FALSE, reason::INVALID_POLICY) => Some(Need::User),
             _ => None,
@@ -193,15 +225,39 @@ impl Situation<'_> {
         (self.current.cluster.spec.restore.is_some() && !has_begun).then_some(&observed.source)
     }
 
-    /// Whether a pod has no node or does not start, or the first member waits for a store.
-    fn is_held_up(&self) -> bool {
-        let mut revisions = self.current.observed.revisions.values();
-        let awaits_store = matches!(self.first_source(), Some(RestoreSource::Unresolved(_)))
-            && self.cluster.problems.iter().all(|it| it.reason != reason::SECRET_MISSING);
-        // A rollout reports such pods itself.
-        self.plan.phase != Phase::Upgrading
-            && (revisions.any(|it| it.unschedulable.is_some() || it.failure.is_some())
-                || awaits_store)
+    /// A member that only the user can put right. A pause is the time for such changes by hand.
+    fn kept_member(&self) -> Option<Cause> {
+        let remedy = self.prospects.iter().find_map(|prospect| match prospect {
+            Prospect::Kept(exception) => self.remedy(*exception),
+            _ => None,
+        })?;
+        let message = format!("{remedy}; {}", self.plan.message);
+        (self.plan.phase != Phase::Paused)
+            .then(|| Cause::new(Need::User, reason::MEMBER_KEPT, &message))
+    }
+
+    /// `None` for an exception that may end by itself. `Progressing` then has the cause.
+    fn remedy(&self, exception: Exception) -> Option<&'static str> {
+        match exception {
+            Exception::UserEdit => Some("the labels of a member's pod were changed: revert them"),
+            Exception::DisputedData => Some(
+                "a member is not replaced, because its data may be the last copy: see \
+                 docs/runbook.md#members-have-different-data",
+            ),
+            Exception::Unmanaged => (!self.is_adopting()).then_some(
+                "etcd has a member that the operator did not add: find it with `etcdctl member list`, and remove it",
+            ),
+            Exception::OwnChange | Exception::OwnAccess | Exception::NoPlace => None,
+        }
+    }
+
+    /// The plan's message has the error of the call that should have created the Service.
+    fn service(&self) -> Option<Cause> {
+        let (name, why) = (self.missing_service?, &self.plan.message);
+        // The operator creates it once the status records that the cluster has served.
+        let need = if self.current.observed.record.served { Need::Arrival } else { Need::Work };
+        let message = format!("clients cannot connect without the cluster's Service {name}; {why}");
+        Some(Cause::new(need, reason::SERVICE_MISSING, &message))
     }
 
     /// Whether a member of the etcd of `spec.adopt` has not answered, perhaps for want of its Secret.

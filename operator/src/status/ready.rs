@@ -2,6 +2,8 @@
 //! meaning that the library kstatus defines, and name the cause that ranks highest. Pure.
 
 #[cfg(test)]
+mod clock_tests;
+#[cfg(test)]
 mod pair_tests;
 
 use api::condition::{self, reason, status};
@@ -9,15 +11,13 @@ use api::current::ClusterStatus;
 use api::v1beta1::{
     Backup, BackupPhase, BackupStatus, EtcdRestore, EtcdRestorePhase, EtcdRestoreStatus, Phase,
 };
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use crate::observe::waits::Waits;
+use crate::observe::progress_clock::ProgressClock;
 use crate::status::causes::{Cause, Need};
 use crate::status::conditions::since;
-
-/// Default of `progressDeadlineSeconds` of a Deployment.
-const PROGRESS_DEADLINE: SignedDuration = SignedDuration::from_mins(10);
+use crate::status::progress::Findings;
 
 /// Type, status, reason and message of a new condition.
 type DerivedCondition<'a> = (&'static str, &'static str, &'a str, &'a str);
@@ -28,22 +28,21 @@ pub fn with_ready(
     mut after: ClusterStatus,
     before: &ClusterStatus,
     size: i32,
-    causes: &[Cause],
-    waits: &mut Waits,
+    findings: Findings,
+    clock: &mut ProgressClock,
     now: Timestamp,
 ) -> ClusterStatus {
+    let Findings { causes, progress, advice } = findings;
     let generation = after.observed_generation;
-    if let Some(stalled) = find(before, condition::STALLED) {
-        waits.resume_overdue(&stalled.reason, stalled.observed_generation);
-    }
-    let awaited = causes.iter().filter(|it| it.need == Need::Arrival);
-    waits.note(awaited.map(|it| it.reason.as_str()), generation, now);
+    let stalled = find(before, condition::STALLED);
+    clock.resume(stalled.map(|it| (it.reason.as_str(), it.observed_generation)));
+    let is_overdue = clock.note(progress, generation, now);
 
-    let of_members = highest(causes.iter().filter(|it| it.concerns_members()), waits);
-    let progress = highest(causes.iter(), waits).map(|cause| progress(cause, waits, now));
-    let derived = ready(&after, before, size, of_members).into_iter().chain(progress);
-    let new: Vec<_> = derived.map(|it| dated(it, before, generation, now)).collect();
-    after.conditions.extend(new);
+    let readiness =
+        ready(&after, before, size, &causes).map(|it| dated(it, before, generation, now));
+    let advice = is_overdue.then_some(advice.as_str());
+    let work = highest(causes.iter()).map(|it| of_cause(it, advice, before, generation, now));
+    after.conditions.extend(readiness.into_iter().chain(work));
     after
 }
 
@@ -53,21 +52,18 @@ pub fn with_only_cause(
     mut last: ClusterStatus,
     cause: &Cause,
     generation: Option<i64>,
-    waits: &mut Waits,
+    clock: &mut ProgressClock,
     now: Timestamp,
 ) -> ClusterStatus {
     let stalled = find(&last, condition::STALLED).filter(|it| it.observed_generation == generation);
-    if let Some(stalled) = stalled {
-        waits.resume_overdue(&stalled.reason, generation);
+    clock.resume(stalled.map(|it| (it.reason.as_str(), generation)));
+    let is_overdue = clock.note_unread(cause.key(), generation, now);
+    // Nothing shows that the earlier cause has ended.
+    if cause.need != Need::User && stalled.is_some_and(|it| it.reason != cause.reason) {
+        return last;
     }
-    if cause.need == Need::Arrival {
-        waits.add(&cause.reason, generation, now);
-        // Nothing shows that the earlier cause has ended.
-        if stalled.is_some_and(|it| it.reason != cause.reason) {
-            return last;
-        }
-    }
-    let new = dated(progress(cause, waits, now), &last, generation, now);
+    let advice = is_overdue.then_some("check the operator's log");
+    let new = of_cause(cause, advice, &last, generation, now);
     if new.type_ == condition::STALLED {
         // Helm and Flux ignore the status of an earlier generation.
         last.observed_generation = generation;
@@ -94,29 +90,37 @@ fn dated(
     }
 }
 
-/// The only ranking of causes: by their need, then the longest wait, then the first in the list.
-fn highest<'a>(causes: impl Iterator<Item = &'a Cause>, waits: &Waits) -> Option<&'a Cause> {
-    causes.min_by_key(|cause| (cause.need, waiting_since(cause, waits)))
+/// The only ranking of causes: by their need, then the first in the list.
+fn highest<'a>(causes: impl Iterator<Item = &'a Cause>) -> Option<&'a Cause> {
+    causes.min_by_key(|cause| cause.need)
 }
 
-fn waiting_since(cause: &Cause, waits: &Waits) -> Option<Timestamp> {
-    waits.since(&cause.reason).filter(|_| cause.need == Need::Arrival)
-}
-
-fn progress<'a>(cause: &'a Cause, waits: &Waits, now: Timestamp) -> DerivedCondition<'a> {
-    let is_overdue = |since| now.duration_since(since) >= PROGRESS_DEADLINE;
-    let is_stalled =
-        cause.need == Need::User || waiting_since(cause, waits).is_some_and(is_overdue);
-    let type_ = if is_stalled { condition::STALLED } else { condition::RECONCILING };
-    (type_, status::TRUE, &cause.reason, &cause.message)
+/// `Stalled` or `Reconciling`. There is `advice` once the clock has run out.
+fn of_cause(
+    cause: &Cause,
+    advice: Option<&str>,
+    before: &ClusterStatus,
+    generation: Option<i64>,
+    now: Timestamp,
+) -> Condition {
+    let Cause { need, reason, message } = cause;
+    let (type_, message) = match (need, advice) {
+        (Need::User, _) => (condition::STALLED, message.clone()),
+        (_, Some(advice)) => {
+            (condition::STALLED, format!("no progress for ten minutes: {message}; {advice}"))
+        }
+        (_, None) => (condition::RECONCILING, message.clone()),
+    };
+    dated((type_, status::TRUE, reason.as_str(), message.as_str()), before, generation, now)
 }
 
 fn ready<'a>(
     after: &'a ClusterStatus,
     before: &ClusterStatus,
     size: i32,
-    cause: Option<&'a Cause>,
+    causes: &'a [Cause],
 ) -> Option<DerivedCondition<'a>> {
+    let cause = highest(causes.iter().filter(|it| it.concerns_members()));
     let available = find(after, condition::AVAILABLE)?;
     let is_paused_asleep =
         after.phase == Some(Phase::Paused) && available.reason == reason::HIBERNATED;
@@ -129,6 +133,9 @@ fn ready<'a>(
             it.status == status::TRUE && it.observed_generation == after.observed_generation
         });
     let serves = available.status == status::TRUE && after.reached_size == size;
+    if serves && let Some(cause) = causes.iter().find(|it| it.reason == reason::SERVICE_MISSING) {
+        return Some((condition::READY, status::FALSE, &cause.reason, &cause.message));
+    }
     if serves && (stays_ready || cause.is_none()) {
         return Some((condition::READY, status::TRUE, &available.reason, &available.message));
     }
@@ -254,7 +261,8 @@ mod tests {
             reason: it.reason,
             message: it.message,
         });
-        with_ready(after, before, 3, cause.as_slice(), &mut Waits::default(), NOW.parse().unwrap())
+        let findings = Findings { causes: cause.into_iter().collect(), ..Findings::default() };
+        with_ready(after, before, 3, findings, &mut ProgressClock::default(), NOW.parse().unwrap())
     }
 
     /// The conditions that are added to those in `now`, for a cluster of size 3 that had the conditions `before`.

@@ -1,11 +1,14 @@
 //! The status names the real cause of a problem.
 
+use std::collections::BTreeSet;
+
 use anyhow::{Context, Result, ensure};
 use api::condition::{self, reason};
 use api::v1beta1::{ClusterStatus, Phase};
 use k8s_openapi::api::core::v1::Service;
+use kube::api::ListParams;
 use serde_json::json;
-use tests::scenario::{BackupStore, Poll, Sandbox, TIMEOUT, request, until};
+use tests::scenario::{BackupStore, Poll, Sandbox, TIMEOUT, TestCluster, request, until};
 
 use crate::connection::switch_on;
 use crate::data::{backup_now, filled, keys, same_keys};
@@ -119,6 +122,78 @@ async fn a_secret_that_cannot_be_written_shows_in_a_condition() -> Result<()> {
         cluster.ready(1).await.map(drop)
     })
     .await
+}
+
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn a_cluster_is_ready_only_while_a_policy_allows_its_client_service() -> Result<()> {
+    Sandbox::run("causes-service", async |sandbox| {
+        refuse_client_service(sandbox).await?;
+        let cluster = sandbox.cluster("kv", json!({"size": 1})).await?;
+        is_stalled_without_service(&cluster).await?;
+
+        let binding = ["delete", "validatingadmissionpolicybinding", sandbox.namespace()];
+        sandbox.kubectl(&binding, "").await?;
+        cluster.condition(condition::READY).await?;
+        let services = request(sandbox.api::<Service>().list(&ListParams::default())).await?.items;
+        let selectors: BTreeSet<_> =
+            services.iter().filter_map(|it| it.spec.as_ref()?.selector.as_ref()).collect();
+        ensure!(selectors.len() == 2, "the selectors are {selectors:?}");
+
+        sandbox.say("the Service is deleted, and cannot be created again");
+        refuse_client_service(sandbox).await?;
+        sandbox.kubectl(&["delete", "service", "kv-client"], "").await?;
+        is_stalled_without_service(&cluster).await?;
+        sandbox.kubectl(&binding, "").await?;
+        cluster.condition(condition::READY).await.map(drop)
+    })
+    .await
+}
+
+const REFUSAL: &str = "no Service for clients here";
+
+async fn refuse_client_service(sandbox: &Sandbox) -> Result<()> {
+    let name = sandbox.namespace();
+    let metadata = json!({"name": name, "ownerReferences": [sandbox.owner().await?]});
+    let rule = json!({"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["services"]});
+    let namespaces = json!({"matchLabels": {"kubernetes.io/metadata.name": name}});
+    let policy = json!({
+        "apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingAdmissionPolicy", "metadata": metadata,
+        "spec": {
+            "matchConstraints": {"resourceRules": [rule], "namespaceSelector": namespaces},
+            "validations": [{"expression": "!object.metadata.name.endsWith('-client')", "message": REFUSAL}],
+        },
+    });
+    let binding = json!({
+        "apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingAdmissionPolicyBinding",
+        "metadata": metadata, "spec": {"policyName": name, "validationActions": ["Deny"]},
+    });
+    for object in [policy, binding] {
+        sandbox.kubectl(&["apply", "-f", "-"], &object.to_string()).await?;
+    }
+    let probe = ["create", "service", "clusterip", "probe-client", "--tcp=1", "--dry-run=server"];
+    until("the policy is in force", TIMEOUT, async || {
+        let tried = sandbox.kubectl(&probe, "").await;
+        let is_denied = tried.as_ref().is_err_and(|error| error.to_string().contains(REFUSAL));
+        Ok(Poll::ready_if(is_denied, || format!("{tried:?}")))
+    })
+    .await
+}
+
+async fn is_stalled_without_service(cluster: &TestCluster) -> Result<()> {
+    let is_reported = |status: &ClusterStatus| {
+        let has = |type_: &str, value: &str, why: &str| {
+            status.conditions.iter().any(|it| {
+                it.type_ == type_
+                    && it.status == value
+                    && it.reason == why
+                    && it.message.contains(REFUSAL)
+            })
+        };
+        has(condition::READY, "False", reason::SERVICE_MISSING)
+            && has(condition::STALLED, "True", reason::KUBERNETES_REFUSED)
+    };
+    cluster.until("the refused Service", TIMEOUT, is_reported).await.map(drop)
 }
 
 async fn has_type(sandbox: &Sandbox, type_: &str) -> Result<()> {

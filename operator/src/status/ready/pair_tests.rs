@@ -1,5 +1,6 @@
 //! Every cause alone, beside every other and after every other, from the facts of a reconcile to the conditions.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use api::condition::{
@@ -8,6 +9,9 @@ use api::condition::{
 };
 use api::current::ClusterStatus;
 use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use planner::internal::Prospect;
 use planner::{
     Archive, FailedTemplate, Image, MemberRevision, Membership, Phase, Plan, Record, Requeue,
     RestoreSource, Rollout, Unschedulable,
@@ -17,16 +21,17 @@ use serde_json::{from_value, json};
 use self::Fact::{Backups, Blocker, Planned, Problem, RolledBack};
 use super::{find, with_only_cause, with_ready};
 use crate::observe::adoption_obstacle::Obstacle;
+use crate::observe::progress_clock::ProgressClock;
 use crate::observe::state::ClusterState;
-use crate::observe::waits::Waits;
 use crate::spec::{SpecProblem, ValidatedCluster, validate};
 use crate::status::alarms::tests::current;
 use crate::status::causes::Need::{self, Arrival, User, Work};
 use crate::status::causes::{Cause, Situation};
 use crate::status::conditions::{conditions, with_problem};
+use crate::status::progress::{Findings, findings};
 
 #[derive(Clone, Copy, Debug)]
-enum Fact {
+pub(super) enum Fact {
     /// A problem with this condition and reason.
     Problem(&'static str, &'static str),
     /// The same, which also keeps a new cluster from starting.
@@ -39,7 +44,7 @@ enum Fact {
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Detail {
+pub(super) enum Detail {
     Nothing,
     NoNode,
     NoNodeForSuccessor,
@@ -89,16 +94,16 @@ const CAUSES: &[(Fact, Need)] = &[
     (Problem(DEGRADED, "KubernetesRefused"), Arrival),
     (Problem(STORAGE_READY, "VolumePending"), Arrival),
     (Problem(DEGRADED, "SecretMissing"), Arrival),
-    (Planned(Phase::Creating, Detail::SilentStore), Arrival),
     (Planned(Phase::Failed, Detail::SilentEtcd), Arrival),
-    (Planned(Phase::Scaling, Detail::NoNode), Arrival),
-    (Planned(Phase::Healing, Detail::NoNode), Arrival),
     (Planned(Phase::Scaling, Detail::FullQuota), Arrival),
     (Planned(Phase::Upgrading, Detail::NoNodeForSuccessor), Arrival),
     (Planned(Phase::QuorumLost, Detail::SilentSidecar), Arrival),
     (Problem(STORAGE_READY, "VolumeGrowing"), Work),
     (Problem(STORAGE_READY, "VolumeNotKept"), Work),
     (Problem(STORAGE_READY, "VolumesChanging"), Work),
+    (Planned(Phase::Creating, Detail::SilentStore), Work),
+    (Planned(Phase::Scaling, Detail::NoNode), Work),
+    (Planned(Phase::Healing, Detail::NoNode), Work),
     (Planned(Phase::Creating, Detail::Nothing), Work),
     (Planned(Phase::Scaling, Detail::Nothing), Work),
     (Planned(Phase::Upgrading, Detail::Nothing), Work),
@@ -112,15 +117,15 @@ impl Fact {
     }
 }
 
-fn at(minute: i64) -> Timestamp {
+pub(super) fn at(minute: i64) -> Timestamp {
     Timestamp::UNIX_EPOCH + SignedDuration::from_mins(1000 + minute)
 }
 
-fn image(version: &str) -> Image {
+pub(super) fn image(version: &str) -> Image {
     Image { reference: format!("etcd:{version}"), version: version.parse().unwrap() }
 }
 
-fn rollout(to: &str) -> Rollout {
+pub(super) fn rollout(to: &str) -> Rollout {
     Rollout {
         from: image("3.5.35"),
         to: image(to),
@@ -137,10 +142,13 @@ fn rollout(to: &str) -> Rollout {
 }
 
 /// What one reconcile has found.
-struct Reconciled {
-    cluster: ValidatedCluster,
-    current: ClusterState,
-    plan: Plan,
+pub(super) struct Reconciled {
+    pub(super) cluster: ValidatedCluster,
+    pub(super) current: ClusterState,
+    pub(super) plan: Plan,
+    pub(super) prospects: Vec<Prospect>,
+    pub(super) missing_service: Option<&'static str>,
+    pub(super) copying_pods: Vec<Arc<Pod>>,
     is_refused: bool,
     is_ruled_out: bool,
     must_choose_history: bool,
@@ -149,13 +157,16 @@ struct Reconciled {
 }
 
 impl Reconciled {
-    fn new(facts: &[Fact]) -> Self {
+    pub(super) fn new(facts: &[Fact]) -> Self {
         let current = current("");
         let (phase, requeue) = (Phase::Running, Requeue::Later);
         let mut found = Self {
             cluster: validate(&current.cluster),
             current,
             plan: Plan { phase, message: String::new(), step: None, image_to_pull: None, requeue },
+            prospects: Vec::new(),
+            missing_service: None,
+            copying_pods: Vec::new(),
             is_refused: false,
             is_ruled_out: false,
             must_choose_history: false,
@@ -175,7 +186,32 @@ impl Reconciled {
         found
     }
 
-    fn add(&mut self, fact: Fact) {
+    /// The other conditions of the new status, and what follows from them.
+    fn judge(&self, before: &[Condition], now: Timestamp) -> (Vec<Condition>, Findings) {
+        let Self { cluster, current, plan, .. } = self;
+        let mut all = conditions(cluster, current, plan, self.is_refused, before, now);
+        if let Some(reason) = self.backups {
+            let condition = json!({"type": BACKUP_HEALTHY, "status": "False", "reason": reason,
+                "message": Backups(reason).message(), "lastTransitionTime": now});
+            all.push(from_value(condition).unwrap());
+        }
+        let situation = Situation {
+            cluster,
+            current,
+            plan,
+            must_choose_history: self.must_choose_history,
+            adoption_obstacle: self.adoption_obstacle.as_ref(),
+            is_ruled_out: self.is_ruled_out,
+            prospects: &self.prospects,
+            missing_service: self.missing_service,
+            sidecar: None,
+            copying_pods: &self.copying_pods,
+        };
+        let found = findings(&situation, &all, now);
+        (all, found)
+    }
+
+    pub(super) fn add(&mut self, fact: Fact) {
         let message = fact.message();
         match fact {
             Problem(condition, reason) | Blocker(condition, reason) => {
@@ -272,36 +308,21 @@ impl Reconciled {
 
 /// What lasts from one reconcile to the next.
 #[derive(Default)]
-struct Operator {
-    status: ClusterStatus,
-    waits: Waits,
+pub(super) struct Operator {
+    pub(super) status: ClusterStatus,
+    clock: ProgressClock,
     generation: i64,
 }
 
 impl Operator {
     /// Reports what was found at this minute, and returns whether that sets `Stalled`.
-    fn stalls(&mut self, found: &Reconciled, minute: i64) -> bool {
-        let Reconciled { cluster, current, plan, .. } = found;
+    pub(super) fn stalls(&mut self, found: &Reconciled, minute: i64) -> bool {
         let (before, now) = (&self.status, at(minute));
+        let (conditions, findings) = found.judge(&before.conditions, now);
         let mut after = ClusterStatus::default();
         after.observed_generation = Some(self.generation);
-        after.conditions =
-            conditions(cluster, current, plan, found.is_refused, &before.conditions, now);
-        if let Some(reason) = found.backups {
-            let condition = json!({"type": BACKUP_HEALTHY, "status": "False", "reason": reason,
-                "message": Backups(reason).message(), "lastTransitionTime": now});
-            after.conditions.push(from_value(condition).unwrap());
-        }
-        let causes = Situation {
-            cluster,
-            current,
-            plan,
-            must_choose_history: found.must_choose_history,
-            adoption_obstacle: found.adoption_obstacle.as_ref(),
-            is_ruled_out: found.is_ruled_out,
-        }
-        .causes(&after.conditions, now);
-        self.status = with_ready(after, before, 0, &causes, &mut self.waits, now);
+        after.conditions = conditions;
+        self.status = with_ready(after, before, 0, findings, &mut self.clock, now);
         find(&self.status, STALLED).is_some()
     }
 
@@ -312,7 +333,7 @@ impl Operator {
         let cause = Cause::of_undecided(&problem, is_ruled_out);
         let (generation, now) = (Some(self.generation), at(minute));
         let last = with_problem(self.status.clone(), problem, generation, now);
-        self.status = with_only_cause(last, &cause, generation, &mut self.waits, now);
+        self.status = with_only_cause(last, &cause, generation, &mut self.clock, now);
         let is_stalled = find(&self.status, STALLED).is_some();
         assert_ne!(is_stalled, find(&self.status, RECONCILING).is_some());
         is_stalled
@@ -331,7 +352,7 @@ fn pairs() -> impl Iterator<Item = [(Fact, Need); 2]> {
 fn check(operator: &mut Operator, facts: &[Fact], winners: &[Fact], need: Need, start: i64) {
     let found = Reconciled::new(facts);
     for minute in [0, 9, 10, 600] {
-        let expected = need == User || need == Arrival && minute >= 10;
+        let expected = need == User || minute >= 10;
         assert_eq!(operator.stalls(&found, start + minute), expected, "{facts:?} at {minute}");
         let type_ = if expected { STALLED } else { RECONCILING };
         let is_named = winners.iter().any(|it| operator.names(type_, *it));
@@ -353,11 +374,27 @@ fn of_every_pair_of_causes_the_higher_one_is_reported_with_its_own_remedy() {
 }
 
 #[test]
-fn no_cause_inherits_the_time_of_the_one_before() {
-    for [(first, _), (second, need)] in pairs().filter(|[a, b]| a.0.message() != b.0.message()) {
+fn the_end_of_a_cause_restarts_the_clock() {
+    let causes = |fact: Fact| -> BTreeSet<_> {
+        Reconciled::new(&[fact]).judge(&[], at(0)).1.causes.iter().map(Cause::key).collect()
+    };
+    let has_ended = |[a, b]: &[(Fact, Need); 2]| !causes(a.0).is_subset(&causes(b.0));
+    for [(first, _), (second, need)] in pairs().filter(has_ended) {
         let mut operator = Operator::default();
         operator.stalls(&Reconciled::new(&[first]), 0);
         check(&mut operator, &[second], &[second], need, 60);
+    }
+}
+
+#[test]
+fn causes_that_alternate_stall_as_one() {
+    for [(first, _), (second, _)] in pairs() {
+        let mut operator = Operator::default();
+        let both = [Reconciled::new(&[first]), Reconciled::new(&[second])];
+        let minutes = [0, 1, 2, 3, 8, 12, 13].into_iter().zip(both.iter().cycle());
+        let stalls: Vec<_> =
+            minutes.map(|(minute, found)| operator.stalls(found, minute)).collect();
+        assert!(stalls[6], "{first:?} and {second:?}");
     }
 }
 
@@ -368,12 +405,15 @@ fn a_warning_neither_stalls_nor_hides_a_cause() {
         Problem(DEGRADED, "OldEtcdServes"),
         Problem(DEGRADED, "ClientsRefused"),
         Problem(DEGRADED, "SecretUnusable"),
+        Problem("MembersTogether", "AnyReason"),
         Problem(IGNORED_FIELD, "ClusterHasData"),
         Backups("Denied"),
     ] {
         let mut operator = Operator::default();
-        assert!(!operator.stalls(&Reconciled::new(&[warning]), 0));
+        let found = Reconciled::new(&[warning]);
+        assert!(!operator.stalls(&found, 0) && !operator.stalls(&found, 600));
         assert!(find(&operator.status, RECONCILING).is_none());
+        assert_eq!(find(&operator.status, READY).unwrap().status, "True");
         for &(cause, need) in CAUSES {
             check(&mut Operator::default(), &[warning, cause], &[cause], need, 0);
         }
@@ -392,16 +432,18 @@ fn authentication_that_waits_for_the_members_leaves_the_status_to_their_cause() 
 }
 
 #[test]
-fn the_longest_wait_stalls_across_a_restart_and_until_the_spec_changes() {
+fn a_cluster_stays_stalled_across_a_restart_and_until_the_spec_changes() {
     let (old, new) =
         (Problem(STORAGE_READY, "VolumePending"), Problem(AUTH_READY, "SecretUnusable"));
-    let (mut operator, both) = (Operator::default(), Reconciled::new(&[new, old]));
+    let (mut operator, both) = (Operator::default(), Reconciled::new(&[old, new]));
     assert!(!operator.stalls(&Reconciled::new(&[old]), 0));
     assert!(operator.stalls(&both, 10) && operator.names(STALLED, old));
-    operator.waits = Waits::default();
-    assert!(operator.stalls(&both, 11) && operator.names(STALLED, old));
+    operator.clock = ProgressClock::default();
+    assert!(operator.stalls(&both, 11) && operator.stalls(&both, 12));
     operator.generation += 1;
-    assert!(!operator.stalls(&both, 12));
+    assert!(!operator.stalls(&both, 13) && operator.stalls(&both, 23));
+    operator.clock = ProgressClock::default();
+    assert!(!operator.stalls(&Reconciled::new(&[new]), 24), "the cause has ended meanwhile");
 }
 
 #[test]
@@ -451,7 +493,7 @@ fn a_cluster_that_cannot_be_read_is_ranked_against_every_cause_from_before() {
             assert!(operator.names(STALLED, winner), "{reason} after {cause:?}");
 
             let written = operator.status.clone();
-            operator.waits = Waits::default();
+            operator.clock = ProgressClock::default();
             operator.stalls_undecided(reason, is_ruled_out, 11);
             assert_eq!(operator.status, written, "a restart changes nothing");
 

@@ -1,0 +1,163 @@
+//! Measures how far a cluster is on the way to its spec, and says what to look at if it gets no further. Pure.
+
+use std::collections::HashMap;
+
+use api::objects;
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::ResourceExt;
+use planner::internal::{MAX_LAG, Prospect};
+use planner::{
+    Archive, Member, MemberPod, NodeState, OldMembers, OrderState, Phase, PodState, RestoreStage,
+};
+
+use crate::k8s::containers::{RESTORE_CONTAINER, container};
+use crate::observe::progress_clock::{Attempt, Measure, Progress};
+use crate::resources::sidecar::container::COPY;
+use crate::status::causes::{Cause, Need, Situation};
+use crate::status::members::pod_is_ready;
+
+/// What decides the conditions `Reconciling` and `Stalled`.
+#[derive(Default)]
+pub struct Findings {
+    /// What keeps the cluster from reaching its spec.
+    pub causes: Vec<Cause>,
+    /// How far it is.
+    pub progress: Progress,
+    /// What to look at if it makes no progress.
+    pub advice: String,
+}
+
+/// The findings of one reconcile, given the other conditions of the new status.
+pub fn findings(situation: &Situation<'_>, conditions: &[Condition], now: Timestamp) -> Findings {
+    let causes = situation.causes(conditions, now);
+    // A wait that is as planned must not hide that something else is missing.
+    let is_only_waiting = causes.iter().all(|cause| cause.need != Need::Arrival);
+    let is_at_rest = situation.plan.phase == Phase::Hibernated || keeps_old_members(situation);
+    if causes.is_empty() || situation.plan.phase == Phase::Paused || is_at_rest && is_only_waiting {
+        return Findings { causes, ..Findings::default() };
+    }
+    let mut attempts = attempts(situation);
+    if awaits_deadline(situation.prospects) {
+        // A value that never rises does not hold the clock.
+        attempts.insert(Attempt::Deadline, (!is_only_waiting).then_some(0));
+    }
+    let keys = causes.iter().map(Cause::key).collect();
+    let progress = Progress { causes: keys, measures: measures(situation), attempts };
+    Findings { causes, progress, advice: advice(situation) }
+}
+
+/// Whether an adoption has come as far as it may without `spec.adopt.removeOldMembers`.
+fn keeps_old_members(situation: &Situation<'_>) -> bool {
+    let Situation { cluster, current, .. } = situation;
+    let all = current.members().into_iter().flat_map(|it| &it.members);
+    let new: Vec<_> = all.filter(|member| member.number.is_some()).collect();
+    situation.is_adopting()
+        && cluster.desired.adopts == Some(OldMembers::Stay)
+        && new.len() == cluster.desired.size
+        && new.iter().all(|member| member.healthy && !member.learner)
+}
+
+/// Whether a member is replaced at a known time, and no other one is kept for good.
+fn awaits_deadline(prospects: &[Prospect]) -> bool {
+    let is_known = |it: &Prospect| matches!(it, Prospect::ReplacedAt(at) if *at < Timestamp::MAX);
+    prospects.iter().any(is_known) && !prospects.iter().any(|it| matches!(it, Prospect::Kept(_)))
+}
+
+fn measures(situation: &Situation<'_>) -> HashMap<Measure, usize> {
+    let Situation { cluster, current, .. } = situation;
+    let (observed, record) = (&current.observed, &current.observed.record);
+    let has_node = |pod: &Pod| pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_some());
+    let runs = |pod: &&MemberPod| matches!(pod.state, PodState::Gated | PodState::Running { .. });
+    let restore = record.restore.as_ref().map_or(0, |it| match it.stage {
+        RestoreStage::Saving { .. } => 1,
+        RestoreStage::Restoring { .. } => 2 + it.refused.len(),
+    });
+    let rollout = record.rollout.as_ref();
+    let rollout = rollout.map_or(0, |it| 1 + usize::from(it.backup.is_some() || it.rolling));
+    let hibernation = record.hibernation.as_ref().map_or(0, |it| 1 + usize::from(it.ending));
+    let mut all = HashMap::from([
+        (Measure::Scheduled, current.pods.values().filter(|pod| has_node(pod)).count()),
+        (Measure::Started, observed.pods.values().filter(runs).count()),
+        (Measure::FewerPods, usize::MAX - observed.pods.len()),
+        (Measure::Restore, restore),
+        (Measure::Rollout, rollout),
+        (Measure::Hibernation, hibernation),
+    ]);
+    let Some(members) = current.members() else { return all };
+    all.insert(Measure::FewerMembers, usize::MAX - members.members.len());
+    let is_voting = |member: &&Member| member.healthy && !member.learner;
+    let stays = |number: &u32| observed.pods.get(number).is_none_or(|pod| !pod.shutting_down);
+    let voters = members.members.iter().filter(is_voting).filter_map(|member| member.number);
+    for number in voters.filter(stays) {
+        *all.entry(Measure::Voters).or_default() += 1;
+        let revision = observed.revisions.get(&number);
+        if let Some(revision) = revision.filter(|it| it.change.is_none() && !it.must_recreate) {
+            let updated = Measure::Updated {
+                image: revision.image.reference.clone(),
+                template: revision.template.clone(),
+                mode: cluster.modes.members.get(&number).cloned(),
+            };
+            *all.entry(updated).or_default() += 1;
+        }
+    }
+    all
+}
+
+/// The work that is running. Restores and backups abort themselves after five minutes without progress, and so do
+/// compactions and defragmentations after five minutes in all. Only a catch-up has to be measured.
+fn attempts(situation: &Situation<'_>) -> HashMap<Attempt, Option<u64>> {
+    let (current, observed) = (situation.current, &situation.current.observed);
+    // On a node that is down, a pod's status still says that its containers run.
+    let is_reported = |number: &u32| {
+        let pod = observed.pods.get(number);
+        pod.is_some_and(|pod| matches!(pod.node, NodeState::Ready | NodeState::Unknown))
+    };
+    let pods = current.pods.iter().filter(|(number, _)| is_reported(number));
+    let restores = pods.filter_map(|(_, pod)| running_container(pod, RESTORE_CONTAINER));
+    let copies = situation.copying_pods.iter().filter_map(|pod| running_container(pod, COPY));
+    let task = observed.space.running.map(|task| Attempt::Maintenance(task.since));
+    let limited = restores.chain(copies).chain(running_backup(situation)).chain(task);
+
+    let received = current.replication.iter();
+    let received = received.map(|(number, bytes)| (Attempt::Receiving(*number), Some(*bytes)));
+    // The applied index alone would also rise in a member that never catches up.
+    let applied = observed.revisions.iter().filter_map(|(number, revision)| {
+        let lag = revision.lag.filter(|lag| *lag > MAX_LAG)?;
+        Some((Attempt::Applying(*number), Some(u64::MAX - lag)))
+    });
+    limited.map(|attempt| (attempt, None)).chain(received).chain(applied).collect()
+}
+
+fn running_container(pod: &Pod, name: &str) -> Option<Attempt> {
+    let status = container(pod.status.as_ref()?.init_container_statuses.as_ref(), name)?;
+    let runs = status.state.as_ref()?.running.is_some();
+    (runs && pod.metadata.deletion_timestamp.is_none())
+        .then(|| Attempt::Container { pod: pod.name_any(), restarts: status.restart_count })
+}
+
+/// The ordered backup, while it runs or is queued behind another one that runs.
+fn running_backup(situation: &Situation<'_>) -> Option<Attempt> {
+    let (observed, sidecar) = (&situation.current.observed, situation.sidecar);
+    let Archive::Known { order: state, .. } = &observed.archive else { return None };
+    let is_queued = matches!(state, OrderState::Pending { why: None })
+        && sidecar.is_some_and(|sidecar| sidecar.running.is_some());
+    let failures = sidecar.and_then(|it| it.failing.as_ref()).map_or(0, |it| it.attempts);
+    let order = observed.record.order_id()?;
+    (is_queued || *state == OrderState::Uploading).then_some(Attempt::Backup { order, failures })
+}
+
+fn advice(situation: &Situation<'_>) -> String {
+    let current = situation.current;
+    let (name, kubectl) = (&current.name.name, format!("kubectl -n {}", current.name.namespace));
+    if current.observed.record.order_id().is_some() {
+        return format!("check `{kubectl} logs deployment/{}`", objects::backup_sidecar(name));
+    }
+    let unready = current.pods.values().filter(|pod| !pod_is_ready(pod));
+    let unready: Vec<String> = unready.map(|pod| pod.name_any()).collect();
+    if unready.is_empty() {
+        return format!("check `{kubectl} events --for etcd/{name}` and the operator's log");
+    }
+    format!("check `{kubectl} describe pod {}` and the logs of the containers", unready.join(" "))
+}
