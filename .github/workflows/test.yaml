@@ -53,7 +53,7 @@ jobs:
       - uses: actions/cache@v5
         with:
           path: ~/.cache/etcd-operator/programs
-          key: programs-${{ hashFiles('tests/programs/**', 'tests/src/localkube/toolset.rs', 'tests/src/localkube/conda.rs', 'crates/testbed/src/minio.rs') }}
+          key: programs-${{ hashFiles('tests/programs/**', '!tests/programs/robustness/**', 'tests/src/localkube/toolset.rs', 'tests/src/localkube/conda.rs', 'crates/testbed/src/minio.rs') }}
       # A hosted runner has 14 GB of disk; xtask/src/test/parts.rs has the figures.
       - run: ${{ inputs.command || '.ci/run' }}
       - name: Keep the logs of the soak

@@ -1,4 +1,5 @@
-//! Kubernetes, CoreDNS, etcd and Helm, built from their Go modules and kept in the user's cache folder.
+//! Kubernetes, CoreDNS, etcd, Helm and etcd's robustness test, built from their Go modules and kept in the user's cache
+//! folder.
 //!
 //! The go.mod files in `tests/programs/` have the versions of what is built here. A build's folder is named after its
 //! version and the hash of its inputs, so a fresh clone on the same machine finds it again. A link such as `etcd-3.6`
@@ -6,6 +7,8 @@
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+
+use tokio::process::Command;
 
 pub use super::built::Built;
 use super::cache::{self, fingerprint};
@@ -85,6 +88,8 @@ struct Source {
     links_version: bool,
     /// Flags of the compiler. The linker strips debug information, so the compiler generates none.
     compiler_flags: &'static str,
+    /// Whether the folder has Go tests. They and `go vet` must pass before a build counts as finished.
+    has_tests: bool,
     /// The time of a clean build on two cores.
     expected: Duration,
 }
@@ -103,6 +108,7 @@ const KUBERNETES: Source = Source {
     links_version: true,
     // Without inlining (-l) it compiles in little more than half the time.
     compiler_flags: "-dwarf=false -l",
+    has_tests: false,
     expected: Duration::from_mins(7),
 };
 
@@ -113,6 +119,7 @@ const ACTIONLINT: Source = Source {
     builds: &[("tool", "")],
     links_version: false,
     compiler_flags: "-dwarf=false",
+    has_tests: false,
     expected: Duration::from_secs(15),
 };
 
@@ -123,14 +130,31 @@ const HELM: Source = Source {
     builds: &[("helm.sh/helm/v4/cmd/helm", "helm")],
     links_version: false,
     compiler_flags: "-dwarf=false -l",
+    has_tests: false,
     expected: Duration::from_mins(3),
 };
 
+/// Our driver of etcd's robustness test.
+const ROBUSTNESS: Source = Source {
+    folder: "robustness",
+    module: "go.etcd.io/etcd/tests/v3",
+    builds: &[(".", "robustness")],
+    links_version: false,
+    compiler_flags: "-dwarf=false",
+    has_tests: true,
+    expected: Duration::from_secs(90),
+};
+
 const fn etcd(folder: &'static str) -> Source {
-    let expected = Duration::from_secs(55);
-    let module = "go.etcd.io/etcd/server/v3";
-    let compiler_flags = "-dwarf=false";
-    Source { folder, module, builds: ETCD_BUILDS, links_version: false, compiler_flags, expected }
+    Source {
+        folder,
+        module: "go.etcd.io/etcd/server/v3",
+        builds: ETCD_BUILDS,
+        links_version: false,
+        compiler_flags: "-dwarf=false",
+        has_tests: false,
+        expected: Duration::from_secs(55),
+    }
 }
 
 /// Builds the missing programs one at a time, because each build uses every core. The programs for tests without
@@ -203,6 +227,11 @@ pub async fn helm(progress: &Progress) -> Result<PathBuf, Error> {
     Ok(HELM.soonest(&conda::HELM, progress).await?.program("helm"))
 }
 
+/// The program that runs etcd's robustness test. The first call needs the network, which scenarios do not have.
+pub async fn robustness(progress: &Progress) -> Result<PathBuf, Error> {
+    Ok(ROBUSTNESS.built(progress).await?.program("robustness"))
+}
+
 impl Source {
     /// The programs that are available soonest: those of `tests/programs` if they are built already, else those of
     /// conda-forge. If these cannot be installed, those of `tests/programs` are compiled.
@@ -256,19 +285,18 @@ impl Source {
 
     async fn build_all(&self, source: &Path, version: &str, draft: PathBuf) -> Result<(), Error> {
         for (package, output) in self.builds {
-            self.go_build(source, version, package, &draft, output).await?;
+            let mut build = self.go("build", source, version, &draft);
+            run(build.arg("-o").arg(draft.join(output)).arg(package), BUILD_LIMIT).await?;
+        }
+        if self.has_tests {
+            let mut test = self.go("test", source, version, &draft);
+            run(test.args(["-vet=all", "."]), BUILD_LIMIT).await?;
         }
         Ok(())
     }
 
-    async fn go_build(
-        &self,
-        source: &Path,
-        version: &str,
-        package: &str,
-        draft: &Path,
-        output: &str,
-    ) -> Result<(), Error> {
+    /// Building and testing use the same flags, so that they share the compiled packages.
+    fn go(&self, verb: &str, source: &Path, version: &str, draft: &Path) -> Command {
         // The build has the lowest priority, because `cargo xtask test` runs at the same time.
         let mut go = command("nice");
         go.args(["-n", "19", "go"]);
@@ -276,13 +304,11 @@ impl Source {
         go.current_dir(source).env("CGO_ENABLED", "0").env("GOFLAGS", "-buildvcs=false");
         // A tenth faster: the compiler is a Go program too, and short-lived.
         go.env("GOGC", "400");
-        go.args(["build", "-trimpath", "-ldflags", &self.linker_flags(version)]);
+        go.args([verb, "-trimpath", "-ldflags", &self.linker_flags(version)]);
         go.arg(format!("-gcflags=all={}", self.compiler_flags));
         // The temporary files of an interrupted build are then removed with its draft.
         go.env("GOTMPDIR", draft);
-        go.arg("-o").arg(draft.join(output)).arg(package);
-        run(&mut go, BUILD_LIMIT).await?;
-        Ok(())
+        go
     }
 
     fn linker_flags(&self, version: &str) -> String {
@@ -343,7 +369,8 @@ mod tests {
 
     #[test]
     fn the_committed_modules_name_their_versions() {
-        for source in [KUBERNETES, HELM, etcd("etcd-3.5"), etcd("etcd-3.6"), etcd("etcd-3.7")] {
+        let etcds = ["etcd-3.5", "etcd-3.6", "etcd-3.7"].map(etcd);
+        for source in [KUBERNETES, HELM, ROBUSTNESS].into_iter().chain(etcds) {
             let folder = workspace().join("tests/programs").join(source.folder);
             let version = source.version(&folder).unwrap();
             assert!(source.folder.split('-').nth(1).is_none_or(|v| version[1..].starts_with(v)));

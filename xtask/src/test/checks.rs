@@ -28,6 +28,10 @@ pub(super) async fn all(stages: &mut Stages, machine: &Machine) -> Result<()> {
 /// The checks that take seconds.
 pub(super) async fn without_compiling(stages: &mut Stages, machine: &Machine) -> Result<()> {
     stages.command("format", &mut cargo(&["fmt", "--all", "--check"])).await?;
+    let name = "the Go code's format";
+    if stages.left_out.allows_check(machine, Need::Go, name) {
+        stages.work(name, "gofmt -l tests/programs", check_go_format()).await?;
+    }
     let name = "workflows";
     if stages.left_out.allows_check(machine, Need::Go, name) {
         // The files are named because actionlint finds them only beside a folder `.git`, which a worktree does not
@@ -82,6 +86,17 @@ fn lints() -> [(&'static str, Command); 2] {
 fn files_in(folder: &Path) -> Result<Vec<PathBuf>> {
     let files = std::fs::read_dir(folder).and_then(|all| all.map(|it| Ok(it?.path())).collect());
     files.with_context(|| format!("listing {}", folder.display()))
+}
+
+async fn check_go_format() -> Result<()> {
+    const LIMIT: Duration = Duration::from_mins(1);
+    // Only `go` has to be on PATH.
+    let root = command::run(command("go").args(["env", "GOROOT"]), LIMIT).await?;
+    let mut gofmt = command(Path::new(root.trim()).join("bin/gofmt"));
+    gofmt.current_dir(workspace()).args(["-l", "tests/programs"]);
+    let files = command::run(&mut gofmt, LIMIT).await?;
+    ensure!(files.is_empty(), "these files are not formatted; run `gofmt -w` on them:\n{files}");
+    Ok(())
 }
 
 /// Two TLS providers in one program make the Kubernetes client panic, so ring must not be a dependency.

@@ -9,6 +9,9 @@ pub(super) const WITH_IPV6: &str =
 /// The scenarios in which real applications judge a restore, apart from CI's quick ones.
 pub(super) const APPLICATIONS: &str =
     "package(tests) and kind(test) and test(/(^|::)applications::/)";
+/// etcd's own robustness test.
+pub(super) const ROBUSTNESS: &str =
+    "package(tests) and kind(test) and test(/^nodes::robustness::/)";
 /// The planner's model.
 pub(super) const MODEL: &str = "binary_id(planner::model)";
 

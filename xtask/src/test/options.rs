@@ -69,7 +69,7 @@ pub(super) enum Part {
     FirstRelease,
     /// The previous release's own tests of its commands, against today's binaries
     Scripts,
-    /// Compile the newest Kubernetes and every version of etcd
+    /// Compile the newest Kubernetes, every version of etcd, and etcd's robustness test
     Programs,
     /// Compile and pack the image as for a release
     Image,
@@ -92,6 +92,8 @@ pub(super) enum Part {
     Scenarios6,
     /// Real applications after a restore: Kubernetes, kubeadm, Patroni and Helm
     Applications,
+    /// etcd's own robustness test, while nodes fail and the operator changes the cluster
+    Robustness,
     /// New seeds of the random tester on Kubernetes
     Random,
     /// The image for arm64, by its Containerfile

@@ -21,8 +21,13 @@ use crate::{arm64_image, first_release, previous_release};
 const THOROUGH: &str = "THOROUGH_TESTS";
 /// Overrides the fixed seed of the properties in `.cargo/config.toml`.
 const SEED: &str = "PROPTEST_RNG_SEED";
-const FIXED_PLANS: [&str; 4] =
-    ["volumes-and-git", "tls-on-and-off", "copy-becomes-first-store", "rehearsal"];
+const FIXED_PLANS: [&str; 5] = [
+    "broken-members",
+    "volumes-and-git",
+    "tls-on-and-off",
+    "copy-becomes-first-store",
+    "rehearsal",
+];
 const CLEAN_LIMIT: Duration = Duration::from_mins(10);
 
 /// Runs the parts that `options` ask for. Fails at the end if the last run of any of them has failed.
@@ -110,6 +115,7 @@ impl Parts<'_> {
             Part::Scenarios5 => Box::pin(self.scenarios(5)).await,
             Part::Scenarios6 => Box::pin(self.scenarios(6)).await,
             Part::Applications => Box::pin(self.applications()).await,
+            Part::Robustness => Box::pin(self.robustness()).await,
             Part::Random => Box::pin(self.random()).await,
             Part::Arm64 => Box::pin(self.arm64()).await,
         }
@@ -147,6 +153,7 @@ impl Parts<'_> {
 
     async fn programs(&mut self) -> Result<()> {
         programs::build_for(Kubernetes::Newest, Etcd::Scenarios, &self.run.progress).await?;
+        Box::pin(programs::robustness(&self.run.progress)).await?;
         Ok(())
     }
 
@@ -190,7 +197,8 @@ impl Parts<'_> {
     async fn scenarios(&mut self, number: u8) -> Result<()> {
         Box::pin(previous_release::pack(&self.run.progress)).await?;
         self.prepare(Kubernetes::Newest, false).await?;
-        let filter = format!("{} and not ({})", filters::ON_KUBERNETES, filters::APPLICATIONS);
+        let with_own_part = format!("({}) or ({})", filters::APPLICATIONS, filters::ROBUSTNESS);
+        let filter = format!("{} and not ({with_own_part})", filters::ON_KUBERNETES);
         let tests = Nextest::on_kubernetes(&filter).await?;
         let tests =
             tests.args(["--run-ignored", "all", "--partition", &format!("slice:{number}/6")]);
@@ -202,6 +210,14 @@ impl Parts<'_> {
         let tests =
             Nextest::on_kubernetes(filters::APPLICATIONS).await?.args(["--run-ignored", "all"]);
         self.run.stages.tests("applications", &tests).await
+    }
+
+    async fn robustness(&mut self) -> Result<()> {
+        Box::pin(programs::robustness(&self.run.progress)).await?;
+        self.prepare(Kubernetes::Newest, false).await?;
+        let tests =
+            Nextest::on_kubernetes(filters::ROBUSTNESS).await?.args(["--run-ignored", "all"]);
+        self.run.stages.tests("robustness", &tests).await
     }
 
     /// Only the debug binaries have fault points. Their image takes the place of the released one.
