@@ -6,7 +6,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::members::cluster_view::ClusterView;
+use crate::members::cluster_view::{ClusterView, has_volume};
 use crate::members::health::MemberHealth;
 use crate::members::revisions::revision;
 use crate::values::node::NodeState;
@@ -24,8 +24,8 @@ pub const MOST_FAILED_JOINS: usize = 2;
 pub enum Exception {
     /// The operator is changing its image or its pod, or defragments it. A rollout takes a failed change back itself.
     OwnChange,
-    /// It takes part in the cluster, and only the operator cannot see it serve: its etcd wants a login, or the leader
-    /// still replicates to it.
+    /// It takes part in the cluster, and only the operator cannot see it serve: its etcd wants a login, the leader
+    /// still replicates to it, or it answers but its pod is not ready.
     OwnAccess,
     /// The user has changed the labels of its pod.
     UserEdit,
@@ -54,7 +54,7 @@ impl<'a> ClusterView<'a> {
     /// What becomes of this member. `None` if it is healthy.
     pub(crate) fn prospect(&self, member: &Member) -> Option<Prospect> {
         Some(match self.prospect_with_room(member)? {
-            Prospect::Succeeded if self.lacks_place() => Prospect::Kept(Exception::NoPlace),
+            Prospect::Succeeded => self.obstacle().map_or(Prospect::Succeeded, Prospect::Kept),
             prospect => prospect,
         })
     }
@@ -66,9 +66,7 @@ impl<'a> ClusterView<'a> {
         };
         let is_overdue =
             |voter: &&Member| self.prospect_with_room(voter) == Some(Prospect::Succeeded);
-        // A refusal expires after a minute, and the pod is then tried again.
-        let voter = self.voters().filter(has_outage).find(is_overdue)?;
-        (self.has_healthy_quorum() && self.observed.pod_refusal.is_none()).then_some(voter)
+        self.voters().filter(has_outage).find(is_overdue).filter(|_| self.has_healthy_quorum())
     }
 
     /// Whether a pod that waits to join has not started in time, so that another one should be tried.
@@ -82,16 +80,20 @@ impl<'a> ClusterView<'a> {
         self.healing.foreign_data.contains(&number) || self.is_last_attempt(number)
     }
 
-    /// Whether a new member has no node, or cannot be created, or has failed like those before it.
-    pub(crate) fn lacks_place(&self) -> bool {
+    /// What keeps a new member from joining: foreign data on its volume, no node, a refusal of its pod, or a failure
+    /// like that of those before it.
+    pub(crate) fn obstacle(&self) -> Option<Exception> {
         let members = self.numbers();
         let has_no_place = |number: &u32| {
             let revision = self.observed.revisions.get(number);
             revision.is_some_and(|revision| revision.unschedulable.is_some())
-                || self.is_start_overdue(*number) && self.keeps_waiting_pod(*number)
+                || self.is_start_overdue(*number) && self.is_last_attempt(*number)
         };
         let mut new = self.observed.pods.keys().filter(|number| !members.contains(number));
-        self.observed.pod_refusal.is_some() || new.any(has_no_place)
+        if new.clone().any(|number| self.healing.foreign_data.contains(number)) {
+            return Some(Exception::DisputedData);
+        }
+        (self.observed.pod_refusal.is_some() || new.any(has_no_place)).then_some(Exception::NoPlace)
     }
 
     /// Whether too many new members before this one have failed to join.
@@ -167,20 +169,21 @@ impl<'a> ClusterView<'a> {
             }
     }
 
-    /// Whether this learner is stuck in its pod, as too many were before it. A lost node or wrong data is no sign that
-    /// the next one would fail too.
+    /// Whether this learner is stuck, as too many were before it. Deleting its data asks for another attempt. A
+    /// corrupt one must go, because its alarm stops all writes.
     fn fails_like_those_before(&self, member: &Member) -> bool {
-        let is_on_working_node =
-            |pod: &MemberPod| matches!(pod.node, NodeState::Ready | NodeState::Unknown);
-        let is_stuck = |pod: &MemberPod| is_on_working_node(pod) && !pod.is_about_to_end();
+        let stays = |pod: &MemberPod| pod.node != NodeState::Gone && !pod.is_about_to_end();
+        let has_data =
+            |number| has_volume(self.observed, number) || self.pod(member).is_some_and(stays);
         let has_had_its_time = |number: u32| {
             matches!(self.health(member), MemberHealth::Replace(_))
                 || self.now >= self.deadline(member) && !self.takes_part(member, number)
         };
         member.learner
             && !self.is_corrupt(member)
-            && self.pod(member).is_some_and(is_stuck)
-            && member.number.is_some_and(|it| self.is_last_attempt(it) && has_had_its_time(it))
+            && member
+                .number
+                .is_some_and(|it| self.is_last_attempt(it) && has_data(it) && has_had_its_time(it))
     }
 
     /// When this member is replaced unless it recovers.

@@ -12,7 +12,7 @@ use crate::values::version::Version;
 
 /// A member has caught up if it is at most this many Raft entries behind the leader. It is not zero, because writes
 /// arrive between the members' answers.
-pub(crate) const MAX_LAG: u64 = 500;
+pub const MAX_LAG: u64 = 500;
 
 /// The member's observed revision, if any. A member that the operator did not add has no number, and so no revision.
 pub(crate) fn revision<'a>(view: &ClusterView<'a>, member: &Member) -> Option<&'a MemberRevision> {

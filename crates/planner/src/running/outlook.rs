@@ -4,12 +4,14 @@ use jiff::Timestamp;
 
 use crate::members::cluster_view::ClusterView;
 use crate::members::deadline::{Exception, Prospect};
+use crate::running::scale_up;
 use crate::values::circumstances::Circumstances;
 use crate::values::desired::Desired;
 use crate::values::inputs::Inputs;
-use crate::values::observed::Observed;
+use crate::values::observed::{MemberPod, Observed, PodState};
 
-/// The prospect of each member that is not healthy, and of a missing one that has no place. Empty without a quorum.
+/// The prospect of each member that is not healthy. If none of them explains a wait, also the exception that may still keep the
+/// cluster from its spec. Empty without a quorum.
 pub fn prospects(
     desired: &Desired,
     observed: &Observed,
@@ -18,7 +20,22 @@ pub fn prospects(
 ) -> Vec<Prospect> {
     let Ok(members) = observed.trusted_membership() else { return Vec::new() };
     let view = ClusterView::of(Inputs::new(desired, observed, circumstances, now), members);
-    let is_missing = view.count() < desired.size && view.lacks_place();
-    let of_missing = is_missing.then_some(Prospect::Kept(Exception::NoPlace));
-    view.all().filter_map(|member| view.prospect(member)).chain(of_missing).collect()
+    let mut all: Vec<Prospect> = view.all().filter_map(|member| view.prospect(member)).collect();
+    // The removal of a member that answers waits until the cluster has its full size.
+    if all.iter().all(|prospect| *prospect == Prospect::Removed) {
+        all.extend(hindrance(&view).map(Prospect::Kept));
+    }
+    all
+}
+
+/// What keeps the cluster from its spec, apart from members that are not healthy.
+fn hindrance(view: &ClusterView<'_>) -> Option<Exception> {
+    // Such a pod may also be the successor of a healthy member, as in a rollout.
+    let is_kept = |number: u32| view.is_start_overdue(number) && view.keeps_waiting_pod(number);
+    let is_missing =
+        view.count() < view.desired.size || scale_up::waiting(view).into_iter().any(is_kept);
+    // A rollout or a move waits until each voter's pod is ready.
+    let is_unready = |pod: &MemberPod| matches!(pod.state, PodState::Running { ready: false, .. });
+    let has_unready = view.voters().filter_map(|voter| view.pod(voter)).any(is_unready);
+    view.obstacle().filter(|_| is_missing).or(has_unready.then_some(Exception::OwnAccess))
 }

@@ -65,7 +65,8 @@ pub(crate) fn leftover_volume(view: &ClusterView<'_>) -> Option<PlannedStep> {
     }
     let members = view.numbers();
     let (&number, _) = view.observed.volumes.iter().find(|(number, volume)| {
-        let may_be_last_copy = volume.holds.is_some() && view.is_adopting();
+        let may_be_last_copy = volume.holds.is_some() && view.is_adopting()
+            || view.healing.foreign_data.contains(number);
         let is_used = members.contains(number) || view.observed.pods.contains_key(number);
         let is_needed = is_used || may_be_last_copy;
         !volume.terminating && !is_needed

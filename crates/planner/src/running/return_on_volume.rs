@@ -9,6 +9,7 @@
 use std::collections::BTreeSet;
 
 use crate::members::cluster_view::ClusterView;
+use crate::members::deadline::Prospect;
 use crate::members::health::{MemberHealth, ReturnStep, return_step};
 use crate::running::succession;
 use crate::values::desired::Desired;
@@ -16,10 +17,11 @@ use crate::values::inputs::Inputs;
 use crate::values::observed::{Member, MemberVolume, Observed, PodState};
 use crate::values::plan::{Phase, Plan, PlannedStep, PodData, Step};
 
-/// Lets one member return while a quorum answers.
+/// Lets one member return while a quorum answers. A learner whose deadline has passed is left to be removed.
 pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let is_to_return = |member: &&Member| {
         matches!(view.health(member), MemberHealth::Return(_))
+            && view.prospect(member) != Some(Prospect::Removed)
             && !succession::yields_its_node(view, member)
     };
     let member = view.managed().find(is_to_return)?;

@@ -206,7 +206,9 @@ fn can_join(view: &ClusterView<'_>, number: u32, pod: &MemberPod) -> bool {
     };
     // `Unknown` means that the operator may not read nodes, which must not keep the cluster from growing.
     let node = matches!(pod.node, NodeState::Ready | NodeState::Unknown);
-    node && waits && !pod.is_about_to_end() && !pod.marked
+    // A learner that was removed because it did not start still has its gated pod.
+    let has_failed = view.healing.failed_joins.contains(&number);
+    node && waits && !pod.is_about_to_end() && !pod.marked && !has_failed
 }
 
 /// What this waiting pod waits for.

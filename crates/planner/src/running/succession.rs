@@ -22,7 +22,8 @@ pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let voter = view.overdue()?;
     let waiting = scale_up::waiting(view);
     let Some(successor) = waiting.first().and_then(|number| view.observed.pods.get(number)) else {
-        return scale_up::create_pod(view, waiting);
+        // A refusal expires after a minute, and the pod is then tried again.
+        return scale_up::create_pod(view, waiting).filter(|_| view.observed.pod_refusal.is_none());
     };
     // A running guard shows that the pod has its node, its volume and its Secrets.
     if successor.state == PodState::Gated {

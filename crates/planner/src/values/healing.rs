@@ -34,7 +34,7 @@ pub(crate) static NO_OUTAGE: Healing = Healing {
 pub struct Outage {
     /// When it began.
     pub since: Timestamp,
-    /// When etcd first started in the member's present pod, if that was during the outage.
+    /// When its etcd first ran during the outage. Neither a restart nor a new pod gives it more time.
     pub running_since: Option<Timestamp>,
     /// The leader still exchanges Raft messages with the member's etcd, or cannot be asked about that.
     pub is_replicated: bool,

@@ -84,10 +84,10 @@ impl Observed {
         }
     }
 
-    /// Whether this pod was that of a member, and etcd no longer lists it.
-    pub(crate) fn was_removed(&self, number: u32) -> bool {
+    /// Whether this pod was that of a member or is about to end, and etcd does not list it.
+    pub(crate) fn is_leftover(&self, number: u32) -> bool {
         let is_unlisted = |members: &Members| !members.numbers().contains(&number);
-        self.pods.get(&number).is_some_and(|pod| pod.marked)
+        self.pods.get(&number).is_some_and(|pod| pod.marked || pod.is_about_to_end())
             && self.trusted_membership().is_ok_and(is_unlisted)
     }
 

@@ -52,7 +52,7 @@ fn a_restore_in_place_gives_its_members_time_to_stop() {
     circumstances.in_place.requested = Some(it.clone());
     circumstances.in_place.recorded = Some(it);
     let stopping = |since| {
-        let Cluster { desired, observed } = missed(ending(), &ALL, since);
+        let Cluster { desired, observed, .. } = missed(ending(), &ALL, since);
         planner::plan_with(&desired, &observed, &circumstances, now()).message
     };
     let message = stopping(now());

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 
 use jiff::{SignedDuration, Timestamp};
+use planner::internal::Healing;
 use planner::names::ClusterName;
 use planner::{
-    AutoCompaction, Desired, Member, MemberPod, Members, Membership, NodeState, Observed, Phase,
-    Plan, PodRole, PodState, QuorumLossPolicy, Record, RecordedMember, Step,
+    AutoCompaction, Circumstances, Desired, Member, MemberPod, Members, Membership, NodeState,
+    Observed, Phase, Plan, PodRole, PodState, QuorumLossPolicy, Record, RecordedMember, Step,
 };
 
 pub(crate) const REPLACE_AFTER: SignedDuration = SignedDuration::from_mins(7);
@@ -90,6 +91,7 @@ pub(crate) fn unserved() -> Cluster {
             client_secret: None,
         },
         observed: Observed::default(),
+        healing: Healing::default(),
     }
 }
 
@@ -98,11 +100,18 @@ pub(crate) fn unserved() -> Cluster {
 pub(crate) struct Cluster {
     pub(crate) desired: Desired,
     pub(crate) observed: Observed,
+    pub(crate) healing: Healing,
 }
 
 impl Cluster {
+    pub(crate) fn circumstances(&self) -> Circumstances {
+        let mut circumstances = Circumstances::default();
+        circumstances.healing = self.healing.clone();
+        circumstances
+    }
+
     pub(crate) fn plan(&self) -> Plan {
-        let plan = planner::plan(&self.desired, &self.observed, now());
+        let plan = planner::plan_with(&self.desired, &self.observed, &self.circumstances(), now());
         assert!(!plan.message.is_empty());
         plan
     }

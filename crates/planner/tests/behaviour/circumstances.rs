@@ -11,7 +11,7 @@ use crate::builder::{Cluster, FIRST, cluster, now, unserved};
 use crate::hibernation::{ALL, ending, in_pods};
 
 fn plan_after(minutes: i64, cluster: &Cluster, circumstances: &Circumstances) -> Plan {
-    let Cluster { desired, observed } = cluster.clone().hibernated(false);
+    let Cluster { desired, observed, .. } = cluster.clone().hibernated(false);
     planner::plan_with(
         &desired,
         &observed,

@@ -112,7 +112,7 @@ impl Cluster {
     }
 
     /// The member was changed to the new version two seconds ago and is down.
-    fn changing(self, number: u32, failure: Option<ImageFailure>, again: bool) -> Self {
+    pub(crate) fn changing(self, number: u32, failure: Option<ImageFailure>, again: bool) -> Self {
         let since = ago(SignedDuration::from_secs(2));
         self.down(number).edit_revision(number, |it| {
             it.image = image(NEW);

@@ -17,6 +17,8 @@ mod circumstances;
 mod closed_way;
 mod create;
 #[cfg(test)]
+mod deadline;
+#[cfg(test)]
 mod failed_template;
 #[cfg(test)]
 mod hibernation;

@@ -63,7 +63,7 @@ impl Cluster {
         self
     }
 
-    fn defragmenting(mut self, number: u32) -> Self {
+    pub(crate) fn defragmenting(mut self, number: u32) -> Self {
         let since = ago(SignedDuration::from_secs(9));
         self.observed.space.running =
             Some(RunningTask { task: MaintenanceTask::Defragment { number }, since });

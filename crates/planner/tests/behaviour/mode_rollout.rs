@@ -41,7 +41,7 @@ impl Edit {
 
     /// Gives the members their modes and volumes, and plans.
     fn plan(&self, cluster: &Cluster) -> Plan {
-        let Cluster { desired, mut observed } = cluster.clone().on_volumes();
+        let Cluster { desired, mut observed, .. } = cluster.clone().on_volumes();
         let mode = |number| if self.changed.contains(&number) { &self.to } else { &self.from };
         observed.volumes.retain(|&number, _| mode(number).storage != Storage::Pod);
         let mut circumstances = Circumstances::default();

@@ -51,7 +51,7 @@ impl Cluster {
         self
     }
 
-    fn moves(mut self, number: u32) -> Self {
+    pub(crate) fn moves(mut self, number: u32) -> Self {
         let message = Some("orders-0004 and orders-0006 are on node n1".into());
         self.observed.sharing = Sharing { moves: Some(number), message };
         self

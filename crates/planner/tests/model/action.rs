@@ -24,6 +24,10 @@ pub(crate) enum Action {
     /// The kubelet takes a pod to its next stage.
     Progress(u32),
     Wedge(u32),
+    /// The voter gets stuck, in this pod and in all later ones.
+    Hang(u32),
+    /// The operator chooses this member to move to another node.
+    Move(u32),
     Lose(u32),
     Wipe(u32),
     /// A person deletes the PVC and the pod.
@@ -157,6 +161,13 @@ impl World {
         if is_first && pod.stage == Stage::Gated && self.budget.wedges > 0 {
             actions.push(Action::Wedge(number));
         }
+        let are_all_alive = || self.pods.keys().all(|&other| is_alive(&self.pods, other));
+        if self.budget.hangs > 0 && self.pods.len() >= self.spec.size && are_all_alive() {
+            actions.push(Action::Hang(number));
+        }
+        if self.budget.moves > 0 && pod.marked {
+            actions.push(Action::Move(number));
+        }
         if self.budget.losses > 0 {
             actions.push(Action::Lose(number));
         }
@@ -239,6 +250,11 @@ impl World {
             Action::Wedge(number) => {
                 self.budget.wedges -= 1;
                 self.pod(number).stage = Stage::Wedged;
+            }
+            Action::Hang(number) => self.hang(number),
+            Action::Move(number) => {
+                self.budget.moves -= 1;
+                self.moving = Some(number);
             }
             Action::Lose(number) => self.lose(number),
             Action::LoseVolume(number) => self.lose_volume(number),

@@ -6,7 +6,7 @@ use crate::archive::Backup;
 use crate::etcd::{Etcd, is_alive};
 use crate::history::{Breach, Event};
 use crate::view::View;
-use crate::world::{Source, World, is_unmanaged};
+use crate::world::{Source, Stage, World, is_unmanaged};
 
 impl World {
     /// Whether fewer voters than a quorum may still hold their data.
@@ -24,8 +24,8 @@ impl World {
         (is_seen || is_recorded) && self.is_left(number)
     }
 
-    /// Checks that a healthy voter with a volume is removed only if there is one too many. The operator is not to blame
-    /// for a member that recovered after it read.
+    /// Checks that a healthy voter with a volume is removed only if there is one too many, and a stuck one only if its
+    /// successor has a place. The operator is not to blame for what changed after it read.
     pub(crate) fn check_removal(&mut self, view: &View, plan: &Plan) {
         let Some(Step::RemoveMember { number, .. }) = plan.step else { return };
         let Some(home) = self.home() else { return };
@@ -34,6 +34,10 @@ impl World {
             && home.voters().any(|voter| voter.number == number);
         if is_healthy && is_needed && self.is_on_volume(number) {
             self.history.breach(Breach::LeftTooEarly);
+        }
+        let has_place = view.pods.values().any(|pod| pod.stage == Stage::Gated && !pod.marked);
+        if view.stuck == Some(number) && is_needed && self.is_on_volume(number) && !has_place {
+            self.history.breach(Breach::LeftWithoutPlace);
         }
     }
 

@@ -19,7 +19,7 @@ use crate::waiting;
 use crate::world::{Budget, Node, Trouble, World, is_unmanaged};
 
 /// The number of steps from the creation of a pod to a member that has published its name.
-const STAGES: usize = 3;
+pub(crate) const STAGES: usize = 3;
 
 /// More rounds than any cluster of the model needs.
 const ROUNDS: usize = 200;
@@ -110,7 +110,7 @@ fn outage(world: &World) -> Option<End> {
 }
 
 /// The same state without further faults and with idle operators.
-fn quiet(world: &World) -> World {
+pub(crate) fn quiet(world: &World) -> World {
     let mut quiet = world.clone();
     quiet.budget = Budget::default();
     quiet.history = History::default();
@@ -137,6 +137,15 @@ pub(crate) fn round(world: &mut World) -> bool {
     for number in before.volumes.keys() {
         world.release(*number);
     }
+    other_work(world);
+    reconcile(world);
+    end_released_pods(world);
+    world.history = History::default();
+    *world != before
+}
+
+/// The sidecar works off its orders, and a person approves what the status asks for.
+pub(crate) fn other_work(world: &mut World) {
     for index in 0..world.archive.orders.len() {
         for work in [Work::Read, Work::Store { is_damaged: false }] {
             world.take(&Action::Work(index, work));
@@ -148,14 +157,15 @@ pub(crate) fn round(world: &mut World) -> bool {
     if world.asks_to_open() {
         world.take(&Action::AllowPlainClients);
     }
-    reconcile(world);
+}
+
+/// Ends the deleted pods that the operator no longer keeps running.
+pub(crate) fn end_released_pods(world: &mut World) {
     let is_let_go = |pod: &crate::world::Pod| pod.shutting_down == Some(false);
     let pods = world.pods.iter().filter(|(_, pod)| is_let_go(pod));
     for number in pods.map(|(&number, _)| number).collect::<Vec<_>>() {
         world.take(&Action::Expire(number));
     }
-    world.history = History::default();
-    *world != before
 }
 
 fn reconcile(world: &mut World) {
@@ -163,6 +173,10 @@ fn reconcile(world: &mut World) {
     let Operator::HasRead(view, _) = &world.operators[0] else { return };
     let from = world.answers(view).first().copied().flatten();
     world.take(&Action::Decide { operator: 0, from, unanswered: None });
+    finish_reconcile(world);
+}
+
+pub(crate) fn finish_reconcile(world: &mut World) {
     while world.operators[0] != Operator::Idle {
         world.take(&Action::Act(0));
     }
@@ -173,7 +187,7 @@ fn let_time_pass(world: &mut World) -> bool {
 }
 
 /// Nodes come back, and processes without a pod end.
-fn bring_back(world: &mut World) -> bool {
+pub(crate) fn bring_back(world: &mut World) -> bool {
     let is_away = |node: Node| matches!(node, Node::Away { .. });
     let mut any = !world.still_running.is_empty();
     world.still_running.clear();
@@ -186,7 +200,7 @@ fn bring_back(world: &mut World) -> bool {
 
 /// Whether the cluster has the desired number of voters, each alive, marked and in a pod with the desired template, and
 /// nothing else.
-fn is_as_wanted(world: &World) -> bool {
+pub(crate) fn is_as_wanted(world: &World) -> bool {
     if world.spec.hibernated {
         return world.pods.is_empty() && plan(world).phase == Phase::Hibernated;
     }
@@ -201,6 +215,7 @@ fn is_as_wanted(world: &World) -> bool {
     let numbers: BTreeSet<u32> = staying.clone().map(|(&number, _)| number).collect();
     etcd.members.len() == world.spec.size
         && all_run
+        && world.moving.is_none_or(|number| !numbers.contains(&number))
         && etcd.numbers() == numbers
         && staying
             .clone()

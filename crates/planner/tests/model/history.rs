@@ -41,6 +41,8 @@ pub(crate) enum Breach {
     LeftTooEarly = 512,
     /// A member returned with another scheme in its peer URL than etcd's membership has.
     PeerUrlChanged = 1024,
+    /// A stuck voter with a volume was removed before the pod of its successor had started.
+    LeftWithoutPlace = 2048,
 }
 
 /// Something that must happen somewhere in the model.

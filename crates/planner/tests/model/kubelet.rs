@@ -34,12 +34,13 @@ impl World {
             }
             Stage::Pending => {
                 if self.has_free_node() && self.bind(number) {
-                    self.set_stage(number, Stage::Gated);
+                    let is_stuck = self.stuck == Some(number);
+                    self.set_stage(number, if is_stuck { Stage::Stuck } else { Stage::Gated });
                 }
             }
             Stage::Gated | Stage::Crashing => self.start(number),
             Stage::Running => self.catch_up(number),
-            Stage::Wedged | Stage::DataLost | Stage::Refused => {}
+            Stage::Wedged | Stage::Stuck | Stage::DataLost | Stage::Refused => {}
         }
     }
 
@@ -125,6 +126,12 @@ impl World {
         if let Some(etcd) = home.filter(|etcd| etcd.has_quorum(pods)) {
             etcd.catch_up(number);
         }
+    }
+
+    pub(crate) fn hang(&mut self, number: u32) {
+        self.budget.hangs -= 1;
+        self.stuck = Some(number);
+        self.set_stage(number, Stage::Stuck);
     }
 
     /// A pod vanishes. Its process may still run if the node is away.

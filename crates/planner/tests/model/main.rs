@@ -4,7 +4,7 @@
 //! unreachable, the operator is killed between any two calls, a second operator acts for a moment, and every decision
 //! may rest on old observations. The decisions are those of [`planner::plan_with`] itself. Kubernetes, the kubelets and etcd
 //! are simulated, etcd with the requests that it refuses. The rules hold in every state. From every state, a cluster
-//! without further faults becomes what the spec asks for.
+//! without further faults becomes what the spec asks for. `liveness` checks the same with a member that never recovers.
 
 #[cfg(test)]
 mod action;
@@ -27,6 +27,8 @@ mod in_place;
 #[cfg(test)]
 mod kubelet;
 #[cfg(test)]
+mod liveness;
+#[cfg(test)]
 mod mixed_members;
 #[cfg(test)]
 mod mode_record;
@@ -44,6 +46,14 @@ mod rules;
 mod scenario;
 #[cfg(test)]
 mod steps;
+#[cfg(test)]
+mod successions;
+#[cfg(test)]
+mod symptoms;
+#[cfg(test)]
+mod trial;
+#[cfg(test)]
+mod verdict;
 #[cfg(test)]
 mod view;
 #[cfg(test)]
@@ -145,6 +155,11 @@ fn hibernated_clusters_lose_no_write_and_return_from_every_point() {
 #[test]
 fn members_return_on_their_volumes_and_a_restore_in_place_keeps_them_until_it_serves() {
     check(on_volumes::chosen(), rules::of_volumes, 2_000);
+}
+
+#[test]
+fn a_member_that_is_stuck_or_moves_keeps_its_volume_until_its_successor_has_a_place() {
+    check(successions::chosen(), rules::of_successions, 2_000);
 }
 
 #[test]

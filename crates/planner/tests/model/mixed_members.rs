@@ -81,7 +81,7 @@ pub(crate) fn chosen() -> Vec<Scenario> {
 
 /// The members have the first mode, and the spec has just been changed to the second. Each further edit may come at any
 /// moment at which admission accepts it.
-fn of(members: usize, modes: &[Mode], budget: Budget) -> Scenario {
+pub(crate) fn of(members: usize, modes: &[Mode], budget: Budget) -> Scenario {
     let budget = Budget { edits: modes[1..].to_vec(), ..budget };
     let scenario = recoveries::of(members, members, &[(1, false)], budget);
     Scenario { spec: Spec { mode: modes[0], ..scenario.spec }, ..scenario }

@@ -1,9 +1,8 @@
 //! Scenarios in which the members have volumes.
 
-use crate::modes::{Class, PLAIN};
 use crate::recoveries;
 use crate::scenario::{Scenario, is_thorough};
-use crate::world::{Budget, Spec, Trouble};
+use crate::world::{Budget, Trouble};
 
 const SOUND: &[(u8, bool)] = &[(1, false), (2, false)];
 const DAMAGED: &[(u8, bool)] = &[(1, true), (2, false)];
@@ -50,6 +49,5 @@ pub(crate) fn chosen() -> Vec<Scenario> {
 }
 
 fn of(members: usize, wanted: usize, stored: &[(u8, bool)], budget: Budget) -> Scenario {
-    let scenario = recoveries::of(members, wanted, stored, budget);
-    Scenario { spec: Spec { mode: PLAIN.on(Class::Standard), ..scenario.spec }, ..scenario }
+    recoveries::of(members, wanted, stored, budget).on_volumes()
 }

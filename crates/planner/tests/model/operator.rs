@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use planner::{Observed, Phase, PodData, PodRole, Step};
+use planner::{Observed, Phase, Plan, PodData, PodRole, Step};
 
 use crate::action::{Action, Unanswered};
 use crate::etcd::{Etcd, is_alive};
@@ -214,13 +214,26 @@ impl World {
         if self.pods.values().any(|pod| pod.shutting_down == Some(false)) {
             self.history.faults_when_let_go = faults;
         }
+        self.follow(index, &view, from, faults, &observed, plan);
+    }
+
+    /// Prepares the calls that this plan needs, or writes the status if it needs none.
+    pub(crate) fn follow(
+        &mut self,
+        index: usize,
+        view: &View,
+        from: Option<u32>,
+        faults: u8,
+        observed: &Observed,
+        plan: Plan,
+    ) {
         let report = Report {
-            members: members(&observed),
+            members: members(observed),
             reached_size: (plan.phase == Phase::Running).then_some(view.spec.size),
             seen: view.status.clone(),
         };
-        let intent = |step, report| Arc::new(Intent::new(step, &view, from, report, faults));
-        if let Some(update) = view.mode_update(&observed) {
+        let intent = |step, report| Arc::new(Intent::new(step, view, from, report, faults));
+        if let Some(update) = view.mode_update(observed) {
             let step =
                 plan.step.filter(|_| self.budget.late_records > 0).map(|step| intent(step, report));
             self.operators[index] =
@@ -239,7 +252,7 @@ impl World {
     }
 
     /// Keeps these members running although their pods shut down, and no others.
-    fn keep_running(&mut self, view: &View, stay: &BTreeSet<u32>) {
+    pub(crate) fn keep_running(&mut self, view: &View, stay: &BTreeSet<u32>) {
         for number in view.pods.iter().filter(|(_, pod)| pod.shutting_down.is_some()).map(|it| it.0)
         {
             if let Some(shutting_down) =

@@ -34,6 +34,10 @@ fn safety_of_modes() -> Vec<Property<Clusters>> {
             "a healthy member with a volume never leaves before its successor votes",
             |_, world: &World| !world.history.has(Breach::LeftTooEarly),
         ),
+        Property::always(
+            "a stuck member keeps its volume until its successor has a place",
+            |_, world: &World| !world.history.has(Breach::LeftWithoutPlace),
+        ),
     ]
 }
 
@@ -293,6 +297,26 @@ pub(crate) fn of_mixed_members() -> Vec<Property<Clusters>> {
             world.pods.is_empty() && world.volumes.is_empty() && world.tls_modes().len() > 1
         }),
     ]
+}
+
+/// What must happen in some state while a member gets a successor.
+pub(crate) fn of_successions() -> Vec<Property<Clusters>> {
+    vec![
+        Property::sometimes("a stuck member with a volume is replaced", |_, world: &World| {
+            world.stuck.is_some_and(|it| world.is_on_volume(it) && !is_member(world, it))
+        }),
+        Property::sometimes("a stuck member frees its node", |_, world: &World| {
+            world.stuck.is_some_and(|it| is_member(world, it) && !world.pods.contains_key(&it))
+                && world.trouble == Some(Trouble::NoSpareNode)
+        }),
+        Property::sometimes("a member with a volume moves by replacement", |_, world: &World| {
+            world.moving.is_some_and(|it| world.is_on_volume(it) && !is_member(world, it))
+        }),
+    ]
+}
+
+fn is_member(world: &World, number: u32) -> bool {
+    members(world).any(|member| member.number == number)
 }
 
 fn has_both(world: &World, one: TlsMode, other: TlsMode) -> bool {

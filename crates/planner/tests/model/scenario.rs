@@ -10,7 +10,7 @@ use crate::archive::Archive;
 use crate::convergence;
 use crate::etcd::{Etcd, Rules};
 use crate::history::History;
-use crate::modes::{ModeRecord, PLAIN};
+use crate::modes::{Class, ModeRecord, PLAIN};
 use crate::operator::Operator;
 use crate::world::{Budget, Node, Pod, Spec, Stage, Status, UNMANAGED, World};
 
@@ -42,7 +42,7 @@ pub(crate) fn is_thorough() -> bool {
     }
 }
 
-fn usual() -> Vec<Scenario> {
+pub(crate) fn usual() -> Vec<Scenario> {
     let none = Budget::default;
     vec![
         // Creation.
@@ -187,6 +187,10 @@ fn process() -> Pod {
 }
 
 impl Scenario {
+    pub(crate) fn on_volumes(self) -> Self {
+        Self { spec: Spec { mode: PLAIN.on(Class::Standard), ..self.spec }, ..self }
+    }
+
     /// The first state. The operator itself creates the members.
     pub(crate) fn start(&self) -> World {
         let mut world = World {
@@ -201,6 +205,8 @@ impl Scenario {
             operators: [Operator::Idle, Operator::Idle],
             budget: Budget::default(),
             trouble: None,
+            stuck: None,
+            moving: None,
             rules: self.rules,
             late: false,
             history: History::default(),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use jiff::{SignedDuration, Timestamp};
+use planner::internal::Outage;
 use planner::names::ClusterName;
 use planner::{
     Archive, AutoCompaction, BackupRef, Circumstances, DataPosition, DatabaseState, Desired, Image,
@@ -17,7 +18,7 @@ use crate::etcd::{Etcd, Pods, is_alive};
 use crate::volumes::{Content, Volume};
 use crate::world::{Node, Pod, Spec, Stage, Status, Trouble, UNMANAGED, World, is_unmanaged};
 
-const REPLACE_AFTER: SignedDuration = SignedDuration::from_mins(5);
+pub(crate) const REPLACE_AFTER: SignedDuration = SignedDuration::from_mins(5);
 
 /// What an operator read from Kubernetes. It may be out of date.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -30,6 +31,8 @@ pub(crate) struct View {
     /// The nodes of pods that vanished while their processes may still run.
     still_running: BTreeMap<u32, Node>,
     trouble: Option<Trouble>,
+    pub(crate) stuck: Option<u32>,
+    moving: Option<u32>,
     is_quota_full: bool,
     has_free_node: bool,
     late: bool,
@@ -64,6 +67,8 @@ impl View {
             volumes,
             still_running,
             trouble,
+            stuck: world.stuck,
+            moving: world.moving,
             is_quota_full,
             has_free_node,
             late,
@@ -98,6 +103,9 @@ impl View {
         all.in_place = self.in_place();
         all.way = self.way();
         all.modes = self.modes();
+        let outage = Outage { since: long_ago(), running_since: None, is_replicated: false };
+        all.healing.outages.extend(self.stuck.map(|number| (number, outage)));
+        all.healing.moves_by_replacement = self.moving.is_some();
         if self.trouble == Some(Trouble::Certificates) {
             all.certificates = Some(UnusableCertificates::OfMembers("they have expired".into()));
         }
@@ -194,7 +202,7 @@ impl View {
             space: self.databases(world, from, unanswered),
             pod_refusal: None,
             pull_refusal: None,
-            sharing: Sharing::default(),
+            sharing: Sharing { moves: self.moving, message: None },
         }
     }
 
@@ -341,6 +349,7 @@ impl View {
                 Stage::Gated => PodState::Gated,
                 Stage::Running => PodState::Running { ready: true, restarts: 0, since },
                 Stage::Wedged => PodState::Running { ready: false, restarts: 1, since: long_ago() },
+                Stage::Stuck => PodState::Pending("FailedMount".into()),
                 Stage::Crashing => PodState::CrashLooping(long_ago()),
                 Stage::DataLost => PodState::DataLost,
                 Stage::Refused => PodState::RestoreRefused("page 7 is damaged".into()),

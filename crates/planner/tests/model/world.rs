@@ -33,6 +33,10 @@ pub(crate) struct World {
     pub(crate) budget: Budget,
     /// What is wrong until a person repairs it.
     pub(crate) trouble: Option<Trouble>,
+    /// The member whose etcd never starts again, and whose deadline has passed.
+    pub(crate) stuck: Option<u32>,
+    /// The member that is to leave its node, and cannot take a volume along.
+    pub(crate) moving: Option<u32>,
     /// The flags of etcd.
     pub(crate) rules: Rules,
     /// All timeouts of running pods and of a restore in place are over.
@@ -162,6 +166,8 @@ pub(crate) enum Stage {
     Running,
     /// etcd was killed in its first start and hangs.
     Wedged,
+    /// The pod has a node, and etcd does not serve, for a cause that the operator does not know.
+    Stuck,
     /// etcd refuses to start.
     Crashing,
     /// The guard refuses to start etcd, since the data is gone, or the pod waits for a PVC that is gone.
@@ -205,6 +211,10 @@ pub(crate) struct Budget {
     pub(crate) timeouts: u8,
     /// A first member is killed in its first start and hangs.
     pub(crate) wedges: u8,
+    /// A voter gets stuck for ever while all are healthy.
+    pub(crate) hangs: u8,
+    /// A member is chosen to move to another node.
+    pub(crate) moves: u8,
     /// The operator is killed after it recorded a number and before it created the pod.
     pub(crate) crashes: u8,
     /// The second operator reads Kubernetes.
@@ -246,6 +256,7 @@ impl Budget {
     pub(crate) fn faults(&self) -> u8 {
         self.losses
             + self.wipes
+            + self.hangs
             + self.node_failures
             + self.prunes
             + self.expiries

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::{SignedDuration, Timestamp};
+use planner::internal::Healing;
 use planner::names::ClusterName;
 use planner::{
     AutoCompaction, DataPosition, DatabaseState, Desired, Member, MemberPod, MemberVolume, Members,
@@ -14,6 +15,7 @@ use proptest::option;
 use proptest::prelude::*;
 
 use crate::adoption::adopted;
+use crate::deadline::{healing, with_successor};
 use crate::input::Input;
 use crate::maintenance::full;
 use crate::plausible::plausible;
@@ -25,16 +27,17 @@ pub(crate) const NOW: i64 = 1_795_000_000;
 
 /// Any input. Most are plausible clusters with something wrong.
 pub(crate) fn input() -> BoxedStrategy<Input> {
-    prop_oneof![
+    let clusters = prop_oneof![
         4 => plausible(),
         4 => contradictory(),
         4 => quorum_lost(),
         4 => in_rollout(),
         3 => full(),
         2 => on_volumes(),
+        2 => with_successor(),
         1 => adopted(),
-    ]
-    .boxed()
+    ];
+    (clusters, healing()).prop_map(|(input, healing)| Input { healing, ..input }).boxed()
 }
 
 /// A cluster whose members have volumes, with something wrong and some volumes gone.
@@ -101,6 +104,7 @@ pub(crate) fn contradictory() -> BoxedStrategy<Input> {
                         space: DatabaseState::default(),
                         sharing: Sharing::default(),
                     },
+                    healing: Healing::default(),
                     now: Timestamp::from_second(NOW).unwrap(),
                 }
             },

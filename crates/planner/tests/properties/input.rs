@@ -3,21 +3,25 @@
 use std::collections::BTreeSet;
 
 use jiff::Timestamp;
+use planner::internal::Healing;
 use planner::{
-    Archive, Desired, Member, MemberPod, Members, Membership, NodeState, Observed, Plan, PodState,
-    Step,
+    Archive, Circumstances, Desired, Member, MemberPod, Members, Membership, NodeState, Observed,
+    Plan, PodState, Step,
 };
 
 #[derive(Clone, Debug)]
 pub(crate) struct Input {
     pub(crate) desired: Desired,
     pub(crate) observed: Observed,
+    pub(crate) healing: Healing,
     pub(crate) now: Timestamp,
 }
 
 impl Input {
     pub(crate) fn plan(&self) -> Plan {
-        planner::plan(&self.desired, &self.observed, self.now)
+        let mut circumstances = Circumstances::default();
+        circumstances.healing = self.healing.clone();
+        planner::plan_with(&self.desired, &self.observed, &circumstances, self.now)
     }
 
     pub(crate) fn step(&self) -> Option<Step> {
@@ -80,7 +84,7 @@ impl Input {
         healthy == others || healthy >= majority(others + 1)
     }
 
-    /// How many members there may be: one more than desired while a member without a volume waits for its successor.
+    /// How many members there may be: one more than desired while a member that keeps no volume waits for its successor.
     pub(crate) fn max_members(&self) -> usize {
         let volumes = &self.observed.volumes;
         let has_no_volume =
@@ -92,6 +96,8 @@ impl Input {
         let others = [rollout.and_then(|it| it.recreating), self.observed.sharing.moves];
         let mut replaced = leaving.chain(others.into_iter().flatten());
         let is_replaced = replaced.any(|number| has_no_volume(&number) && is_voter(&number));
+        let moving = self.observed.sharing.moves.filter(|_| self.healing.moves_by_replacement);
+        let is_replaced = is_replaced || moving.is_some_and(|number| is_voter(&number));
         let is_whole = self.lasting_voters() >= self.desired.size;
         self.desired.size + usize::from(is_replaced && is_whole)
     }

@@ -8,6 +8,8 @@ mod adoption;
 #[cfg(test)]
 mod arbitrary;
 #[cfg(test)]
+mod deadline;
+#[cfg(test)]
 mod hibernation;
 mod input;
 #[cfg(test)]

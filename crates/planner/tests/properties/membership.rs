@@ -55,7 +55,7 @@ fn only_a_started_healthy_managed_learner_is_promoted(input: &Planned) -> TestCa
 
 /// A healthy voter is removed only if there are more members than desired.
 fn no_healthy_member_is_replaced(input: &Planned) -> TestCaseResult {
-    let Some(Step::RemoveMember { id, .. }) = input.step() else { return Ok(()) };
+    let Some(Step::RemoveMember { id, number }) = input.step() else { return Ok(()) };
     let members = input.members().expect("a membership");
     let managed = members.members.iter().filter(|member| member.number.is_some()).count();
     let leaving = input.member(id).expect("a member is removed");
@@ -68,7 +68,7 @@ fn no_healthy_member_is_replaced(input: &Planned) -> TestCaseResult {
     let mut replaced = rollout.into_iter().flat_map(|rollout| &rollout.replaced);
     let is_replaced = replaced.any(|number| leaving.number == Some(*number));
     let is_wanted = leaving.started && !is_replaced && !input.is_leaving(leaving);
-    if managed <= input.desired.size && is_wanted {
+    if managed <= input.desired.size && is_wanted && !input.is_overdue(number) {
         prop_assert!(!runs, "it runs on a node that is there");
     }
     Ok(())

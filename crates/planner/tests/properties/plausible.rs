@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use jiff::{SignedDuration, Timestamp};
+use planner::internal::Healing;
 use planner::names::ClusterName;
 use planner::{
     AutoCompaction, BackupRef, Desired, Member, MemberPod, Members, Membership, NodeState,
@@ -55,8 +56,8 @@ pub(crate) fn plausible() -> BoxedStrategy<Input> {
             if has_unmanaged {
                 members.members.push(Member { id: 99, number: None, ..member(0, voters) });
             }
-            let mut input =
-                Input { desired, observed: observed(members, voters, waiting), now: now() };
+            let observed = observed(members, voters, waiting);
+            let mut input = Input { desired, observed, healing: Healing::default(), now: now() };
             input.observed.sharing.moves = moves;
             for (number, fault) in faults {
                 apply_fault(&mut input.observed, number % (voters + learners + waiting), fault);
@@ -85,7 +86,8 @@ pub(crate) fn healthy_cluster(size: u32) -> Input {
         template: String::new(),
         client_secret: None,
     };
-    Input { desired, observed: observed(members(size, 0, 0), size, 0), now: now() }
+    let observed = observed(members(size, 0, 0), size, 0);
+    Input { desired, observed, healing: Healing::default(), now: now() }
 }
 
 fn now() -> Timestamp {

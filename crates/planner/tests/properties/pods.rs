@@ -28,12 +28,16 @@ fn a_new_number_is_above_every_one_that_was_used(input: &Planned) -> TestCaseRes
 }
 
 fn a_joiner_is_made_for_the_members_and_itself(input: &Planned) -> TestCaseResult {
-    let Some(Step::CreatePod { number, data: PodData::Members { initial, .. } }) = input.step()
+    let Some(Step::CreatePod { number, data: PodData::Members { initial, instead_of } }) =
+        input.step()
     else {
         return Ok(());
     };
     prop_assert!(initial.contains(&number));
-    prop_assert!(initial.is_superset(&input.numbers()));
+    // An overdue voter is removed before its successor joins.
+    let mut staying = input.numbers();
+    staying.retain(|it| Some(*it) != instead_of || !input.is_overdue(*it));
+    prop_assert!(initial.is_superset(&staying));
     prop_assert!(initial.len() <= input.max_members());
     let others = initial.iter().filter(|other| **other != number);
     let pods = &input.observed.pods;

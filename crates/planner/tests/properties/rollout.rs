@@ -277,7 +277,8 @@ fn a_running_pod_is_recreated_only_on_its_volume_and_while_all_are_healthy_or_it
     let Some(Step::RecreatePod { number, .. }) = input.step() else { return Ok(()) };
     let Some(revision) = input.observed.revisions.get(&number) else { return Ok(()) };
     prop_assert!(input.observed.volumes.contains_key(&number));
-    if !matches!(input.observed.pods[&number].state, PodState::Running { .. }) {
+    let runs = matches!(input.observed.pods[&number].state, PodState::Running { .. });
+    if !runs || input.is_overdue(number) {
         return Ok(());
     }
     let member = input.voters().into_iter().find(|voter| voter.number == Some(number));

@@ -9,8 +9,8 @@ use proptest::test_runner::TestCaseResult;
 
 use crate::input::Input;
 use crate::{
-    adoption, arbitrary, config, hibernation, maintenance, membership, pods, quorum_loss, recovery,
-    rollout, safety, saving, total, volumes,
+    adoption, arbitrary, config, deadline, hibernation, maintenance, membership, pods, quorum_loss,
+    recovery, rollout, safety, saving, total, volumes,
 };
 
 /// An input with its plan, which is made once for all rules.
@@ -68,6 +68,7 @@ const GENERAL: &[&[Rule]] = &[
     membership::RULES,
     pods::RULES,
     volumes::RULES,
+    deadline::RULES,
     rollout::RULES,
     maintenance::RULES,
     adoption::RULES,

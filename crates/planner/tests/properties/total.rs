@@ -53,6 +53,9 @@ proptest! {
                 pod.node = NodeState::Away(since);
             }
         }
+        for outage in input.healing.outages.values_mut() {
+            outage.since = since;
+        }
         if let Some((used, pod)) = number.zip(input.observed.pods.pop_first()) {
             input.observed.pods.insert(used, pod.1);
             input.observed.record.next_number = used;
@@ -65,7 +68,7 @@ proptest! {
 #[test]
 fn every_step_is_planned_in_many_cases() {
     let mut runner = TestRunner::deterministic();
-    let mut planned = [0; 32];
+    let mut planned = [0; 33];
     for _ in 0..40_000 {
         let input = input().new_tree(&mut runner).expect("a case").current();
         planned[kind(input.step().as_ref())] += 1;
@@ -82,7 +85,8 @@ fn kind(step: Option<&Step>) -> usize {
             | Step::SaveRecord(RecordChange::Hibernation(_) | RecordChange::InPlace(_)),
         ) => 0,
         Some(Step::CreatePod { data: PodData::Empty, .. }) => 1,
-        Some(Step::CreatePod { data: PodData::Members { .. }, .. }) => 2,
+        Some(Step::CreatePod { data: PodData::Members { instead_of: None, .. }, .. }) => 2,
+        Some(Step::CreatePod { data: PodData::Members { instead_of: Some(_), .. }, .. }) => 32,
         Some(Step::MarkHasData { .. }) => 3,
         Some(Step::SaveRecord(RecordChange::Served(_))) => 4,
         Some(Step::DeletePod { .. }) => 5,

@@ -55,7 +55,7 @@ fn a_member_returns_only_on_its_own_volume_and_only_if_nothing_runs_on_it(
 }
 
 /// Rule 2: a running member gets another pod only in a rollout, when it shuts down or when it moves. `rollout` has
-/// more rules for all three.
+/// more rules for all three. An overdue member may lose its pod to make room for its successor.
 fn only_a_pod_that_ended_or_has_to_change_is_recreated(input: &Planned) -> TestCaseResult {
     let Some(Step::RecreatePod { number, .. }) = input.step() else { return Ok(()) };
     let pod = input.observed.pods.get(&number).expect("a pod");
@@ -67,7 +67,9 @@ fn only_a_pod_that_ended_or_has_to_change_is_recreated(input: &Planned) -> TestC
     let is_moving = runs && input.observed.sharing.moves == Some(number);
     let is_upgraded = is_upgraded || is_moving || pod.shutting_down;
     let has_ended = matches!(pod.state, PodState::Failed(_) | PodState::Outdated);
-    prop_assert!(pod.node == NodeState::Gone || has_ended || is_upgraded);
+    prop_assert!(
+        pod.node == NodeState::Gone || has_ended || is_upgraded || input.is_overdue(number)
+    );
     prop_assert!(!input.observed.leaderless.contains_key(&number) || pod.node != NodeState::Gone);
     Ok(())
 }

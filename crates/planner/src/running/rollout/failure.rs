@@ -176,7 +176,7 @@ fn may_be_image_failure(revision: &MemberRevision, pod: &MemberPod) -> bool {
 
 /// The numbers and revisions of the pods that have the spec's template. A pod with outdated flags or CAs
 /// (`must_recreate`) is left out, because it is one of the old pods that the rollout has yet to replace. So is the pod of
-/// a removed member, whose etcd exits whatever its template.
+/// a removed member, whose etcd exits whatever its template, and which may never finish terminating.
 pub(super) fn with_desired_template<'a>(
     desired: &'a Desired,
     observed: &'a Observed,
@@ -185,7 +185,7 @@ pub(super) fn with_desired_template<'a>(
     all.filter(|(number, revision)| {
         revision.template.as_ref() == Some(&desired.template)
             && !revision.must_recreate
-            && !observed.was_removed(*number)
+            && !observed.is_leftover(*number)
     })
 }
 

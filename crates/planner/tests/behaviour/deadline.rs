@@ -1,0 +1,292 @@
+//! One deadline for every unhealthy member, and its exceptions.
+
+use jiff::{SignedDuration, Timestamp};
+use planner::internal::{Exception, Healing, Outage, Prospect, REPLAY_TIME, prospects};
+use planner::{NodeState, PodData, PodRole, PodState, RecordChange, StartFailure, Step};
+
+use crate::builder::{
+    Cluster, FIRST, REPLACE_AFTER, ago, cluster, id, long_ago, now, recently, running,
+};
+use crate::image_rollout::{OLD, new_rollout, revision};
+use crate::template_rollout::{FOURTH, SECOND, THIRD, recreating, template_changed};
+
+const MOMENT: SignedDuration = SignedDuration::from_secs(1);
+
+impl Cluster {
+    /// This member or waiting pod has not been healthy since then.
+    fn out_since(mut self, number: u32, since: Timestamp) -> Self {
+        let outage = Outage { since, running_since: None, is_replicated: false };
+        self.healing.outages.insert(number, outage);
+        self
+    }
+
+    fn edit_healing(mut self, edit: impl FnOnce(&mut Healing)) -> Self {
+        edit(&mut self.healing);
+        self
+    }
+
+    fn edit_outage(mut self, number: u32, edit: impl FnOnce(&mut Outage)) -> Self {
+        edit(self.healing.outages.get_mut(&number).expect("an outage"));
+        self
+    }
+
+    fn with_revisions(mut self) -> Self {
+        for &number in self.observed.pods.keys() {
+            self.observed.revisions.entry(number).or_insert_with(|| revision(OLD)).template = None;
+        }
+        self
+    }
+
+    /// A gated pod that was made for the membership without the third member.
+    fn with_successor(self) -> Self {
+        let role = PodRole::Joiner([FIRST, SECOND, FOURTH].into());
+        self.waiting(FOURTH).edit_pod(FOURTH, |pod| pod.role = role).with_revisions()
+    }
+
+    fn with_refusal(mut self) -> Self {
+        self.observed.pod_refusal = Some("exceeded quota".into());
+        self
+    }
+
+    fn prospects(&self) -> Vec<Prospect> {
+        prospects(&self.desired, &self.observed, &self.circumstances(), now())
+    }
+
+    #[track_caller]
+    fn assert_kept(&self, exception: Exception) {
+        assert_eq!((self.step(), self.prospects()), (None, vec![Prospect::Kept(exception)]));
+    }
+}
+
+fn durable() -> Cluster {
+    cluster(3).on_volumes().with_revisions()
+}
+
+fn unmounted() -> PodState {
+    PodState::Pending("FailedMount".into())
+}
+
+/// The third member's disk has been missing for `replaceAfter`.
+fn overdue() -> Cluster {
+    durable().pod_is(THIRD, unmounted()).out_since(THIRD, long_ago())
+}
+
+/// The third member has been down for a day, in a pod with this state.
+fn down_for_a_day(state: PodState) -> Cluster {
+    durable().pod_is(THIRD, state).out_since(THIRD, ago(SignedDuration::from_hours(24)))
+}
+
+fn creates_successor() -> Step {
+    let initial = [FIRST, SECOND, FOURTH].into();
+    Step::CreatePod { number: FOURTH, data: PodData::Members { initial, instead_of: Some(THIRD) } }
+}
+
+fn removal(number: u32) -> Step {
+    Step::RemoveMember { id: id(number), number }
+}
+
+#[test]
+fn after_an_outage_of_all_nodes_the_deadline_runs_from_the_return_of_the_quorum() {
+    let off = ago(SignedDuration::from_hours(1));
+    let last_node = durable().node_is(THIRD, NodeState::Away(off)).out_since(THIRD, off);
+    for down in [last_node, down_for_a_day(unmounted())] {
+        let returned = |since| down.clone().edit_healing(|it| it.quorum_since = Some(since));
+        assert_eq!(returned(recently()).step(), None);
+        let deadline = Prospect::ReplacedAt(recently() + REPLACE_AFTER);
+        assert_eq!(returned(recently()).prospects(), [deadline]);
+        assert!(returned(long_ago()).step().is_some());
+    }
+}
+
+#[test]
+fn a_member_whose_disk_cannot_be_mounted_is_removed_once_its_successor_has_started() {
+    let message = overdue().out_since(THIRD, recently()).waits();
+    assert!(message.contains("FailedMount; it will be replaced at"), "{message}");
+    assert_eq!(overdue().step(), Some(creates_successor()));
+    let pulling = overdue().with_successor().pod_state(FOURTH, PodState::Pending("pulling".into()));
+    assert_eq!((pulling.step(), pulling.prospects()), (None, vec![Prospect::Succeeded]));
+    assert_eq!(overdue().with_successor().step(), Some(removal(THIRD)));
+}
+
+#[test]
+fn a_member_whose_only_node_has_no_room_is_replaced_if_another_node_has() {
+    let crowded_out = || overdue().unschedulable(THIRD, 3_600);
+    assert_eq!(crowded_out().step(), Some(creates_successor()));
+    assert_eq!(crowded_out().with_successor().step(), Some(removal(THIRD)));
+    crowded_out().with_successor().unschedulable(FOURTH, 3_600).assert_kept(Exception::NoPlace);
+}
+
+#[test]
+fn a_successor_is_deleted_if_the_member_recovers() {
+    assert_eq!(durable().with_successor().step(), Some(Step::DeletePod { number: FOURTH }));
+}
+
+#[test]
+fn the_exit_of_a_removed_member_s_etcd_does_not_stop_a_rollout() {
+    let failure = StartFailure { why: "etcd ended with 1".into(), since: now(), ended: true };
+    let crashing = |marked| {
+        template_changed(3)
+            .edit_record(|record| record.last_good_template = Some("earlier".into()))
+            .rollout(recreating(SECOND))
+            .waiting(FOURTH)
+            .recreated(FOURTH)
+            .pod_state(FOURTH, PodState::CrashLooping(now()))
+            .edit_revision(FOURTH, |revision| revision.failure = Some(failure.clone()))
+            .edit_pod(FOURTH, |pod| pod.marked = marked)
+    };
+    assert_eq!(crashing(true).problem(), None);
+    assert_eq!(crashing(true).step(), Some(Step::DeletePod { number: FOURTH }));
+    let never_joined = crashing(false);
+    assert!(never_joined.problem().is_some());
+    assert!(matches!(never_joined.step(), Some(Step::SaveRecord(RecordChange::FailedTemplate(_)))));
+}
+
+#[test]
+fn a_running_etcd_gets_fifteen_minutes_from_its_start() {
+    assert_eq!(REPLAY_TIME, SignedDuration::from_mins(15));
+    let silent = |time| durable().down(THIRD).out_since(THIRD, ago(time));
+    let restarted = |time| {
+        down_for_a_day(running()).edit_outage(THIRD, |it| it.running_since = Some(ago(time)))
+    };
+    assert_eq!(silent(REPLAY_TIME - MOMENT).step(), None);
+    assert_eq!(restarted(REPLAY_TIME - MOMENT).step(), None);
+    assert_eq!(silent(REPLAY_TIME).step(), Some(creates_successor()));
+    assert_eq!(restarted(REPLAY_TIME).step(), Some(creates_successor()));
+
+    let mut patient = silent(REPLAY_TIME);
+    patient.desired.replace_after = SignedDuration::from_hours(1);
+    assert_eq!(patient.step(), None);
+}
+
+#[test]
+fn a_member_that_the_leader_replicates_to_is_kept() {
+    let replicated = |state| down_for_a_day(state).edit_outage(THIRD, |it| it.is_replicated = true);
+    replicated(running()).assert_kept(Exception::OwnAccess);
+    assert!(replicated(running()).waits().contains("check that the operator can reach its pod"));
+    // The flag is also set if the leader cannot be asked.
+    assert_eq!(replicated(unmounted()).step(), Some(creates_successor()));
+}
+
+#[test]
+fn a_member_that_wants_a_login_is_kept() {
+    down_for_a_day(PodState::AuthRequired { ready: true }).assert_kept(Exception::OwnAccess);
+}
+
+#[test]
+fn a_member_that_the_operator_is_changing_is_kept() {
+    let day = ago(SignedDuration::from_hours(24));
+    let recreated = template_changed(3).on_volumes().rollout(recreating(THIRD)).recreated(THIRD);
+    let crashing = recreated.pod_is(THIRD, PodState::CrashLooping(day)).out_since(THIRD, day);
+    crashing.assert_kept(Exception::OwnChange);
+    down_for_a_day(running()).defragmenting(THIRD).assert_kept(Exception::OwnChange);
+    let upgraded = overdue().rollout(new_rollout()).changing(THIRD, None, false);
+    assert_eq!(upgraded.prospects(), [Prospect::Kept(Exception::OwnChange)]);
+}
+
+#[test]
+fn a_member_whose_labels_were_changed_is_kept() {
+    down_for_a_day(PodState::Unlabelled).assert_kept(Exception::UserEdit);
+}
+
+#[test]
+fn a_member_whose_data_is_disputed_or_foreign_is_kept() {
+    let mut disputed = overdue();
+    disputed.observed.space.is_disputed = true;
+    disputed.assert_kept(Exception::DisputedData);
+    let foreign = overdue().edit_healing(|it| it.foreign_data = [THIRD].into());
+    foreign.assert_kept(Exception::DisputedData);
+}
+
+#[test]
+fn a_new_pod_on_foreign_data_is_kept() {
+    let waiting = cluster(2).size(3).waiting(THIRD).out_since(THIRD, long_ago());
+    let refusing = waiting.pod_state(THIRD, PodState::CrashLooping(long_ago()));
+    assert_eq!(refusing.step(), Some(Step::DeletePod { number: THIRD }));
+    let foreign = refusing.edit_healing(|it| it.foreign_data = [THIRD].into());
+    foreign.assert_kept(Exception::DisputedData);
+}
+
+#[test]
+fn a_member_is_kept_while_kubernetes_refuses_its_successor() {
+    overdue().with_refusal().assert_kept(Exception::NoPlace);
+}
+
+/// The refused pod may be the member's own.
+#[test]
+fn a_refusal_does_not_cost_a_successor_that_exists() {
+    assert_eq!(overdue().with_successor().with_refusal().step(), Some(removal(THIRD)));
+}
+
+#[test]
+fn a_member_is_kept_beside_one_that_the_operator_did_not_add() {
+    let beside = overdue().unmanaged(true);
+    assert_eq!(beside.step(), None);
+    assert_eq!(beside.prospects(), [Prospect::Kept(Exception::Unmanaged); 2]);
+}
+
+#[test]
+fn a_member_frees_its_node_for_a_while_and_keeps_its_volume() {
+    let waited = |seconds| overdue().with_successor().blocked_by_anti_affinity(FOURTH, 3, seconds);
+    assert_eq!(waited(9).step(), None);
+    assert_eq!(waited(10).step(), Some(Step::RecreatePod { number: THIRD, image: None }));
+    assert_eq!(waited(119).without_pod(THIRD).step(), None);
+    let returns = waited(120).without_pod(THIRD).step();
+    assert!(matches!(returns, Some(Step::CreatePod { number: THIRD, .. })), "{returns:?}");
+    waited(120).assert_kept(Exception::NoPlace);
+}
+
+#[test]
+fn the_third_new_member_in_a_row_that_does_not_start_is_kept() {
+    let growing = || cluster(2).size(3);
+    let learner = || growing().unstarted(9);
+    for (stuck, given_up) in [
+        (growing().waiting(9).pod_state(9, unmounted()), Step::DeletePod { number: 9 }),
+        (learner(), removal(9)),
+        (learner().pod_is(9, PodState::CrashLooping(long_ago())), removal(9)),
+        (learner().node_is(9, NodeState::Away(long_ago())), removal(9)),
+    ] {
+        let stuck = stuck.out_since(9, long_ago());
+        let second = stuck.clone().edit_healing(|it| it.failed_joins = [8].into());
+        assert_eq!(second.step(), Some(given_up));
+        let third = stuck.edit_healing(|it| it.failed_joins = [7, 8].into());
+        third.assert_kept(Exception::NoPlace);
+        assert!(third.waits().contains("delete pod/orders-0009"), "{}", third.waits());
+    }
+}
+
+#[test]
+fn a_learner_that_was_given_up_is_not_added_again() {
+    let removed = cluster(2).size(3).waiting(THIRD).out_since(THIRD, long_ago());
+    assert_eq!(removed.step(), Some(Step::AddLearner { number: THIRD }));
+    let given_up = removed.edit_healing(|it| it.failed_joins = [THIRD].into());
+    assert_eq!(given_up.step(), Some(Step::DeletePod { number: THIRD }));
+}
+
+#[test]
+fn a_learner_whose_returns_keep_failing_is_removed_unless_it_is_the_last_attempt() {
+    let learner =
+        cluster(2).size(3).learner(9).on_volumes().without_pod(9).out_since(9, long_ago());
+    assert_eq!(learner.step(), Some(removal(9)));
+    let mut last = learner.edit_healing(|it| it.failed_joins = [7, 8].into());
+    assert!(matches!(last.step(), Some(Step::CreatePod { number: 9, .. })));
+    last.observed.volumes.remove(&9);
+    assert_eq!(last.step(), Some(removal(9)));
+}
+
+#[test]
+fn a_member_whose_volume_cannot_move_is_replaced_after_its_successor_votes() {
+    let moving = |cluster: Cluster| {
+        let cluster = cluster.on_volumes().with_revisions().moves(THIRD);
+        cluster.edit_healing(|it| it.moves_by_replacement = true)
+    };
+    let initial = [FIRST, SECOND, THIRD, FOURTH].into();
+    let data = PodData::Members { initial, instead_of: Some(THIRD) };
+    assert_eq!(moving(cluster(3)).step(), Some(Step::CreatePod { number: FOURTH, data }));
+    let waiting = moving(cluster(3).waiting(FOURTH));
+    assert_eq!(waiting.step(), Some(Step::AddLearner { number: FOURTH }));
+    assert_eq!(waiting.blocked_by_anti_affinity(FOURTH, 3, 3_600).step(), None);
+    let promotion = Step::PromoteLearner { id: id(FOURTH), number: FOURTH };
+    assert_eq!(moving(cluster(3).learner(FOURTH)).step(), Some(promotion));
+    assert_eq!(moving(cluster(3).member(FOURTH, false)).step(), Some(removal(THIRD)));
+    assert_eq!(moving(cluster(3)).with_refusal().step(), None);
+}
