@@ -75,6 +75,7 @@
     - restore-init/src/guard
   features:
     members on volumes: volumes::members_keep_their_volumes_through_a_rollout_a_hibernation_and_kills
+    replacement of a stuck member: volumes::members_keep_their_volumes_through_a_rollout_a_hibernation_and_kills
     kept volumes and their takeover: volumes::retained::a_restored_namespace_gets_its_data_back_by_the_command_in_the_message
     hibernation: volumes::members_keep_their_volumes_through_a_rollout_a_hibernation_and_kills
 
@@ -243,6 +244,7 @@
     - backup-sidecar/src/server/tls.rs
     - backup-sidecar/src/flags/user.rs
     - operator/src/apply/authentication.rs
+    - operator/src/apply/authentication
     - operator/src/certificates
     - operator/src/resources/certificates.rs
     - operator/src/spec/certificate_names.rs

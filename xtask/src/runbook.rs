@@ -49,7 +49,7 @@ const NEED_NO_REMEDY: [&str; 5] = [
     // Work is in progress.
     "Creating NoDrillYet Scaling Upgrading VolumeGrowing VolumesChanging",
     // Events of the type Normal.
-    "Adopted AdoptionBegun AdoptionCancelled AlarmDisarmed BackupKeyCreated Compacting LeaderMoved LearnerAdded \
+    "Adopted AdoptionBegun AdoptionCancelled AlarmDisarmed BackupKeyCreated CertificateRenewed Compacting LeaderMoved LearnerAdded \
      MemberDefragmenting MemberPromoted MemberRemoved MemberReturned OldMemberRemoved PodCreated PodDeleted \
      SnapshotOrdered SourceFrozen SourceReleased StartingEmpty VolumeDeleted BackupsRemoving FinalBackupBegun",
     // Errors of the change log, which a status reports under another reason, such as `LogBehind`.

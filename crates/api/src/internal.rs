@@ -10,6 +10,7 @@ pub use crate::decisions::recoverability::limits::{
 pub use crate::decisions::recoverability::rules::{
     in_evidence as gaps_in_evidence, in_stores as gaps_in_stores, unsaved_users,
 };
+pub use crate::init_protocol::data_owner;
 pub use crate::sidecar_protocol::checks::{Check, Checks, Finding};
 pub use crate::sidecar_protocol::report::{CheckResults, Report, StoreState};
 pub use crate::sidecar_protocol::{provenance, survey};

@@ -311,10 +311,10 @@
   refused: "copy.s3 needs a bucket"
 - case: a volume without a size
   spec: {size: 3, backup: {maxBackups: 5}}
-  refused: "backups on a PersistentVolume need its size: add pv: {volumeSizeInMB: 512}"
+  refused: "backups on a PersistentVolume need its size: add pv: {volumeSizeInMB: 10240}"
 - case: a volume of no size
   spec: {size: 3, backup: {pv: {volumeSizeInMB: 0}}}
-  refused: "volumeSizeInMB must be more than 0, such as 512, and large enough for maxBackups snapshots"
+  refused: "volumeSizeInMB must be more than 0, such as 10240, and large enough for maxBackups snapshots"
 - case: a negative interval
   spec: {size: 3, backup: {storageType: S3, backupIntervalInSecond: -1}}
   refused: "backupIntervalInSecond must not be negative: set a number of seconds"
@@ -546,7 +546,7 @@
   refused: storage needs a volumeClaimTemplate with a size
 - case: volumes without a size
   spec: {size: 3, storage: {volumeClaimTemplate: {spec: {storageClassName: fast}}}}
-  refused: "the volumes need a size: add resources: {requests: {storage: 8Gi}}"
+  refused: "the volumes need a size: add resources: {requests: {storage: 10Gi}}"
 - case: a volume with one of the operator's labels
   spec:
     size: 3

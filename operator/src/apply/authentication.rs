@@ -307,14 +307,15 @@ mod tests {
 
     #[test]
     fn only_roles_that_the_operator_may_have_granted_need_a_backup() {
-        for (current, is_own, expected) in [
+        let cases = vec![
             (state(&json!({"size": 1}), &json!({})), true, true),
             (after_recovery(), true, true),
             (after_restore("other", "Manual", Some("hash"), &json!({})), false, true),
             (after_restore("kv", "Manual", Some("hash"), &json!({})), false, false),
             (after_restore("kv", "Recovery", Some("hash"), &json!({})), false, false),
             (after_restore_in_place(), false, false),
-        ] {
+        ];
+        for (current, is_own, expected) in cases {
             let found = (has_own_history(&current), may_get_roles(&current));
             assert_eq!(found, (is_own, expected), "{:?}", current.cluster.status);
         }
@@ -343,7 +344,8 @@ mod tests {
             member.has_permissions("kv-client").await.unwrap()
         };
         // Its role may have been narrowed since the backup.
-        for (current, is_first) in [(after_recovery(), false), (after_restore_in_place(), true)] {
+        let cases = vec![(after_recovery(), false), (after_restore_in_place(), true)];
+        for (current, is_first) in cases {
             assert!(!has_access(current, is_first).await);
             run("--user=root:quince user delete kv-client");
         }

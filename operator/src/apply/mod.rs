@@ -10,6 +10,7 @@ pub mod drill;
 pub mod dry_run;
 pub mod end_members;
 pub mod fault_points;
+pub mod foreign_data;
 pub mod image_pull;
 pub mod joining;
 pub mod leave_adopted;

@@ -19,6 +19,7 @@ use kube::{Client, ResourceExt};
 use planner::PodState;
 use serde_json::{Map, Value, json};
 
+use crate::apply::foreign_data;
 use crate::clock;
 use crate::error::Error;
 use crate::k8s::objects::Objects;
@@ -47,7 +48,8 @@ pub async fn follow_spec(
     let claims = Objects::new(client, &cluster.name.namespace);
     let staying = current.claims.iter().filter(|(_, it)| it.metadata.deletion_timestamp.is_none());
     for (&number, claim) in staying {
-        let wanted = member_claim(cluster, storage, number);
+        let keep = storage.keep || foreign_data::is_noted(claim);
+        let wanted = member_claim(cluster, &VolumeSettings { keep, ..storage.clone() }, number);
         if let Some(meta) = difference(claim, &wanted, &cluster.uid) {
             let change = json!({"metadata": meta});
             claims.patch_unchanged(claim.as_ref(), change, "adjusting a claim").await?;

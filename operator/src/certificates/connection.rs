@@ -63,6 +63,11 @@ impl<'a> ConnectionSecret<'a> {
         Ok(Self { store, cluster, there, is_inherited })
     }
 
+    /// The Secret as it was read, if it exists.
+    pub fn secret(&self) -> Option<&Secret> {
+        self.there.as_ref().ok()?.as_ref()
+    }
+
     /// The user that the Secret names. An inherited password is still used if the spec enables authentication.
     pub fn user(&self) -> Option<User> {
         self.there.as_ref().ok()?.as_ref().filter(|_| !self.is_inherited).and_then(user)

@@ -145,7 +145,7 @@ impl MemberTrust {
         let shown_validity = chain::validity(&shown.certificate);
         let is_trusted = |ca: &&str| match self.loaded(role, ca) {
             // A self-signed certificate does not vouch for its renewal (`alreadyInChain` in Go's `crypto/x509`).
-            loaded if chain::identity(ca) == shown_identity => {
+            loaded @ LoadedCa::Previous(_) if chain::identity(ca) == shown_identity => {
                 loaded == LoadedCa::Current && chain::validity(ca) == shown_validity
             }
             LoadedCa::Missing => false,

@@ -23,6 +23,7 @@ use crate::k8s::watches::{GuardedCluster, ReadFrom};
 use crate::observe::adoption_obstacle::Obstacle;
 use crate::observe::backups::archive;
 use crate::observe::history::History;
+use crate::observe::pods::foreign_data;
 use crate::observe::refused_pods::member_key;
 use crate::observe::state::ClusterState;
 use crate::observe::{
@@ -137,6 +138,7 @@ fn validated(current: &ClusterState, ctx: &Context, history: &History) -> Valida
     let cluster = ValidatedCluster { tls, ..validate(&current.cluster) };
     let cluster = with_modes(cluster, current);
     let problems = certificate_problems(&current.certificates)
+        .chain(foreign_data::problem(&current.name, &current.pods))
         .chain(volume_sizes::problems(&cluster, current, &history.refused_sizes))
         .chain(freeze::problem(&current.cluster))
         .chain(name_clash::problem(&ctx.caches, &current.cluster))
@@ -174,6 +176,7 @@ fn circumstances(
     all.modes = cluster.modes.clone();
     all.healing = current.healing.clone();
     all.way = current.way.clone();
+    all.healing.foreign_data = foreign_data::numbers(&current.pods);
     all.failed_copy = freeze::problem(&current.cluster).map(|problem| problem.message);
     all.blocked = cluster.blocked().map(|problem| problem.message.clone());
     all.refused_login = root_user::refusal(current);

@@ -18,6 +18,7 @@ use crate::observe::missing_pods::MissingPods;
 use crate::observe::no_room::NoRoom;
 use crate::observe::old_etcd::OldEtcd;
 use crate::observe::outages::Outages;
+use crate::observe::progress_clock::ProgressClock;
 use crate::observe::raft_snapshots::RaftSnapshots;
 use crate::observe::refused_pods::RefusedPods;
 use crate::observe::refused_sizes::RefusedSizes;
@@ -27,7 +28,6 @@ use crate::observe::seen_revision::HighestSeen;
 use crate::observe::short_reads::ShortReads;
 use crate::observe::start::StartCheck;
 use crate::observe::volume_nodes::VolumeNodes;
-use crate::observe::waits::Waits;
 use crate::sidecar::comparison::Comparisons;
 use crate::sidecar::pins::BackupPin;
 
@@ -86,8 +86,8 @@ pub struct History {
     pub modes_dropped: Option<Timestamp>,
     /// The highest revision that a member has reported.
     pub highest_seen: HighestSeen,
-    /// Since when the cluster waits for things that may still arrive.
-    pub waits: Waits,
+    /// Since when the cluster has made no progress toward its spec.
+    pub progress: ProgressClock,
     /// Since when writes fail.
     pub refused_writes: RefusedWrites,
     /// The kind and the name of another owner's object that the last report has named.

@@ -9,6 +9,7 @@ pub mod adoption_obstacle;
 pub mod backups;
 pub mod bucket_sites;
 pub mod client_access;
+pub mod client_service;
 pub mod containers;
 pub mod copy_source;
 pub mod corruption;
@@ -48,6 +49,7 @@ pub mod outages;
 pub mod pod_image;
 pub mod pod_shutdown;
 pub mod pods;
+pub mod progress_clock;
 pub mod raft_snapshots;
 pub mod record;
 pub mod refused_pods;
@@ -69,7 +71,6 @@ pub mod unlabelled_pods;
 pub mod volume_nodes;
 pub mod volumes;
 pub mod votes;
-pub mod waits;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -151,7 +152,8 @@ pub async fn read(
         history.maintenance.add_to(databases, spec::auto_compaction(&cluster.spec), now);
     let member_pods = member_pods(caches, &name, &pods, &claims, &nodes, &etcd);
     let member_pods = history.crash_loops.date(&pods, member_pods, now);
-    let revisions = revisions::rollout(&pods, &image_pulls, &nodes, &etcd, &certificates.next_cas);
+    let revisions =
+        revisions::rollout(&pods, &image_pulls, &nodes, &etcd, &certificates.outdated_pods);
     // A lost status is replaced by what the running pods show.
     let lowest = || revisions.values().map(|revision| revision.image.version.clone()).min();
     let observed = Observed {

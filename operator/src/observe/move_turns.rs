@@ -31,11 +31,11 @@ impl MoveTurns {
     /// Whether the cluster has a turn from now on.
     pub fn ask(&self, uid: &str, demand: Demand, now: Timestamp) -> bool {
         let mut moving = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let had_turn = moving.remove(uid).is_some();
+        let was_moving = moving.remove(uid).is_some();
         moving.retain(|_, seen| now.duration_since(*seen) < EXPIRY);
         let has_turn = match demand {
             Demand::None => false,
-            Demand::Begin => had_turn || moving.len() < AT_ONCE,
+            Demand::Begin => was_moving || moving.len() < AT_ONCE,
             Demand::Continue => true,
         };
         if has_turn {

@@ -7,17 +7,16 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use api::v1beta1::Health;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
-use kube::ResourceExt;
 use planner::internal::{Healing, Outage};
 use planner::{Member, Members, PodState, quorum};
 
 use crate::observe::state::ClusterState;
 use crate::record::failed_joins;
 
-/// When etcd was first seen to run in the pod of each unhealthy member, by the pod's UID. The container's own start
-/// does not do, because the kubelet restarts a hung etcd again and again.
+/// When the etcd of each unhealthy member was first seen to run, by member ID. The start of its container or pod does
+/// not do, because a hung etcd is restarted or evicted again and again.
 #[derive(Default)]
-pub struct Outages(HashMap<String, Timestamp>);
+pub struct Outages(HashMap<u64, Timestamp>);
 
 impl Outages {
     /// What the planner's deadline depends on. The leader is known not to replicate to the `silent` members.
@@ -32,10 +31,9 @@ impl Outages {
         let mut outages = of_waiting_pods(current, members);
         for member in members.members.iter().filter(|member| !member.healthy) {
             let Some(number) = member.number else { continue };
-            let pod = current.pods.get(&number).and_then(|pod| pod.uid());
-            let known = pod.as_ref().and_then(|uid| earlier.get(uid)).copied();
+            let known = earlier.get(&member.id).copied();
             let running_since = known.or_else(|| started(current, number));
-            self.0.extend(pod.zip(running_since));
+            self.0.extend(running_since.map(|since| (member.id, since)));
             let since = reported_since(current, member, Health::Unhealthy).unwrap_or(now);
             let is_replicated = !silent.contains(&number);
             outages.insert(number, Outage { since, running_since, is_replicated });

@@ -84,12 +84,14 @@ pub async fn find(
 }
 
 /// Whether a `PersistentVolumeClaim` with a member's name is this cluster's. One without an owner
-/// and without the label counts as ours, since its data must not count as lost.
+/// and without the label counts as ours, since its data must not count as lost, unless it was
+/// released because of foreign data.
 pub fn is_ours(claim: &PersistentVolumeClaim, uid: &str) -> bool {
     if let Some(owner) = claim.labels().get(labels::CLUSTER_UID) {
         return owner == uid;
     }
-    claim.owner_references().is_empty() || is_owned(&claim.metadata, uid)
+    let is_released = claim.annotations().contains_key(annotations::FOREIGN_DATA);
+    claim.owner_references().is_empty() && !is_released || is_owned(&claim.metadata, uid)
 }
 
 /// The members' volumes in the form that the planner reads. A `PersistentVolume` is read only if

@@ -146,7 +146,9 @@ fn annotations_of(
     let managed = managed_keys(cluster).map(|keys| (annotations::GIVEN, keys));
     let instead = leaving(start).map(|old| (annotations::INSTEAD_OF, cluster.name.member(old)));
     let trusts = cluster.tls.trusts.clone().map(|trusts| (annotations::TRUSTS, trusts));
+    let owner = (annotations::DATA_OWNER, etcd_container::data_owner(cluster, number));
     all.into_iter()
+        .chain(cluster.storage.is_some().then_some(owner))
         .chain(from)
         .chain(managed)
         .chain(instead)

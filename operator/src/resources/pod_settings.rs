@@ -37,7 +37,7 @@ pub fn common_spec(policy: &PodPolicy) -> PodSpec {
 }
 
 /// The settings of a member's pod.
-pub fn pod_spec(cluster: &ValidatedCluster, placement: &Placement<'_>) -> PodSpec {
+pub fn pod_spec(cluster: &ValidatedCluster, placement: &Placement) -> PodSpec {
     let policy = &cluster.pod;
     let selector = &policy.node_selector;
     PodSpec {

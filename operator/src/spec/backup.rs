@@ -175,7 +175,7 @@ type StorePlace = (String, Credentials, Option<BackupVolume>);
 
 fn on_volume(policy: &BackupPolicy, defaults: &BackupDefaults) -> Result<StorePlace, String> {
     let pv = policy.pv.as_ref().filter(|pv| pv.volume_size_in_mb > 0).ok_or(
-        "backups on a PersistentVolume need its size: add pv: {volumeSizeInMB: 512} to spec.backup",
+        "backups on a PersistentVolume need its size: add pv: {volumeSizeInMB: 10240} to spec.backup",
     )?;
     let class = match (&pv.storage_class_name, &defaults.volumes) {
         (Some(class), _) | (None, VolumeProvisioner::Class(class)) => Some(class.clone()),

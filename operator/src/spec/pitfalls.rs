@@ -41,7 +41,7 @@ fn tiny_volumes(cluster: &Cluster, is_new: bool) -> Option<SpecProblem> {
     let size = &template.spec.resources.as_ref()?.requests.as_ref()?.get("storage")?.0;
     quantity::thousandths(size).filter(|it| it / 1000 < SMALLEST_VOLUME)?;
     let message = format!(
-        "spec.storage requests volumes of {size}, which is less than one megabyte: use a unit such as 512Mi or 8Gi"
+        "spec.storage requests volumes of {size}, which is less than one megabyte: use a unit, as in 10Gi"
     );
     Some(SpecProblem {
         blocks: is_new,

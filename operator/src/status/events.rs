@@ -81,7 +81,7 @@ pub fn name_clash_event(
 
 /// Reasons of conditions that have an Event: etcd's alarms, errors of a restore, and problems with what members
 /// need. A new phase with the same message replaces the Event.
-const PROBLEMS: [(&str, &str); 25] = [
+const PROBLEMS: [(&str, &str); 26] = [
     (api::condition::AUTH_READY, reason::TOKEN_KEY_UNUSABLE),
     (api::condition::DEGRADED, reason::SERVICE_CLASH),
     (api::condition::DEGRADED, reason::OLD_ETCD_SERVES),
@@ -102,6 +102,7 @@ const PROBLEMS: [(&str, &str); 25] = [
     (api::condition::AUTH_READY, reason::SECRET_UNUSABLE),
     (api::condition::STORAGE_READY, reason::VOLUME_PENDING),
     (api::condition::STORAGE_READY, reason::VOLUME_GOING),
+    (api::condition::STORAGE_READY, reason::FOREIGN_DATA),
     (api::condition::STORAGE_READY, reason::VOLUME_NOT_GROWN),
     (api::condition::PROGRESSING, reason::RESTORE_STORE_FAILS),
     (api::condition::PROGRESSING, reason::RESTORE_DISK_FAILS),

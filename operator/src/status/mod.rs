@@ -16,6 +16,7 @@ pub mod members;
 pub mod outcome;
 pub mod plain_clients;
 pub mod pod_readiness;
+pub mod progress;
 pub mod ready;
 pub mod rebuildable;
 pub mod recovery;

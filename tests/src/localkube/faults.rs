@@ -106,7 +106,7 @@ impl LocalKube {
         Ok(())
     }
 
-    /// Drops, without any answer, every packet to these ports of a pod, or lets them through again:
+    /// Drops, without any answer, every packet that a pod gets to or from these ports, or lets them through again:
     /// the endpoints are a black hole while the processes behind them run on.
     pub async fn black_hole(
         &self,
@@ -120,7 +120,8 @@ impl LocalKube {
         let rule = match ports.join(", ") {
             ports if ports.is_empty() => String::new(),
             ports => format!(
-                "chain in {{ type filter hook input priority 0; tcp dport {{ {ports} }} drop; }}\n"
+                "chain in {{ type filter hook input priority 0; tcp dport {{ {ports} }} drop; \
+                 tcp sport {{ {ports} }} drop; }}\n"
             ),
         };
         // One transaction replaces the rules of an earlier call.

@@ -145,8 +145,8 @@ pub(super) fn set(object: &mut Value, key: &str, value: Value) {
     }
 }
 
-/// Rights to read nodes, which the operator needs to recover a cluster without approval. They are deleted with
-/// the namespace.
+/// Rights to read nodes and volumes, which the operator needs to recover a cluster without approval and to spread its
+/// members. They are deleted with the namespace.
 async fn node_rights(sandbox: &Sandbox) -> Result<[Value; 2]> {
     let name = sandbox.namespace();
     let metadata = json!({"name": name, "ownerReferences": [sandbox.owner().await?]});
@@ -155,6 +155,7 @@ async fn node_rights(sandbox: &Sandbox) -> Result<[Value; 2]> {
         "apiVersion": format!("{group}/v1"), "kind": "ClusterRole", "metadata": metadata,
         "rules": [
             {"apiGroups": [""], "resources": ["nodes"], "verbs": ["get", "list", "watch"]},
+            {"apiGroups": [""], "resources": ["persistentvolumes"], "verbs": ["get"]},
             {"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["get"]},
         ],
     });

@@ -17,6 +17,7 @@ mod kubeconfigs;
 mod manifests;
 mod merging;
 mod name_lookups;
+mod volume_sizes;
 
 use std::{env, fs, future::Future, path::PathBuf, process::Stdio, time::Duration};
 

@@ -49,6 +49,8 @@ async fn a_cluster_with_authentication_is_left_alone_until_the_operator_has_acce
         name_root_secret(sandbox, &source).await?;
         let names = source.pods().await?.iter().map(ResourceExt::name_any).collect::<BTreeSet<_>>();
         ensure!(names == ready.names(), "{names:?} were {:?}", ready.names());
+        // A new member needs more than a second to start.
+        source.change(json!({"recovery": {"replaceAfter": null}})).await?;
         heals_as_root(&source, ready.follower()?).await?;
         let restore = json!({"backupClusterName": "kv", "storageType": "PersistentVolume"});
         restores_as_root(sandbox, &restore, &before).await?;

@@ -63,6 +63,7 @@ mod spec;
 mod spec_changes;
 mod storage;
 mod store_change;
+mod stuck;
 mod tls;
 mod unmanaged_members;
 mod upgrade;

@@ -2,6 +2,7 @@
 //! drains every node, but evicts only the pods of its own clusters.
 
 mod drain;
+mod robustness;
 mod sidecar;
 mod spread;
 mod zone_loss;

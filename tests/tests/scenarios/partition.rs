@@ -14,7 +14,8 @@ use tests::scenario::{
 };
 
 use crate::data;
-use crate::nodes::{NEVER, replace_after, wait_for_all_nodes};
+use crate::nodes::wait_for_all_nodes;
+use crate::stuck::{NEVER, replace_after};
 
 /// Longer than `replaceAfter`, and than the first intervals between reconciles of a cluster without quorum.
 const HELD: Duration = Duration::from_secs(15);

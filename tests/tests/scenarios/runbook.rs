@@ -127,7 +127,11 @@ async fn create(sandbox: &Sandbox, example: Example, patch: &Value) -> Result<Op
     let (mut spec, bucket) = match example {
         Example::Readme => {
             let cluster: Value = serde_saphyr::from_str(&read("deploy/examples/cluster.yaml")?)?;
-            (cluster.get("spec").context("cluster.yaml has no spec")?.clone(), None)
+            let mut spec = cluster.get("spec").context("cluster.yaml has no spec")?.clone();
+            // So small that the runbook has to expand them for a larger quota.
+            let claim = json!({"spec": {"resources": {"requests": {"storage": "2Gi"}}}});
+            production::merge(&mut spec, &json!({"storage": {"volumeClaimTemplate": claim}}));
+            (spec, None)
         }
         Example::Checklist => {
             let mut bucket = Bucket::start(sandbox).await?;

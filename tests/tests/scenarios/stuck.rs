@@ -272,7 +272,7 @@ pub(crate) async fn replace_after(cluster: &TestCluster, duration: &str) -> Resu
     cluster.change(json!({"recovery": {"replaceAfter": duration}})).await
 }
 
-/// Shortens `replaceAfter` only until the member is removed, because it also limits the start of the next member.
+/// Shortens `replaceAfter` only until the member is removed, so that no later restart costs a member.
 pub(crate) async fn remove_after(cluster: &TestCluster, member: &str, after: &str) -> Result<()> {
     replace_after(cluster, after).await?;
     is_removed(cluster, member).await?;

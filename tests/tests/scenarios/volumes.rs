@@ -24,7 +24,7 @@ use crate::lifecycle::shared::{created, emptied};
 use crate::nodes::wait_for_all_nodes;
 use crate::recovery::recovered;
 use crate::storage::storage;
-use crate::{data, hibernation, rolling};
+use crate::{data, hibernation, rolling, stuck};
 
 #[tokio::test]
 async fn members_keep_their_volumes_through_a_rollout_a_hibernation_and_kills() -> Result<()> {
@@ -37,6 +37,8 @@ async fn members_keep_their_volumes_through_a_rollout_a_hibernation_and_kills() 
             sandbox, &cluster,
         );
         sandbox.feature("hibernation", sandbox.never_stalled(step)).await?;
+        let step = stuck::a_member_whose_disk_is_gone_is_replaced(sandbox, &cluster);
+        sandbox.feature("replacement of a stuck member", sandbox.never_stalled(step)).await?;
         let step = members_return_and_one_without_its_volume_is_replaced(sandbox, &cluster);
         sandbox.feature("members on volumes", step).await
     })

@@ -11,6 +11,14 @@ pub const SERVED: &str = "etcd.coreos.com/served";
 /// soon as there is data.
 pub const HOLDS: &str = "etcd.coreos.com/holds-data-of";
 
+/// On the `PersistentVolumeClaim` of a member and on its pod: `NAMESPACE/MEMBER/CLUSTER-UID` at the creation of that
+/// claim. The guard refuses data that was written for another owner.
+pub const DATA_OWNER: &str = "etcd.coreos.com/data-owner";
+
+/// On a `PersistentVolumeClaim` whose data the guard has refused: whose data that is. The operator never deletes such a
+/// claim.
+pub const FOREIGN_DATA: &str = "etcd.coreos.com/foreign-data";
+
 /// On the `PersistentVolumeClaim` of a member: the namespace in the host names of the members.
 pub const NAMESPACE: &str = "etcd.coreos.com/namespace";
 
@@ -69,7 +77,8 @@ pub const POLICY: &str = "etcd.coreos.com/pod-policy";
 /// operator sees what the spec has no longer.
 pub const GIVEN: &str = "etcd.coreos.com/from-spec";
 
-/// With `TLS.auto`: the hashes of the CA certificates that etcd in this pod trusts. etcd reads them only at its start.
+/// The hashes of the CAs that etcd in this pod trusts, with `TLS.static` also their expiry. etcd reads CAs only at its
+/// start.
 pub const TRUSTS: &str = "etcd.coreos.com/trusts";
 
 /// The image that the operator has set. The spec of the pod may contain another one, for instance if a webhook has

@@ -10,7 +10,7 @@ pub const READY: &str = "Ready";
 /// True while the operator changes the object to match its spec; absent otherwise.
 pub const RECONCILING: &str = "Reconciling";
 
-/// True while the operator cannot continue before a person changes something; absent otherwise.
+/// True while a person has to change something, or after ten minutes without progress; absent otherwise.
 pub const STALLED: &str = "Stalled";
 
 /// True while a majority of the voters is healthy, so clients can read and write.
@@ -142,6 +142,10 @@ pub mod reason {
     pub const MEMBER_UNHEALTHY: &str = "MemberUnhealthy";
     /// A member is missing and will be replaced.
     pub const MEMBER_MISSING: &str = "MemberMissing";
+    /// The operator neither replaces nor removes a member, and a person has to act.
+    pub const MEMBER_KEPT: &str = "MemberKept";
+    /// The cluster has no Service for clients.
+    pub const SERVICE_MISSING: &str = "ServiceMissing";
     /// Kubernetes refuses to create a pod or its volume: a quota, a limit range or a policy. `ReplicaSets` have the
     /// same reason.
     pub const FAILED_CREATE: &str = "FailedCreate";
@@ -239,6 +243,8 @@ pub mod reason {
     pub const VOLUME_GROWING: &str = "VolumeGrowing";
     /// Kubernetes refuses to expand a volume.
     pub const VOLUME_NOT_GROWN: &str = "VolumeNotGrown";
+    /// A member is not started, because its volume holds data that is not its own.
+    pub const FOREIGN_DATA: &str = "ForeignData";
     /// The spec contains a field that this release does not support.
     pub const NOT_IMPLEMENTED: &str = "NotImplemented";
     /// The Secret with the key for JSON Web Tokens is missing, or does not hold a usable key.

@@ -15,6 +15,9 @@ use crate::values::observed::{Member, MemberPod, PodState};
 /// The shortest time that a running etcd gets. While it replays its log, nothing shows its progress.
 pub const REPLAY_TIME: SignedDuration = SignedDuration::from_mins(15);
 
+/// The shortest time that a new member gets, because its image may have to be pulled and its volume attached.
+const START_TIME: SignedDuration = SignedDuration::from_mins(2);
+
 /// After this many new members in a row have failed to join, the next one stays as it is. Their cause is evidently not
 /// one that another member would escape.
 pub const MOST_FAILED_JOINS: usize = 2;
@@ -72,7 +75,7 @@ impl<'a> ClusterView<'a> {
     /// Whether a pod that waits to join has not started in time, so that another one should be tried.
     pub(crate) fn is_start_overdue(&self, number: u32) -> bool {
         let outage = self.healing.outages.get(&number);
-        outage.is_some_and(|outage| self.now >= self.deadline_after(outage.since))
+        outage.is_some_and(|outage| self.now >= self.deadline_of_new_member(outage.since))
     }
 
     /// Whether a pod that waits to join stays although it does not start.
@@ -186,13 +189,21 @@ impl<'a> ClusterView<'a> {
                 .is_some_and(|it| self.is_last_attempt(it) && has_data(it) && has_had_its_time(it))
     }
 
+    fn deadline_of_new_member(&self, since: Timestamp) -> Timestamp {
+        self.deadline_after(since).max(since.checked_add(START_TIME).unwrap_or(Timestamp::MAX))
+    }
+
     /// When this member is replaced unless it recovers.
     fn deadline(&self, member: &Member) -> Timestamp {
         let Some(outage) = member.number.and_then(|number| self.healing.outages.get(&number))
         else {
             return Timestamp::MAX;
         };
-        let deadline = self.deadline_after(outage.since);
+        let deadline = if member.learner {
+            self.deadline_of_new_member(outage.since)
+        } else {
+            self.deadline_after(outage.since)
+        };
         if !self.pod(member).is_some_and(|pod| matches!(pod.state, PodState::Running { .. })) {
             return deadline;
         }

@@ -588,6 +588,8 @@ spec:
                       A drill compares each key's name, value, revisions, version and lease at the restored revision, so a store that lags behind still passes. If etcd has compacted that revision, it compares the keys that have not changed since. A full database does not fail a drill; the message then asks for a larger quota.
 
                       The pod CLUSTER-drill has the members' resources and node rules, and prefers a node without a member, whose disk it could slow. It requests ephemeral storage of twice the database, plus 256 MiB, plus nine times the stored change log since the backup. Its etcd listens only on 127.0.0.1, and requires a certificate that no other client has.
+
+                      If Kubernetes refuses the pod, the operator retries with a lower memory request: the size of the database, plus 512 MiB, plus four times that change log. CPU and limits stay, so a quota on limits.memory needs room for one more member.
                     properties:
                       rto:
                         description: |-
@@ -706,7 +708,7 @@ spec:
                         type: integer
                         x-kubernetes-validations:
                         - message: >-
-                            volumeSizeInMB must be more than 0, such as 512, and large enough for
+                            volumeSizeInMB must be more than 0, such as 10240, and large enough for
                             maxBackups snapshots
                           rule: self > 0
                     required:
@@ -980,7 +982,7 @@ spec:
                       rule: self.matches('^[A-Za-z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+)*$')
                 type: object
                 x-kubernetes-validations:
-                - message: "backups on a PersistentVolume need its size: add pv: {volumeSizeInMB: 512}, or set storageType: S3"
+                - message: "backups on a PersistentVolume need its size: add pv: {volumeSizeInMB: 10240}, or set storageType: S3"
                   rule: self.storageType in ['S3', 'GCS', 'Azure'] || has(self.pv)
                 - message: "backups in GCS need a bucket: add gcs: {bucket: NAME}"
                   rule: self.storageType != 'GCS' || has(self.gcs)
@@ -2554,10 +2556,9 @@ spec:
                   replaceAfter:
                     default: 5m
                     description: >-
-                      How long a member may be failed, crash-looping or on an unreachable node before
-                      it is replaced, such as 90s, 5m or 1h30m. A member is replaced only while the
-                      others have a healthy quorum. A member whose pod and data are gone is replaced at
-                      once.
+                      How long a member may be unhealthy beside a healthy quorum before it is
+                      replaced, such as 90s, 5m or 1h30m. An etcd that runs gets at least 15 minutes. A member
+                      whose pod and data are gone is replaced at once.
                     maxLength: 24
                     type: string
                     x-kubernetes-validations:
@@ -3040,7 +3041,7 @@ spec:
                             type: string
                         type: object
                         x-kubernetes-validations:
-                        - message: "the volumes need a size: add resources: {requests: {storage: 8Gi}}"
+                        - message: "the volumes need a size: add resources: {requests: {storage: 10Gi}}"
                           rule: >-
                             has(self.resources) && has(self.resources.requests) && 'storage' in
                             self.resources.requests
@@ -4050,6 +4051,22 @@ spec:
                         format: date-time
                         type: string
                     type: object
+                  failedJoins:
+                    description: >-
+                      The last new members that were given up before they voted. Emptied when the
+                      cluster matches its spec, or the spec changes.
+                    items:
+                      description: A new member that was given up before it voted.
+                      properties:
+                        member:
+                          default: ""
+                          description: Its name.
+                          type: string
+                        node:
+                          description: The node of its pod, which the next member avoids.
+                          type: string
+                      type: object
+                    type: array
                   firstBackup:
                     description: >-
                       The ID of the first backup of this cluster that the operator has seen, even if

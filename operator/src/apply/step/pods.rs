@@ -78,8 +78,8 @@ impl StepRunner<'_> {
     /// Whether this pod has had its time to become a member.
     fn has_not_started_in_time(&self, number: u32) -> bool {
         let pod = self.current.observed.pods.get(&number);
-        let has_failed =
-            |pod: &MemberPod| !pod.marked && !(pod.published && pod.state == PodState::Gated);
+        let is_ready = |pod: &MemberPod| pod.published && pod.state == PodState::Gated;
+        let has_failed = |pod: &MemberPod| !pod.marked && !is_ready(pod);
         let waited = self.current.healing.outages.get(&number);
         let waited = waited.map(|outage| clock::now().duration_since(outage.since));
         pod.is_some_and(has_failed)

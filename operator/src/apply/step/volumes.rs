@@ -140,7 +140,7 @@ impl StepRunner<'_> {
             ask: self.peer_addresses(number),
             old: self.old_members(),
             leaving: self.predecessor(number),
-            off: Vec::new(),
+            off: crate::resources::placement::NodeLimits::default(),
         };
         let own = Box::new(self.cluster.for_member(number));
         if self.cluster.modes.members.get(&number).is_some_and(|mode| mode.tls != own.tls_mode()) {

@@ -2,7 +2,7 @@
 
 use planner::Phase;
 
-use crate::apply::{image_pull, objects, pod_metadata, restore_source, volume_sizes};
+use crate::apply::{foreign_data, image_pull, objects, pod_metadata, restore_source, volume_sizes};
 use crate::clock::now;
 use crate::controllers::context::Context;
 use crate::controllers::decision::{Decision, backup_context};
@@ -35,6 +35,7 @@ pub async fn apply(decided: &Decision, ctx: &Context, history: &mut History) -> 
     let refused = &mut history.refused_sizes;
     let volumes =
         volume_sizes::follow_spec(&ctx.client, &decided.cluster, &decided.current, refused).await;
+    let kept = Box::pin(foreign_data::keep_volumes(&ctx.client, &decided.current)).await;
     let metadata = pod_metadata::follow_spec(&ctx.client, &decided.cluster, &decided.current).await;
     let pulled = pull_image(decided, ctx, history).await;
     objects::apply_all(&ctx.client, &ctx.caches, &decided.cluster, &decided.current)
@@ -42,6 +43,7 @@ pub async fn apply(decided: &Decision, ctx: &Context, history: &mut History) -> 
         .and(pulled)
         .and(labelled)
         .and(volumes)
+        .and(kept)
         .and(metadata)
 }
 

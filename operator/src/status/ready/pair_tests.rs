@@ -74,6 +74,7 @@ const CAUSES: &[(Fact, Need)] = &[
     (Problem(TLS_READY, "ApprovalRequired"), User),
     (Problem(STORAGE_READY, "VolumeTooSmall"), User),
     (Problem(STORAGE_READY, "VolumeNotGrown"), User),
+    (Problem(STORAGE_READY, "ForeignData"), User),
     (Backups("InvalidPolicy"), User),
     (RolledBack, User),
     (Planned(Phase::Failed, Detail::Nothing), User),
@@ -390,7 +391,7 @@ fn the_end_of_a_cause_restarts_the_clock() {
 fn causes_that_alternate_stall_as_one() {
     for [(first, _), (second, _)] in pairs() {
         let mut operator = Operator::default();
-        let both = [Reconciled::new(&[first]), Reconciled::new(&[second])];
+        let both: Vec<_> = [first, second].iter().map(|it| Reconciled::new(&[*it])).collect();
         let minutes = [0, 1, 2, 3, 8, 12, 13].into_iter().zip(both.iter().cycle());
         let stalls: Vec<_> =
             minutes.map(|(minute, found)| operator.stalls(found, minute)).collect();

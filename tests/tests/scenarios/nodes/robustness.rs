@@ -119,7 +119,7 @@ async fn change_the_cluster(
     let leader = cluster.ready(3).await?.leader()?.clone();
     checker.step(sandbox, "healing").await?;
     Box::pin(lose(sandbox, cluster, slice::from_ref(&leader))).await?;
-    Box::pin(is_removed(cluster, &leader.name_any(), TIMEOUT)).await?;
+    Box::pin(is_removed(cluster, &leader.name_any())).await?;
     cluster.ready(3).await?;
 
     checker.step(sandbox, "scaling").await?;

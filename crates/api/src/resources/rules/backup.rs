@@ -5,7 +5,7 @@ use super::rule::Rule;
 pub(crate) const BACKUP: [Rule; 5] = [
     Rule {
         rule: "self.storageType in ['S3', 'GCS', 'Azure'] || has(self.pv)",
-        message: "backups on a PersistentVolume need its size: add pv: {volumeSizeInMB: 512}, or set storageType: S3",
+        message: "backups on a PersistentVolume need its size: add pv: {volumeSizeInMB: 10240}, or set storageType: S3",
     },
     Rule {
         rule: "self.storageType != 'GCS' || has(self.gcs)",
@@ -112,7 +112,7 @@ pub(crate) const CLUSTER_NAME: [Rule; 1] = [Rule {
 
 pub(crate) const VOLUME_SIZE: [Rule; 1] = [Rule {
     rule: "self > 0",
-    message: "volumeSizeInMB must be more than 0, such as 512, and large enough for maxBackups snapshots",
+    message: "volumeSizeInMB must be more than 0, such as 10240, and large enough for maxBackups snapshots",
 }];
 
 pub(crate) const BACKUP_INTERVAL: [Rule; 1] = [Rule {

@@ -10,7 +10,7 @@ pub(crate) const STORAGE: [Rule; 1] = [Rule {
 pub(crate) const CLAIM: [Rule; 1] = [Rule {
     rule: "has(self.resources) && has(self.resources.requests) && \
            'storage' in self.resources.requests",
-    message: "the volumes need a size: add resources: {requests: {storage: 8Gi}}",
+    message: "the volumes need a size: add resources: {requests: {storage: 10Gi}}",
 }];
 
 /// Schema of an access mode. The length is what lets the API server bound the rules' cost.

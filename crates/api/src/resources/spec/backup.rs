@@ -127,6 +127,10 @@ pub struct BackupPolicy {
     /// disk it could slow. It requests ephemeral storage of twice the database, plus 256 MiB, plus nine times the
     /// stored change log since the backup. Its etcd listens only on 127.0.0.1, and requires a certificate that no
     /// other client has.
+    ///
+    /// If Kubernetes refuses the pod, the operator retries with a lower memory request: the size of the database, plus
+    /// 512 MiB, plus four times that change log. CPU and limits stay, so a quota on limits.memory needs room for one
+    /// more member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drill: Option<DrillPolicy>,
 

@@ -48,11 +48,12 @@ async fn no_step_deletes_a_claim_with_foreign_data() {
     };
     let claim: Answer = |_| (StatusCode::OK, json!({"metadata": {"name": "data-orders-0002"}}));
     let with_pod: [Answer; 2] = [our_pod, claim];
-    for (current, step, answers) in [
+    let cases = vec![
         (noted(), Step::DeleteVolume { number: 2 }, &with_pod[1..]),
         (noted(), Step::DeletePod { number: 2 }, &with_pod[..]),
         (reported(), Step::DeletePod { number: 2 }, &with_pod[..]),
-    ] {
+    ];
+    for (current, step, answers) in cases {
         let (outcome, calls) = Box::pin(act_with(current, step, answers)).await;
         assert_eq!(outcome.unwrap(), StepOutcome::Done);
         let last = calls.last().unwrap();

@@ -1,5 +1,6 @@
 //! Which calls a step makes, in which order, and what it does when one is refused.
 
+pub mod foreign_data;
 pub mod images;
 pub mod maintenance;
 pub mod raft_snapshot;
