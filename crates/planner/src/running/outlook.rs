@@ -23,7 +23,10 @@ pub fn prospects(
     let mut all: Vec<Prospect> = view.all().filter_map(|member| view.prospect(member)).collect();
     // The removal of a member that answers waits until the cluster has its full size.
     if all.iter().all(|prospect| *prospect == Prospect::Removed) {
-        all.extend(hindrance(&view).map(Prospect::Kept));
+        // A leader cannot leave while only the old members of an adopted etcd could take over.
+        let waits_for_old = !all.is_empty() && view.is_adopting();
+        let exception = hindrance(&view).or(waits_for_old.then_some(Exception::Unmanaged));
+        all.extend(exception.map(Prospect::Kept));
     }
     all
 }

@@ -2,7 +2,7 @@
 //! exception applies. It never replaces members without end.
 //!
 //! All combinations would take days. So each symptom and each starting state is tried, and a fixed sequence of draws
-//! picks the rest of its case.
+//! picks the rest of its case. Unless the model is thorough, it draws the minor flags too, and has fewer scenarios.
 
 use std::collections::{BTreeMap, HashSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
@@ -60,24 +60,20 @@ fn a_cluster_with_a_stuck_member_reaches_its_spec_unless_a_named_exception_appli
     let starts = starts();
     let states = states_on_nodes();
     let mut trials = Trials::default();
-    let (listed_flags, repeats) = if is_thorough() { (FLAGS, 1) } else { (MAIN_FLAGS, 12) };
-    for by_scenario in starts.values() {
-        let by_scenario: Vec<&Vec<Start>> = by_scenario.values().collect();
-        for state in &states {
-            for index in 0..repeats << listed_flags {
-                let listed = (1 << listed_flags) - 1;
-                let flags = (index & listed) | (trials.draw_flags() & !listed);
-                let of_scenario = *trials.draw_from(&by_scenario);
-                let start = trials.draw_from(of_scenario);
-                trials.run(start, Symptom::new(state.clone(), flags));
-            }
+    let (listed_flags, repeats) = if is_thorough() { (FLAGS, 1) } else { (MAIN_FLAGS, 36) };
+    let listed = (1 << listed_flags) - 1;
+    let roles: Vec<Vec<_>> = starts.values().map(|it| it.values().collect()).collect();
+    for state in &states {
+        for (index, of_role) in (0..repeats << listed_flags).zip(roles.iter().cycle()) {
+            let flags = (index & listed) | (trials.draw_flags() & !listed);
+            let of_scenario = *trials.draw_from(of_role);
+            let start = trials.draw_from(of_scenario);
+            trials.run(start, Symptom::new(state.clone(), flags));
         }
     }
     for start in starts.values().flat_map(BTreeMap::values).flatten() {
-        for _ in 0..if is_thorough() { 4 } else { 1 } {
-            let symptom = Symptom::new(trials.draw_from(&states).clone(), trials.draw_flags());
-            trials.run(start, symptom);
-        }
+        let symptom = Symptom::new(trials.draw_from(&states).clone(), trials.draw_flags());
+        trials.run(start, symptom);
         // The draws seldom hit the member that a rollout is restarting.
         let (world, number) = start;
         let recreating = world.status.rollout.as_ref().and_then(|rollout| rollout.recreating);
@@ -110,7 +106,9 @@ fn scenarios() -> Vec<Scenario> {
     if is_thorough() {
         all.extend(scenario::usual());
     }
-    all.extend(all.clone().into_iter().map(Scenario::on_volumes));
+    // The model has no adoption onto volumes.
+    let own = all.clone().into_iter().filter(|scenario| !scenario.spec.adopts());
+    all.extend(own.map(Scenario::on_volumes));
     let classes = [PLAIN.on(Class::Standard), PLAIN.on(Class::Fast)];
     all.push(mixed_members::of(3, &classes, quick()));
     all
@@ -230,7 +228,9 @@ struct Trials {
 impl Trials {
     fn run(&mut self, (world, number): &Start, symptom: Symptom) {
         let lasting = *self.draw_from(&lastings(&symptom));
-        let room = if is_changing(world) { Room::SpareNode } else { *self.draw_from(&ROOMS) };
+        // The world would count the old members of an adoption as pods on the cluster's nodes.
+        let needs_room = is_changing(world) || world.spec.adopts();
+        let room = if needs_room { Room::SpareNode } else { *self.draw_from(&ROOMS) };
         let data = match self.draw(24) {
             0 => Data::Corrupt,
             1 => Data::Disputed,

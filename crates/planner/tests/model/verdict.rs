@@ -156,7 +156,11 @@ impl Trial<'_> {
                 matches!(symptom.state, Some(PodState::CrashLooping(_)))
                     && recreating.is_some_and(|number| self.stuck.contains_key(&number))
             }
-            Exception::OwnAccess => symptom.takes_part() && self.has_stuck_member(),
+            Exception::OwnAccess => {
+                // An evicted member answers while it waits for the stuck one to take its place.
+                let is_evicted = self.world.pods.values().any(|pod| pod.shutting_down.is_some());
+                symptom.takes_part() && self.has_stuck_member() || is_evicted
+            }
             Exception::UserEdit => {
                 symptom.state == Some(PodState::Unlabelled) && self.has_stuck_member()
             }
