@@ -18,6 +18,7 @@ pub enum Renewed {
 
 /// A member that still uses a certificate from before a renewal.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a finding of its own")]
 pub struct OutdatedMember {
     /// Name of the pod.
     pub name: String,
@@ -35,6 +36,8 @@ pub struct OutdatedMember {
     pub is_isolated: bool,
     /// Whether a new pod is expected to help now.
     pub needs_new_pod: bool,
+    /// Whether the kubelet may still be about to deliver the renewed certificate.
+    pub is_on_its_way: bool,
 }
 
 /// The judgement of the certificates that the members use.
@@ -98,6 +101,12 @@ fn message(first: &OutdatedMember, outdated: &[OutdatedMember]) -> String {
             format!("{verb} on {}", until.strftime("%Y-%m-%d at %H:%M UTC"))
         },
     );
+    if first.is_on_its_way {
+        return format!(
+            "the renewed certificate in Secret {secret} has not reached {names} yet. The previous certificate {expiry}. \
+             The kubelet needs about two minutes, so do not delete any pod"
+        );
+    }
     let remedy = if first.has_expired {
         "If all members have volumes, delete these pods all at once. Otherwise see docs/runbook.md"
     } else {

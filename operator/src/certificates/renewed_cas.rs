@@ -39,5 +39,6 @@ pub fn find(
         has_expired,
         is_isolated: role == CertificateRole::Peer && has_expired && !started_later,
         needs_new_pod: renewed.from <= now,
+        is_on_its_way: false,
     })
 }

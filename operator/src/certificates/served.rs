@@ -151,6 +151,7 @@ impl Port {
         let has_expired = served.until < now;
         // If a pod from after the renewal has the old file too, the next one would as well.
         let is_older_pod = member.created.is_some_and(|created| created < self.since);
+        let is_on_its_way = answered.duration_since(self.since) < KUBELET_DELAY;
         self.is_outdated(served, answered).then(|| OutdatedMember {
             name: member.name.clone(),
             uid: member.uid.clone(),
@@ -159,7 +160,8 @@ impl Port {
             until: Some(served.until),
             has_expired,
             is_isolated: has_expired && self.ordered.port == ports::PEER,
-            needs_new_pod: is_older_pod && answered.duration_since(self.since) >= KUBELET_DELAY,
+            needs_new_pod: is_older_pod && !is_on_its_way,
+            is_on_its_way,
         })
     }
 }

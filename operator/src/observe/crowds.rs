@@ -116,7 +116,7 @@ impl<'a> Layout<'a> {
             self.nodes.iter().filter(is_excluded).map(|node| node.name_any()).collect();
         excluded_nodes.sort_unstable();
         let excluded_zones = zones.iter().map(ToString::to_string).collect();
-        NodeLimits { excluded_nodes, excluded_zones, avoided_nodes: Vec::new() }
+        NodeLimits { excluded_nodes, excluded_zones, ..NodeLimits::default() }
     }
 
     /// The node of this pod.
@@ -151,15 +151,21 @@ fn count(groups: &Groups<'_>, name: &str) -> usize {
     groups.get(name).map_or(0, Vec::len)
 }
 
+/// The member that still has to leave for this one. Nobody has to if both are within the size, as after `spec.size`
+/// was raised.
+pub fn replaced_by(current: &ClusterState, new: u32) -> Option<u32> {
+    let listed = current.members()?.numbers();
+    let size = usize::try_from(current.cluster.spec.size).unwrap_or_default();
+    let has_room_for_both = listed.contains(&new) && listed.len() <= size;
+    let old = current.pods.get(&new)?.annotations().get(annotations::INSTEAD_OF)?;
+    current.name.number(old).filter(|old| listed.contains(old) && !has_room_for_both)
+}
+
 fn members_by_node(current: &ClusterState) -> Groups<'_> {
     let listed = current.members().map(planner::Members::numbers).unwrap_or_default();
-    let replaces = |pod: &Pod| {
-        let old = pod.annotations().get(annotations::INSTEAD_OF)?;
-        current.name.number(old).filter(|old| listed.contains(old))
-    };
     let mut nodes = Groups::new();
     for (number, pod) in current.pods.iter().filter(|(number, _)| listed.contains(number)) {
-        if let Some(node) = node_name(pod).filter(|_| replaces(pod).is_none()) {
+        if let Some(node) = node_name(pod).filter(|_| replaced_by(current, *number).is_none()) {
             nodes.entry(node).or_default().push(*number);
         }
     }

@@ -36,6 +36,8 @@ impl EarlierCluster {
         };
         let is_data = |claim: &PersistentVolumeClaim| {
             claim.labels().get(labels::NODE).is_some_and(|it| data_claim(it) == claim.name_any())
+                // Its cluster never used it.
+                && !claim.annotations().contains_key(annotations::FOREIGN_DATA)
         };
         let (namespace, name) = (cluster.namespace().unwrap_or_default(), cluster.name_any());
         let has_no_owner = |head: &Head| head.is_of(&name) && !head.is_owned;

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use api::v1beta1::Health;
+use api::v1beta1::{Health, Phase};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use planner::internal::{Healing, Outage};
@@ -13,10 +13,15 @@ use planner::{Member, Members, PodState, quorum};
 use crate::observe::state::ClusterState;
 use crate::record::failed_joins;
 
-/// When the etcd of each unhealthy member was first seen to run, by member ID. The start of its container or pod does
-/// not do, because a hung etcd is restarted or evicted again and again.
+/// What the status and the pods do not record about outages.
 #[derive(Default)]
-pub struct Outages(HashMap<u64, Timestamp>);
+pub struct Outages {
+    /// When the etcd of each unhealthy member was first seen to run, by member ID. The start of its container or pod
+    /// does not do, because a hung etcd is restarted or evicted again and again.
+    first_starts: HashMap<u64, Timestamp>,
+    /// When a pause or unusable certificates last kept the operator from giving a member a new pod.
+    last_held: Option<Timestamp>,
+}
 
 impl Outages {
     /// What the planner's deadline depends on. The leader is known not to replicate to the `silent` members.
@@ -26,15 +31,22 @@ impl Outages {
         silent: &BTreeSet<u32>,
         now: Timestamp,
     ) -> Healing {
+        let phase = current.cluster.status.as_ref().and_then(|status| status.phase);
+        let lacks_certificates =
+            current.certificates.problem().is_some_and(|it| it.concerns_members);
+        if phase == Some(Phase::Paused) || lacks_certificates {
+            self.last_held = Some(now);
+        }
         let Some(members) = current.members() else { return Healing::default() };
-        let earlier = std::mem::take(&mut self.0);
+        let earlier = std::mem::take(&mut self.first_starts);
         let mut outages = of_waiting_pods(current, members);
         for member in members.members.iter().filter(|member| !member.healthy) {
             let Some(number) = member.number else { continue };
             let known = earlier.get(&member.id).copied();
             let running_since = known.or_else(|| started(current, number));
-            self.0.extend(running_since.map(|since| (member.id, since)));
+            self.first_starts.extend(running_since.map(|since| (member.id, since)));
             let since = reported_since(current, member, Health::Unhealthy).unwrap_or(now);
+            let since = self.last_held.map_or(since, |held| held.max(since));
             let is_replicated = !silent.contains(&number);
             outages.insert(number, Outage { since, running_since, is_replicated });
         }
@@ -174,6 +186,16 @@ mod tests {
         let since: Vec<_> =
             healing.outages.iter().map(|(number, it)| (*number, it.since)).collect();
         assert_eq!(since, [(3, at(50)), (4, at(100))]);
+    }
+
+    #[test]
+    fn the_time_of_a_pause_does_not_count() {
+        let (mut outages, mut current) = (Outages::default(), cluster(&[UP, UP, DOWN]));
+        for (phase, minute) in [(Phase::Paused, 90), (Phase::Healing, 92)] {
+            Arc::make_mut(&mut current.cluster).status.as_mut().unwrap().phase = Some(phase);
+            let healing = outages.read(&current, &BTreeSet::new(), at(minute));
+            assert_eq!(healing.outages[&2].since, at(90));
+        }
     }
 
     #[test]

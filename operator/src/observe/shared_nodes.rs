@@ -17,14 +17,14 @@ use k8s_openapi::api::core::v1::{Node, NodeSelector, Pod};
 use kube::ResourceExt;
 use planner::Sharing;
 
-use crate::observe::crowds::{Crowd, Layout, Place, node_name};
+use crate::observe::crowds::{Crowd, Layout, Place, node_name, replaced_by};
 use crate::observe::move_turns::Demand;
 use crate::observe::scheduling::{is_selected, takes};
 use crate::observe::state::ClusterState;
 use crate::resources::placement::NodeLimits;
 use crate::spec::SpecProblem;
 
-/// A new member that no node accepts for this long has failed. An autoscaler adds a node within
+/// A new member that gets no node or no volume for this long has failed. An autoscaler adds a node within
 /// some minutes.
 const UNSCHEDULABLE_FOR: SignedDuration = SignedDuration::from_mins(5);
 
@@ -70,7 +70,8 @@ impl Moves<'_> {
         let crowds = self.layout.crowds();
         let has_successor = |crowd: &Crowd| self.with_successor(crowd).is_some();
         let chosen = if crowds.iter().any(has_successor) {
-            crowds.iter().find_map(|crowd| self.continued(crowd))
+            // A move out of a zone also leaves a node, but only the zone may justify a replacement.
+            crowds.iter().rev().find_map(|crowd| self.continued(crowd))
         } else {
             crowds.iter().find_map(|crowd| self.begun(crowd))
         };
@@ -92,21 +93,17 @@ impl Moves<'_> {
     /// The move whose successor exists, unless that has found no node, or none that is better.
     fn continued<'c>(&self, crowd: &'c Crowd) -> Option<Move<'c>> {
         let (member, new) = self.with_successor(crowd)?;
-        let revision = self.current.observed.revisions.get(&new);
-        let unschedulable = revision.and_then(|it| it.unschedulable.as_ref());
-        let is_late =
-            unschedulable.is_some_and(|it| self.now.duration_since(it.since) >= UNSCHEDULABLE_FOR);
         let pod = self.current.pods.get(&new)?;
-        let has_landed_well =
-            || self.layout.node_of(pod).is_some_and(|node| self.layout.is_better(crowd, node));
+        let goes_on = if node_name(pod).is_some() {
+            self.layout.node_of(pod).is_some_and(|node| self.layout.is_better(crowd, node))
+        } else {
+            let created = pod.creation_timestamp();
+            created.is_none_or(|it| self.now.duration_since(it.0) < UNSCHEDULABLE_FOR)
+        };
         let needs_turn = crowd.place == Place::Zone || self.has_volume(member);
         let is_replacement = needs_turn && self.layout.is_majority(crowd);
         let demand = if is_replacement { Demand::Continue } else { Demand::None };
-        (!is_late && (node_name(pod).is_none() || has_landed_well())).then_some(Move {
-            crowd,
-            member,
-            demand,
-        })
+        goes_on.then_some(Move { crowd, member, demand })
     }
 
     /// The newest member for which there is a better node. One that keeps its volume comes first.
@@ -120,8 +117,12 @@ impl Moves<'_> {
             let is_usable = |node| self.pinned.get(member).is_none_or(|it| is_selected(node, it));
             self.better_nodes(crowd, *member).any(is_usable)
         };
-        if let Some(member) = newest_first().find(can_follow).filter(|_| crowd.place != Place::Zone)
-        {
+        // The nodes to which a volume could follow may have no room, which only a failed move shows.
+        let needs_replacement = crowd.place == Place::Zone
+            || self.layout.is_majority(crowd)
+                && self.last_failure(crowd).is_some()
+                && !self.current.claims.is_empty();
+        if let Some(member) = newest_first().find(can_follow).filter(|_| !needs_replacement) {
             return Some(Move { crowd, member, demand: Demand::None });
         }
         let member = newest_first().find(|it| self.better_nodes(crowd, *it).next().is_some())?;
@@ -157,7 +158,7 @@ impl Moves<'_> {
     /// A member of the crowd, and the new member that is to replace it.
     fn with_successor(&self, crowd: &Crowd) -> Option<(u32, u32)> {
         self.current.pods.iter().find_map(|(new, pod)| {
-            let old = self.current.name.number(pod.annotations().get(annotations::INSTEAD_OF)?)?;
+            let old = replaced_by(self.current, *new)?;
             // A failed rollout deletes the successor's pod. While that terminates, it must not pass for a move.
             let stays = pod.metadata.deletion_timestamp.is_none();
             (stays && crowd.members.contains(&old)).then_some((old, *new))
@@ -167,9 +168,12 @@ impl Moves<'_> {
     /// The end of the pause after a failed move, if that is still to come.
     fn next_try(&self, crowd: &Crowd) -> Option<Timestamp> {
         let pause = if self.current.claims.is_empty() { RETRY } else { RETRY_WITH_VOLUME };
+        self.last_failure(crowd)?.checked_add(pause).ok().filter(|end| self.now < *end)
+    }
+
+    fn last_failure(&self, crowd: &Crowd) -> Option<Timestamp> {
         let pods = crowd.members.iter().filter_map(|number| self.current.pods.get(number));
-        let failed = pods.filter_map(|pod| failed_move(pod)).max()?;
-        failed.checked_add(pause).ok().filter(|end| self.now < *end)
+        pods.filter_map(|pod| failed_move(pod)).max()
     }
 
     fn problem(&self, crowd: &Crowd, moves: Option<u32>) -> Option<SpecProblem> {
@@ -177,14 +181,13 @@ impl Moves<'_> {
         if !self.layout.is_majority(crowd) || !crowd.members.iter().any(has_better) {
             return None;
         }
-        let next = if let Some(why) = &self.current.observed.pod_refusal {
-            format!("none can move, because Kubernetes refuses a new member: {why}")
-        } else if let Some(member) = moves {
-            format!("{} will move", self.current.name.member(member))
+        let next = if let Some(member) = moves {
+            let name = self.current.name.member(member);
+            format!("{name} will move once Kubernetes has accepted and scheduled the new pod")
         } else if let Some(time) = self.next_try(crowd) {
             format!(
-                "the last move failed and will be retried at {}: check that another node has room for a member and \
-                 its volume",
+                "the last move failed and will be retried at {}: check that another node and the quota have room \
+                 for one more member and its volume",
                 time.strftime("%FT%TZ")
             )
         } else {

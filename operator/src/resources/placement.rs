@@ -39,6 +39,8 @@ pub struct NodeLimits {
     pub excluded_zones: Vec<String>,
     /// It prefers other nodes than these.
     pub avoided_nodes: Vec<String>,
+    /// With `antiAffinity`, it waits until the pod of the member that it replaces has left its node.
+    pub waits_for_leaving: bool,
 }
 
 /// What distinguishes the placement of one member from that of the others.
@@ -67,7 +69,10 @@ impl Placement {
         }
         // This rule counts the member's own successor, because `antiAffinity` promises that no two share a node.
         let mut members = label_selector(cluster);
-        self.ignore_leaving(cluster, &mut members);
+        // When a pod is deleted, the scheduler of Kubernetes 1.32 retries only pods whose own rules count it.
+        if !(cluster.pod.anti_affinity && self.limits.waits_for_leaving) {
+            self.ignore_leaving(cluster, &mut members);
+        }
         let apart = PodAffinityTerm {
             label_selector: Some(members),
             topology_key: HOSTNAME_TOPOLOGY.into(),
@@ -369,7 +374,8 @@ mod tests {
     fn a_new_member_is_kept_from_excluded_nodes_and_zones_and_prefers_others_to_avoided_ones() {
         let [excluded_nodes, excluded_zones, avoided_nodes] =
             ["n1", "a", "n2"].map(|name| vec![name.to_owned()]);
-        let limits = NodeLimits { excluded_nodes, excluded_zones, avoided_nodes };
+        let limits =
+            NodeLimits { excluded_nodes, excluded_zones, avoided_nodes, waits_for_leaving: false };
         let affinity = Placement { limits, ..successor() }.affinity(&of(&json!({})));
         let nodes = serde_json::to_value(affinity.node_affinity).unwrap();
         let not_in = |key, value| json!({"key": key, "operator": "NotIn", "values": [value]});

@@ -107,8 +107,13 @@ impl Situation<'_> {
         let problems = self.cluster.problems.iter();
         let problems = problems
             .filter_map(|it| Some(Cause::new(self.of_problem(it)?, it.reason, &it.message)));
-        let unreported =
-            [failed_rollout, self.missing_source(), self.kept_member(), self.service()];
+        let unreported = [
+            failed_rollout,
+            self.missing_source(),
+            self.kept_member(),
+            self.unready_member(),
+            self.service(),
+        ];
         let mut all: Vec<_> =
             reported.chain(problems).chain(unreported.into_iter().flatten()).collect();
         // Another cause may say why the members do not answer.
@@ -234,6 +239,14 @@ impl Situation<'_> {
         let message = format!("{remedy}; {}", self.plan.message);
         (self.plan.phase != Phase::Paused)
             .then(|| Cause::new(Need::User, reason::MEMBER_KEPT, &message))
+    }
+
+    /// The phase of a cluster whose members all answer stays `Running`, but Services lead only to ready pods.
+    fn unready_member(&self) -> Option<Cause> {
+        let is_unready = self.prospects.contains(&Prospect::Kept(Exception::OwnAccess));
+        let message = "a member answers, but its pod is not ready, so it gets no clients";
+        (is_unready && self.plan.phase == Phase::Running)
+            .then(|| Cause::new(Need::Work, reason::MEMBER_KEPT, message))
     }
 
     /// `None` for an exception that may end by itself. `Progressing` then has the cause.

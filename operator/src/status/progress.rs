@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use api::condition::{AUTH_READY, reason};
 use api::objects;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
@@ -140,10 +141,15 @@ fn running_container(pod: &Pod, name: &str) -> Option<Attempt> {
 /// The ordered backup, while it runs or is queued behind another one that runs.
 fn running_backup(situation: &Situation<'_>) -> Option<Attempt> {
     let (observed, sidecar) = (&situation.current.observed, situation.sidecar);
+    let failures = sidecar.and_then(|it| it.failing.as_ref()).map_or(0, |it| it.attempts);
+    let mut problems = situation.cluster.problems.iter();
+    let awaits_user = problems.any(|it| it.condition == AUTH_READY && it.reason == reason::WAITING);
+    if awaits_user && situation.plan.phase == Phase::Running && sidecar?.running.is_some() {
+        return Some(Attempt::Backup { order: AUTH_READY.to_owned(), failures });
+    }
     let Archive::Known { order: state, .. } = &observed.archive else { return None };
     let is_queued = matches!(state, OrderState::Pending { why: None })
         && sidecar.is_some_and(|sidecar| sidecar.running.is_some());
-    let failures = sidecar.and_then(|it| it.failing.as_ref()).map_or(0, |it| it.attempts);
     let order = observed.record.order_id()?;
     (is_queued || *state == OrderState::Uploading).then_some(Attempt::Backup { order, failures })
 }

@@ -22,8 +22,8 @@ use tests::scenario::{
 /// A `replaceAfter` that outlasts every scenario. A scenario shortens it only once the fault is there.
 pub(crate) const NEVER: &str = "24h";
 
-/// The `replaceAfter` of the clusters that wait for a deadline.
-const REPLACE_AFTER: (&str, Duration) = ("1m", Duration::from_mins(1));
+/// The `replaceAfter` of the clusters that wait for a deadline. A wait of under a minute does not delay `Stalled`.
+const REPLACE_AFTER: (&str, Duration) = ("90s", Duration::from_secs(90));
 /// The shortest time that a running etcd gets.
 const REPLAY_TIME: Duration = Duration::from_mins(15);
 /// The time without progress that sets `Stalled`.
@@ -53,7 +53,6 @@ pub(crate) async fn a_member_whose_disk_is_gone_is_replaced(
     })
     .await?;
 
-    // The pod of the successor must start within this time, too.
     remove_after(cluster, &name, "15s").await?;
 
     only_one_is_replaced(cluster, &before, &name).await?;

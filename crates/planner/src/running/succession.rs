@@ -14,8 +14,9 @@ use crate::values::observed::{Member, PodState};
 use crate::values::plan::{PlannedStep, Step};
 
 /// While a successor that needs the voter's node has waited for this long, the voter has no pod. If that has not helped
-/// by the end, the voter returns on its volume.
-const YIELDING: Range<SignedDuration> = UNSCHEDULABLE_AFTER..SignedDuration::from_mins(2);
+/// by the end, the voter returns on its volume. The scheduler may miss that the node is free, but retries every pod after
+/// five minutes.
+const YIELDING: Range<SignedDuration> = UNSCHEDULABLE_AFTER..SignedDuration::from_mins(7);
 
 /// Creates the successor's pod, makes room for it, or removes the voter.
 pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {

@@ -229,10 +229,10 @@ fn a_member_frees_its_node_for_a_while_and_keeps_its_volume() {
     let waited = |seconds| overdue().with_successor().blocked_by_anti_affinity(FOURTH, 3, seconds);
     assert_eq!(waited(9).step(), None);
     assert_eq!(waited(10).step(), Some(Step::RecreatePod { number: THIRD, image: None }));
-    assert_eq!(waited(119).without_pod(THIRD).step(), None);
-    let returns = waited(120).without_pod(THIRD).step();
+    assert_eq!(waited(419).without_pod(THIRD).step(), None);
+    let returns = waited(420).without_pod(THIRD).step();
     assert!(matches!(returns, Some(Step::CreatePod { number: THIRD, .. })), "{returns:?}");
-    waited(120).assert_kept(Exception::NoPlace);
+    waited(420).assert_kept(Exception::NoPlace);
 }
 
 #[test]

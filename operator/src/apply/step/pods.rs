@@ -50,6 +50,12 @@ impl StepRunner<'_> {
         let old = self.old_members();
         let start = MemberStart::Joiner { initial, ask, old, leaving, off };
         let begun = self.create_new_member(number, &start).await;
+        let moving = leaving.filter(|_| self.current.healing.moves_by_replacement);
+        if let Some(old) = moving.and_then(|old| self.current.pods.get(&old))
+            && begun.as_ref().is_err_and(is_unacceptable)
+        {
+            self.annotate_node(old).await?;
+        }
         match begun {
             Err(error) if leaving.is_some() && is_unacceptable(&error) => Ok(refused(&error)),
             begun => self.unless_last_good_template(begun),
@@ -59,10 +65,10 @@ impl StepRunner<'_> {
     /// A member that moves must get a better node. For one that is down, any node is better than none.
     fn node_limits(&self, leaving: Option<u32>) -> NodeLimits {
         let ClusterState { observed, healing, move_limits, cluster, .. } = self.current;
-        let is_moving = leaving.is_some_and(|old| {
-            observed.sharing.moves == Some(old) && !healing.outages.contains_key(&old)
-        });
+        let is_down = leaving.is_some_and(|old| healing.outages.contains_key(&old));
+        let is_moving = leaving.is_some() && leaving == observed.sharing.moves && !is_down;
         let mut limits = if is_moving { move_limits.clone() } else { NodeLimits::default() };
+        limits.waits_for_leaving = is_down;
         let failed = failed_joins::read(cluster).iter();
         limits.avoided_nodes = failed.filter_map(|it| it.node.clone()).collect();
         limits

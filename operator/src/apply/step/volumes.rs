@@ -67,6 +67,7 @@ impl StepRunner<'_> {
             let of = claim.labels().get(labels::CLUSTER_UID);
             of.is_some_and(|uid| *uid != self.cluster.uid)
                 && claim.owner_references().is_empty()
+                && !claim.annotations().contains_key(annotations::FOREIGN_DATA)
                 && claim.metadata.deletion_timestamp.is_none()
         };
         match there.iter().find(is_kept) {

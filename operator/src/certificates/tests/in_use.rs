@@ -290,7 +290,9 @@ async fn a_certificate_that_the_kubelet_does_not_renew_is_reported_and_its_pod_r
     port.judge(&member, &old, Some(&old), day(89)).await;
     let waiting = port.judge(&member, &new, Some(&old), day(90)).await;
     assert!(waiting.outdated_pods.is_empty(), "the kubelet needs some time");
-    assert!(waiting.notice.unwrap().contains("has not reached orders-0000"));
+    let notice = waiting.notice.unwrap();
+    assert!(notice.contains("has not reached orders-0000 yet"), "{notice}");
+    assert!(notice.contains("do not delete any pod"), "{notice}");
     assert_eq!(port.judge(&member, &new, Some(&old), day(91)).await.outdated_pods, ["p-0"]);
     assert_eq!(port.judge(&member, &new, None, day(92)).await.outdated_pods, ["p-0"]);
 

@@ -40,6 +40,13 @@ fn pod(node: Option<&str>, annotations: &Value) -> Arc<Pod> {
     Arc::new(from_value(pod).unwrap())
 }
 
+/// The pod that is to replace member 1.
+fn successor(node: Option<&str>, created: &str) -> Arc<Pod> {
+    let mut pod = pod(node, &json!({annotations::INSTEAD_OF: "kv-0001"}));
+    Arc::make_mut(&mut pod).metadata.creation_timestamp = from_value(json!(created)).unwrap();
+    pod
+}
+
 fn world(members: &[&str], nodes: &[&str], volumes: Volumes) -> World {
     let status = json!({"phase": "Running", "clusterId": "7"});
     let mut current = state(&json!({"size": members.len()}), &status);
@@ -165,7 +172,7 @@ fn a_replacement_goes_on_only_if_the_successor_has_landed_on_a_better_node() {
         let mut world =
             world(&members, &["a1", "a2", "a3", "b1", "c1"], Volumes::Local).with_zones();
         world.has_turn = false;
-        world.current.pods.insert(3, pod(landed, &json!({annotations::INSTEAD_OF: "kv-0001"})));
+        world.current.pods.insert(3, successor(landed, "2026-11-24T09:55:01Z"));
         let (moves, is_replacement, _) = world.outcome();
         assert_eq!(
             (moves, is_replacement),
@@ -173,6 +180,39 @@ fn a_replacement_goes_on_only_if_the_successor_has_landed_on_a_better_node() {
             "{members:?} {landed:?}"
         );
     }
+}
+
+#[test]
+fn a_successor_without_a_node_is_given_up_after_five_minutes() {
+    let mut world = world(&SHARING, &["a1", "b1", "c1"], Volumes::Local);
+    world.current.pods.insert(3, successor(None, "2026-11-24T09:55:00Z"));
+    assert_eq!(world.outcome(), (None, false, NODE));
+}
+
+#[test]
+fn a_move_out_of_a_zone_goes_on_although_the_member_also_shares_its_node() {
+    let nodes = ["a1", "a2", "b1", "c1", "c2"];
+    let mut world = world(&["a1", "a1", "a2", "b1", "c1"], &nodes, Volumes::Local).with_zones();
+    world.current.pods.insert(5, successor(Some("c2"), NOW));
+    assert_eq!(world.outcome(), (Some(1), true, ZONE));
+}
+
+#[test]
+fn a_successor_that_has_become_an_ordinary_member_moves_nobody() {
+    let nodes = ["a1", "b1", "c1", "d1"];
+    let mut world = world(&["a1", "a1", "b1", "c1", "d1"], &nodes, Volumes::Local);
+    world.current.pods.insert(3, successor(Some("c1"), NOW));
+    assert_eq!(world.outcome(), (None, false, None));
+}
+
+#[test]
+fn a_member_that_could_not_move_with_its_volume_is_replaced_at_the_next_try() {
+    let mut world = world(&SHARING, &["a1", "a2", "b1", "c1"], Volumes::Zonal);
+    assert_eq!(world.outcome(), (Some(1), false, NODE));
+    let noted =
+        json!({annotations::MOVED_FROM: "a1", annotations::MOVE_FAILED: "2026-11-23T10:00:00Z"});
+    world.current.pods.insert(1, pod(Some("a1"), &noted));
+    assert_eq!(world.outcome(), (Some(1), true, NODE));
 }
 
 #[test]

@@ -181,6 +181,18 @@ fn each_exception_sets_stalled_and_a_pause_does_not() {
 }
 
 #[test]
+fn a_member_that_answers_in_a_pod_that_is_never_ready_stalls_a_running_cluster() {
+    let unready = |minute| {
+        let mut found = Reconciled::with_voters(Phase::Running, 3);
+        let state = PodState::Running { ready: false, restarts: 0, since: at(0) };
+        found.current.observed.pods.insert(SICK, MemberPod { state, ..running_pod() });
+        found.planned(true, minute)
+    };
+    assert_eq!(unready(0).plan.phase, Phase::Running);
+    assert_eq!(first_stall(unready), Some(10));
+}
+
+#[test]
 fn the_ten_minutes_begin_when_a_known_wait_ends_unless_something_else_is_missing() {
     let waiting = |minute| {
         let mut found = Reconciled::with_sick_member(PodState::Pending("PodInitializing".into()));
