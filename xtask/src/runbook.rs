@@ -35,8 +35,9 @@ const PLACES: [(&str, &str); 7] = [
 ];
 
 /// Warning Events that take their reason from the type of a condition.
-const NAMED_AFTER_CONDITIONS: [&str; 4] = [
+const NAMED_AFTER_CONDITIONS: [&str; 5] = [
     api::condition::LATER_DATA,
+    api::condition::STALLED,
     api::condition::STARTED_EMPTY,
     api::condition::UNSUPPORTED_FIELD,
     api::condition::UNSUPPORTED_VERSION,

@@ -1,6 +1,7 @@
 //! What only our own crates share. It may change in any release.
 
 pub use crate::members::deadline::{Exception, MOST_FAILED_JOINS, Prospect, REPLAY_TIME};
+pub use crate::members::descriptions::list;
 pub use crate::members::revisions::MAX_LAG;
 pub use crate::recovering::recovery::recovery_needs_approval;
 pub use crate::running::outlook::prospects;

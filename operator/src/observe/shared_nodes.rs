@@ -9,13 +9,14 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use api::annotations;
 use api::condition::{MEMBERS_TOGETHER, reason};
 use api::v1beta1::Phase;
+use api::{annotations, labels};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{Node, NodeSelector, Pod};
 use kube::ResourceExt;
 use planner::Sharing;
+use planner::internal::list;
 
 use crate::observe::crowds::{Crowd, Layout, Place, node_name, replaced_by};
 use crate::observe::move_turns::Demand;
@@ -186,12 +187,18 @@ impl Moves<'_> {
             format!("{name} will move once Kubernetes has accepted and scheduled the new pod")
         } else if let Some(time) = self.next_try(crowd) {
             format!(
-                "the last move failed and will be retried at {}: check that another node and the quota have room \
-                 for one more member and its volume",
-                time.strftime("%FT%TZ")
+                "the last move failed and will be retried at {}: make room for one more member and its volume on \
+                 another node and in the quota, and retry now with `kubectl -n {} annotate pod -l {}={} {}-`",
+                time.strftime("%FT%TZ"),
+                self.current.name.namespace,
+                labels::CLUSTER,
+                self.current.name.name,
+                annotations::MOVED_FROM
             )
+        } else if self.is_at_rest() {
+            "one of them will move after the members of other clusters have moved".into()
         } else {
-            "one of them will move once all members are healthy and few other clusters are moving"
+            "one of them will move once the cluster is running and has no other change to make"
                 .into()
         };
         let reason = if crowd.place == Place::Zone { reason::SAME_ZONE } else { reason::SAME_NODE };
@@ -230,7 +237,7 @@ impl Moves<'_> {
     fn risk(&self, crowd: &Crowd) -> String {
         let names: Vec<_> = crowd.members.iter().map(|it| self.current.name.member(*it)).collect();
         let place = if crowd.place == Place::Zone { "zone" } else { "node" };
-        let (names, name) = (names.join(" and "), &crowd.name);
+        let (names, name) = (list(&names), &crowd.name);
         format!("{names} share {place} {name}, so losing it would lose the quorum")
     }
 }

@@ -53,7 +53,24 @@ pub fn events(
         note: condition.message.clone(),
         pod: None,
     });
-    step.into_iter().chain(phase).chain(unsupported).chain(problems).chain(stopped).collect()
+    let all = step.into_iter().chain(phase).chain(unsupported).chain(problems).chain(stopped);
+    all.chain(stalled_event(before, after)).collect()
+}
+
+/// The Event for a cluster that has become `Stalled` for a reason that has no warning of its own.
+fn stalled_event(before: &ClusterStatus, after: &ClusterStatus) -> Option<ClusterEvent> {
+    use reason::{CREATING, HEALING, MEMBER_KEPT, SCALING, SERVICE_MISSING, UPGRADING};
+    let is_stalled = |it: &&Condition| it.type_ == api::condition::STALLED;
+    let now = after.conditions.iter().find(is_stalled)?;
+    let is_new = before.conditions.iter().find(is_stalled).is_none();
+    let is_silent = [CREATING, HEALING, MEMBER_KEPT, SCALING, SERVICE_MISSING, UPGRADING]
+        .contains(&now.reason.as_str());
+    (is_new && is_silent).then(|| ClusterEvent {
+        warning: true,
+        reason: api::condition::STALLED,
+        note: now.message.clone(),
+        pod: None,
+    })
 }
 
 /// The kind and the name of the object, if the error is that another owner uses its name.
@@ -333,5 +350,19 @@ mod tests {
         let events = events(&cluster(), &Record::default(), &before, &after, &plan(None), None);
         assert_eq!(events.len(), 1);
         assert!(events[0].warning && events[0].reason == "QuorumLost" && events[0].note == "why");
+    }
+
+    #[test]
+    fn stalled_work_has_one_warning_and_a_cause_with_its_own_has_no_second() {
+        let with = |type_: &str, reason: &str| -> ClusterStatus {
+            let condition = serde_json::json!({"type": type_, "status": "True", "reason": reason,
+                "message": "why", "lastTransitionTime": "2026-11-24T03:00:00Z"});
+            serde_json::from_value(serde_json::json!({"conditions": [condition]})).unwrap()
+        };
+        let (working, stalled) = (with("Reconciling", "Healing"), with("Stalled", "Healing"));
+        let event = stalled_event(&working, &stalled).unwrap();
+        assert_eq!((event.warning, event.reason, &*event.note), (true, "Stalled", "why"));
+        assert!(stalled_event(&stalled, &stalled).is_none());
+        assert!(stalled_event(&working, &with("Stalled", "NameClash")).is_none());
     }
 }

@@ -10,7 +10,7 @@ use crate::members::cluster_view::{ClusterView, has_volume};
 use crate::members::health::MemberHealth;
 use crate::members::revisions::revision;
 use crate::values::node::NodeState;
-use crate::values::observed::{Member, MemberPod, PodState};
+use crate::values::observed::{Member, MemberPod, PodRole, PodState};
 
 /// The shortest time that a running etcd gets. While it replays its log, nothing shows its progress.
 pub const REPLAY_TIME: SignedDuration = SignedDuration::from_mins(15);
@@ -67,8 +67,12 @@ impl<'a> ClusterView<'a> {
         let has_outage = |voter: &&Member| {
             voter.number.is_some_and(|number| self.healing.outages.contains_key(&number))
         };
-        let is_overdue =
-            |voter: &&Member| self.prospect_with_room(voter) == Some(Prospect::Succeeded);
+        let is_overdue = |voter: &&Member| match self.prospect_with_room(voter) {
+            Some(Prospect::Succeeded) => true,
+            // A cause that lets it go at once may show only after the successor's pod was created.
+            Some(Prospect::Removed) => self.has_successor(voter),
+            _ => false,
+        };
         self.voters().filter(has_outage).find(is_overdue).filter(|_| self.has_healthy_quorum())
     }
 
@@ -102,6 +106,17 @@ impl<'a> ClusterView<'a> {
     /// Whether too many new members before this one have failed to join.
     pub(crate) fn is_last_attempt(&self, number: u32) -> bool {
         self.healing.failed_joins.range(..number).count() >= MOST_FAILED_JOINS
+    }
+
+    /// Whether a pod waits to join the membership without this voter.
+    fn has_successor(&self, voter: &Member) -> bool {
+        let members = self.numbers();
+        let mut new = self.observed.pods.iter().filter(|(number, _)| !members.contains(number));
+        new.any(|(number, pod)| {
+            let staying = members.iter().filter(|member| Some(**member) != voter.number);
+            let initial = staying.chain([number]).copied().collect();
+            pod.role == PodRole::Joiner(initial) && !pod.marked && !pod.is_about_to_end()
+        })
     }
 
     /// The same as [`Self::prospect`], if there is a place for a successor.

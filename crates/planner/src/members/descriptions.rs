@@ -53,7 +53,7 @@ pub(crate) fn last_attempt(view: &ClusterView<'_>, number: u32) -> String {
 }
 
 /// `a`, `a and b`, or `a, b and c`.
-pub(crate) fn list(names: &[String]) -> String {
+pub fn list(names: &[String]) -> String {
     match names {
         [most @ .., last] if !most.is_empty() => format!("{} and {last}", most.join(", ")),
         _ => names.concat(),

@@ -90,7 +90,7 @@ fn staying(view: &ClusterView<'_>) -> BTreeSet<u32> {
 /// How many new members are wanted.
 fn missing(view: &ClusterView<'_>) -> usize {
     let overdue = usize::from(view.overdue().is_some());
-    (wanted_members(view) + overdue).saturating_sub(view.count())
+    wanted_members(view).saturating_add(overdue).saturating_sub(view.count())
 }
 
 /// Whether a member is missing, and none was added by hand. A new pod's `--initial-cluster` cannot name such a member,

@@ -23,6 +23,7 @@ use crate::members::cluster_view::ClusterView;
 use crate::members::deadline::{Exception, Prospect};
 use crate::members::descriptions::{last_attempt, list};
 use crate::members::health::MemberHealth;
+use crate::members::revisions::revision;
 use crate::running::shutdown::wanted_members;
 use crate::running::{
     maintenance, replace, return_on_volume, rollout, scale_down, scale_up, shutdown, spread,
@@ -31,7 +32,7 @@ use crate::running::{
 use crate::starting::adoption;
 use crate::values::inputs::Inputs;
 use crate::values::node::UNUSUAL_WAIT;
-use crate::values::observed::{Member, Members, quorum};
+use crate::values::observed::{Member, Members, PodState, quorum};
 use crate::values::plan::{Decision, Phase, Plan, PlannedStep, RecordChange, Requeue, Step};
 
 /// Returns the step of the first rule that has one. Without any, the message lists what the members and the rules wait
@@ -215,7 +216,8 @@ fn problem(view: &ClusterView<'_>, member: &Member, name: &str) -> Option<String
         | MemberHealth::ReplaceAt { why, .. }
         | MemberHealth::Replace(why) => {
             let next = what_follows(view, member).map(|next| format!("; {next}"));
-            Some(format!("{name}: {why}{}", next.unwrap_or_default()))
+            let (why, hint) = (why.trim_end_matches('.'), where_to_look(view, member));
+            Some(format!("{name}: {why}{}{}", hint.unwrap_or_default(), next.unwrap_or_default()))
         }
         MemberHealth::Unmanaged if view.is_old(member) => (!member.healthy).then(|| {
             // At this step of an adoption the user stops the old members, so do not advise a restart.
@@ -242,6 +244,14 @@ fn is_unusual(view: &ClusterView<'_>, member: &Member) -> bool {
     let usual = UNUSUAL_WAIT.min(view.desired.replace_after);
     outage.is_some_and(|outage| view.now.duration_since(outage.since) >= usual)
         && !view.is_adopting()
+}
+
+/// Only the Events of a pod that has a node say why it stays pending, as when its volume cannot be mounted.
+fn where_to_look(view: &ClusterView<'_>, member: &Member) -> Option<String> {
+    let is_pending = matches!(view.pod(member)?.state, PodState::Pending(_));
+    let has_node = revision(view, member)?.unschedulable.is_none();
+    let (namespace, name) = (&view.desired.cluster.namespace, view.name(member));
+    (is_pending && has_node).then(|| format!(" (see `kubectl -n {namespace} describe pod {name}`)"))
 }
 
 /// What becomes of a member that is not healthy. `None` if the description of its problem or of another member says so.

@@ -8,6 +8,7 @@ use std::ops::Range;
 use jiff::SignedDuration;
 
 use crate::members::cluster_view::{ClusterView, has_volume};
+use crate::members::deadline::Prospect;
 use crate::members::removal::UNSCHEDULABLE_AFTER;
 use crate::running::scale_up;
 use crate::values::observed::{Member, PodState};
@@ -20,7 +21,8 @@ const YIELDING: Range<SignedDuration> = UNSCHEDULABLE_AFTER..SignedDuration::fro
 
 /// Creates the successor's pod, makes room for it, or removes the voter.
 pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
-    let voter = view.overdue()?;
+    // `replace` removes a voter that need not wait for its successor.
+    let voter = view.overdue().filter(|voter| view.prospect(voter) != Some(Prospect::Removed))?;
     let waiting = scale_up::waiting(view);
     let Some(successor) = waiting.first().and_then(|number| view.observed.pods.get(number)) else {
         // A refusal expires after a minute, and the pod is then tried again.

@@ -101,7 +101,7 @@ fn after_an_outage_of_all_nodes_the_deadline_runs_from_the_return_of_the_quorum(
 #[test]
 fn a_member_whose_disk_cannot_be_mounted_is_removed_once_its_successor_has_started() {
     let message = overdue().out_since(THIRD, recently()).waits();
-    assert!(message.contains("FailedMount; it will be replaced at"), "{message}");
+    assert!(message.contains("describe pod orders-0006`); it will be replaced at"), "{message}");
     assert_eq!(overdue().step(), Some(creates_successor()));
     let pulling = overdue().with_successor().pod_state(FOURTH, PodState::Pending("pulling".into()));
     assert_eq!((pulling.step(), pulling.prospects()), (None, vec![Prospect::Succeeded]));
@@ -212,6 +212,14 @@ fn a_member_is_kept_while_kubernetes_refuses_its_successor() {
 }
 
 /// The refused pod may be the member's own.
+#[test]
+fn a_successor_stays_when_the_member_turns_out_to_crash_loop() {
+    let crashing = overdue().pod_is(THIRD, PodState::CrashLooping(long_ago())).with_successor();
+    assert_eq!(crashing.step(), Some(removal(THIRD)));
+    let pulling = crashing.pod_state(FOURTH, PodState::Pending("pulling".into()));
+    assert_eq!(pulling.step(), Some(removal(THIRD)));
+}
+
 #[test]
 fn a_refusal_does_not_cost_a_successor_that_exists() {
     assert_eq!(overdue().with_successor().with_refusal().step(), Some(removal(THIRD)));

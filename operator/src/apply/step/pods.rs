@@ -217,13 +217,19 @@ impl StepRunner<'_> {
         self.delete_volume(number).await
     }
 
-    /// If a new member is given up, annotates the pod that it was to replace, so that the next try waits. A rollout and
-    /// a member that is down have their own reasons for a successor.
+    /// If a new member is given up, annotates the pod that it was to replace, so that the next try waits. During a
+    /// rollout, or while a member is down or leaving, that says nothing about the other nodes.
     async fn annotate_failed_move(&self, number: u32) -> Result<(), Error> {
-        let ClusterState { pods, name, observed, healing, .. } = self.current;
-        let new = pods.get(&number).filter(|_| observed.record.rollout.is_none());
+        let ClusterState { pods, name, observed, .. } = self.current;
+        let stays = |number: u32| {
+            observed.pods.get(&number).is_some_and(|pod| !pod.terminating && !pod.shutting_down)
+        };
+        let mut members = self.current.members().into_iter().flat_map(|it| &it.members);
+        let is_undisturbed =
+            members.all(|member| member.healthy && member.number.is_some_and(stays));
+        let new = pods.get(&number).filter(|_| is_undisturbed && observed.record.rollout.is_none());
         let old = new.and_then(|pod| name.number(pod.annotations().get(annotations::INSTEAD_OF)?));
-        match old.filter(|old| !healing.outages.contains_key(old)).and_then(|old| pods.get(&old)) {
+        match old.and_then(|old| pods.get(&old)) {
             Some(old) => self.annotate_node(old).await,
             None => Ok(()),
         }
