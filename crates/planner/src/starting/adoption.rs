@@ -16,7 +16,7 @@ use jiff::SignedDuration;
 use crate::members::cluster_view::ClusterView;
 use crate::members::revisions::has_caught_up;
 use crate::values::desired::OldMembers;
-use crate::values::observed::{Member, Observed, PodState, quorum};
+use crate::values::observed::{Member, MemberPod, Observed, PodState, quorum};
 use crate::values::plan::{Decision, Phase, Plan, RecordChange, Requeue, Step};
 
 /// How long a learner may take to start before the status gives advice. That is enough for a small database, even if
@@ -151,10 +151,17 @@ pub(crate) fn advice_for_learner(view: &ClusterView<'_>, learner: &Member) -> Op
 /// that the member is ready, runs its pod's image and has no known problem.
 ///
 /// No pod may still be waiting to join, because its etcd starts only with the membership that it was created for, and a
-/// removal changes that. A pod that is `marked` as having held data has joined already.
+/// removal changes that. A pod that is `marked` as having held data has joined already, and one that is being deleted or
+/// has foreign data never will.
 fn are_new_members_ready(view: &ClusterView<'_>) -> bool {
     let numbers = view.numbers();
+    let is_waiting = |(number, pod): (&u32, &MemberPod)| {
+        let never_joins = pod.is_about_to_end()
+            || pod.shutting_down
+            || view.healing.foreign_data.contains(number);
+        !pod.marked && !numbers.contains(number) && !never_joins
+    };
     view.managed().count() >= view.desired.size
         && view.managed().all(|member| !member.learner && has_caught_up(view, member))
-        && view.observed.pods.iter().all(|(number, pod)| pod.marked || numbers.contains(number))
+        && !view.observed.pods.iter().any(is_waiting)
 }

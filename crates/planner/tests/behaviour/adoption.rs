@@ -279,3 +279,9 @@ fn an_old_member_that_is_down_is_named_while_etcd_may_refuse_a_learner() {
     assert_eq!(plan.step, Some(Step::AddLearner { number: FIRST + 1 }));
     assert!(plan.message.contains("does not answer: start it again"), "{}", plan.message);
 }
+
+#[test]
+fn a_pod_that_never_finishes_terminating_does_not_keep_the_old_members() {
+    let with_leftover = beside(3).waiting(9).terminating(9);
+    assert_eq!(with_leftover.step(), Some(Step::MoveLeader { to: id(FIRST), number: FIRST }));
+}
