@@ -14,7 +14,7 @@ use crate::convergence::{STAGES, end_released_pods, finish_reconcile, other_work
 use crate::symptoms::Symptom;
 use crate::view::{REPLACE_AFTER, View, now};
 use crate::volumes::Content;
-use crate::world::{Stage, Trouble, World};
+use crate::world::{Stage, Trouble, World, is_unmanaged};
 
 /// How long the operator remembers that Kubernetes has refused a pod.
 const REFUSAL_TIME: SignedDuration = SignedDuration::from_mins(1);
@@ -198,7 +198,9 @@ impl<'a> Trial<'a> {
 
     /// Whether this pod, which has a node, gets stuck now.
     fn gets_symptom(&self, number: u32) -> bool {
-        let (is_first, is_new) = (number == self.case.number, number >= self.first_new);
+        let is_first = number == self.case.number;
+        // The old members of an adoption have high numbers too.
+        let is_new = number >= self.first_new && !is_unmanaged(number);
         match self.case.lasting {
             Lasting::Pod | Lasting::Undeletable | Lasting::Refused => false,
             Lasting::Volume => is_first,
