@@ -17,7 +17,7 @@ import (
 // answers about eight times as many writes.
 const minimumPerRound = 10
 
-// The revisions that the clients were told during a step.
+// The revisions that etcd returned to the clients during a step.
 type revisions struct {
 	Name  string `json:"name"`
 	First int64  `json:"first"`

@@ -169,7 +169,7 @@ func (w *writes) behind(revision int64, seen change) (porcupine.Operation, error
 	}
 	delete(w.byValue, seen.events[first].Value)
 	if isAnswered(op) && responseOf(op).Revision != revision {
-		return op, fmt.Errorf("its client was told another revision: %s", describe(op))
+		return op, fmt.Errorf("etcd returned another revision to its client: %s", describe(op))
 	}
 	for _, put := range putsOf(requestOf(op)) {
 		w.leases[put.Key] = put.LeaseID

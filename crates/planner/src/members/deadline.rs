@@ -36,7 +36,7 @@ pub enum Exception {
     DisputedData,
     /// Kubernetes refuses a successor or finds no node for it, or successors keep failing.
     NoPlace,
-    /// The operator did not add it, or did not add another member, which no new pod can be told about.
+    /// The operator did not add it, or did not add another member, which a new pod's `--initial-cluster` cannot name.
     Unmanaged,
 }
 
