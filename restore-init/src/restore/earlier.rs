@@ -14,21 +14,24 @@ use crate::{
 
 /// The Raft term of a restored database. etcd raises it when it elects its first leader.
 const RESTORED_TERM: u64 = 1;
+const AFRESH: &str = "to restore afresh, stop etcd, move the directory away and run this again";
 
-/// Returns remarks about what has happened to the directory since.
+/// Warns that nothing is restored, and returns remarks about what has happened to the directory since.
 pub(super) async fn check(config: &Config, marker: &Marker) -> Result<Vec<String>, RestoreError> {
     // An ID that the user has chosen stands for all flags.
     if config.restore_id.flags.is_some() {
         check_source(config, marker).await?;
         check_exactness(config, marker)?;
     }
+    let is_used = was_used(&config.data_dir)?;
     let mut remarks = Vec::new();
-    if was_used(&config.data_dir)? {
-        remarks.push(
-            "etcd has used the directory since, and nothing was restored now; to restore afresh, stop etcd, move the \
-             directory away and run this again"
-                .to_owned(),
-        );
+    if !is_of_operator(config) {
+        eprintln!("warning: {}", nothing_restored(config));
+        if is_used {
+            remarks.push(format!(
+                "etcd has used the directory since, and nothing was restored now; {AFRESH}"
+            ));
+        }
     }
     if !has_wal(&config.data_dir).map_err(RestoreError::Other)? {
         remarks.push(
@@ -38,6 +41,23 @@ pub(super) async fn check(config: &Config, marker: &Marker) -> Result<Vec<String
         );
     }
     Ok(remarks)
+}
+
+/// A member's pod runs its restore again at each restart. That is routine, and the operator would repeat a remark in
+/// its Events.
+fn is_of_operator(config: &Config) -> bool {
+    config.restore_id.flags.is_none() && matches!(config.from, From::Sidecar { .. })
+}
+
+fn nothing_restored(config: &Config) -> String {
+    let unread = match config.from {
+        From::File(_) => "",
+        _ => ", and the store was not checked for newer data",
+    };
+    format!(
+        "nothing was restored now: {} is from an earlier run{unread}; {AFRESH}",
+        config.data_dir.display()
+    )
 }
 
 /// The ID has only the name of a pipe, and the path and time of a file.

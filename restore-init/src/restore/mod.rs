@@ -1,7 +1,7 @@
 //! Restores a backup into a new etcd data directory.
 //!
 //! ```text
-//!  check the data dir ── has the marker and the data of this restore ──> done
+//!  check the data dir ── has the marker and the data of this restore ──> warn, done
 //!          │ free              (anything else: refused)
 //!  find etcd and the backup ─> are the versions compatible? ─> is there space?
 //!          │

@@ -9,11 +9,14 @@ use tokio::{io::AsyncWriteExt, process::Command};
 use crate::{
     backup::Stored,
     logged::Logged,
+    network,
     original::{Original, Target},
     program::{Program, path_with},
+    sidecar::Sidecar,
 };
 
 const V: Version = Version::V3_6;
+const NOTHING_RESTORED: &str = "warning: nothing was restored now";
 
 on_each_version!(it_says_what_has_become_of_the_directory);
 
@@ -26,8 +29,10 @@ async fn it_says_what_has_become_of_the_directory(version: Version) {
     let target = Target::new();
     let run = async || Program::new(&backup, &target, version).run().await;
     let member = target.data_dir().join("member");
-    run().await.restored();
-    assert!(run().await.restored().remarks.is_empty());
+    assert!(!run().await.stderr.contains(NOTHING_RESTORED));
+    let unused = run().await;
+    assert!(unused.stderr.contains(NOTHING_RESTORED), "{unused:?}");
+    assert!(unused.restored().remarks.is_empty());
 
     let etcd = target.start(version, &[]).await;
     // A snapshot commits the database.
@@ -43,6 +48,39 @@ async fn it_says_what_has_become_of_the_directory(version: Version) {
     assert!(run().await.failed(3, "DataDirNotEmpty").message.contains("is damaged"));
     fs::remove_dir_all(member.join("snap")).unwrap();
     assert!(run().await.failed(3, "DataDirNotEmpty").message.contains("has lost member/snap/db"));
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn every_repeated_run_warns_except_that_of_a_members_pod() {
+    let original = small(V).await;
+    let backup = Stored::of(&original).await;
+    let sidecar = Sidecar::start(&backup, []).await;
+    let id = backup.id();
+    for (is_from_sidecar, flag, warns) in [
+        (false, "--strict", true),
+        (false, "--restore-id=7", true),
+        (true, "--allow-inexact", true),
+        (true, "--restore-id=7", false),
+    ] {
+        let target = Target::new();
+        let run = async || {
+            let program = if is_from_sidecar {
+                network::exact(&sidecar, &target).args(["--backup", id.as_str()])
+            } else {
+                Program::new(&backup, &target, V)
+            };
+            program.args([flag]).run().await
+        };
+        let first = run().await.restored();
+
+        let again = run().await;
+
+        assert_eq!(again.stderr.contains(NOTHING_RESTORED), warns, "{flag}: {again:?}");
+        assert_eq!(again.stderr.contains("move the directory away"), warns, "{flag}: {again:?}");
+        let again = again.restored();
+        assert!(again.already_restored && again.remarks == first.remarks, "{flag}: {again:?}");
+    }
 }
 
 /// Returns the exit code.
