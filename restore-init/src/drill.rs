@@ -19,7 +19,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use api::drill::{Blame, COPY, DrillReport, DrillResult};
-use archive::manifest::Manifest;
+use archive::{compatibility, manifest::Manifest};
 use archive_reader::{RestorePlan, internal::ScratchFolder};
 use etcd::MemberClient;
 use jiff::{SignedDuration, Timestamp};
@@ -116,7 +116,8 @@ async fn drill(args: &DrillArgs, report: &mut DrillReport) -> Result<String, Fai
         let blame = if matches!(config.from, From::File(_)) { Blame::Bytes } else { Blame::Log };
         return Err(Failure::Disproven(blame, why));
     }
-    let trial = Trial { args, etcd: &etcd, live: live.as_ref(), plan: &plan };
+    let etcd = Box::pin(choose_etcd(&etcd, args.fallback_etcd.as_deref(), &plan.manifest)).await?;
+    let trial = Trial { args, etcd, live: live.as_ref(), plan: &plan };
     let why = match Box::pin(trial.run(true, report)).await {
         Err(Failure::Disproven(Blame::Backup, why))
             if report.revision > Some(plan.manifest.revision) =>
@@ -141,6 +142,24 @@ async fn drill(args: &DrillArgs, report: &mut DrillReport) -> Result<String, Fai
         ),
         Err(_) => Failure::Disproven(Blame::Log, why),
     })
+}
+
+/// Returns `usual` unless only `fallback` can read the backup. If neither can, the restore says what to set.
+async fn choose_etcd<'a>(
+    usual: &'a Path,
+    fallback: Option<&'a Path>,
+    manifest: &Manifest,
+) -> Result<&'a Path, Failure> {
+    let Some(fallback) = fallback else { return Ok(usual) };
+    let reads = |version: &str| compatibility::check(version, &manifest.source).is_ok();
+    if program::etcd_version(usual).await.as_deref().is_none_or(reads) {
+        return Ok(usual);
+    }
+    let version = program::etcd_version(fallback).await.ok_or_else(|| {
+        let shown = fallback.display();
+        Failure::Usage(format!("{shown} prints no etcd version; check --fallback-etcd"))
+    })?;
+    Ok(if reads(&version) { fallback } else { usual })
 }
 
 /// Chooses the backup. The plan is inexact if the log has a gap, or ends before the revision `stored`.

@@ -26,8 +26,7 @@ impl Method {
         }
         let etcd = etcd.map_or_else(|| program::locate("etcd"), Path::to_owned);
         let etcdutl = Some(etcd.with_file_name("etcdutl")).filter(|beside| beside.is_file());
-        let answer = program::output(&etcd, &["--version"]).await.ok();
-        let version = answer.and_then(|answer| program::version(&answer, "etcd Version: "));
+        let version = program::etcd_version(&etcd).await;
         if version.as_deref().is_some_and(is_3_4)
             && let Some(etcdctl) = etcdctl_of(&etcd).await
         {

@@ -22,6 +22,11 @@ pub(crate) fn locate(name: &str) -> PathBuf {
         .unwrap_or_else(|| Path::new(DEFAULT_FOLDER).join(name))
 }
 
+/// The version that this etcd binary prints.
+pub(crate) async fn etcd_version(etcd: &Path) -> Option<String> {
+    version(&output(etcd, &["--version"]).await.ok()?, "etcd Version: ")
+}
+
 /// The standard output of a program, or what went wrong.
 pub(super) async fn output(program: &Path, args: &[&str]) -> Result<String, String> {
     let mut command = Command::new(program);

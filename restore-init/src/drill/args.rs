@@ -25,6 +25,10 @@ pub(crate) struct DrillArgs {
     #[arg(long, value_name = "FILE")]
     pub etcd: Option<PathBuf>,
 
+    /// An etcd of another version, which is started instead if only it can read the backup
+    #[arg(long, value_name = "FILE", env = "ETCD_DRILL_FALLBACK_ETCD", conflicts_with = "etcdutl")]
+    pub fallback_etcd: Option<PathBuf>,
+
     /// The setting that selects this etcd, such as a Helm value. The result names it if etcd cannot read the backup
     #[arg(long, value_name = "NAME")]
     pub version_setting: Option<String>,

@@ -28,12 +28,17 @@ pub(crate) struct InstallArgs {
     /// The CA certificates for servers of object stores
     #[arg(long, value_name = "FILE", default_value = BUNDLE)]
     pub certificates: PathBuf,
+
+    /// Also copy this etcd binary, as `etcd`, for `drill --fallback-etcd`
+    #[arg(long, value_name = "FILE", env = "ETCD_INSTALL_ETCD")]
+    pub etcd: Option<PathBuf>,
 }
 
 /// Copies the program and the CA bundle. No fsync is needed: after a power failure the kubelet runs the init containers
 /// again.
 pub(crate) fn run(args: &InstallArgs) -> anyhow::Result<()> {
-    copy(&args.to, &args.certificates)
+    copy(&args.to, &args.certificates)?;
+    args.etcd.as_deref().map_or(Ok(()), |etcd| copy_file(etcd, &args.to.join("etcd"), 0o755))
 }
 
 /// Like [`run`], with the CA bundle of our image.

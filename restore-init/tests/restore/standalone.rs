@@ -2,7 +2,7 @@
 
 use api::drill::DrillResult;
 use api::restore::REVISION_JUMP;
-use testbed::programs::Version;
+use testbed::{on_each_version, programs::Version};
 
 use crate::{
     backup::Stored,
@@ -13,6 +13,8 @@ use crate::{
 
 const V: Version = Version::V3_6;
 
+on_each_version!(the_charts_two_etcds_prove_a_backup);
+
 #[tokio::test]
 #[ignore = "needs etcd"]
 async fn a_drill_with_too_old_an_etcd_names_the_setting_and_blames_no_backup() {
@@ -20,11 +22,34 @@ async fn a_drill_with_too_old_an_etcd_names_the_setting_and_blames_no_backup() {
     let backup = Stored::of(&original).await;
     let mut drill = command(&backup, &original);
     drill.env("PATH", path_with(V)).arg("--version-setting=drill.etcdVersion");
+    let advice = format!("set drill.etcdVersion to {}", backup.manifest.source.etcd_version);
 
     let report = run(&mut drill, DrillResult::Undecided).await;
-
-    let advice = format!("set drill.etcdVersion to {}", backup.manifest.source.etcd_version);
     assert!(report.message.ends_with(&advice), "{report:?}");
+
+    drill.arg("--fallback-etcd").arg(Version::V3_5.program("etcd"));
+    let report = run(&mut drill, DrillResult::Undecided).await;
+    assert!(report.message.ends_with(&advice), "{report:?}");
+}
+
+/// The variables are those of the chart's containers.
+async fn the_charts_two_etcds_prove_a_backup(version: Version) {
+    let tools = tempfile::tempdir().unwrap();
+    let certificates = tools.path().join("ca-certificates.crt");
+    std::fs::write(&certificates, "certificates").unwrap();
+    let mut install = std::process::Command::new(env!("CARGO_BIN_EXE_etcd-restore-init"));
+    install.arg("install").arg("--to").arg(tools.path()).arg("--certificates").arg(certificates);
+    install.env("ETCD_INSTALL_ETCD", Version::V3_7.program("etcd"));
+    assert!(install.status().unwrap().success());
+    let original = Original::start(version).await;
+    let backup = Stored::of(&original).await;
+    let mut drill = command(&backup, &original);
+    drill.env("PATH", path_with(V)).env("ETCD_DRILL_FALLBACK_ETCD", tools.path().join("etcd"));
+
+    let report = run(&mut drill, DrillResult::Proven).await;
+
+    let started = if version == Version::V3_7 { "etcd 3.7." } else { "etcd 3.6." };
+    assert!(report.message.starts_with(started), "{report:?}");
 }
 
 #[tokio::test]

@@ -1,4 +1,10 @@
 {{- $s := include "etcd-backup.settings" . | fromJson }}
+{{- /*
+etcd reads the data of its own minor version and of the one before, so these two cover 3.5 to 3.7. A mirror may have only
+the first.
+*/}}
+{{- $version := $s.drill.etcdVersion | default "3.6.16" | trimPrefix "v" }}
+{{- $fallback := and (not $s.drill.etcdVersion) (eq $s.drill.repository "quay.io/coreos/etcd") | ternary "3.7.3" "" }}
 {{- $drills := list (dict "store" "first" "suffix" "" "url" $s.store "prefix" "") }}
 {{- if $s.copy.store }}
 {{- $drills = append $drills (dict "store" "copy" "suffix" "-copy" "url" (include "etcd-backup.copyUrl" $s) "prefix" "COPY_") }}
@@ -42,9 +48,21 @@ spec:
               resources: {{ $s.drill.resources | default dict | toJson }}
               volumeMounts:
                 - {name: tools, mountPath: /tools}
+            {{- with $fallback }}
+            - name: fallback-etcd
+              image: {{ printf "%s:v%s" $s.drill.repository . | toJson }}
+              command: [/tools/etcd-restore-init, install, --to=/tools, --certificates=/tools/ca-certificates.crt]
+              {{- include "etcd-backup.container" dict | nindent 14 }}
+              resources: {{ $s.drill.resources | default dict | toJson }}
+              {{- /* Variables, here and below, because an image.tag of an earlier release would refuse the flags. */}}
+              env:
+                - {name: ETCD_INSTALL_ETCD, value: /usr/local/bin/etcd}
+              volumeMounts:
+                - {name: tools, mountPath: /tools}
+            {{- end }}
           containers:
             - name: drill
-              image: {{ printf "%s:v%s" $s.drill.repository (trimPrefix "v" $s.drill.etcdVersion) | toJson }}
+              image: {{ printf "%s:v%s" $s.drill.repository $version | toJson }}
               command: [/tools/etcd-restore-init, drill]
               args:
                 - {{ print "--from=" .url | include "etcd-backup.literal" }}
@@ -61,6 +79,9 @@ spec:
                 {{- range $s.extraEnvVars }}{{ $own = append $own .name }}{{ end }}
                 {{- if not (has "SSL_CERT_FILE" $own) }}
                 - {name: SSL_CERT_FILE, value: /tools/ca-certificates.crt}
+                {{- end }}
+                {{- if $fallback }}
+                - {name: ETCD_DRILL_FALLBACK_ETCD, value: /tools/etcd}
                 {{- end }}
                 {{- include "etcd-backup.credentials" (list $s .url .prefix) | indent 16 }}
                 {{- include "etcd-backup.env" $s | nindent 16 }}
