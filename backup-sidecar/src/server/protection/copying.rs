@@ -1,15 +1,16 @@
 //! Runs the rounds of the copy, and reports how far it is.
 
+mod lag;
+
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use api::evidence::OnlyInCopy;
 use archive::{Error, Result, retention, store::Keyed};
 use archive_reader::{Backup, Catalog};
 use jiff::{SignedDuration, Timestamp};
-use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::{Registry, Unit};
+use prometheus_client::registry::Registry;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -21,6 +22,7 @@ use crate::cluster_archive::{ClusterArchive, both::CopyArchive, needed::Sizes};
 use crate::copy::{CheckedAttachments, Copier, Side, Summary};
 use crate::retention::delete_discontinued_logs;
 use crate::scheduler::{Command, Open, SharedState};
+use lag::Lag;
 
 /// A round that takes longer shows up as a lag.
 const SLOW: Duration = Duration::from_mins(1);
@@ -55,7 +57,7 @@ pub(super) struct Copying {
     shared: SharedState,
     commands: mpsc::Sender<Command>,
     clock: Clock,
-    lag: Gauge<f64, AtomicU64>,
+    lag: Lag,
     copier: Option<Copier>,
     rounds: Rounds,
     /// The newest good backup in the copy, if the last round was complete and the store still confirms it.
@@ -66,8 +68,6 @@ pub(super) struct Copying {
     needed: Sizes,
     /// The time of the newest piece that the last round has found in the first store.
     logged_until: Option<Timestamp>,
-    /// The copy has everything from before this time. Until it is listed, this is the start of this process.
-    complete_until: Timestamp,
     next_cleanup: Instant,
     /// What the last round has warned of.
     warned: Vec<String>,
@@ -81,12 +81,7 @@ impl Copying {
         registry: Option<&mut Registry>,
         clock: Clock,
     ) -> Self {
-        let lag = Gauge::default();
-        if let Some(registry) = registry {
-            let help = "For how long the copy has not been up to date; 0 while it is keeping up";
-            registry.register_with_unit("copy_lag", help, Unit::Seconds, lag.clone());
-        }
-        let (complete_until, next_cleanup) = (clock.now(), Instant::now());
+        let lag = Lag::new(shared.clone(), settings.archive.clone(), registry, clock.clone());
         Self {
             settings,
             shared,
@@ -99,10 +94,14 @@ impl Copying {
             confirmed: Instant::now(),
             needed: Sizes::new(),
             logged_until: None,
-            complete_until,
-            next_cleanup,
+            next_cleanup: Instant::now(),
             warned: Vec::new(),
         }
+    }
+
+    #[cfg(test)]
+    pub(super) fn lag_seconds(&self) -> f64 {
+        self.lag.gauge.get()
     }
 
     /// The cluster's archive in the copy.
@@ -124,7 +123,7 @@ impl Copying {
         if !needs_round
             && timeout(CHECK_TIMEOUT, Box::pin(self.without_round(&stored))).await == Ok(Some(()))
         {
-            self.complete_until = started;
+            self.lag.complete_until(started);
             self.rounds.skipped(stored);
             return Activity::Idle;
         }
@@ -158,22 +157,16 @@ impl Copying {
         let clock = self.clock.clone();
         let (started, stored) = (clock.now(), Stored::now(&self.shared));
         let first_listing = Box::pin(self.list_once(first)).await;
-        let (since, shared, lag) = (self.complete_until, self.shared.clone(), self.lag.clone());
-        let behind = |problem: Option<String>| {
-            lag.set(clock.now().duration_since(since).as_secs_f64());
-            shared.status.update_protection(|report| {
-                let copy = report.copy.get_or_insert_default();
-                (copy.behind_since, copy.problem) = (Some(since), problem.or(copy.problem.take()));
-            });
-        };
+        let (shared, lag) = (self.shared.clone(), self.lag.clone());
         let slow = async {
             loop {
                 sleep(SLOW).await;
-                behind(None);
+                lag.report(None);
+                Box::pin(lag.find_start(first)).await;
             }
         };
         if let Err(error) = first_listing {
-            behind(Some(error.to_string()));
+            lag.report(Some(error.to_string()));
         }
         let mut outcome = tokio::select! {
             outcome = Box::pin(self.copy(first)) => outcome,
@@ -191,18 +184,19 @@ impl Copying {
             outcome = Box::pin(self.check_readable(newest)).await;
         }
         self.newest = newest.filter(|_| outcome.is_ok());
+        let has_backups = listed.as_ref().is_some_and(|all| !all.is_empty());
         let listed = listed.map(|all| all.iter().map(|one| one.id.to_string()).collect());
         // What was stored during a slow round has been waiting since then.
         let took = clock.now().duration_since(started).unsigned_abs();
         let still_lags = took > SLOW && Stored::now(&shared).data() != stored.data();
         match &outcome {
             Ok(()) => {
-                self.complete_until = started;
-                lag.set(if still_lags { took.as_secs_f64() } else { 0.0 });
+                lag.complete_until(started);
+                lag.gauge.set(if still_lags { took.as_secs_f64() } else { 0.0 });
             }
             Err(error) => {
                 tracing::warn!(reason = error.reason(), "the copy is not up to date: {error}");
-                behind(Some(error.to_string()));
+                lag.report(Some(error.to_string()));
             }
         }
         shared.status.update_protection(|report| {
@@ -210,28 +204,22 @@ impl Copying {
             copy.backups = listed.or(copy.backups.take());
             if outcome.is_ok() {
                 (copy.behind_since, copy.problem) = (still_lags.then_some(started), None);
+                copy.is_start_unknown = false;
             }
         });
         shared.checks.holds(Subject::Copy);
+        if has_backups {
+            Box::pin(lag.find_start(first)).await;
+        }
     }
 
-    /// The first round may take long, or hang. The status must not wait for it to say that the copy is of no use, or for how
-    /// long it has lacked a backup.
+    /// The first round may take long, or hang. The status must not wait for it to say that the copy is of no use.
     async fn list_once(&mut self, first: &ClusterArchive) -> Result<()> {
         if self.settings.archive.last_listed().is_some() {
             return Ok(());
         }
         self.open(first).await?;
-        let catalog = self.list(FIRST_LIST_TIMEOUT).await?;
-        let mut own = catalog.backups.iter().filter(|one| one.archive == *first.path());
-        // A copy without backups may just have been added.
-        let Some(copied) = own.find(|one| one.is_good()) else { return Ok(()) };
-        _ = timeout(CHECK_TIMEOUT, self.shared.ready.wait()).await;
-        let backups = self.shared.backups.borrow();
-        let missing = backups.iter().filter(|one| one.is_good() && one.id > copied.id);
-        self.complete_until =
-            missing.map(|one| one.stored.finish_time).fold(self.complete_until, Timestamp::min);
-        Ok(())
+        self.list(FIRST_LIST_TIMEOUT).await.map(drop)
     }
 
     /// A listing does not show that an object has moved to an archive tier.

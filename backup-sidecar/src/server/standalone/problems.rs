@@ -133,6 +133,19 @@ mod tests {
         }
     }
 
+    #[test]
+    fn a_lag_of_the_copy_says_if_its_start_is_unknown() {
+        for is_unknown in [false, true] {
+            let copy = json!({"behindSince": minute(1), "isStartUnknown": is_unknown});
+            let mut status =
+                from_value(json!({"sidecar": {"protection": {"copy": copy}}})).unwrap();
+            let checks = Checks { started: minute(1), all: Vec::new(), needs_backup: false };
+            add(&mut status, checks, None, &from_value(json!({})).unwrap(), minute(1));
+            let problem = status.problems.iter().find(|it| it.reason == "CopyBehind").unwrap();
+            assert_eq!(problem.message.contains("unknown"), is_unknown, "{}", problem.message);
+        }
+    }
+
     #[tokio::test(start_paused = true)]
     async fn only_a_lasting_failure_of_the_log_is_a_problem() {
         let log = State::default();
