@@ -16,6 +16,7 @@ mod limits;
 pub mod location;
 mod moved;
 pub mod objects;
+mod paging;
 mod parts;
 mod reading;
 pub mod s3;

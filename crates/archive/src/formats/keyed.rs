@@ -143,6 +143,29 @@ impl Keyed {
         Ok(Some(Entry { key, ..entry }))
     }
 
+    /// Calls `write` with the stored key and the stored bytes of an object.
+    async fn put<F: Future<Output = Result<Put>>>(
+        &self,
+        key: &Key,
+        bytes: Bytes,
+        write: impl FnOnce(Key, Bytes) -> F,
+    ) -> Result<Put> {
+        let Some((run, object)) = self.encrypted(key) else {
+            return write(key.clone(), bytes).await;
+        };
+        let (id, path) = (self.writing_key(&run)?, object.key(&run)?);
+        if let Object::SignedInfo(_) = object {
+            let signed = content::sign_info(&self.keys, id, &path, &bytes)?;
+            return write(path, signed).await;
+        }
+        let stored = content::encrypt_piece(&self.keys, id, &path, bytes.clone()).await?;
+        match write(path.clone(), stored).await? {
+            // Each encryption of the same piece gives other bytes.
+            Put::AlreadyThere if self.read(&path).await? == bytes => Ok(Put::Created),
+            put => Ok(put),
+        }
+    }
+
     async fn read(&self, stored_key: &Key) -> Result<Bytes> {
         let bytes = self.inner.get(stored_key, Span::ALL).await?.bytes(MAX_PIECE_SIZE).await?;
         self.decode(stored_key, bytes).await
@@ -169,20 +192,22 @@ impl Store for Keyed {
         bytes: Bytes,
         lock_until: Option<Timestamp>,
     ) -> Result<Put> {
-        let Some((run, object)) = self.encrypted(key) else {
-            return self.inner.put_if_absent(key, bytes, lock_until).await;
-        };
-        let (id, path) = (self.writing_key(&run)?, object.key(&run)?);
-        if let Object::SignedInfo(_) = object {
-            let signed = content::sign_info(&self.keys, id, &path, &bytes)?;
-            return self.inner.put_if_absent(&path, signed, lock_until).await;
-        }
-        let stored = content::encrypt_piece(&self.keys, id, &path, bytes.clone()).await?;
-        match self.inner.put_if_absent(&path, stored, lock_until).await? {
-            // Each encryption of the same piece gives other bytes.
-            Put::AlreadyThere if self.read(&path).await? == bytes => Ok(Put::Created),
-            put => Ok(put),
-        }
+        self.put(key, bytes, |path, stored| async move {
+            self.inner.put_if_absent(&path, stored, lock_until).await
+        })
+        .await
+    }
+
+    async fn put_idempotent(
+        &self,
+        key: &Key,
+        bytes: Bytes,
+        lock_until: Option<Timestamp>,
+    ) -> Result<Put> {
+        self.put(key, bytes, |path, stored| async move {
+            self.inner.put_idempotent(&path, stored, lock_until).await
+        })
+        .await
     }
 
     async fn begin_upload(

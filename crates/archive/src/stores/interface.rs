@@ -137,6 +137,18 @@ pub trait Store: fmt::Debug + Send + Sync {
         lock_until: Option<Timestamp>,
     ) -> Result<Put>;
 
+    /// Like [`Store::put_if_absent`], for an object whose key determines its content. Writers that overlap may all get
+    /// [`Put::Created`], and the bytes of any of them stay. So a store without conditional writes need not wait for
+    /// the others. A store that wraps another one should forward this call.
+    async fn put_idempotent(
+        &self,
+        key: &Key,
+        bytes: Bytes,
+        lock_until: Option<Timestamp>,
+    ) -> Result<Put> {
+        self.put_if_absent(key, bytes, lock_until).await
+    }
+
     /// Begins an upload of unknown size. Nothing is visible under `key` before
     /// [`Upload::finish`] returns.
     async fn begin_upload(

@@ -9,7 +9,8 @@
 //! find out. Without the header two writers can both succeed between the two calls, and the bytes of the later one
 //! stay. So the object is read back after [`SETTLE_TIME`], and an [`Attempt`](crate::attempt) checks before its
 //! commit that the folder is still its own. Two writers whose calls take longer can still damage each other's
-//! backups, but never one that was committed before.
+//! backups, but never one that was committed before. The change log does not wait, see
+//! [`Store::put_idempotent`](super::Store::put_idempotent).
 //!
 //! Permissions: `s3:ListBucket` and `s3:ListBucketMultipartUploads` on the bucket; `s3:GetObject`, `s3:PutObject`,
 //! `s3:DeleteObject`, `s3:AbortMultipartUpload` on the prefix; with versioning also `s3:DeleteObjectVersion` and

@@ -17,6 +17,7 @@ use crate::{
     stores::{
         interface::{Entry, Put, Span, Store, Unfinished, Upload, compare, no_locks, one_by_one},
         limits::{retry, with_timeout},
+        paging::Repeats,
         reading::Reading,
     },
 };
@@ -26,13 +27,23 @@ impl Objects {
     fn list_all(&self, folder: &Key) -> BoxStream<'static, Result<Entry>> {
         let (this, what) = (self.clone(), format!("listing {folder}"));
         let found = self.inner.list(Some(&self.path(folder)));
+        // Only a store that is reached by HTTP has pages.
+        let mut repeats = self.date.is_some().then(|| Repeats::new(what.clone()));
+        let (store, listing) = (self.clone(), what.clone());
+        let found = found.map(move |found| -> Result<ObjectMeta> {
+            let meta = found.map_err(|error| store.translate(&listing, error))?;
+            if let Some(repeats) = &mut repeats {
+                repeats.check(meta.location.as_ref())?;
+            }
+            Ok(meta)
+        });
         // With a timeout, because a network file system may never answer.
-        let found = stream::unfold(Some((found, this.clone(), what.clone())), async |left| {
-            let (mut found, this, what) = left?;
-            let next =
-                async { found.next().await.transpose().map_err(|e| this.translate(&what, e)) };
-            match with_timeout(this.timeouts.idle, || what.clone(), next).await.transpose()? {
-                Ok(meta) => Some((Ok(meta), Some((found, this, what)))),
+        let first = Some((found.boxed(), self.timeouts.idle, what));
+        let found = stream::unfold(first, async |left| {
+            let (mut found, idle, what) = left?;
+            let next = async { found.next().await.transpose() };
+            match with_timeout(idle, || what.clone(), next).await.transpose()? {
+                Ok(meta) => Some((Ok(meta), Some((found, idle, what)))),
                 Err(error) => Some((Err(error), None)),
             }
         });

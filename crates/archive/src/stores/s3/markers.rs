@@ -8,7 +8,7 @@ use super::{bucket::S3, call::Call};
 use crate::{
     base::key::Key,
     error::{Error, Result},
-    stores::interface::Hidden,
+    stores::{interface::Hidden, paging::Tokens},
 };
 
 /// Bounds the memory for one key. Each plain deletion adds a marker, so a key has only a few.
@@ -23,13 +23,13 @@ struct History {
 }
 
 /// Where the listing continues.
-#[derive(Default)]
 struct Cursor {
     key: Option<String>,
     version: Option<String>,
     /// The last key of the previous page, whose versions may continue on the next one. Its markers must also stay
     /// until then, because the request for the next page names one of them.
     unfinished: Option<(String, History)>,
+    tokens: Tokens<(String, Option<String>)>,
 }
 
 impl S3 {
@@ -38,7 +38,12 @@ impl S3 {
         folder: &Key,
         after: Option<&Key>,
     ) -> BoxStream<'static, Result<Hidden>> {
-        let first = Cursor { key: after.map(|key| self.path(key)), ..Cursor::default() };
+        let first = Cursor {
+            key: after.map(|key| self.path(key)),
+            version: None,
+            unfinished: None,
+            tokens: Tokens::new(Call::LIST_VERSIONS.on(folder.as_str())),
+        };
         let (this, folder) = (self.clone(), folder.clone());
         let pages = stream::try_unfold(Some(first), move |cursor| {
             let (this, folder) = (this.clone(), folder.clone());
@@ -58,8 +63,7 @@ impl S3 {
     ) -> Result<(Vec<Hidden>, Option<Cursor>)> {
         let list = self.client()?.list_object_versions().bucket(&*self.bucket);
         let list = list.prefix(format!("{}/", self.path(folder)));
-        let list =
-            list.set_key_marker(cursor.key.clone()).set_version_id_marker(cursor.version.clone());
+        let list = list.set_key_marker(cursor.key).set_version_id_marker(cursor.version);
         let page = self.call(Call::LIST_VERSIONS, folder, || list.clone().send()).await?;
         let mut all: BTreeMap<String, History> = cursor.unfinished.into_iter().collect();
         for path in page.versions().iter().filter_map(|version| version.key()) {
@@ -73,16 +77,17 @@ impl S3 {
                 history.markers.push(version.to_owned());
             }
         }
-        let mut next = None;
-        if page.is_truncated() == Some(true) {
-            let [key, version] = [page.next_key_marker, page.next_version_id_marker]
-                .map(|marker| marker.filter(|marker| !marker.is_empty()));
-            if key.is_none() || (&key, &version) == (&cursor.key, &cursor.version) {
-                let what = Call::LIST_VERSIONS.on(folder.as_str());
-                return Err(Error::Other { what, detail: "the listing never ends".to_owned() });
-            }
-            next = Some(Cursor { key, version, unfinished: all.pop_last() });
-        }
+        let is_truncated = page.is_truncated() == Some(true);
+        let [key, version] = [page.next_key_marker, page.next_version_id_marker]
+            .map(|marker| marker.filter(|marker| !marker.is_empty()));
+        let mut tokens = cursor.tokens;
+        let next = tokens.next_page(is_truncated, key.map(|key| (key, version)))?;
+        let next = next.map(|(key, version)| Cursor {
+            key: Some(key),
+            version,
+            unfinished: all.pop_last(),
+            tokens,
+        });
         let hidden = all.into_iter().filter(|(_, it)| it.is_deleted && it.has_version);
         let hidden = hidden.filter_map(|(path, it)| {
             Some(Hidden { key: self.key_of(&path)?, markers: it.markers })

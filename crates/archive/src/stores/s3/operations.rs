@@ -17,6 +17,7 @@ use crate::{
     error::{Error, Result},
     stores::{
         interface::{Entry, Hidden, Put, Span, Store, Unfinished, Upload, compare, http_date},
+        paging::Tokens,
         reading::Reading,
     },
 };
@@ -26,7 +27,12 @@ const SETTLE_TIME: Duration = Duration::from_secs(2);
 
 impl S3 {
     /// A page of the list, and the token of the next page.
-    async fn page(&self, folder: &Key, token: &str) -> Result<(Vec<Entry>, Option<String>)> {
+    async fn page(
+        &self,
+        folder: &Key,
+        token: &str,
+        tokens: &mut Tokens<String>,
+    ) -> Result<(Vec<Entry>, Option<String>)> {
         let token_or_none = Some(token.to_owned()).filter(|token| !token.is_empty());
         let list = self.client()?.list_objects_v2().bucket(&*self.bucket);
         let list = list.prefix(self.folder_path(folder)).set_continuation_token(token_or_none);
@@ -37,12 +43,8 @@ impl S3 {
             Some(Entry { key: self.key_of(object.key()?)?, size, modified })
         };
         let next = page.next_continuation_token().filter(|next| !next.is_empty());
-        if next == Some(token) {
-            let (what, detail) =
-                (Call::LIST.on(folder.as_str()), "the listing never ends".to_owned());
-            return Err(Error::Other { what, detail });
-        }
-        let next = next.map(str::to_owned);
+        let is_truncated = page.is_truncated() == Some(true) || next.is_some();
+        let next = tokens.next_page(is_truncated, next.map(str::to_owned))?;
         Ok((page.contents().iter().filter_map(entry).collect(), next))
     }
 
@@ -92,6 +94,21 @@ impl Store for S3 {
             }
             Ok(_) | Err(Error::AlreadyExists(_)) => {}
             Err(error) => return Err(error),
+        }
+        compare(self, key, &bytes).await
+    }
+
+    async fn put_idempotent(
+        &self,
+        key: &Key,
+        bytes: Bytes,
+        lock_until: Option<Timestamp>,
+    ) -> Result<Put> {
+        if !self.is_there(key).await? {
+            match self.put(key, std::slice::from_ref(&bytes), lock_until, None).await {
+                Ok(_) | Err(Error::AlreadyExists(_)) => {}
+                Err(error) => return Err(error),
+            }
         }
         compare(self, key, &bytes).await
     }
@@ -147,15 +164,17 @@ impl Store for S3 {
 
     fn list(&self, folder: &Key) -> BoxStream<'static, Result<Entry>> {
         let (this, folder) = (self.clone(), folder.clone());
+        let tokens = Tokens::new(Call::LIST.on(folder.as_str()));
         // The first page has no token, and the last one gives none.
-        let pages = stream::try_unfold(Some(String::new()), move |token| {
-            let (this, folder) = (this.clone(), folder.clone());
-            async move {
-                let Some(token) = token else { return Ok(None) };
-                let (entries, next) = this.page(&folder, &token).await?;
-                Ok(Some((stream::iter(entries.into_iter().map(Ok)), next)))
-            }
-        });
+        let pages =
+            stream::try_unfold((Some(String::new()), tokens), move |(token, mut tokens)| {
+                let (this, folder) = (this.clone(), folder.clone());
+                async move {
+                    let Some(token) = token else { return Ok(None) };
+                    let (entries, next) = this.page(&folder, &token, &mut tokens).await?;
+                    Ok(Some((stream::iter(entries.into_iter().map(Ok)), (next, tokens))))
+                }
+            });
         pages.try_flatten().boxed()
     }
 
@@ -169,6 +188,7 @@ impl Store for S3 {
 
     async fn unfinished(&self, folder: &Key) -> Result<Vec<Unfinished>> {
         let (mut found, mut after) = (Vec::new(), (None, None));
+        let mut tokens = Tokens::new(Call::LIST_UPLOADS.on(folder.as_str()));
         loop {
             let list = self.client()?.list_multipart_uploads().bucket(&*self.bucket);
             let list = list.prefix(self.folder_path(folder));
@@ -179,11 +199,13 @@ impl Store for S3 {
                 let modified = timestamp(upload.initiated()).unwrap_or_default();
                 Some(Unfinished { key, upload: upload.upload_id()?.to_owned(), modified })
             }));
-            let next = page.next_key_marker().filter(|next| !next.is_empty());
-            if page.is_truncated() != Some(true) || next.is_none() {
+            let is_truncated = page.is_truncated() == Some(true);
+            let key = page.next_key_marker.filter(|key| !key.is_empty());
+            let next = key.map(|key| (key, page.next_upload_id_marker));
+            let Some((key, upload)) = tokens.next_page(is_truncated, next)? else {
                 return Ok(found);
-            }
-            after = (next.map(str::to_owned), page.next_upload_id_marker().map(str::to_owned));
+            };
+            after = (Some(key), upload);
         }
     }
 
