@@ -29,9 +29,14 @@ pub(super) struct Lag {
 }
 
 impl Lag {
+    /// When the oldest queued change arrived.
+    pub(super) fn oldest_queued(&self) -> Option<Instant> {
+        self.pieces.iter().flatten().next().copied()
+    }
+
     /// A backlog counts once the log has had `catch_up` to store it.
     pub(super) fn age(&self, catch_up: Duration) -> Duration {
-        let queued = self.pieces.iter().flatten().next().map(Instant::elapsed);
+        let queued = self.oldest_queued().as_ref().map(Instant::elapsed);
         let backlog = self.backlog.filter(|it| it.found.elapsed() >= catch_up);
         queued.max(backlog.map(|it| it.age.saturating_add(it.found.elapsed()))).unwrap_or_default()
     }

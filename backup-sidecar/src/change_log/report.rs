@@ -35,18 +35,43 @@ impl Reminder {
     }
 }
 
+/// The last problem of the store.
+struct Outage {
+    problem: String,
+    /// It had ended by this time.
+    until: Instant,
+}
+
+/// Why a change has waited for longer than `allowed`.
+fn cause_of_lag(state: &State, allowed: Duration, outage: Option<&Outage>) -> String {
+    let Some(oldest) = state.lag().oldest_queued().filter(|it| it.elapsed() > allowed) else {
+        return "the change log is catching up on changes from before it connected to etcd"
+            .to_owned();
+    };
+    match outage {
+        Some(Outage { problem, until }) if oldest <= *until => {
+            format!("the change log is catching up after this problem: {problem}")
+        }
+        _ => SLOW_STORE.to_owned(),
+    }
+}
+
 /// Never returns.
 pub(super) async fn run(state: State, max_loss: Duration, clock: Clock) {
     let (mut working_since, mut reminder) = (clock.now(), None::<Reminder>);
-    let mut jumps = Jumps::default();
+    let (mut jumps, mut outage) = (Jumps::default(), None);
     jumps.see(working_since);
     loop {
         sleep(CHECK_INTERVAL).await;
         let (now, until) = (clock.now(), state.status().until);
         let has_jumped = jumps.see(now).is_some();
+        if let Some(problem) = state.problem_of(Stage::Store) {
+            outage = Some(Outage { problem, until: Instant::now() + CHECK_INTERVAL });
+        }
         let waited = state.lag().age(max_loss.saturating_add(TOLERANCE));
-        if waited > lag::allowed(max_loss) {
-            state.fails(Stage::Lag, SLOW_STORE.to_owned());
+        let allowed = lag::allowed(max_loss);
+        if waited > allowed {
+            state.fails(Stage::Lag, cause_of_lag(&state, allowed, outage.as_ref()));
         } else {
             state.works(Stage::Lag);
         }
@@ -156,6 +181,27 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn a_lag_is_blamed_on_an_outage_only_for_the_changes_of_that_outage() {
+        let (state, store) = reporting();
+        let queue_a_change = || state.lag().pieces.push_back(Some(Instant::now()));
+        state.fails(Stage::Store, "refused".to_owned());
+        queue_a_change();
+        queue_a_change();
+        sleep(Duration::from_secs(61)).await;
+        assert_eq!(state.status().problem.unwrap(), "refused");
+        store(1);
+        for _ in 0..2 {
+            let problem = state.status().problem.unwrap();
+            assert!(problem.ends_with("catching up after this problem: refused"), "{problem}");
+            sleep(Duration::from_secs(10)).await;
+        }
+        queue_a_change();
+        store(2);
+        sleep(Duration::from_secs(40)).await;
+        assert_eq!(state.status().problem.unwrap(), SLOW_STORE);
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn changes_from_before_a_restart_keep_their_age() {
         let (state, store) = reporting();
         let (found, age) = (Instant::now(), Duration::from_mins(4));
@@ -163,7 +209,8 @@ mod tests {
         for (revision, lags) in [(1, false), (2, true), (3, false)] {
             sleep(Duration::from_secs(11)).await;
             store(revision);
-            assert_eq!(state.status().problem.is_some(), lags, "{revision}");
+            let names_cause = state.status().problem.map(|it| it.contains("before it connected"));
+            assert_eq!(names_cause, lags.then_some(true), "{revision}");
         }
     }
 }

@@ -11,14 +11,10 @@ use archive::{
     store::{Put, Store},
 };
 use bytes::Bytes;
-use futures::{
-    FutureExt, StreamExt,
-    future::{Either, select, select_ok},
-    stream::FuturesOrdered,
-};
+use futures::{FutureExt, StreamExt, stream::FuturesOrdered};
 use jiff::{SignedDuration, Timestamp};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::{
     merge::MERGED_SIZE,
@@ -29,11 +25,16 @@ use super::{
 
 /// Pieces that are written concurrently.
 const PUTS: usize = 4;
+/// The same while small pieces are queued and uploads are quick. Each takes three round trips, whatever the link's speed.
+const CATCH_UP_PUTS: usize = 12;
+const SMALL_PIECE: u64 = 512 << 10;
 /// Of these, pieces that are read from disk. Each is in memory twice, because the store reads it back.
 const SPILLED_PUTS: usize = 2;
 /// If a request takes this long, and three times as long as recent uploads, a second one is sent in parallel. On a slow
 /// link, that would only halve the speed.
 const HANGS: Duration = Duration::from_secs(2);
+/// A parallel request is not abandoned while it could still be sending this many bytes a second.
+const SLOWEST_RATE: u64 = 256 << 10;
 /// An attempt that takes this long counts as a problem. The store's own timeout is a minute or more.
 const SLOW: Duration = Duration::from_secs(20);
 /// Encryption adds at least this many bytes: the header of age, a nonce and a tag. age pads its header at random.
@@ -41,6 +42,9 @@ const AGE_OVERHEAD: u64 = 280;
 /// The pauses between attempts.
 const FIRST_PAUSE: Duration = Duration::from_millis(200);
 const LONGEST_PAUSE: Duration = Duration::from_secs(10);
+/// The bounds of [`retry_interval`].
+const SHORTEST_INTERVAL: Duration = Duration::from_secs(4);
+const LONGEST_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Ships until the queue has ended and is empty.
 #[derive(Clone, Debug)]
@@ -66,11 +70,11 @@ impl Shipper {
     pub(super) async fn run(self, mut items: mpsc::UnboundedReceiver<Item>) {
         let spilled = Semaphore::new(SPILLED_PUTS);
         let (mut sending, mut revision, mut is_open) = (FuturesOrdered::new(), 0, true);
-        let mut latest_run = None;
+        let (mut latest_run, mut puts) = (None, PUTS);
         let overhead = if self.store.keys().is_empty() { 0 } else { AGE_OVERHEAD };
         while is_open || !sending.is_empty() {
             tokio::select! {
-                item = items.recv(), if is_open && sending.len() < PUTS => match item {
+                item = items.recv(), if is_open && sending.len() < puts => match item {
                     Some(item) => {
                         latest_run = item.run().cloned().or(latest_run);
                         sending.push_back(self.clone().ship(item, latest_run.clone(), &spilled));
@@ -88,6 +92,9 @@ impl Shipper {
                             self.state.set_last_piece(step);
                             self.state.remember_size(step, bytes + overhead);
                             self.queue.release(bytes, is_on_disk);
+                            let is_quick = bytes < SMALL_PIECE && *self.upload_time.borrow() < HANGS;
+                            let is_catching_up = is_quick && !items.is_empty();
+                            puts = if is_catching_up { CATCH_UP_PUTS.min(puts + 1) } else { PUTS };
                         }
                         Shipped::Run => {}
                         // The caller may have ended its request.
@@ -104,10 +111,10 @@ impl Shipper {
             Item::Spilled(..) => spilled.acquire().await.ok(),
             _ => None,
         };
-        let mut pause = FIRST_PAUSE;
+        let (start, mut pause) = (Instant::now(), FIRST_PAUSE);
         let bytes = loop {
             let attempt = tokio::select! {
-                attempt = self.attempt(&item, run.as_deref()) => attempt,
+                attempt = self.attempt(&item, run.as_deref(), start) => attempt,
                 never = self.report_slow() => never,
             };
             match attempt {
@@ -121,7 +128,7 @@ impl Shipper {
                 }
             }
             sleep(pause.mul_f64(0.5 + fastrand::f64() / 2.0)).await;
-            pause = LONGEST_PAUSE.min(pause * 2);
+            pause = LONGEST_PAUSE.min(retry_interval(start.elapsed())).min(pause * 2);
         };
         let (QueuedPiece { run, name, until, .. }, is_on_disk) = match item {
             Item::Begin(_) => return Shipped::Run,
@@ -145,10 +152,15 @@ impl Shipper {
         pending().await
     }
 
-    /// Sends the item, and sends it again in parallel after [`HANGS`]. A single request can hang until the store's
-    /// timeout, or be retried with growing pauses. Writing the same bytes to the same key twice is harmless. Returns
-    /// the size of the piece in bytes.
-    async fn attempt(&self, item: &Item, run: Option<&Run>) -> archive::Result<u64> {
+    /// Sends the item, and keeps resending it in parallel after [`HANGS`]. A single request can hang until the store's
+    /// timeout, or be retried with growing pauses, long after the store is back. Writing the same bytes to the same key
+    /// twice is harmless. `first_attempt` is when the item was first sent. Returns the size of the piece in bytes.
+    async fn attempt(
+        &self,
+        item: &Item,
+        run: Option<&Run>,
+        first_attempt: Instant,
+    ) -> archive::Result<u64> {
         let bytes = match item {
             Item::Begin(_) | Item::Flush(_) => Bytes::new(),
             Item::Piece(piece) => piece.bytes.clone(),
@@ -162,9 +174,22 @@ impl Shipper {
             sending.map(move |sent| sent.map(|()| start.elapsed())).boxed()
         };
         let patience = HANGS.max(self.upload_time.borrow().saturating_mul(3));
-        let took = match select(send(), sleep(patience).boxed()).await {
-            Either::Left((done, _)) => done?,
-            Either::Right(((), first)) => select_ok([first, send()]).await?.0,
+        let needed = patience.max(Duration::from_secs(length(&bytes) / SLOWEST_RATE));
+        let resending = async {
+            sleep(patience).await;
+            loop {
+                let due = Instant::now() + needed.max(retry_interval(first_attempt.elapsed()));
+                match timeout_at(due, send()).await {
+                    Ok(Ok(took)) => break took,
+                    // The first request reports the error.
+                    _ => sleep_until(due).await,
+                }
+            }
+        };
+        let took = tokio::select! {
+            biased;
+            took = resending => took,
+            done = send() => done?,
         };
         if !bytes.is_empty() {
             self.upload_time.send_modify(|recent| *recent = took.max(recent.mul_f64(0.8)));
@@ -194,3 +219,12 @@ impl Shipper {
         Ok(())
     }
 }
+
+/// How soon an item that has waited this long is sent again. The end of a short outage is noticed within seconds, and a
+/// long one causes few requests.
+fn retry_interval(waited: Duration) -> Duration {
+    (waited / 16).clamp(SHORTEST_INTERVAL, LONGEST_INTERVAL)
+}
+
+#[cfg(test)]
+mod tests;

@@ -345,6 +345,10 @@ impl State {
         self.problems().contains_key(&stage)
     }
 
+    pub(super) fn problem_of(&self, stage: Stage) -> Option<String> {
+        self.problems().get(&stage).cloned()
+    }
+
     fn problems(&self) -> MutexGuard<'_, BTreeMap<Stage, String>> {
         self.problems.lock().unwrap_or_else(PoisonError::into_inner)
     }
