@@ -5,6 +5,7 @@ pub(super) mod follow;
 pub(super) mod load;
 mod measure;
 mod options;
+pub(super) mod outage;
 
 use ::tests::progress::Progress;
 use anyhow::Result;
