@@ -5,6 +5,8 @@
 //! free. This crate cannot list unfinished uploads there: Azure removes them after a week, for GCS set a lifecycle rule
 //! `AbortIncompleteMultipartUpload`.
 
+mod transport;
+
 use std::path::Path;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -15,10 +17,7 @@ use credentials::TextFile;
 use object_store::{
     BackoffConfig, Certificate, ClientOptions, ObjectStore, RetryConfig,
     azure::MicrosoftAzureBuilder,
-    client::{
-        HttpClient, HttpConnector, HttpError, HttpRequest, HttpResponse, HttpService,
-        ReqwestConnector,
-    },
+    client::{HttpClient, HttpConnector, HttpError, HttpRequest, HttpResponse, HttpService},
     gcp::{GoogleCloudStorageBuilder, GoogleConfigKey},
 };
 
@@ -248,7 +247,7 @@ impl Connector {
 
 impl HttpConnector for Connector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        let client = ReqwestConnector::default().connect(options)?;
+        let client = transport::client(options)?;
         Ok(HttpClient::new(RetryThrottled { client, limit: self.limit, date: self.date.clone() }))
     }
 }

@@ -1,5 +1,7 @@
 //! Makes the client of the SDK, with our timeouts.
 
+mod transport;
+
 use std::time::Duration;
 
 use aws_config::{
@@ -9,18 +11,14 @@ use aws_config::{
 use aws_sdk_s3::{
     Client, Config,
     config::{
-        RequestChecksumCalculation, ResponseChecksumValidation, RuntimeComponents,
-        SharedCredentialsProvider, SharedHttpClient,
+        RequestChecksumCalculation, ResponseChecksumValidation, SharedCredentialsProvider,
+        SharedHttpClient,
     },
-};
-use aws_smithy_http_client::{
-    Builder as HttpClientBuilder, ConnectorBuilder,
-    proxy::ProxyConfig,
-    tls::{Provider, TlsContext, TrustStore, rustls_provider::CryptoMode},
 };
 use credentials::Unusable;
 use tokio::task::spawn_blocking;
 
+use self::transport::Transport;
 use super::{
     call::Call,
     credentials_provider,
@@ -70,16 +68,17 @@ pub(super) async fn connect(
         Some(endpoint) => Some(endpoint.clone()),
         None => endpoint::configured_endpoint(&shared, &profile)?,
     };
-    let http = match ca_bundle {
-        Ok(ca_bundle) => ca_bundle.as_ref().map(http_client),
+    let ca_bundle = match ca_bundle {
+        Ok(ca_bundle) => ca_bundle,
         // Not needed without TLS.
         Err(_) if endpoint.as_ref().is_some_and(|url| url.starts_with("http://")) => None,
         Err(error) => return Err(error),
     };
+    let http = Transport::new(ca_bundle.as_ref());
     let (provider, machine) = if let Some(keys) = keys {
         (SharedCredentialsProvider::new(keys), None)
     } else {
-        let config = provider_config(&shared, http.as_ref(), timeouts);
+        let config = provider_config(&shared, http.credentials.as_ref(), timeouts);
         let found =
             credentials_provider::from_other_sources(&profile, &config).map_err(unusable)?;
         (found.credentials, found.region)
@@ -90,7 +89,7 @@ pub(super) async fn connect(
         .request_checksum_calculation(RequestChecksumCalculation::WhenRequired)
         .response_checksum_validation(ResponseChecksumValidation::WhenRequired)
         .force_path_style(settings.path_style.unwrap_or(endpoint.is_some()));
-    config.set_endpoint_url(endpoint.clone()).set_http_client(http);
+    config.set_endpoint_url(endpoint.clone()).set_http_client(http.store);
     let region = match region {
         Some(region) => region,
         // Only Amazon checks the region.
@@ -174,22 +173,6 @@ fn provider_config(
         Some(http) => config.with_http_client(http.clone()),
         None => config,
     }
-}
-
-/// The default client of the SDK, but with this CA bundle.
-fn http_client(ca_bundle: &CaBundle) -> SharedHttpClient {
-    let store = ca_bundle.iter().fold(TrustStore::empty(), TrustStore::with_pem_certificate);
-    HttpClientBuilder::new().build_with_connector_fn(move |settings, components| {
-        let mut connector =
-            ConnectorBuilder::default().tls_provider(Provider::Rustls(CryptoMode::AwsLc));
-        if let Ok(context) = TlsContext::builder().with_trust_store(store.clone()).build() {
-            connector.set_tls_context(context);
-        }
-        connector.set_connector_settings(settings.cloned());
-        connector.set_sleep_impl(components.and_then(RuntimeComponents::sleep_impl));
-        connector.set_proxy_config(Some(ProxyConfig::from_env()));
-        connector.build()
-    })
 }
 
 fn limits(timeouts: Timeouts) -> TimeoutConfig {
