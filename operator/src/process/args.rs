@@ -66,6 +66,22 @@ pub struct Args {
     #[arg(long, env = "BACKUP_SPREAD", default_value = "", value_name = "DURATION")]
     pub backup_spread: String,
 
+    /// HTTP proxy through which backup sidecars and restore servers reach buckets, such as
+    /// `http://proxy.example:3128`. etcd and local credential endpoints never use it. Changing this restarts those pods.
+    #[arg(
+        long,
+        env = "STORE_PROXY",
+        default_value = "",
+        value_name = "URL",
+        hide_env_values = true
+    )]
+    pub store_proxy: String,
+
+    /// Domains, IP addresses and CIDR ranges that do not use --store-proxy, separated by commas. A domain includes its
+    /// subdomains.
+    #[arg(long, env = "STORE_PROXY_EXCEPTIONS", default_value = "", value_name = "LIST")]
+    pub store_proxy_exceptions: String,
+
     /// How many restore drills may run at the same time, in all clusters together.
     #[arg(long, env = "CONCURRENT_DRILLS", default_value = "2", value_name = "N")]
     pub concurrent_drills: std::num::NonZeroUsize,

@@ -5,6 +5,7 @@ use jiff::SignedDuration;
 
 use crate::process::args::Args;
 use crate::spec::backup_defaults::{BackupDefaults, DefaultBucket, VolumeProvisioner};
+use crate::spec::store_proxy::StoreProxy;
 
 /// Checks the flags.
 pub fn check(args: &Args) -> anyhow::Result<BackupDefaults> {
@@ -14,6 +15,8 @@ pub fn check(args: &Args) -> anyhow::Result<BackupDefaults> {
         bucket: bucket(args)?,
         volumes: volumes(&args.pv_provisioner),
         spread: spread(&args.backup_spread)?,
+        proxy: StoreProxy::parse(&args.store_proxy, &args.store_proxy_exceptions)
+            .map_err(anyhow::Error::msg)?,
     })
 }
 
@@ -78,6 +81,14 @@ mod tests {
             ["--backup-aws-secret=aws", "--backup-aws-config=c", "--backup-s3-bucket=backups"];
         assert_eq!(checked(&all).unwrap().bucket.unwrap().name, "backups");
         assert_eq!(checked(&[]).unwrap().bucket, None);
+    }
+
+    #[test]
+    fn a_proxy_is_used_only_if_its_flag_names_a_valid_one() {
+        assert_eq!(checked(&["--store-proxy-exceptions=.svc"]).unwrap().proxy, None);
+        let flags = ["--store-proxy=http://gate:3128", "--store-proxy-exceptions=.svc"];
+        assert_eq!(checked(&flags).unwrap().proxy.unwrap().exceptions, [".svc"]);
+        assert!(checked(&["--store-proxy=gate:3128"]).is_err());
     }
 
     #[test]

@@ -14,7 +14,7 @@ use crate::resources::mounts::container_security;
 use crate::resources::program;
 use crate::resources::sidecar::mode::SidecarMode;
 use crate::resources::sidecar::store::value;
-use crate::resources::sidecar::{store, volumes};
+use crate::resources::sidecar::{proxy, store, volumes};
 use crate::spec::backup::ValidatedBackup;
 use crate::spec::tls::STANDARD_KEYS;
 
@@ -31,7 +31,7 @@ pub fn sidecar(mode: &SidecarMode, backup: &ValidatedBackup, image: &str) -> Con
         image: Some(image.to_owned()),
         command: Some(program(PROGRAM)),
         args: Some(args(mode, backup)),
-        env: Some(env(backup)),
+        env: Some(env(mode, backup)),
         ports: Some(vec![port(API_PORT, ports::SIDECAR), port(HEALTH_PORT, ports::SIDECAR_HEALTH)]),
         volume_mounts: Some(volumes::mounts(mode, backup)),
         liveness_probe: Some(probe("/healthz", 10)),
@@ -115,7 +115,7 @@ fn time_to_start() -> Lifecycle {
     Lifecycle { pre_stop, ..Lifecycle::default() }
 }
 
-fn env(backup: &ValidatedBackup) -> Vec<EnvVar> {
+fn env(mode: &SidecarMode, backup: &ValidatedBackup) -> Vec<EnvVar> {
     // The stores are for commands that a person runs by `kubectl exec`.
     let mut env =
         vec![value("ETCD_BACKUP_LOG_FORMAT", "json"), value("ETCD_BACKUP_STORE", &backup.store)];
@@ -123,6 +123,7 @@ fn env(backup: &ValidatedBackup) -> Vec<EnvVar> {
     env.extend(backup.key.as_ref().map(|_| value("ETCD_BACKUP_KEY_FILE", paths::KEY_FILE)));
     env.extend(env_of_program());
     env.extend(store::env(&backup.access));
+    env.extend(proxy::env(mode.proxy.as_ref(), backup));
     env
 }
 

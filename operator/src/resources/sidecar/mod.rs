@@ -4,6 +4,7 @@ pub mod config;
 pub mod container;
 pub mod deployment;
 pub mod mode;
+pub mod proxy;
 pub mod service;
 pub mod store;
 #[cfg(test)]

@@ -14,6 +14,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use crate::spec::ValidatedCluster;
 use crate::spec::backup::ValidatedBackup;
 use crate::spec::restore::CopiedEtcd;
+use crate::spec::store_proxy::StoreProxy;
 use crate::spec::tls::TlsSettings;
 
 const HOSTNAME_TOPOLOGY: &str = "kubernetes.io/hostname";
@@ -36,6 +37,8 @@ pub struct SidecarMode {
     pub args: &'static [&'static str],
     /// The time over which scheduled backups are spread.
     pub spread: Option<jiff::SignedDuration>,
+    /// The proxy for buckets.
+    pub proxy: Option<StoreProxy>,
     /// How etcd is called.
     pub etcd: TlsSettings,
     /// Which pods it must or should run beside.
@@ -92,6 +95,7 @@ impl SidecarMode {
             container: "backup-sidecar",
             args: &["serve"],
             spread: None,
+            proxy: None,
             etcd: cluster.client_tls(),
             beside: None,
             // Time to finish an upload. Kubernetes delays the deletion of a namespace by half of the longest grace
@@ -115,6 +119,7 @@ impl SidecarMode {
             container: "restore-reader",
             args: &["serve", "--read-only"],
             spread: None,
+            proxy: None,
             etcd: TlsSettings::default(),
             beside: volume.map(beside_sidecar),
             grace_seconds: 5,

@@ -12,6 +12,7 @@ use crate::resources::placement::on_supported_nodes;
 use crate::spec::backup::{Credentials, ValidatedBackup};
 use crate::spec::backup_defaults::{BackupDefaults, DefaultBucket, VolumeProvisioner};
 use crate::spec::store_access::{CaSource, CredentialKeys, StoreAccess};
+use crate::spec::store_proxy::StoreProxy;
 use crate::spec::{ValidatedCluster, backup, validate};
 
 fn object(backup: &Value) -> Cluster {
@@ -60,6 +61,7 @@ fn read(backup: &Value) -> (Cluster, ValidatedCluster, ValidatedBackup) {
         }),
         volumes: VolumeProvisioner::DefaultClass,
         spread: None,
+        proxy: None,
     };
     let cluster = object(backup);
     let mut policy = backup::validate(&cluster, &defaults).unwrap().unwrap();
@@ -126,6 +128,32 @@ fn a_restore_server_of_another_cluster_s_volume() {
     insta::assert_yaml_snapshot!(map);
     insta::assert_yaml_snapshot!(service);
     insta::assert_yaml_snapshot!(deployment);
+}
+
+#[test]
+fn a_proxy_adds_three_variables_to_the_pods_that_use_a_bucket_and_changes_nothing_else() {
+    let mut with_copy = on_volume();
+    with_copy["copy"] = json!({"s3": {"bucket": "far"}});
+    for (policy, uses_bucket) in [(in_s3(), true), (with_copy, true), (on_volume(), false)] {
+        let (_, cluster, backup) = read(&policy);
+        let pod = |mode: &SidecarMode| {
+            let all = deployment(&cluster, mode, &backup, &versions(None), "sidecar:1", None);
+            all.spec.unwrap().template.spec.unwrap()
+        };
+        for mode in [SidecarMode::backup(&cluster), SidecarMode::restore(&cluster, None)] {
+            let mut expected = pod(&mode);
+            if uses_bucket {
+                let direct = ".svc,localhost,127.0.0.0/8,::1,169.254.0.0/16,fd00:ec2::/32,metadata.google.internal";
+                expected.containers[0].env.as_mut().unwrap().extend([
+                    store::value("HTTPS_PROXY", "http://gate:3128"),
+                    store::value("HTTP_PROXY", "http://gate:3128"),
+                    store::value("NO_PROXY", direct),
+                ]);
+            }
+            let proxy = StoreProxy::parse("http://gate:3128", ".svc").unwrap();
+            assert_eq!(pod(&SidecarMode { proxy, ..mode }), expected, "{policy}");
+        }
+    }
 }
 
 /// The same configuration would be read from another volume.
