@@ -64,7 +64,7 @@ spec:
         - podSelector:
             matchExpressions: [{key: etcd_node, operator: Exists}]
       ports: [{port: 2379}]
-    # The bucket, and the service with credentials for it. Write the port of your own S3 server here.
+    # The bucket, and the service with credentials for it. Write the port of your own S3 server or proxy here.
     - ports: [{port: 443}]
     # EKS Pod Identity.
     - to: [{ipBlock: {cidr: 169.254.170.23/32}}, {ipBlock: {cidr: "fd00:ec2::23/128"}}]

@@ -14,6 +14,12 @@ store: ""
 # AWS_SECRET_ACCESS_KEY, GOOGLE_SERVICE_ACCOUNT_KEY, or AZURE_STORAGE_ACCOUNT_KEY.
 secret: ""
 
+storeProxy:
+  # An HTTP proxy for both stores, such as http://proxy.example:3128. See docs/stores.md#behind-a-proxy.
+  url: ""
+  # Domains, IP addresses and CIDR ranges that are reached directly. A domain includes its subdomains.
+  exceptions: []
+
 encryption:
   enabled: true
   # Up to four public keys (age1…), each of which can recover key.txt from a backup.

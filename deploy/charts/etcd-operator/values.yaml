@@ -31,6 +31,12 @@ backup:
   # A ConfigMap there with an AWS configuration file under the key config.
   awsConfig: ""
 
+storeProxy:
+  # An HTTP proxy for the buckets of all clusters, such as http://proxy.example:3128. See docs/stores.md#behind-a-proxy.
+  url: ""
+  # Domains, IP addresses and CIDR ranges that are reached directly. A domain includes its subdomains.
+  exceptions: []
+
 # Other variables, as `etcd-operator --help` lists them, such as CLUSTER_DOMAIN.
 extraEnvVars: []
 

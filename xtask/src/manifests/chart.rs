@@ -147,12 +147,15 @@ fn deployment(object: &mut Value) -> Result<()> {
     Ok(())
 }
 
-/// Placeholder for the user's own variables.
+/// Placeholder for [`ADDED`].
 const MORE: &str = "{{ more }}";
 
-/// The user's own variables, each on a line.
-const ADDED: &str =
-    "{{- range .Values.extraEnvVars }}\n{{ printf `- %s` (toJson .) | indent INDENT }}\n{{- end }}";
+/// The variables of the proxy and the user's own, each on a line.
+const ADDED: &str = "\
+{{- $proxy := include `etcd-operator.proxyEnv` .Values.storeProxy | fromJsonArray }}
+{{- range concat $proxy (default (list) .Values.extraEnvVars) }}
+{{ printf `- %s` (toJson .) | indent INDENT }}
+{{- end }}";
 
 fn monitors(deploy: &Path) -> Result<String> {
     let mut all = kustomize::documents(&deploy.join("monitoring/scrape.yaml"))?;

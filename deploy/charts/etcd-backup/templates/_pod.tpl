@@ -71,7 +71,7 @@ securityContext:
   capabilities: {drop: [ALL]{{ if .readAnyFile }}, add: [DAC_READ_SEARCH]{{ end }}}
 {{- end }}
 
-{{- /* The variables for etcd and the key, and the user's own. */}}
+{{- /* The variables for etcd, the key and the proxy, and the user's own. */}}
 {{- define "etcd-backup.env" -}}
 - {name: ETCDCTL_ENDPOINTS, value: {{ join "," .endpoints | include "etcd-backup.literal" }}}
 {{- if or .tlsSecret .tls.hostFolder }}
@@ -87,6 +87,11 @@ securityContext:
 {{- end }}
 {{- if .encryption.enabled }}
 - {name: ETCD_BACKUP_KEY_FILE, value: /etc/etcd-backup/secret/key.txt}
+{{- end }}
+{{- $proxy := include "etcd-backup.proxyVariables" .storeProxy | fromJson }}
+{{- range .extraEnvVars }}{{ $_ := unset $proxy (toString .name) }}{{ end }}
+{{- range $name, $value := $proxy }}
+- {name: {{ $name }}, value: {{ toJson $value }}}
 {{- end }}
 {{- range .extraEnvVars }}
 - {{ toJson . }}

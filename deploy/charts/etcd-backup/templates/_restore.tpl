@@ -8,12 +8,19 @@ change that section together with them.
 {{- $s := include "etcd-backup.settings" . | fromJson }}
 {{- $store := include "etcd-backup.shellWord" $s.store }}
 {{- $selection := printf "--cluster %s%s --at latest --strict" $s.name (ternary " --key-file key.txt" "" $s.encryption.enabled) }}
-{{- $_ := set $s "fetch" (printf "etcd-backup-sidecar fetch --store %s --namespace _ %s" $store $selection) }}
-{{- $_ := set $s "run" (printf "etcd-restore-init run --from %s %s" $store $selection) -}}
+{{- $_ := set $s "proxyPrefix" (include "etcd-backup.proxyPrefix" $s.storeProxy) }}
+{{- $_ := set $s "fetch" (printf "%setcd-backup-sidecar fetch --store %s --namespace _ %s" $s.proxyPrefix $store $selection) }}
+{{- $_ := set $s "run" (printf "%setcd-restore-init run --from %s %s" $s.proxyPrefix $store $selection) -}}
 Set the store's credentials as environment variables. You also need {{ if $s.encryption.enabled }}key.txt and {{ end }}
 {{- eq $s.preset "kubeadm" | ternary "the binaries etcd-backup-sidecar and etcd-restore-init" "the binary etcd-backup-sidecar" }}.
 {{- if hasPrefix "file:" $s.store }}
 Mount the store's volume at the same path as in the pod.
+{{- end }}
+{{- with $s.proxyPrefix }}
+The commands use the same proxy as the pod. Leave its variables out on a machine that reaches the store directly.
+{{- if contains "@" . }}
+Set the shell variable PROXY_LOGIN to the proxy's USER:PASSWORD, percent-encoded.
+{{- end }}
 {{- end }}
 {{- with $s.copy.store }}
 If that store is lost, use the second one, with its own credentials: {{ include "etcd-backup.shellWord" . }}
@@ -78,6 +85,9 @@ Work as root. To try again, start at step 2.
      {{ .run }} --bump-revision auto --data-dir "${data:?}/restored" --name "$name" --initial-cluster "$members" --initial-cluster-token "restored-$(date +%s)"
 
    It prints a command for each other node. Run it there, with `--data-dir "$data/restored"` if that path differs.
+{{- if .proxyPrefix }}
+   Put the proxy's variables before it, as above.
+{{- end }}
 
 4. On every control-plane node, stop the control plane and swap the data. The old data stays, as `member.~1~` and so on.
 

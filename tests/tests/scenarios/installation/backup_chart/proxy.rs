@@ -1,0 +1,66 @@
+//! The value `storeProxy`, which this chart shares with the operator's.
+
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
+use tests::restore_steps::commands;
+
+use super::super::helm::{Helm, chart};
+use super::super::values::object;
+use super::{POD, at, pods, render, variable};
+
+const URL: &str = "http://me:plum@gate:3128";
+
+fn values(url: &str, exceptions: &[&str]) -> Value {
+    json!({"storeProxy": {"url": url, "exceptions": exceptions}})
+}
+
+async fn render_operator(values: &Value) -> Result<Vec<Value>> {
+    Helm::new("shop").await?.render(&chart("etcd-operator")?, values).await
+}
+
+#[tokio::test]
+async fn the_proxy_reaches_the_pods_and_the_restore_steps_which_lack_its_password() -> Result<()> {
+    let own = values(URL, &[".svc", "10.0.0.0/8", "fd00::/8"]);
+    let exceptions = ".svc,10.0.0.0/8,fd00::/8";
+    let objects = render_operator(&own).await?;
+    let operator = at(object(&objects, "Deployment")?, POD);
+    assert_eq!(variable(operator, "STORE_PROXY"), URL);
+    assert_eq!(variable(operator, "STORE_PROXY_EXCEPTIONS"), exceptions);
+    assert!(variable(operator, "HTTPS_PROXY").is_null());
+
+    let objects = render(&own).await?;
+    for pod in pods(&objects)? {
+        assert_eq!(variable(pod, "HTTPS_PROXY"), URL);
+        assert_eq!(variable(pod, "HTTP_PROXY"), URL);
+        assert_eq!(variable(pod, "NO_PROXY"), exceptions);
+    }
+    let pointer = "/metadata/annotations/etcd.coreos.com~1restore-steps";
+    let steps = at(object(&objects, "Deployment")?, pointer).as_str().context("no steps")?;
+    ensure!(!steps.contains("plum") && steps.contains("s3://backups"), "{steps}");
+    for (_, command) in commands(steps) {
+        let has_proxy = command.starts_with(r#"HTTPS_PROXY="http://${PROXY_LOGIN:?}@gate:3128" "#);
+        assert_eq!(has_proxy, command.contains("s3://backups"), "{command}");
+    }
+
+    let off = values("", &[".svc"]);
+    for objects in [render(&off).await?, render_operator(&off).await?] {
+        ensure!(!object(&objects, "Deployment")?.to_string().contains("_PROXY"));
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn both_charts_refuse_a_bad_proxy_without_showing_its_password() -> Result<()> {
+    for (own, sentence) in [
+        (values("me:plum@gate:3128", &[]), "invalid storeProxy.url"),
+        (values("http://me:plum/x@gate", &[]), "invalid storeProxy.url"),
+        (values("http://me:plum@gate:70000", &[]), "invalid storeProxy.url"),
+        (values(URL, &[".svc", "minio:9000"]), "invalid entry 2 in storeProxy.exceptions"),
+    ] {
+        for outcome in [render(&own).await, render_operator(&own).await] {
+            let error = format!("{:#}", outcome.err().with_context(|| own.to_string())?);
+            ensure!(error.contains(sentence) && !error.contains("plum"), "{error}");
+        }
+    }
+    Ok(())
+}
