@@ -168,14 +168,11 @@ impl Review<'_> {
         let is_still_served = Box::pin(probe::is_still_served(self.members, &old, &new)).await?;
         let earlier = self.read_sample(earlier, Some(Moment::Latest)).await?;
         let newcomer = self.read_sample(newcomer, None).await?;
-        let mut likeness =
+        let likeness =
             Thresholds::default().compare(&earlier, &newcomer, is_still_served, is_settled);
-        // `--force-new-cluster` begins a history although the data is intact, so clients may have deleted the missing
-        // keys. It keeps the cluster ID, and drops the other members.
-        let was_forced = old.cluster.etcd_cluster_id == new.cluster.etcd_cluster_id
+        let has_other_members = old.cluster.etcd_cluster_id == new.cluster.etcd_cluster_id
             && has_lost_majority(&voters(&old), &voters(&new));
-        likeness.has_lost_values &= !was_forced;
-        Ok(likeness)
+        Ok(if has_other_members { likeness.with_other_members() } else { likeness })
     }
 
     /// Downloads a backup, and returns a sample of its keys. With a `moment`, the change log is applied up to there, or

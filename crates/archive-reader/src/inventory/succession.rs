@@ -11,7 +11,8 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use archive::{digest::Digest, lineage::Verdict};
 use snapshot::Record;
 
-/// How many changes, and how many keys, a sample holds. It takes the oldest, which are the most likely to be shared.
+/// How many changes a sample holds, and how many keys with and without a lease each. It takes the oldest, which are the
+/// most likely to be shared.
 const SAMPLE_SIZE: usize = 10_000;
 
 /// The SHA-256 of a key's name.
@@ -34,7 +35,7 @@ impl Default for Thresholds {
     }
 }
 
-/// Hashes of the oldest changes and keys of one database. The caller sets `keys`, `leased_keys` and `was_restored`.
+/// Hashes of the oldest changes and keys of one database. The caller sets the fields that are visible to it.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Sample {
@@ -46,12 +47,16 @@ pub struct Sample {
     pub was_restored: bool,
     /// How many of its keys have a lease.
     pub(crate) leased_keys: u64,
+    /// etcd's revision, which is above that of the last stored change if that was a compacted deletion.
+    pub(crate) etcd_revision: u64,
     /// The digest of each sampled change, by its revision and its index in the transaction (etcd's sub-revision).
     changes: BTreeMap<(u64, u64), Digest>,
     /// The create revision and the name of each key that a sampled change has put.
     creations: BTreeSet<(u64, KeyHash)>,
     /// The last change of each key that is not deleted, by the hash of its name.
     live: BTreeMap<KeyHash, LastChange>,
+    /// How many of the `live` keys have a lease.
+    sampled_leased_keys: usize,
     /// The revision of the last stored change.
     revision: u64,
 }
@@ -63,6 +68,7 @@ struct LastChange {
     modified: u64,
     /// Covers the key's name, create revision and value.
     digest: Digest,
+    is_leased: bool,
 }
 
 impl Sample {
@@ -74,8 +80,13 @@ impl Sample {
             return;
         }
         self.revision = record.mod_revision;
+        self.etcd_revision = self.etcd_revision.max(self.revision);
         let name = *Digest::of(&record.key).as_bytes();
-        if self.live.len() >= SAMPLE_SIZE && !self.live.contains_key(&name) {
+        let is_leased = record.lease != 0;
+        // Each kind has its own room, so that leased keys cannot crowd out those that matter more.
+        let leased = self.sampled_leased_keys;
+        let of_same_kind = if is_leased { leased } else { self.live.len() - leased };
+        if of_same_kind >= SAMPLE_SIZE && !self.live.contains_key(&name) {
             return;
         }
         let created = record.create_revision;
@@ -85,11 +96,13 @@ impl Sample {
             self.changes.insert((modified, record.sub_revision), digest);
             self.creations.extend((!record.is_deletion).then_some((created, name)));
         }
-        if record.is_deletion {
-            self.live.remove(&name);
+        let replaced = if record.is_deletion {
+            self.live.remove(&name)
         } else {
-            self.live.insert(name, LastChange { created, modified, digest });
-        }
+            self.sampled_leased_keys += usize::from(is_leased);
+            self.live.insert(name, LastChange { created, modified, digest, is_leased })
+        };
+        self.sampled_leased_keys -= usize::from(replaced.is_some_and(|last| last.is_leased));
     }
 
     /// Whether both samples have the first change of this revision, and the two changes differ.
@@ -122,8 +135,8 @@ impl Sample {
     }
 
     /// How many sampled keys of `earlier` have, or once had, their last value in this etcd. A key that was created
-    /// again at another revision counts as missing.
-    fn count_values_of(&self, earlier: &Self) -> usize {
+    /// again at another revision counts as missing. Returns the counts for all keys, and for those without a lease.
+    fn count_values_of(&self, earlier: &Self) -> (Values, Values) {
         let last_values = self.live.values().map(|last| &last.digest);
         let values: HashSet<_> = self.changes.values().chain(last_values).collect();
         // An etcd that has run on may have overwritten a value, and compacted it. The same create revision is then
@@ -134,7 +147,19 @@ impl Sample {
                 || may_continue
                     && self.live.get(*name).is_some_and(|current| current.created == last.created)
         });
-        kept.count()
+        let (leased, unleased): (Vec<_>, Vec<_>) = kept.partition(|(_, last)| last.is_leased);
+        let room = SAMPLE_SIZE as u64;
+        let unleased = Values {
+            kept: unleased.len(),
+            sampled: earlier.live.len() - earlier.sampled_leased_keys,
+            expected: earlier.keys.saturating_sub(earlier.leased_keys).min(room),
+        };
+        let all = Values {
+            kept: unleased.kept + leased.len(),
+            sampled: earlier.live.len(),
+            expected: unleased.expected + earlier.leased_keys.min(room),
+        };
+        (all, unleased)
     }
 
     /// The number of revisions at which both made the same change. A key's create revision counts too, because it
@@ -160,17 +185,44 @@ impl Sample {
     }
 }
 
+/// How many of an earlier etcd's last values a new etcd has, or once had.
+#[derive(Clone, Copy)]
+struct Values {
+    kept: usize,
+    /// How many were compared.
+    sampled: usize,
+    /// How many the earlier etcd had, up to the size of a full sample.
+    expected: u64,
+}
+
+impl Values {
+    fn has_half(self) -> bool {
+        2 * self.kept as u64 >= self.expected
+    }
+}
+
 /// What a new etcd has in common with one earlier history.
 #[derive(Clone, Copy, Debug)]
 pub struct Likeness {
     /// The verdict if there were no other histories.
     pub verdict: Verdict,
-    /// Whether the new etcd has, or once had, at least half of that history's last values.
+    /// Whether the new etcd has, or once had, at least half of that history's last values. Leased keys do not count if
+    /// it may simply have run on, because they may have expired.
     pub has_values: bool,
     /// Whether it lacks any of them without a sign of a restore, so that nobody may have intended the loss.
     pub has_lost_values: bool,
     /// The number of revisions at which both made the same change. The history with the most is the likeliest origin.
     pub(super) shared_revisions: usize,
+    verdict_with_other_members: Verdict,
+}
+
+impl Likeness {
+    /// The result for an etcd that has kept its cluster ID, but not most of its voters. They were replaced, or dropped by
+    /// `--force-new-cluster`. Both leave the data intact, so clients may have deleted the missing keys.
+    #[must_use]
+    pub fn with_other_members(self) -> Self {
+        Self { verdict: self.verdict_with_other_members, has_lost_values: false, ..self }
+    }
 }
 
 impl Thresholds {
@@ -185,9 +237,14 @@ impl Thresholds {
         is_still_served: bool,
         is_settled: bool,
     ) -> Likeness {
-        let kept_values = newcomer.count_values_of(earlier);
-        let has_values = 2 * kept_values as u64 >= earlier.keys.min(SAMPLE_SIZE as u64);
-        let has_lost_values = !newcomer.was_restored && kept_values < earlier.live.len();
+        let (all_values, unleased_values) = newcomer.count_values_of(earlier);
+        // Leases expire, so an etcd that has run on may lack all of these keys. They still count for one that has gone
+        // back or contradicts the earlier one: they may be all that tells it from an application's first writes.
+        let may_have_run_on =
+            newcomer.etcd_revision >= earlier.etcd_revision && newcomer.may_continue(earlier);
+        let values = if may_have_run_on { unleased_values } else { all_values };
+        let has_values = values.has_half();
+        let has_lost_values = !newcomer.was_restored && values.kept < values.sampled;
         let last_shared = earlier.last_shared(newcomer);
         let has_same_origin = if newcomer.was_restored {
             // After a known restore, a shared change shows the origin if it is past the first revisions, which may be
@@ -217,8 +274,26 @@ impl Thresholds {
         } else {
             Verdict::Empty
         };
+        // A change log that is still written takes the earlier history beyond the newcomer's backup.
+        let is_earlier_state = || all_values.kept > 0 && earlier.may_continue(newcomer);
+        // A change of members casts no doubt on the data, so it needs no shared change, which compaction may have removed.
+        let is_intact = verdict == Verdict::Unrelated
+            && !is_settled
+            && unleased_values.has_half()
+            && (may_have_run_on || is_earlier_state());
+        let verdict_with_other_members = match (is_intact, unleased_values.expected) {
+            (false, _) => verdict,
+            (true, 0) => Verdict::Empty,
+            (true, _) => Verdict::Restored,
+        };
         let shared_revisions = earlier.count_shared(newcomer);
-        Likeness { verdict, has_values, has_lost_values, shared_revisions }
+        Likeness {
+            verdict,
+            has_values,
+            has_lost_values,
+            shared_revisions,
+            verdict_with_other_members,
+        }
     }
 }
 
@@ -227,3 +302,6 @@ pub fn succession(earlier: &Sample, newcomer: &Sample, is_still_served: bool) ->
     let is_settled = false;
     Thresholds::default().compare(earlier, newcomer, is_still_served, is_settled).verdict
 }
+
+#[cfg(test)]
+mod tests;

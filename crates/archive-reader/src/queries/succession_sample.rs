@@ -22,6 +22,7 @@ impl Reader {
         let mut sample = Sample::default();
         // Each revision takes an entry of the Raft log, which a restore starts afresh unless it raises both.
         sample.was_restored = manifest.revision > manifest.raft_applied_index.min(REVISION_JUMP);
+        sample.etcd_revision = plan.revision;
         let reading = tokio::task::spawn_blocking(move || {
             let all = Selection::new(Vec::new(), vec![Vec::new()]);
             let rows = Keyspace::open(&file)?.rows_seeing(&all, false, |it| sample.add(it))?;
