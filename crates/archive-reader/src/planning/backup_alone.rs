@@ -25,12 +25,17 @@ impl Reader {
         let omitted_log = (end > id.revision()).then(|| {
             format!("the change log up to revision {end} is left out; add --at {end} to include it")
         });
-        // `inexact` describes changes that even the log cannot restore, and `later` lists other newer data in the
-        // store.
+        // `inexact` describes changes that even the log cannot restore. A warning with `later` names other newer data in
+        // the store. The changes of declined runs may have only a warning without it.
+        let has_declined = !latest.declined_runs.is_empty();
+        let later_data = latest
+            .coded_warnings
+            .into_iter()
+            .filter(|it| it.later.is_some() || has_declined && it.code == Code::LaterData);
         let warnings = omitted_log
             .into_iter()
             .chain(latest.inexact)
             .map(|text| Warning::new(Code::LaterData, text));
-        warnings.chain(latest.later.into_iter().map(Warning::from)).collect()
+        warnings.chain(later_data).collect()
     }
 }

@@ -49,6 +49,17 @@ pub(super) enum Start {
 }
 
 impl Candidates {
+    /// Whether the target names a backup, and the overview shows that another of its cluster's name was taken later. The
+    /// operator names backups too, but reads through a sidecar, which gives no overview for a named backup.
+    pub(super) fn passes_over_later_backup(&self) -> bool {
+        let Start::Named(StartingBackup { backup, .. }) = &self.start else { return false };
+        let archives = self.overview.iter().flat_map(|overview| &overview.archives);
+        archives
+            .filter(|(archive, _)| has_same_name(archive, &backup.archive))
+            .filter_map(|(_, contents)| contents.last_started)
+            .any(|last| last.start() > backup.id.start())
+    }
+
     /// The newest backup and its stored size for each UID except that of `chosen`.
     pub(super) fn newest_of_other_uids(
         &self,

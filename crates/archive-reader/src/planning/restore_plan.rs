@@ -11,7 +11,7 @@ use archive::{
     digest::Digest,
     internal::Extensions,
     layout::{ArchivePath, BackupId},
-    log::{Position, Step},
+    log::{Position, RunId, Step},
     manifest::Manifest,
     timeline::Moment,
 };
@@ -91,6 +91,9 @@ pub struct RestorePlan {
     /// The pieces that may show that authentication was enabled for this data, even if it is disabled in the backup.
     /// `Reader::lacks_later_passwords` reads them.
     pub(crate) with_users: Vec<Step>,
+    /// The runs of other etcds in the archive, if the user has chosen this etcd over them. Their changes cause a warning,
+    /// but are not missing from the plan.
+    pub(crate) declined_runs: BTreeSet<RunId>,
 }
 
 impl RestorePlan {
@@ -115,6 +118,7 @@ impl RestorePlan {
             pieces: Vec::new(),
             joint: None,
             with_users: Vec::new(),
+            declined_runs: BTreeSet::new(),
         }
     }
 

@@ -34,7 +34,8 @@ impl Reader {
                 plan.time = Some(time);
                 // Looks for later changes that the choice lacks. `follows` says what was stored before the backup,
                 // which does not count as later even if a wrong clock has dated it so.
-                inexact::latest(timeline, choice, time, plan.extensions.follows.valid())
+                let follows = plan.extensions.follows.valid();
+                inexact::latest(timeline, choice, time, follows, &plan.declined_runs)
             }
             Moment::Time(wanted) => {
                 let LastSeen { time: seen, is_exact } =

@@ -120,6 +120,9 @@ impl Reader {
             // That does not hold for the backups of an etcd that has replaced this one.
             drop_backups_of_replacement(&mut timeline, &candidates.catalog, &backup, plan.revision);
         }
+        if target.is_latest() && candidates.passes_over_later_backup() {
+            plan.declined_runs = inexact::runs_of_other_etcds(&timeline, choice.snapshot);
+        }
         let why_inexact = self.set_time_and_check(&mut plan, &timeline, &choice, reached).await;
         // These pieces may show that authentication was enabled after the backup.
         plan.with_users = pieces_with_auth_state(&timeline, &choice, reached);

@@ -67,7 +67,9 @@ impl Reader {
         let since = alone.since(choice.snapshot);
         let ends_at = is_newest.then(|| inexact::end_time(&choice, &since));
         let lost = match ends_at {
-            Some(time) => inexact::latest(&alone, &choice, time, backup.follows.as_ref()),
+            Some(time) => {
+                inexact::latest(&alone, &choice, time, backup.follows.as_ref(), &BTreeSet::new())
+            }
             None => lost(&alone, &choice, &since)
                 .or_else(|| lost_at_end(&alone, &choice, next?))
                 .filter(|_| end.is_none_or(|it| it.revision() > until)),

@@ -8,9 +8,11 @@
 //! to the requested time. A *history* is one etcd between two restores, and `Timeline::runs` returns the runs of a
 //! backup's history.
 
+use std::collections::BTreeSet;
+
 use archive::{
     inventory::Dated,
-    log::{self, PieceName, Run, Step},
+    log::{self, PieceName, Run, RunId, Step},
     manifest::Follows,
     timeline::{Choice, Snapshot, Timeline},
 };
@@ -36,16 +38,18 @@ pub(crate) fn end_time(choice: &Choice<'_>, since_backup: &[Step]) -> Timestamp 
 
 /// Returns why the choice for `latest` lacks changes that are stored, or `None` if it has them all. `time` is its
 /// [`end_time`]. `follows` is from the backup's manifest, and says where each archive ended when the backup began.
+/// The changes in the `declined` runs do not count.
 pub(crate) fn latest(
     timeline: &Timeline,
     choice: &Choice<'_>,
     time: Timestamp,
     follows: Option<&Follows>,
+    declined: &BTreeSet<RunId>,
 ) -> Option<String> {
     // `behind_hole` is the last revision in the log of the backup's history, if that is above the chosen one.
     let problem = match timeline.behind_hole(choice) {
         Some(last) => format!("the change log has a gap there, and continues up to {last}"),
-        None => later_unusable_run(timeline, choice.snapshot, time, follows)?,
+        None => later_unusable_run(timeline, choice.snapshot, time, follows, declined)?,
     };
     Some(missing_after(choice.revision, &problem))
 }
@@ -57,6 +61,7 @@ fn later_unusable_run(
     chosen: &Snapshot,
     time: Timestamp,
     follows: Option<&Follows>,
+    declined: &BTreeSet<RunId>,
 ) -> Option<String> {
     let history_runs: Vec<_> = timeline.runs(chosen).iter().map(|run| run.id).collect();
     // Two unknown cluster IDs count as the same, which can only make the choice inexact.
@@ -81,7 +86,7 @@ fn later_unusable_run(
             let is_unusable =
                 if is_same_archive { !history_runs.contains(&run.id) } else { is_same_etcd(run) };
             let has_grown = run.pieces.iter().any(|listed| is_stored_since_backup(listed.name));
-            is_unusable && has_grown && has_later_changes(run)
+            is_unusable && !declined.contains(&run.id) && has_grown && has_later_changes(run)
         })?;
         let uid = &log.uid;
         let detail = match (is_same_archive, info) {
@@ -114,6 +119,19 @@ pub(crate) fn later_history_warning(timeline: &Timeline, chosen: &Snapshot) -> O
              shows a backup from after that, select it with --backup"
         )
     })
+}
+
+/// The runs in the archive of `chosen` that are known to be of other histories. Empty unless [`later_history_warning`]
+/// has a warning, so that their changes are never passed over in silence.
+pub(crate) fn runs_of_other_etcds(timeline: &Timeline, chosen: &Snapshot) -> BTreeSet<RunId> {
+    if later_history_warning(timeline, chosen).is_none() {
+        return BTreeSet::new();
+    }
+    let history_runs: BTreeSet<_> = timeline.runs(chosen).iter().map(|run| run.id).collect();
+    let runs = timeline.logs.iter().filter(|log| log.uid == chosen.uid).flat_map(|log| &log.runs);
+    // A run without `info` may be of any etcd, including this one.
+    let described = runs.filter(|run| run.info.is_some()).map(|run| run.id);
+    described.filter(|run| !history_runs.contains(run)).collect()
 }
 
 /// How close to a requested time the chosen data is known to have been etcd's state.

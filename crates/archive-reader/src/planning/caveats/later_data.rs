@@ -8,6 +8,8 @@
 
 use std::sync::Arc;
 
+use archive::inventory::Usability;
+
 use crate::inventory::Inventory;
 use crate::inventory::catalog::Catalog;
 use crate::inventory::later_data::{Held, LaterKind};
@@ -18,8 +20,8 @@ use crate::planning::warning::{Code, Warning};
 
 impl Reader {
     /// Adds to the plan what `overview`, a listing of the store, has beyond it. Later changes in the plan's own change
-    /// log make it inexact, and all other later data is a warning. The backups in `already_reported` are not mentioned
-    /// again.
+    /// log make it inexact, unless they are from an etcd that the user has declined. All other later data is a warning.
+    /// The backups in `already_reported` are not mentioned again.
     pub(crate) fn note_later_data(
         &self,
         plan: &mut RestorePlan,
@@ -30,7 +32,11 @@ impl Reader {
         for later in self.unmentioned(&Held::of_plan(plan), overview, already_reported) {
             // A user who names a backup has already chosen between concurrent clusters.
             let names_backup = plan.target.backup.is_some();
-            if later.is_log_of(&plan.archive) {
+            let is_own_log = later.is_log_of(&plan.archive);
+            if is_own_log && are_higher_revisions_declined(plan, overview) {
+                let text = format!("{later}, but they are from another etcd");
+                plan.extend([Warning { text, ..later.into() }]);
+            } else if is_own_log {
                 let why = missing_after(plan.revision, &later.to_string());
                 plan.inexact.get_or_insert(why);
             } else if !(names_backup && matches!(later.kind, LaterKind::Concurrent(_))) {
@@ -71,4 +77,16 @@ impl Reader {
             plan.extend([Warning { text, ..later.into() }]);
         }
     }
+}
+
+/// Whether only declined runs have changes beyond the plan's revision. Unsigned runs are reported separately.
+fn are_higher_revisions_declined(plan: &RestorePlan, overview: &Inventory) -> bool {
+    let runs = overview.runs_of(&plan.archive).iter();
+    let trusted = runs.filter(|stored| stored.usability != Usability::Unsigned);
+    trusted
+        .map(|stored| &stored.run)
+        .filter(|run| {
+            run.pieces.iter().any(|it| !it.name.is_empty() && it.name.last > plan.revision)
+        })
+        .all(|run| plan.declined_runs.contains(&run.id))
 }
