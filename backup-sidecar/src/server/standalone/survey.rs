@@ -7,6 +7,7 @@
 //! etcd is not known to have its data. A [`Review`] compares the two, and stores its verdict as a *marker* object. A
 //! backup is *provisional* if it could not tell which histories came before, because etcd or a store did not answer.
 
+use std::slice;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,7 +18,7 @@ use archive::{
     layout::ArchivePath,
     retention::Policy,
 };
-use archive_reader::{Inventory, LockRule, Rules, last_taken};
+use archive_reader::{Held, Inventory, LockRule, Rules, last_taken, later};
 use jiff::{SignedDuration, Timestamp};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
@@ -39,10 +40,14 @@ const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_mins(5);
 /// The longest pause while the last backup is provisional, or a store fails.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
+/// The longest pause while another cluster is reported, so that a repair shows soon.
+const SHARED_PAUSE: Duration = Duration::from_secs(30);
 /// The limit for one round, which may copy a backup.
 const TIMEOUT: Duration = Duration::from_hours(1);
 /// How long another cluster is reported after its last write. This outlasts the pause between daily backups.
 const SHARED_FOR: SignedDuration = SignedDuration::from_hours(25);
+/// A change log that has stored nothing for this long has stopped. An idle one stores a piece each minute.
+const LOG_SILENCE: SignedDuration = SignedDuration::from_mins(2);
 
 pub(super) struct Survey<'a> {
     pub(super) options: &'a Options,
@@ -71,7 +76,7 @@ impl Survey<'_> {
         let mut pause = FIRST_PAUSE;
         let mut has_failed = false;
         loop {
-            let done = timeout(TIMEOUT, Box::pin(self.round())).await;
+            let done = timeout(TIMEOUT, Box::pin(self.round(&mut pause))).await;
             let done = done.unwrap_or_else(|_| Err(Error::Timeout("the round".into())));
             let failed_before = std::mem::replace(&mut has_failed, done.is_err());
             let problem = done.err().map(|error| {
@@ -135,10 +140,15 @@ impl Survey<'_> {
 
     /// Reports the problems with other archives. Then it applies retention to the retired ones in both stores, and
     /// completes the copy of the `recent` ones: those retired so recently that nothing of them has expired.
-    async fn round(&mut self) -> Result<()> {
+    /// May shorten the `pause` before the next round.
+    async fn round(&mut self, pause: &mut Duration) -> Result<()> {
         let mut inventory = self.first.inventory_of_name().await?;
         self.last_write_at_start = self.last_write_at_start.or(inventory.last_write());
-        self.reporter.report(Subject::SharedName, self.other_cluster(&inventory));
+        let other_cluster = self.other_cluster(&inventory);
+        if other_cluster.is_some() {
+            *pause = SHARED_PAUSE.min(*pause);
+        }
+        self.reporter.report(Subject::SharedName, other_cluster);
         let retired = RetiredArchives::find(&self.first, &inventory, self.keep_log, now()).await?;
         let recent = retired.recent(now());
         self.reporter.report(Subject::EarlierKey, missing_key(&inventory, &recent));
@@ -254,13 +264,16 @@ impl Survey<'_> {
 
     /// Returns a problem if another archive was written since this session began, and within [`SHARED_FOR`] of the last
     /// write under the name. Writes from before the session do not count, because they may be this service's own, from
-    /// before a restore.
+    /// before a restore. The problem ends sooner if the other cluster [`has_stopped`].
     fn other_cluster(&self, inventory: &Inventory) -> Option<BackupError> {
         let recently = inventory.last_write()?.checked_sub(SHARED_FOR).ok();
         // `None` sorts before any time, so this is the later of the known times, and an empty archive never matches.
         let since = self.last_write_at_start.max(recently);
         let mut others = inventory.archives.keys().filter(|it| *it != self.first.path());
-        let other = others.find(|archive| last_write(inventory, archive) > since)?;
+        let other = others.find(|archive| {
+            last_write(inventory, archive) > since
+                && !has_stopped(inventory, archive, self.first.path(), now())
+        })?;
         let message = format!(
             "another cluster also writes backups under the name {}, with the UID {}, so `latest` may mean either; \
              give each cluster its own name",
@@ -269,6 +282,27 @@ impl Survey<'_> {
         );
         Some(BackupError::new("SharedName", message))
     }
+}
+
+/// Whether the last backup in `own` is later than all that `other` has, and nothing suggests that its cluster continues.
+fn has_stopped(
+    inventory: &Inventory,
+    other: &ArchivePath,
+    own: &ArchivePath,
+    now: Timestamp,
+) -> bool {
+    let Some(backup) = last_taken(inventory.backups_of(own)) else { return false };
+    let stored = backup.listed.as_ref().map(|listed| listed.committed);
+    let Some((stored, written)) = stored.zip(last_write(inventory, other)) else { return false };
+    // Each difference is between two times of one clock: the store's, or this machine's.
+    let silence_before_backup = stored.duration_since(written);
+    let silence = silence_before_backup + now.duration_since(backup.id.start());
+    let may_be_logging = !inventory.runs_of(other).is_empty() && silence < LOG_SILENCE;
+    // These are the doubts for which `--strict` refuses the backup.
+    let doubts = later(&Held::of_backup(backup), slice::from_ref(inventory));
+    !silence_before_backup.is_negative()
+        && !may_be_logging
+        && doubts.iter().all(|doubt| doubt.archive != *other)
 }
 
 /// Returns a problem if no key decrypts a backup in these archives. That can happen because a restore of Kubernetes

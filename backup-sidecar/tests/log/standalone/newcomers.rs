@@ -66,6 +66,12 @@ async fn earlier_value(store: &Archive, message: &str) -> String {
     store.run(&[vec!["get", "/fig"], words(message, "--uid", 6)].concat()).await.stdout
 }
 
+/// The new etcd's changes are not missing from the earlier data, but the user must learn of them.
+async fn assert_printed_fetch_is_exact(store: &Archive, message: &str) {
+    let fetched = fetch(store, &words(message, "--uid", 7)).await;
+    assert!(fetched.code == Some(0) && fetched.stdout.contains("\"LaterData\""), "{fetched:?}");
+}
+
 async fn reports_data_in(running: &Standalone, store: &Archive) -> String {
     let folder = folder_of(store);
     until("the store with the earlier data is named", async || {
@@ -109,6 +115,7 @@ async fn an_emptied_etcd_is_reported_and_the_earlier_data_stays_until_it_is_acce
             let refused = fetch_strictly(store).await;
             assert!(refused.fails(1).contains("does not have the data"), "{refused:?}");
             assert!(!store.scratch("fetched.db").exists());
+            assert_printed_fetch_is_exact(store, &message).await;
             let warned = fetch(store, &["--at=latest"]).await;
             assert!(warned.stdout.contains("\"UnrelatedEtcd\""), "{warned:?}");
             let mut settling = words(&refused.stderr, "add", 5).split_off(1);
@@ -181,6 +188,45 @@ async fn the_copy_keeps_the_earlier_data_if_the_first_store_has_lost_manifests()
         assert_eq!(log_files(&scene.archive), in_first_store);
         assert_eq!(earlier_value(&copy, &message).await, "real", "{message}");
     }
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn the_printed_fetch_works_however_far_the_emptied_etcd_has_come() {
+    let mut scene = Scene::new().await;
+    let running = Standalone::start(&scene, WITH_LOG, &[]).await;
+    scene.put("old").await;
+    scene.is_logged("real").await;
+    empty(&mut scene).await;
+    let message = running.reports("UnrelatedEtcd").await;
+    // Below, at and above the earlier etcd's last revision.
+    for _ in 0..3 {
+        scene.put("stray").await;
+        until("the log has the put", async || {
+            let revision = scene.client.status().await.ok()?.revision.unsigned_abs();
+            let pieces = scene.runs().await.pop()?.pieces;
+            pieces.iter().any(|piece| piece.name.last == revision).then_some(())
+        })
+        .await;
+        assert_printed_fetch_is_exact(&scene.archive, &message).await;
+    }
+    running.stop().await;
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn one_backup_of_the_right_etcd_ends_all_warnings_about_another() {
+    let (scene, other) = tokio::join!(Scene::new(), Scene::new());
+    scene.put("real").await;
+    let running = Standalone::start(&scene, WITH_LOG, &[]).await;
+    scene.archive.take(&other.cluster, &[]).await;
+    running.reports("SharedName").await;
+    fetch_strictly(&scene.archive).await.fails(1);
+
+    scene.archive.take(&scene.cluster, &[]).await;
+    assert_eq!(fetch_strictly(&scene.archive).await.code, Some(0));
+    running.wait("nothing needs attention", |status| status.problems.is_empty()).await;
+    running.stop().await;
 }
 
 #[tokio::test]
@@ -280,7 +326,13 @@ async fn a_key_that_was_deleted_before_a_forced_new_cluster_is_not_reported_as_l
     for key in ["/a", "/b", "/c"] {
         scene.client.put(key.as_bytes(), b"real").await.unwrap();
     }
+    // Most keys expire, which must not make it look unrelated either.
+    let lease = scene.cluster.grant_lease(900);
+    for number in 0..9_u8 {
+        scene.client.put_leased(&[b'/', number], b"session", lease).await.unwrap();
+    }
     scene.archive.take(&scene.cluster, &[]).await;
+    scene.cluster.etcdctl(&format!("lease revoke {lease:x}"));
     scene.client.delete(b"/c").await.unwrap();
     let last = scene.put("later").await;
     scene.client.compact(last.cast_signed(), testbed::TIMEOUT).await.unwrap();

@@ -94,6 +94,9 @@ fn may_be_running(
     if let Some(end) = log_end.filter(|end| *end >= other.id.start()) {
         return end > held_backup.start();
     }
+    if is_corrected_mistake(compared, other, seen_by_other) {
+        return false;
+    }
     // A cluster that took a backup between the held cluster's last two shows no sign of having stopped.
     // If the held cluster has no previous backup on record, there is no such sign either.
     let held_previous = newest_seen(compared.held.follows.as_ref(), &compared.held.archive);
@@ -110,6 +113,23 @@ fn may_be_running(
     let interval = other.id.start().duration_since(other_previous.start());
     let pause = held_backup.start().duration_since(other.id.start());
     have_alternated && pause <= interval.saturating_mul(2).min(LONGEST_PAUSE)
+}
+
+/// Whether `other` came with a warning that its etcd does not succeed the held one, and the two have not taken turns.
+/// The manual then says to back up the right etcd, which the held backup has done.
+fn is_corrected_mistake(
+    compared: &ComparedArchive<'_>,
+    other: &Backup,
+    seen_by_other: BackupId,
+) -> bool {
+    let lineage = compared.inventory.lineage(other);
+    // `once` warns only of the first backup under a UID that the user chose, as such clusters may share a name on purpose.
+    let was_reported = lineage.began == other.id || other.archive.uid().starts_with("etcd-");
+    // If `other` has seen a newer backup than `earlier.backup`, its cluster has continued after the held one's backup.
+    was_reported
+        && lineage.unsettled().any(|earlier| {
+            earlier.uid == compared.held.archive.uid() && seen_by_other <= earlier.backup
+        })
 }
 
 /// The newest backup that the writer of the record `follows` has seen in `archive`.

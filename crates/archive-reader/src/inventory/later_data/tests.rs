@@ -207,6 +207,46 @@ fn clusters_are_concurrent_only_while_both_keep_taking_backups() {
     assert!(!is_concurrent(&slower(310)));
 }
 
+/// The findings for the last of these backups. `p` is production, and `t` is another etcd that gets this UID and verdict.
+fn after_a_test_restore(turns: &str, uid: &str, verdict: Verdict) -> usize {
+    let (mut written, mut lineage) = (Vec::<Backup>::new(), None);
+    for (second, turn) in (1..).zip(turns.chars()) {
+        let seen: Vec<_> = written.iter().collect();
+        let mut next = backup(if turn == 'p' { "production" } else { uid }, 7, second, Some(&seen));
+        if turn == 't' {
+            let last = written.last().unwrap().id;
+            let lineage = lineage
+                .get_or_insert_with(|| Lineage::first(last).next("production", last, next.id));
+            lineage.add(0, verdict);
+            next.lineage = Some(lineage.clone());
+        }
+        written.push(next);
+    }
+    kinds(written.last().unwrap(), &[store(&written.iter().collect::<Vec<_>>())]).len()
+}
+
+#[test]
+fn one_backup_of_the_right_etcd_ends_the_doubt_unless_the_two_have_taken_turns() {
+    for (turns, uid, verdict, findings) in [
+        ("ptp", "etcd-1", Verdict::Concurrent, 0),
+        ("ptp", "etcd-1", Verdict::Unrelated, 0),
+        ("ptp", "chosen", Verdict::Concurrent, 0),
+        ("pptttp", "etcd-1", Verdict::Concurrent, 0),
+        ("pttp", "chosen", Verdict::Concurrent, 1),
+        ("ptptp", "etcd-1", Verdict::Concurrent, 1),
+        ("ptpttp", "etcd-1", Verdict::Concurrent, 1),
+        // The other etcd has rightly replaced production, so the returning one may be the mistake.
+        ("ptp", "etcd-1", Verdict::Restored, 1),
+        ("ptp", "etcd-1", Verdict::Accepted, 1),
+    ] {
+        assert_eq!(
+            after_a_test_restore(turns, uid, verdict),
+            findings,
+            "{turns} {uid} {verdict:?}"
+        );
+    }
+}
+
 #[test]
 fn its_log_shows_whether_the_other_cluster_still_runs() {
     let first = backup("a", 1, 100, Some(&[]));
