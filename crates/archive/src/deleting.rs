@@ -4,5 +4,6 @@ pub mod abandoned;
 pub mod hidden;
 pub mod keep;
 pub(crate) mod log;
+mod outdated;
 pub(crate) mod prune;
 pub(crate) mod retention;

@@ -6,10 +6,13 @@
 //! The clock of the program that removes them may be a day ahead. So before anything is deleted, the ages are
 //! checked again with the present time of the store. In a folder the object `attempt.json` is deleted first:
 //! without it the writer cannot commit any more. The data comes last, after another check for a manifest.
+//!
+//! The same pass removes outdated records from the folders of complete backups, because it lists them anyway.
 
 use futures::TryStreamExt;
 use jiff::{SignedDuration, Timestamp};
 
+use super::outdated;
 use crate::{
     base::key::Key,
     error::{Error, Result},
@@ -28,6 +31,8 @@ pub struct Abandoned {
     pub uploads: Vec<Unfinished>,
     /// Folders of backups without a manifest.
     folders: Vec<AbandonedFolder>,
+    /// Records of complete backups, see [`outdated`]. They are not counted.
+    outdated: Vec<Entry>,
     /// The local time of the search.
     searched: Timestamp,
 }
@@ -68,11 +73,14 @@ impl Abandoned {
 
 /// Finds abandoned uploads and folders below a folder. Changes nothing.
 pub async fn find(store: &dyn Store, folder: &Key, now: Timestamp) -> Result<Abandoned> {
-    let mut found = Abandoned { uploads: Vec::new(), folders: Vec::new(), searched: now };
+    let mut found =
+        Abandoned { uploads: Vec::new(), folders: Vec::new(), outdated: Vec::new(), searched: now };
     for ((archive, start), folder) in folders_below(store, folder).await? {
         let modified = folder.entries.iter().map(|(_, entry)| entry.modified).max();
         let modified = modified.unwrap_or(start);
-        if is_old(start, now) && is_old(modified, now) && !folder.is_committed() {
+        if folder.is_committed() {
+            found.outdated.extend(outdated::find(&folder));
+        } else if is_old(start, now) && is_old(modified, now) {
             let mut entries = folder.entries;
             entries.sort_by_key(|(kind, _)| (*kind == Kind::Data, *kind != Kind::Attempt));
             let keys: Vec<_> = entries.into_iter().filter_map(known_key).collect();
@@ -89,13 +97,16 @@ pub async fn find(store: &dyn Store, folder: &Key, now: Timestamp) -> Result<Aba
 
 /// Removes the results of [`find`] that are also old by the store's clock. Returns the number of removed uploads and
 /// objects. Continues after an error and returns the first one. Skips locked objects.
+///
+/// Also deletes the results of checks, and the pins, that later ones have replaced.
 pub async fn remove(store: &dyn Store, found: &Abandoned) -> Result<usize> {
+    Box::pin(outdated::remove(store, &found.outdated)).await;
     let Some(folder) = found.any_folder() else { return Ok(0) };
     let now = clock::now(store, &folder, found.searched).await?;
     remove_as_of(store, found, now).await
 }
 
-/// Like [`remove`], with the store's current time as an argument.
+/// Like [`remove`], with the store's current time as an argument. Leaves complete backups as they are.
 pub async fn remove_as_of(store: &dyn Store, found: &Abandoned, now: Timestamp) -> Result<usize> {
     let mut removal = Removal::default();
     for upload in found.uploads.iter().filter(|upload| is_abandoned(upload, now)) {
