@@ -1,7 +1,7 @@
 //! `cargo xtask bench history`: with a day of change log, how soon the page shows its chart, and what `history` of one
 //! key costs.
 
-mod day;
+pub(super) mod day;
 
 use std::path::Path;
 use std::process::Stdio;

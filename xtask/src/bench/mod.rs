@@ -3,6 +3,7 @@
 //!
 //! Clusters are measured inside the local Kubernetes, beside a baseline from the same run.
 
+mod age;
 mod backup;
 mod baseline;
 mod by_hand;
@@ -54,6 +55,8 @@ pub(crate) enum Bench {
     Log(log::Options),
     /// How soon `serve --standalone` protects an etcd, also after a restore, and its memory, beside `follow`
     Standalone(standalone::Options),
+    /// The objects, requests, memory and start of `serve --standalone` after a year, beside those after a month
+    Age(age::Options),
     /// The time and memory of keys, usage, diff, history and put-back with a million keys
     Keys(keys::Options),
     /// The time and memory of putting back a deleted Kubernetes namespace
@@ -106,6 +109,7 @@ impl Bench {
             Self::Speed(options) => Box::pin(speed::run(&options)).await?,
             Self::Log(options) => Box::pin(log::run(&options)).await?,
             Self::Standalone(options) => Box::pin(standalone::run(&options)).await?,
+            Self::Age(options) => Box::pin(age::run(&options)).await?,
             Self::Keys(options) => Box::pin(keys::run(&options)).await?,
             Self::Undo(options) => Box::pin(undo::run(&options)).await?,
             Self::History(options) => Box::pin(history::run(&options)).await?,
@@ -126,6 +130,7 @@ impl Bench {
                 | Self::Speed(_)
                 | Self::Log(_)
                 | Self::Standalone(_)
+                | Self::Age(_)
                 | Self::Fleet(_)
                 | Self::Smallest(_)
         )

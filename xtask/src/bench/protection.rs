@@ -3,7 +3,7 @@
 
 mod certificates;
 mod drill;
-mod requests;
+pub(super) mod requests;
 mod sidecar;
 
 use std::path::PathBuf;
@@ -22,7 +22,7 @@ use super::figure::{Figure, Figures};
 use crate::servers;
 
 const VERSION: Version = Version::V3_6;
-const BUCKET: &str = "bench";
+pub(super) const BUCKET: &str = "bench";
 const LIMIT: Duration = Duration::from_mins(20);
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -177,21 +177,12 @@ impl Bench {
         ]);
         let (ours, mut theirs) = (cost::measure(&mut copy).await?.seconds, 0.0);
         for words in [&["copy", "--disable=Copy"][..], &["check", "--download"]] {
-            let mut rclone = self.rclone(words);
+            let mut rclone = rclone(&self.s3, words);
             rclone.args([format!(":s3:{BUCKET}/{own}"), format!(":s3:{BUCKET}/theirs-{run}")]);
             run_command(&mut command("sync"), LIMIT).await?;
             theirs += cost::measure(&mut rclone).await?.seconds;
         }
         Ok(Pairs { backup, restore, stored, copy: [ours, theirs] })
-    }
-
-    fn rclone(&self, words: &[&str]) -> Command {
-        let mut rclone = command("rclone");
-        rclone.args(words).args(["--quiet", "--s3-provider=Other", "--s3-env-auth"]);
-        rclone.args(["--s3-force-path-style", "--s3-endpoint", &self.s3.endpoint()]);
-        // rclone cannot use this variable, and the server speaks plain HTTP.
-        rclone.envs(self.s3.environment()).env_remove("AWS_CA_BUNDLE");
-        rclone
     }
 
     fn store(&self, prefix: &str) -> String {
@@ -238,7 +229,16 @@ impl Bench {
     }
 }
 
-fn store_at(endpoint: &str, prefix: &str) -> String {
+pub(super) fn rclone(s3: &s3::Server, words: &[&str]) -> Command {
+    let mut rclone = command("rclone");
+    rclone.args(words).args(["--quiet", "--s3-provider=Other", "--s3-env-auth"]);
+    rclone.args(["--s3-force-path-style", "--s3-endpoint", &s3.endpoint()]);
+    // rclone cannot use this variable, and the server speaks plain HTTP.
+    rclone.envs(s3.environment()).env_remove("AWS_CA_BUNDLE");
+    rclone
+}
+
+pub(super) fn store_at(endpoint: &str, prefix: &str) -> String {
     format!("s3://{BUCKET}/{prefix}?endpoint={endpoint}")
 }
 

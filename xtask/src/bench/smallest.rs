@@ -20,6 +20,7 @@ const LINES: &[&str] = &[
     "speed --runs=1 --megabytes=20 --objects=json --only=native",
     "log --runs=1 --megabytes=5 --revisions=10000",
     "standalone --runs=1 --megabytes=10 --seconds=6",
+    "age --runs=1 --seconds=1 --full-days=2",
     "keys --runs=1 --keys=10000",
     "undo --runs=1 --objects=10000",
     "history --runs=1 --revisions=10000",

@@ -70,14 +70,7 @@ impl Keys {
         let number = if revision.is_multiple_of(50) { 0 } else { self.random.u32(1..KEYS) };
         let (value, state) = (self.value(), self.state(number)?);
         *state = (if state.1 == 0 { revision } else { state.0 }, state.1 + 1);
-        // A `mvccpb.KeyValue`.
-        let mut row = Vec::with_capacity(VALUE_SIZE + 100);
-        put_bytes(&mut row, 0x0a, name(number).as_bytes())?;
-        for (tag, number) in [(0x10, state.0), (0x18, revision), (0x20, state.1)] {
-            put_number(&mut row, tag, number);
-        }
-        put_bytes(&mut row, 0x2a, &value)?;
-        Ok(vec![Row { deletes: false, value: row.into() }])
+        Ok(vec![put_row(name(number).as_bytes(), &value, [state.0, revision, state.1])?])
     }
 
     fn delete_a_team(&mut self) -> Result<Vec<Row>> {
@@ -134,6 +127,21 @@ fn name(number: u32) -> String {
         0 => BUSY_KEY.to_owned(),
         _ => format!("/registry/pods/team-{}/app-{number:05}", number % TEAMS),
     }
+}
+
+/// A `mvccpb.KeyValue`.
+pub(in crate::bench) fn put_row(
+    key: &[u8],
+    value: &[u8],
+    [created, modified, version]: [u64; 3],
+) -> Result<Row> {
+    let mut row = Vec::with_capacity(value.len() + 100);
+    put_bytes(&mut row, 0x0a, key)?;
+    for (tag, number) in [(0x10, created), (0x18, modified), (0x20, version)] {
+        put_number(&mut row, tag, number);
+    }
+    put_bytes(&mut row, 0x2a, value)?;
+    Ok(Row { deletes: false, value: row.into() })
 }
 
 fn put_bytes(row: &mut Vec<u8>, tag: u8, bytes: &[u8]) -> Result<()> {

@@ -46,7 +46,7 @@ const SETUPS: [(&str, &str, &[Trait]); 7] = [
 ];
 
 /// Writes, reads and deletions.
-type Counts = [AtomicU32; 3];
+pub(in crate::bench) type Counts = [AtomicU32; 3];
 
 impl Bench {
     pub(super) async fn requests(&self, window: Duration) -> Result<Vec<Figure>> {
@@ -134,7 +134,11 @@ impl Bench {
 }
 
 /// A proxy for the store at `address`.
-async fn pass_on(listener: TcpListener, address: String, count: Arc<Counts>) -> Result<()> {
+pub(in crate::bench) async fn pass_on(
+    listener: TcpListener,
+    address: String,
+    count: Arc<Counts>,
+) -> Result<()> {
     loop {
         let (client, _) = listener.accept().await?;
         tokio::spawn(connect(client, TcpStream::connect(&address).await?, count.clone()));

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tokio::process::Command;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{BUCKET, Bench, LIMIT, Release};
+use super::{BUCKET, Bench, LIMIT, Release, rclone};
 use crate::bench::figure::Figure;
 use crate::bench::log::follow::Follow;
 use crate::bench::log::load::{Load, Put, p99};
@@ -113,7 +113,7 @@ impl Bench {
     /// The 99th percentile of the seconds until the copy has a put. The store's times are in whole seconds.
     #[expect(clippy::disallowed_methods, reason = "the store reports times of the wall clock")]
     async fn lag(&self, puts: &[Put]) -> Result<f64> {
-        let mut list = self.rclone(&["lsjson", "--recursive", "--use-server-modtime"]);
+        let mut list = rclone(&self.s3, &["lsjson", "--recursive", "--use-server-modtime"]);
         list.arg(format!(":s3:{BUCKET}/{COPY}"));
         let waiting = async {
             loop {
