@@ -40,10 +40,12 @@ impl Run {
     /// The run that continues at `end`, if this run is too old for the lock of its `run.json`.
     pub(super) fn successor(&self, end: &Position) -> Option<Self> {
         (self.begun.elapsed() >= LONGEST_LOCKED).then(|| {
+            // A run without changes is skipped, so that it can expire.
+            let own_start = self.info.continues.clone().filter(|start| start.position() == *end);
             Self::new(RunInfo {
                 run: new_id(now(), Some(self.info.run)),
                 after: Some(end.revision),
-                continues: Some(Place::new(self.info.run, end)),
+                continues: own_start.or_else(|| Some(Place::new(self.info.run, end))),
                 // Only the first run of another history has that mark.
                 unknown: serde_json::Map::new(),
                 ..self.info.clone()
@@ -92,4 +94,24 @@ impl Run {
 /// The end of the lock of an object that is written now.
 pub(super) fn lock_until(lock: Option<SignedDuration>) -> Option<Timestamp> {
     now().checked_add(lock?).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use archive::manifest::EtcdId;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_successor_continues_the_last_run_with_changes() {
+        let (id, archive) = (new_id(now(), None), ArchivePath::new("shop", "kv", "u1").unwrap());
+        let mut runs = vec![Run::new(RunInfo::new(id, &archive, EtcdId(7)))];
+        for revision in [5, 5, 5, 6] {
+            tokio::time::advance(LONGEST_LOCKED).await;
+            let next = runs.last().unwrap().successor(&Position::begin(id, revision));
+            runs.push(next.unwrap());
+        }
+        let continued = runs.iter().filter_map(|run| Some(run.info.continues.as_ref()?.run));
+        assert_eq!(continued.collect::<Vec<_>>(), [id, id, id, runs[3].info.run]);
+    }
 }

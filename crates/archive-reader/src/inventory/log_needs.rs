@@ -17,6 +17,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use archive::{
+    internal::expire_idle_parts,
     inventory::{StoredRun, Usability},
     layout::{ArchivePath, BackupId},
     log::{self, Base, Expired},
@@ -149,7 +150,7 @@ impl Inventory {
     }
 
     /// Protects the log of an earlier history while the user has yet to choose between that history and the present
-    /// one. Runs before the returned one keep all their pieces. It is the last run that records the start of another
+    /// one. Runs before the returned one keep all their changes. It is the last run that records the start of another
     /// history. If none does, the present history is assumed to begin with the last run. `None` if no choice is
     /// pending, so that every run may expire.
     fn first_run_that_may_expire(&self, archive: &ArchivePath) -> Option<log::RunId> {
@@ -193,9 +194,12 @@ impl Inventory {
         expired.runs.retain(|run| if_good.runs.contains(run));
         if let Some(first_run) = self.first_run_that_may_expire(archive) {
             expired.pieces.retain(|step| step.run >= first_run);
-            // All `run.json` files stay, because they tell the histories apart.
+            // Their `run.json` files stay, because they tell the histories apart.
             expired.runs.clear();
         }
+        // This loses no moment of any history, so it need not wait for a choice.
+        let named = self.backups_of(archive).filter_map(|backup| backup.snapshot()?.run).collect();
+        expire_idle_parts(&mut expired, &runs, &named, store_time, keep);
         expired
     }
 }

@@ -96,6 +96,15 @@ mod tests {
     }
 
     #[test]
+    fn expired_runs_of_an_idle_etcd_are_no_gap_but_a_pause_with_changes_is() {
+        let gaps = |later: &[(u64, u64, i64)]| {
+            listed(&outline(&[(1, 0)], &[(0, &[(2, 10, 600)][..]), (5000, later)]))
+        };
+        assert_eq!(gaps(&[(11, 10, 5600)]), []);
+        assert_eq!(gaps(&[(11, 12, 5600)]), [gap(GapKind::Stopped, [600, 5000], None)]);
+    }
+
+    #[test]
     fn a_log_whose_first_pieces_have_expired_begins_with_its_backup() {
         let outline = outline(&[(1, 0), (30, 5000)], &[(0, &[(31, 40, 5600)])]);
         assert_eq!((outline.logged(), listed(&outline)), (Some([5000, 5600]), Vec::new()));

@@ -218,8 +218,18 @@ impl History {
         self.runs().iter().filter_map(|run| {
             let first = Step { piece: run.pieces.first()?.name, run: run.id };
             let end = run.pieces.iter().map(|listed| listed.name.time).max()?;
-            Some([began(&self.timeline, &first), end.as_second()])
+            let start = self.idle_since(&first).unwrap_or_else(|| began(&self.timeline, &first));
+            Some([start, end.as_second()])
         })
+    }
+
+    /// For an empty piece, the second of the piece before it at that revision. Nothing is missing between the two,
+    /// although the runs of that time may have expired.
+    fn idle_since(&self, Step { piece, .. }: &Step) -> Option<i64> {
+        let names = self.runs().iter().flat_map(|run| &run.pieces).map(|listed| listed.name);
+        let earlier =
+            names.filter(|it| piece.is_empty() && it.last == piece.last && it.time < piece.time);
+        earlier.map(|name| name.time.as_second()).max()
     }
 
     fn start(&self) -> i64 {

@@ -8,7 +8,10 @@ use archive::{key::Key, store};
 use super::*;
 use crate::scheduler::tests::hooked::{Call, Hook, Hooked};
 
+mod aging;
+
 const DAY: SignedDuration = SignedDuration::from_hours(24);
+const START: Timestamp = Timestamp::constant(1_800_000_000, 0);
 
 /// When an object was written, and until when it is locked.
 type Times = (Timestamp, Option<Timestamp>);
@@ -23,6 +26,15 @@ struct Vault {
 }
 
 impl Vault {
+    fn store(default_retention: Option<SignedDuration>) -> Arc<Hooked<Self>> {
+        Arc::new(Hooked::new(Self {
+            default_retention,
+            time: Mutex::new(START),
+            objects: Mutex::default(),
+            requests: AtomicUsize::new(0),
+        }))
+    }
+
     fn request(&self) -> Timestamp {
         self.requests.fetch_add(1, Ordering::SeqCst);
         *self.time.lock().unwrap()
@@ -62,7 +74,8 @@ impl Hook for Vault {
     }
 
     fn modified(&self, entry: &store::Entry) -> Timestamp {
-        self.objects.lock().unwrap()[&entry.key].0
+        // A test may have stored a backup without the hook.
+        self.objects.lock().unwrap().get(&entry.key).map_or(START, |(written, _)| *written)
     }
 
     fn time(&self) -> Option<Timestamp> {
@@ -81,17 +94,10 @@ struct World {
 
 impl World {
     async fn new(default_retention: Option<SignedDuration>, keep: SignedDuration) -> Self {
-        let start = Timestamp::from_second(1_800_000_000).unwrap();
-        let vault = Arc::new(Hooked::new(Vault {
-            default_retention,
-            time: Mutex::new(start),
-            objects: Mutex::default(),
-            requests: AtomicUsize::new(0),
-        }));
-        let run = RunId::new(start, 1);
+        let (vault, run) = (Vault::store(default_retention), RunId::new(START, 1));
         RunInfo::new(run, &archive(), EtcdId(7)).write(&*vault, &archive()).await.unwrap();
         let (maintenance, _) = maintenance(&vault, keep);
-        maintenance.state.stored(run, 0, start, 1);
+        maintenance.state.stored(run, 0, START, 1);
         Self { vault, run, end: Position::begin(run, 0), maintenance, locks: Locks::default() }
     }
 

@@ -31,10 +31,14 @@ pub struct Expired {
 ///
 /// A restore to any moment since `now - keep` needs the newest sound backup before that time (see [`first`]) and the
 /// whole log since that backup. The newest piece with changes always stays, because the next writer continues from it.
+/// So does the last piece before that time if a backup has its revision, because it has the mark for the oldest times.
 pub fn expired(runs: &[Run], bases: &[Base], now: Timestamp, keep: SignedDuration) -> Expired {
     let border = now.checked_sub(keep).unwrap_or(Timestamp::MIN);
     let (first, newest) = (first(bases, border), newest(runs));
     let current = current(runs, first.map_or(border, |base| base.committed));
+    let is_backed_up =
+        |step: &Step| bases.iter().any(|base| base.is_sound && base.revision == step.piece.last);
+    let staying = [newest, last_before(runs, border).filter(is_backed_up)];
     let is_over = |listed: &Listed, has_ended: bool| {
         let piece = &listed.name;
         let is_in = |base: Base| piece.last <= base.revision && listed.modified < base.committed;
@@ -50,7 +54,7 @@ pub fn expired(runs: &[Run], bases: &[Base], now: Timestamp, keep: SignedDuratio
         let has_ended = !current.contains(&origin(runs, run.id));
         let over = run.pieces.iter().filter(|listed| is_over(listed, has_ended));
         let over = over.map(|listed| Step { piece: listed.name, run: run.id });
-        let over: Vec<_> = over.filter(|step| Some(*step) != newest).collect();
+        let over: Vec<_> = over.filter(|step| !staying.contains(&Some(*step))).collect();
         let is_last = runs.last().is_some_and(|last| last.id == run.id);
         // The run that begins another history is all that separates it from the earlier runs that stay.
         let separates_histories = run.info.as_ref().is_some_and(RunInfo::is_other_history)
@@ -129,6 +133,14 @@ fn follows(piece: &PieceName, base: &Base, bases: &[Base]) -> bool {
     let later = bases.iter().filter(|one| one.is_sound && one.start > base.start);
     let next = later.min_by_key(|one| one.start);
     piece.last > base.revision && next.is_none_or(|next| piece.first <= next.revision)
+}
+
+/// Of the pieces that were stored before `border`, the one with the latest mark.
+fn last_before(runs: &[Run], border: Timestamp) -> Option<Step> {
+    let all = runs.iter().flat_map(|run| run.pieces.iter().map(|listed| (run.id, listed)));
+    let old = all.filter(|(_, listed)| listed.modified < border);
+    let steps = old.map(|(run, listed)| Step { piece: listed.name, run });
+    steps.max_by_key(|step| (step.piece.time, step.piece.last))
 }
 
 fn newest(runs: &[Run]) -> Option<Step> {
