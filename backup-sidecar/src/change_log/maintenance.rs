@@ -37,6 +37,9 @@ const TIMEOUT: Duration = Duration::from_mins(10);
 const NEW_BACKUP_AGE: SignedDuration = SignedDuration::from_mins(2);
 /// The most compressed bytes of log that a restore should read. That is about 4 GiB uncompressed.
 const LARGEST: u64 = 1 << 30;
+/// The most pieces with changes that stay beyond `keep` for lack of a newer backup. A busy etcd takes two weeks for
+/// that many, so a weekly schedule gets no extra backup.
+const MOST_OVERDUE: usize = 2000;
 /// The pieces of another writer are merged after that writer has been idle for this long.
 const ENDED: SignedDuration = SignedDuration::from_mins(10);
 /// How long the previous pod may keep writing after its replacement has started.
@@ -157,10 +160,18 @@ impl Maintenance {
 
     /// Puts the restorable range into the status, and returns it.
     fn report_reach(&self, inventory: &Inventory) -> Reach {
-        let reach = inventory.reach(&self.archive);
+        let mut reach = inventory.reach(&self.archive);
+        // The log between older backups has expired.
+        let border = self.border(now());
+        reach.holes.retain(|hole| hole.to > border);
         let newest_run = self.runs(inventory).last().map(|run| run.id);
         self.state.set_reach(&reach, newest_run);
         reach
+    }
+
+    /// The oldest time that is kept, by the clock that names pieces and backups.
+    fn border(&self, now: Timestamp) -> Timestamp {
+        now.checked_sub(self.keep).unwrap_or(Timestamp::MIN)
     }
 
     async fn maintain(&self, locks: &mut Locks) -> log::Result<()> {
@@ -275,7 +286,11 @@ impl Maintenance {
         let later = || run.pieces.iter().filter(|piece| piece.name.last > newest.revision());
         let last = later().map(|piece| piece.name.last).max().unwrap_or_default();
         let bytes = later().map(|piece| piece.size).fold(0, u64::saturating_add);
-        if last.saturating_sub(newest.revision()) > LONGEST || bytes > LARGEST {
+        let overdue_times = newest.start()..self.border(now);
+        let names = runs.iter().flat_map(merge::uncovered).map(|piece| piece.name);
+        let overdue = names.filter(|it| !it.is_empty() && overdue_times.contains(&it.time)).count();
+        let is_long = last.saturating_sub(newest.revision()) > LONGEST || bytes > LARGEST;
+        if is_long || overdue > MOST_OVERDUE {
             self.snapshots.order(format!("log-{}-{last:x}", run.id));
         }
     }

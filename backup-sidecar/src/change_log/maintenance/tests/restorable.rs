@@ -80,3 +80,46 @@ async fn a_restart_ends_the_promise_until_a_backup_leads_to_the_new_run() {
     back_up(&*store, 50, -2).await;
     assert!(both(&maintenance).await.0 > Some(run.start()));
 }
+
+#[tokio::test]
+async fn expired_log_is_no_hole_but_a_piece_that_is_lost_within_keep_is() {
+    let store = Arc::new(Objects::memory());
+    let run = write(&*store, 40).await;
+    for (revision, hours) in [(5, 3), (20, 2), (30, 0)] {
+        let start = now() - SignedDuration::from_hours(hours);
+        let mut manifest = world::manifest(&archive(), revision, start, start);
+        (manifest.cluster.etcd_cluster_id, manifest.compact_revision) = (EtcdId(7), revision);
+        world::put(&*store, &archive(), &manifest, world::GZIPPED.into()).await;
+    }
+    let pieces = log::list(&*store, &archive()).await.unwrap().remove(0).pieces;
+    for (deleted, keep_hours, expected) in
+        [(0..20, 1, vec![]), (0..0, 4, vec![6]), (24..25, 1, vec![25])]
+    {
+        for listed in &pieces[deleted] {
+            store.delete(&run.piece(&archive(), &listed.name).unwrap()).await.unwrap();
+        }
+        let (maintenance, _orders) = maintenance(&store, SignedDuration::from_hours(keep_hours));
+        let reach = maintenance.report_reach(&maintenance.reader.inventory().await.unwrap());
+        let first_missing: Vec<u64> = reach.holes.iter().map(|hole| hole.first).collect();
+        assert_eq!(first_missing, expected);
+        assert_eq!(maintenance.state.status().holes.len(), expected.len());
+    }
+}
+
+#[tokio::test]
+async fn a_backup_is_ordered_before_old_changes_pile_up() {
+    let store = Arc::new(Objects::memory());
+    back_up(&*store, 1, 30 * 86_400).await;
+    let time = now() - SignedDuration::from_hours(48);
+    for (keep_hours, count, is_ordered) in
+        [(24, MOST_OVERDUE, false), (72, MOST_OVERDUE + 1, false), (24, MOST_OVERDUE + 1, true)]
+    {
+        let names = (2..).take(count).map(|first| log::PieceName { first, last: first, time });
+        let pieces = names.map(|name| log::Listed { name, size: 1, modified: time }).collect();
+        let runs = [Run { id: RunId::new(time, 1), info: None, pieces }];
+        let (maintenance, mut orders) = maintenance(&store, SignedDuration::from_hours(keep_hours));
+        let inventory = maintenance.reader.inventory().await.unwrap();
+        maintenance.order_backup(&inventory, &runs, true, now());
+        assert_eq!(orders.try_recv().is_ok(), is_ordered, "{keep_hours} h, {count} pieces");
+    }
+}
