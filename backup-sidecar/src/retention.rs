@@ -2,6 +2,8 @@
 //!
 //! Deleting must work in a full store, so nothing here depends on a write.
 
+pub(crate) mod key_drop;
+
 use std::collections::BTreeSet;
 
 use archive::{
@@ -61,7 +63,7 @@ pub(crate) async fn carry_out(
     Ok(pruned)
 }
 
-/// Deletes the unwanted backups, and logs each with its reason.
+/// Deletes the unwanted backups, and logs each with its reason. Warns of one from before most keys vanished.
 pub(crate) async fn delete_unwanted(store: &dyn Store, decision: &Decision) -> Pruned {
     let pruned = prune::delete_all(store, &decision.unwanted()).await;
     let deleted: BTreeSet<_> = pruned.deleted.iter().collect();
@@ -70,6 +72,11 @@ pub(crate) async fn delete_unwanted(store: &dyn Store, decision: &Decision) -> P
             let (id, why) = (backup.id, &verdict.why);
             tracing::info!(store = %store.name(), archive = %backup.archive, "retention has deleted backup {id}: {why}");
         }
+    }
+    let action = format!("in {}, retention has deleted", store.name());
+    let is_deleted = |backup: &Backup| deleted.contains(&backup.id);
+    for warning in key_drop::deletion_warnings(decision, &action, is_deleted) {
+        tracing::warn!("{warning}");
     }
     pruned
 }

@@ -10,7 +10,7 @@ use archive::{
     manifest::{Follows, Manifest},
     store::Store,
 };
-use archive_reader::FileSource;
+use archive_reader::{FileSource, internal::KeyDrop};
 use futures::TryStreamExt;
 use jiff::SignedDuration;
 use tokio_util::sync::CancellationToken;
@@ -19,20 +19,23 @@ use super::earlier::{self, BackgroundListing};
 use super::{folder, job::Progress, pipeline::StreamError, read_back, upload};
 use crate::clock::now;
 
-/// Uploads `file` as a new backup in `archive`, the folder of one cluster's backups. Returns the manifest once the
-/// backup was read back and checked. `lock` is how long the store's object lock protects the backup.
+/// Uploads `file` as a new backup in `archive`, the folder of one cluster's backups. Once the backup was read back and
+/// checked, returns its manifest, and the drop if it lacks most keys of the one before. `keys` is the number of its keys.
+/// `lock` is how long the store's object lock protects the backup.
 pub(crate) async fn run(
     store: &Arc<dyn Store>,
     archive: &ArchivePath,
     file: &FileSource,
+    keys: Option<u64>,
     lock: Option<SignedDuration>,
     progress: &Progress,
-) -> anyhow::Result<Manifest> {
+) -> anyhow::Result<(Manifest, Option<Box<KeyDrop>>)> {
     let database = file.database().await?.map_err(StreamError::from);
     // The listing shows what is stored under the cluster's name, so that the new folder sorts after recent backups.
     let mut listing = BackgroundListing::start(store, archive);
     let attempt = folder::reserve(store, archive, &mut listing).await?;
     let mut manifest = file.manifest_in(archive, attempt.start());
+    manifest.counts.live_keys = keys;
     manifest.locked_until = lock.and_then(|lock| attempt.start().checked_add(lock).ok());
     progress.expect_bytes(manifest.raw.size);
     let never_stop = CancellationToken::new();
@@ -67,9 +70,9 @@ pub(crate) async fn run(
     attempt.seal(&mut manifest).await?;
     attempt.commit(&manifest).await?;
     // Logs warnings from comparing the new backup with that listing, such as a wrong clock.
-    earlier::warn(store, archive, before, Some(&manifest)).await;
+    let key_drop = earlier::warn(store, archive, before, Some(&manifest)).await;
     read_back::run(store, archive, manifest.id, progress).await?;
-    Ok(manifest)
+    Ok((manifest, key_drop))
 }
 
 /// Fails if the cluster name has any backups that are not imported files. A restore of that cluster's newest backup

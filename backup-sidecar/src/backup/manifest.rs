@@ -11,6 +11,7 @@ use archive::{
     manifest::{EtcdId, Manifest, Source},
     store::Store,
 };
+use etcd::internal::count_locally;
 use jiff::Timestamp;
 use serde_json::{Map, Value};
 use snapshot::Contents;
@@ -67,6 +68,20 @@ pub(super) fn build(inputs: Inputs<'_>) -> Manifest {
         Extensions { auth_revision, ..Extensions::default() }.add_to(&mut manifest);
     }
     manifest
+}
+
+/// Asks etcd for the number of keys if the pass over the snapshot could not count them, as during a compaction. A backup
+/// is valid without it.
+pub(super) async fn count_keys(manifest: &mut Manifest, source: &ReachableMember) {
+    if manifest.counts.live_keys.is_some() {
+        return;
+    }
+    match Box::pin(count_locally(&source.client, manifest.revision.cast_signed())).await {
+        Ok(keys) => manifest.counts.live_keys = Some(keys),
+        Err(error) => tracing::warn!(
+            "cannot count the keys, so only the next backup can tell whether most have vanished: {error}"
+        ),
+    }
 }
 
 /// Ties the backup to the change log, which stores etcd's writes between backups. The position names the log's newest

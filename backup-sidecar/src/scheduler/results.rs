@@ -1,6 +1,7 @@
 //! Handles the result of a piece of work.
 
 mod backup;
+mod key_drop;
 mod loss;
 mod proof;
 mod publish;
@@ -70,6 +71,7 @@ impl Scheduler {
         }
         let has_other_plan = self.note_listed(&listing);
         let is_first = self.listing.replace(listing).is_none();
+        self.look_for_listed_drop(is_first);
         if has_other_plan {
             self.check_plan_now();
         }

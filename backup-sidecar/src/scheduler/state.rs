@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::fmt;
+use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -12,7 +13,7 @@ use archive::{
     retention,
     store::Store,
 };
-use archive_reader::Backup;
+use archive_reader::{Backup, internal::KeyDrop};
 use encryption::Keys;
 use futures::future::BoxFuture;
 use jiff::Timestamp;
@@ -159,6 +160,10 @@ pub(crate) struct Scheduler {
     pub(super) no_room: Option<Failing>,
     /// Takes a backup for the copy, which has a lock of its own.
     pub(super) copy_runner: Option<Arc<dyn BackupRunner>>,
+    /// The last backup in which most keys have vanished.
+    pub(super) key_drop: Option<KeyDrop>,
+    /// For the commands in warnings.
+    pub(super) key_file: Option<PathBuf>,
     pub(super) last: Option<Last>,
     pub(super) timer: Option<Timer>,
     pub(super) failures: Failures,
@@ -212,6 +217,8 @@ impl Scheduler {
             unreplaced: None,
             no_room: None,
             copy_runner: None,
+            key_drop: None,
+            key_file: None,
             last: None,
             timer: None,
             failures: Failures::default(),
@@ -224,6 +231,11 @@ impl Scheduler {
     /// Lets a recovery store its backup in the copy if the first store is full or gone.
     pub(crate) fn with_copy_runner(self, runner: Arc<dyn BackupRunner>) -> Self {
         Self { copy_runner: Some(runner), ..self }
+    }
+
+    /// Names the file of the encryption keys, so that the commands in warnings can pass it.
+    pub(crate) fn with_key_file(self, key_file: Option<PathBuf>) -> Self {
+        Self { key_file, ..self }
     }
 
     /// When the scheduled backup is started or retried.

@@ -65,6 +65,9 @@ impl Scheduler {
                 self.report(name, problem.as_ref());
             }
         }
+        if name == Work::Retention {
+            self.report_drop();
+        }
         let wait = if has_failed {
             backoff(self.failures.attempts(name), fastrand::f64())
         } else if name == Work::Write {

@@ -5,6 +5,7 @@ pub(crate) mod failing_store;
 mod failures;
 #[path = "../../../crates/archive/tests/support/hooked.rs"]
 pub(crate) mod hooked;
+mod key_drops;
 mod loss;
 mod orders;
 pub(crate) mod pieces;

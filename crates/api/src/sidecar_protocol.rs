@@ -13,6 +13,8 @@ pub(crate) mod config;
 pub mod corruption;
 pub(crate) mod error;
 pub mod evidence;
+#[doc(hidden)]
+pub(crate) mod key_drop;
 pub mod later_data;
 pub(crate) mod moments;
 pub(crate) mod orders;

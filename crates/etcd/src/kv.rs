@@ -94,6 +94,13 @@ pub async fn read_locally(
     Ok(take_keys(&mut member.read_keys(key, options, MAX_ANSWER_SIZE).await?).pop())
 }
 
+/// The number of all keys at a revision. The member counts them in its index, and does not ask the leader.
+pub async fn count_locally(member: &MemberClient, revision: i64) -> Result<u64, Error> {
+    let options = GetOptions::new().with_revision(revision).with_serializable();
+    let options = options.with_all_keys().with_count_only();
+    Ok(member.read_keys(b"", options, MAX_ANSWER_SIZE).await?.count().unsigned_abs())
+}
+
 pub(crate) fn take_keys(answer: &mut GetResponse) -> Vec<KeyValue> {
     let keys = answer.take_kvs().into_iter().map(|kv| {
         let (create_revision, mod_revision) = (kv.create_revision(), kv.mod_revision());

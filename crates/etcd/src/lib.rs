@@ -61,7 +61,7 @@ pub use watch::{AuthState, KeyChange, MAX_BEHIND, Moment, Revision, Watch, Watch
 /// What only the crates of this workspace use. It may change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::kv::read_locally;
+    pub use crate::kv::{count_locally, read_locally};
     pub use crate::traffic::{Traffic, leader_traffic};
     pub use crate::v2::find_v2_keys;
 }

@@ -94,4 +94,6 @@ pub struct History {
     pub name_clash: Option<(&'static str, String)>,
     /// Whether the CRD dropped `status.records` from the last report.
     pub drops_records: bool,
+    /// The backup for which the last Event `KeysVanished` was written.
+    pub key_drop: Option<String>,
 }

@@ -4,6 +4,7 @@ mod case;
 mod change_log;
 pub mod failure;
 mod health;
+pub mod key_drop;
 mod lost;
 #[cfg(test)]
 mod lost_tests;
@@ -66,6 +67,9 @@ pub fn with_backups(
             });
             note_first(&mut after);
             if let Some(report) = report {
+                if let Some(key_drop) = &report.key_drop {
+                    after.records_mut().key_drop = Some(key_drop.later.id.clone());
+                }
                 proof::note_stored(&mut after, report);
                 failure::forget_refuted(&mut after, report);
             }

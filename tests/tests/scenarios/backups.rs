@@ -5,6 +5,7 @@
 mod basics;
 mod deletion;
 mod generations;
+mod key_drop;
 mod policy;
 mod schedule;
 mod store_errors;

@@ -2,15 +2,18 @@
 
 use std::path::PathBuf;
 use std::pin::pin;
+use std::sync::Arc;
 
 use anyhow::bail;
 use archive::{internal::Extensions, layout::ArchivePath, manifest::ImportedFile};
-use archive_reader::{ArchiveSource, FileOptions};
+use archive_reader::{ArchiveSource, FileOptions, FileSource, Reader, Selection, Target};
 
 use crate::backup::{compare::refuse_unencrypted, import, job::Progress};
+use crate::clock::now;
 use crate::error::Usage;
 use crate::flags::args::{EncryptionArgs, FILE, ScopeArgs, StoreArgs};
-use crate::reading::opened::{OpenStore, open_file};
+use crate::reading::moment::blocking;
+use crate::reading::opened::{OpenStore, Opened, open_file};
 use crate::terminal::output;
 use crate::terminal::progress::Bar;
 
@@ -64,16 +67,50 @@ pub(super) async fn run(args: ImportArgs) -> anyhow::Result<()> {
     }
     let (archive, counts) = (archive(file.uid())?, Progress::default());
     warn_of_variables(&archive);
-    let storing = import::run(&opened.store, &archive, &file, opened.location.lock(), &counts);
+    let keys = Box::pin(count_keys(&file, &archive, opened.is_quiet)).await.inspect_err(|error| {
+        output::warn(format!(
+            "cannot count the keys, to tell whether most have vanished: {error:#}"
+        ));
+    });
+    let lock = opened.location.lock();
+    let storing = import::run(&opened.store, &archive, &file, keys.ok(), lock, &counts);
     let transferred = || [counts.received(), counts.expected(), counts.sent()];
-    let manifest = pin!(Bar::new("import", opened.is_quiet).follow(transferred, storing)).await?;
+    let (manifest, key_drop) =
+        pin!(Bar::new("import", opened.is_quiet).follow(transferred, storing)).await?;
     let extensions = Extensions::of(&manifest);
     let imported = extensions.file.valid();
     if let Some(entry) = imported.and_then(|file| file.entry.as_ref()) {
         output::note(format!("using the entry {entry:?}"));
     }
     imported.and_then(ImportedFile::caveat).iter().for_each(output::warn);
+    super::once::warn_of_drop(&opened, &args.store, key_drop.as_deref());
     super::once::print_result(&opened, &manifest, &extensions, args.store.json)
+}
+
+/// The check of the file has counted the keys, unless it was saved during a compaction, for example. They are then
+/// sorted in `TMPDIR`.
+async fn count_keys(
+    file: &FileSource,
+    archive: &ArchivePath,
+    is_quiet: bool,
+) -> anyhow::Result<u64> {
+    if let Some(keys) = file.manifest_in(archive, now()).counts.live_keys {
+        return Ok(keys);
+    }
+    let reader = Reader::new(file.clone());
+    let opened = Opened { reader, store: None, is_quiet, substitutes: Arc::default() };
+    let mut plan = opened.plan(Target::new(None, None)).await?;
+    let keyspace = opened.keyspace(&mut plan).await?;
+    blocking(move || {
+        let mut keys = 0;
+        for row in keyspace.rows(&Selection::new(Vec::new(), vec![Vec::new()]), false)? {
+            let record = row?.record;
+            // A restore that raises the revision adds a record without a key.
+            keys += u64::from(!record.is_deletion && !record.key.is_empty());
+        }
+        Ok(keys)
+    })
+    .await
 }
 
 /// With these variables, the other commands would not find the imported backup.

@@ -1,6 +1,10 @@
 //! `list`: prints the backups.
 
-use archive_reader::{Backup, Range, internal::directions};
+use api::internal::CountedBackup;
+use api::sidecar::StoredBackup;
+use archive_reader::internal::{KeyDrop, directions, key_drops};
+use archive_reader::{Backup, Range};
+use serde::Serialize;
 
 use crate::flags::args::{ScopeArgs, StoreArgs};
 use crate::reading::opened::OpenStore;
@@ -13,6 +17,21 @@ pub(crate) struct ListArgs {
     pub store: StoreArgs,
     #[command(flatten)]
     pub scope: ScopeArgs,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct JsonRow<'a> {
+    #[serde(flatten)]
+    stored: &'a StoredBackup,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_drop: Option<JsonDrop>,
+}
+
+#[derive(Serialize)]
+struct JsonDrop {
+    keys: u64,
+    earlier: CountedBackup,
 }
 
 pub(super) async fn run(args: ListArgs) -> anyhow::Result<()> {
@@ -31,8 +50,11 @@ pub(super) async fn run(args: ListArgs) -> anyhow::Result<()> {
         let hidden = opened.source.hidden().await;
         bar.around(|| hidden.iter().for_each(output::warn));
     }
+    let drops = key_drops(catalog.backups.iter().map(|it| &**it));
+    let drop_in = |backup: &Backup| drops.iter().find(|it| it.later.is(backup));
     if args.store.json {
-        return output::json(&catalog.backups.iter().map(|it| &it.stored).collect::<Vec<_>>());
+        let rows = catalog.backups.iter().map(|backup| json_row(backup, drop_in(backup)));
+        return output::json(&rows.collect::<Vec<_>>());
     }
     let ranges = inventory.restorable();
     drop(bar);
@@ -48,7 +70,7 @@ pub(super) async fn run(args: ListArgs) -> anyhow::Result<()> {
         return Ok(());
     }
     print_ranges(&ranges)?;
-    let rows: Vec<_> = catalog.backups.iter().map(|backup| row(backup)).collect();
+    let rows: Vec<_> = catalog.backups.iter().map(|backup| row(backup, drop_in(backup))).collect();
     output::table(
         ["ID", "CLUSTER", "STARTED", "REVISION", "DATABASE", "STORED", "ETCD", "REASON", "STATE"],
         &rows,
@@ -69,7 +91,13 @@ fn print_ranges(ranges: &[Range]) -> anyhow::Result<()> {
     output::line("")
 }
 
-fn row(backup: &Backup) -> [String; 9] {
+fn json_row<'a>(backup: &'a Backup, key_drop: Option<&KeyDrop>) -> JsonRow<'a> {
+    let key_drop =
+        key_drop.map(|it| JsonDrop { keys: it.later.keys, earlier: (&it.earlier).into() });
+    JsonRow { stored: &backup.stored, key_drop }
+}
+
+fn row(backup: &Backup, key_drop: Option<&KeyDrop>) -> [String; 9] {
     let Backup { id, archive, stored, .. } = backup;
     let known = |text: &str| if backup.has_manifest() { text } else { "?" }.to_owned();
     let state = match (&stored.damaged, stored.verified) {
@@ -80,6 +108,10 @@ fn row(backup: &Backup) -> [String; 9] {
     };
     let state = match &backup.encryption {
         Some(encryption) => format!("{state}, key {}", encryption.key),
+        None => state,
+    };
+    let state = match key_drop {
+        Some(it) => format!("{state}, only {} of {} keys left", it.later.keys, it.earlier.keys),
         None => state,
     };
     [

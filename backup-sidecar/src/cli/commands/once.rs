@@ -12,6 +12,7 @@ use archive::{
     keep,
     manifest::{Manifest, Reason},
 };
+use archive_reader::internal::KeyDrop;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
@@ -27,6 +28,7 @@ use crate::flags::config::client_url;
 use crate::members::EtcdConnection;
 use crate::members::cluster_info::ClusterInfoSource;
 use crate::reading::opened::OpenStore;
+use crate::retention::key_drop::StoreFlags;
 use crate::terminal::output;
 use crate::terminal::progress::Bar;
 use crate::terminal::signals::interrupted;
@@ -136,7 +138,8 @@ pub(super) async fn run(args: OnceArgs) -> anyhow::Result<()> {
             print_unchanged(args.store.json)?;
             backup.attachments.read().await.problem()
         }
-        BackupOutcome::Stored { manifest, .. } => {
+        BackupOutcome::Stored { manifest, key_drop, .. } => {
+            warn_of_drop(&opened, &args.store, key_drop.as_deref());
             let extensions = Extensions::of(&manifest);
             print_result(&opened, &manifest, &extensions, args.store.json)?;
             if args.reason == ReasonArg::Scheduled {
@@ -158,6 +161,13 @@ pub(super) async fn run(args: OnceArgs) -> anyhow::Result<()> {
     match problem {
         Some(problem) => bail!("the backup is stored, but without some files: {problem}"),
         None => Ok(()),
+    }
+}
+
+pub(super) fn warn_of_drop(opened: &OpenStore, args: &StoreArgs, key_drop: Option<&KeyDrop>) {
+    if let Some(key_drop) = key_drop {
+        let flags = StoreFlags::new(&opened.location.to_string(), args.key.key_file.as_deref());
+        output::warn(flags.warning(key_drop));
     }
 }
 

@@ -1,5 +1,6 @@
 //! `prune`: deletes the backups that no rule keeps.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use anyhow::{bail, ensure};
@@ -8,12 +9,12 @@ use archive::{
     prune::Pruned,
     retention::{Fate, Verdict},
 };
-use archive_reader::{Backup, Inventory, Rules};
+use archive_reader::{Backup, Decision, FileSource, Inventory, Rules, object_url};
 
 use crate::clock::now;
 use crate::flags::args::{KeepArgs, ScopeArgs, StoreArgs};
 use crate::reading::opened::OpenStore;
-use crate::retention;
+use crate::retention::{self, key_drop::deletion_warnings};
 use crate::terminal::output;
 use crate::terminal::progress::Bar;
 
@@ -68,7 +69,9 @@ pub(super) async fn run(args: PruneArgs) -> anyhow::Result<()> {
         );
     }
     print_verdicts(&decision.verdicts, left.len(), args.store.json)?;
+    explain_imports(&opened, &inventory)?;
     if args.dry_run {
+        warn_of_planned_deletions(&decision);
         return Ok(());
     }
     let bar = Bar::new("deleting", opened.is_quiet);
@@ -79,6 +82,34 @@ pub(super) async fn run(args: PruneArgs) -> anyhow::Result<()> {
     }
     drop(bar);
     print_summary(&pruned, removed?)
+}
+
+/// No rule deletes the last backup of a UID, which surprises those who import several files under one name.
+fn explain_imports(opened: &OpenStore, inventory: &Inventory) -> anyhow::Result<()> {
+    let mut archives = inventory.catalog.archives();
+    archives.retain(|archive| archive.uid().starts_with(FileSource::UID_PREFIX));
+    let backups = inventory.catalog.backups.iter();
+    let kept = backups.filter(|it| it.listed.as_ref().is_some_and(|listed| listed.is_kept));
+    for wanted in kept.chain(inventory.catalog.latest()) {
+        archives.remove(&wanted.archive);
+    }
+    if archives.is_empty() {
+        return Ok(());
+    }
+    output::note(
+        "note: each imported file has its own UID, and retention never deletes the last backup of a UID. To delete an \
+         earlier import, delete its folder:",
+    );
+    for archive in archives {
+        output::note(format!("  {}", object_url(&opened.location.to_string(), &archive.folder()?)));
+    }
+    Ok(())
+}
+
+fn warn_of_planned_deletions(decision: &Decision) {
+    let unwanted: BTreeSet<_> = decision.unwanted().iter().map(|listed| listed.id).collect();
+    let is_unwanted = |backup: &Backup| unwanted.contains(&backup.id);
+    deletion_warnings(decision, "this would delete", is_unwanted).iter().for_each(output::warn);
 }
 
 /// Sets or clears the keep marks, in the inventory and, unless this is a dry run, in the store. Returns the backups whose

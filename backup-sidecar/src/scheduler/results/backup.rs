@@ -44,7 +44,7 @@ impl Scheduler {
         self.publish_no_backup_runs();
         let copy = self.shared.copy.as_ref().and_then(|copy| copy.archive.get());
         match (outcome, copy) {
-            (Ok(BackupOutcome::Stored { manifest, digest, verified }), Some(copy)) => {
+            (Ok(BackupOutcome::Stored { manifest, digest, verified, .. }), Some(copy)) => {
                 tracing::info!(backup = %manifest.id, "the backup is stored in the copy only");
                 let known = copy.remember(&manifest, digest, verified);
                 self.attempt_failed(Work::Backup, refusal);
@@ -76,7 +76,7 @@ impl Scheduler {
                 tracing::info!("nothing has changed since the last backup");
                 None
             }
-            BackupOutcome::Stored { manifest, digest, verified } => {
+            BackupOutcome::Stored { manifest, digest, verified, .. } => {
                 let took = backup.since.elapsed();
                 self.context.metrics.stored(manifest.raw.size, manifest.stored.size, took);
                 let (id, seconds) = (manifest.id.to_string(), took.as_secs_f64());
@@ -90,6 +90,9 @@ impl Scheduler {
             listing.own.insert(place, known.clone());
             self.watched.get_or_insert(known.id);
             self.run_after(Work::Retention, Duration::ZERO);
+        }
+        if let Some(known) = &known {
+            self.look_for_drop(known);
         }
         self.note_backed_up(known.is_some());
         self.loss_replaced();

@@ -68,6 +68,8 @@ pub(crate) struct FakeRunner {
     pub(crate) most_at_once: AtomicU64,
     /// Of the next backup.
     pub(crate) revision: AtomicU64,
+    /// The number of keys in the next backup.
+    pub(crate) keys: AtomicU64,
     archive: ArchivePath,
     clock: Clock,
 }
@@ -125,11 +127,12 @@ impl FakeRunner {
         let revision = self.revision.fetch_add(1, Ordering::SeqCst);
         let mut manifest = manifest(&self.archive, revision, started, self.clock.now());
         manifest.reason = job.reason;
+        manifest.counts.live_keys = Some(self.keys.load(Ordering::SeqCst));
         let is_read_back = job.reason == Reason::BeforeUpgrade;
         manifest.request = job.request;
         let digest = put(store, &self.archive, &manifest, Bytes::from_static(GZIPPED)).await;
         let verified = is_read_back.then(|| self.clock.now());
-        Ok(BackupOutcome::Stored { manifest: Box::new(manifest), digest, verified })
+        Ok(BackupOutcome::Stored { manifest: Box::new(manifest), digest, verified, key_drop: None })
     }
 }
 
@@ -243,6 +246,7 @@ impl World {
             at_once: AtomicU64::new(0),
             most_at_once: AtomicU64::new(0),
             revision: AtomicU64::new(100),
+            keys: AtomicU64::new(0),
             archive: archive.clone(),
             clock: clock.clone(),
         });

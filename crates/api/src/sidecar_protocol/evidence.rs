@@ -4,6 +4,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::checks::Checks;
+use super::key_drop::KeyDropReport;
 
 /// The field `protection.evidence` of the sidecar's status.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,6 +47,9 @@ pub struct Evidence {
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub checks: Option<Checks>,
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key_drop: Option<Box<KeyDropReport>>,
 }
 
 /// Data that the first store has lost. If etcd was rolled back with that store, it is of an abandoned history.

@@ -12,6 +12,7 @@ use serde::Deserialize;
 use super::checks::{Check, Checks};
 use super::error::ApiError;
 use super::evidence::{MissingSecret, OnlyInCopy, Plan, StoreCheck};
+use super::key_drop::KeyDropReport;
 use super::status::{
     ChangeLogReport, CopyReport, Failing, LostBackups, RecentBackup, SidecarStatus,
 };
@@ -44,6 +45,7 @@ pub struct Report {
     pub store: StoreState,
     pub lost: Option<LostBackups>,
     pub diverged: Option<ApiError>,
+    pub key_drop: Option<Box<KeyDropReport>>,
 
     // The copy.
     pub copy: Option<CopyReport>,
@@ -160,6 +162,7 @@ impl From<SidecarStatus> for Report {
             store,
             lost: protection.lost,
             diverged: protection.diverged,
+            key_drop: evidence.key_drop,
             copy: protection.copy,
             no_copy: evidence.no_copy,
             only_in_copy: evidence.only_in_copy,

@@ -12,7 +12,9 @@ use tests::scenario::{
     BackupStore, Poll, ReadyCluster, Sandbox, TIMEOUT, TestCluster, request, until,
 };
 
-use super::{BACKUP_PVC, backup_now, backups, deletion, id_of, recorded, schedule, started};
+use super::{
+    BACKUP_PVC, backup_now, backups, deletion, id_of, key_drop, recorded, schedule, started,
+};
 use crate::data::{delete_and_wait, in_a_bucket, on_a_volume};
 
 #[tokio::test]
@@ -99,6 +101,7 @@ async fn added_and_removed(sandbox: &Sandbox, store: &BackupStore) -> Result<()>
     let step = sandbox.never_stalled(added(sandbox, store));
     let (cluster, before) = sandbox.feature("adding and removing a policy", step).await?;
     sandbox.feature("deletionPolicy", deletion::objects(sandbox, store, &cluster)).await?;
+    sandbox.feature("vanished keys", Box::pin(key_drop::has_one_event(sandbox, &cluster))).await?;
     let step = sandbox.never_stalled(removed(sandbox, store, &cluster, &before));
     sandbox.feature("adding and removing a policy", step).await
 }

@@ -65,6 +65,9 @@ pub struct Records {
     /// The ID of the first backup of this cluster that the operator has seen, even if it no longer exists.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub first_backup: Option<String>,
+    /// The ID of the last backup in which most keys had vanished, so that its Event is written only once.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key_drop: Option<String>,
     /// The last new members that were given up before they voted. Emptied when the cluster matches its spec, or the
     /// spec changes.
     #[serde(skip_serializing_if = "Vec::is_empty")]

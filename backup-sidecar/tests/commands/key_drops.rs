@@ -1,0 +1,166 @@
+//! Backups in which most keys have vanished, and imports that `prune` leaves.
+
+use std::path::Path;
+
+use testbed::{cluster::Cluster, eventually, programs::Version};
+
+use crate::harness::{Archive, Run, add_key};
+
+const VANISHED: &str = "warning: most keys have vanished";
+const LAST_BEFORE: &str = "the last one before most keys vanished";
+
+/// An etcd with 200 keys below /shop/ and 5 others.
+async fn filled(flags: &[&str]) -> Cluster {
+    let cluster = Cluster::start_with(Version::V3_6, 1, flags).await;
+    let client = cluster.client(0).await;
+    for (prefix, count) in [("/shop/a", 100), ("/shop/b", 100), ("/other/", 5)] {
+        let mut transaction = client.transaction();
+        (0..count).for_each(|it| transaction.put(format!("{prefix}{it}").as_bytes(), b"plum", 0));
+        transaction.commit().await.unwrap();
+    }
+    cluster
+}
+
+async fn once(archive: &Archive, cluster: &Cluster) -> Run {
+    let run = Run::of(archive.once(cluster, &[]).spawn().unwrap()).await;
+    assert_eq!(run.code, Some(0), "{run:?}");
+    run
+}
+
+/// Runs the warning's commands in a shell without our variables, and returns the output of the last.
+async fn paste(archive: &Archive, stderr: &str) -> String {
+    let warning = stderr.lines().find(|line| line.starts_with(VANISHED)).expect(stderr);
+    let commands: Vec<_> = warning.split('`').skip(1).step_by(2).collect();
+    assert_eq!(commands.len(), 2, "{warning}");
+    let mut shell = archive.command_of(Path::new("/bin/sh"), &["-c", &commands.join(" >&2 && ")]);
+    let folder = Path::new(env!("CARGO_BIN_EXE_etcd-backup-sidecar")).parent().unwrap();
+    let run = Run::of(shell.env_clear().env("PATH", folder).spawn().unwrap()).await;
+    assert_eq!(run.code, Some(0), "{run:?}");
+    run.stdout
+}
+
+fn count(diff: &str, change: &str) -> usize {
+    diff.lines().filter(|line| line.contains(change) && line.contains("/shop/")).count()
+}
+
+fn save(archive: &Archive, cluster: &Cluster, name: &str) -> String {
+    let file = archive.scratch(name).display().to_string();
+    cluster.etcdctl(&format!("snapshot save {file}"));
+    file
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_bulk_deletion_is_reported_once_and_again_when_prune_deletes_the_full_backup() {
+    let (cluster, archive) = (filled(&[]).await, Archive::in_a_folder());
+    let full = archive.take(&cluster, &[]).await.id.to_string();
+    cluster.etcdctl("del --prefix /shop/");
+    let first = once(&archive, &cluster).await;
+    assert!(first.stderr.starts_with(VANISHED) && first.stderr.contains(&full), "{first:?}");
+    let prune = ["prune", "--keep-last", "2"];
+    assert_eq!(archive.run(&prune).await.stderr, "");
+    cluster.etcdctl("put /other/0 fig");
+    assert_eq!(once(&archive, &cluster).await.stderr, "");
+
+    let listed = archive.json(&["list"]).await;
+    assert_eq!(listed[1]["keyDrop"]["earlier"]["id"], *full);
+    assert!(listed[0].get("keyDrop").is_none() && listed[2].get("keyDrop").is_none(), "{listed}");
+    let table = archive.run(&["list"]).await.stdout;
+    let marked: Vec<_> = table.lines().filter(|it| it.contains("5 of 205 keys")).collect();
+    assert!(matches!(marked[..], [row] if row.starts_with(first.stdout.trim())), "{table}");
+
+    for words in [&[&prune[..], &["--dry-run"]].concat()[..], &prune[..]] {
+        let run = archive.run(words).await;
+        assert_eq!(run.code, Some(0), "{run:?}");
+        assert!(run.stderr.contains(LAST_BEFORE) && run.stderr.contains(&full), "{run:?}");
+    }
+    assert!(!archive.ids().await.contains(&full));
+    assert_eq!(archive.run(&["prune", "--keep-last", "1"]).await.stderr, "");
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn the_commands_work_as_pasted_although_the_backup_before_has_no_count() {
+    let (cluster, archive) = (filled(&[]).await, Archive::in_a_folder());
+    let full = archive.take(&cluster, &[]).await.id.to_string();
+    cluster.etcdctl("put /other/0 fig");
+    let mut uncounted = archive.take(&cluster, &[]).await;
+    uncounted.counts.live_keys = None;
+    let file = archive.file(&format!("manifest-{:016x}", uncounted.revision));
+    std::fs::remove_file(&file).unwrap();
+    std::fs::write(file, uncounted.to_bytes().unwrap()).unwrap();
+    cluster.etcdctl("del --prefix /shop/");
+
+    let diff = paste(&archive, &once(&archive, &cluster).await.stderr).await;
+
+    assert_eq!(count(&diff, "deleted"), 200, "{diff}");
+    let listed = archive.json(&["list"]).await;
+    assert!(listed[2]["id"] == *full && listed[2]["isKept"] == true, "{listed}");
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn an_emptied_etcd_is_compared_with_the_encrypted_archive_before_it() {
+    let (cluster, mut archive) = (filled(&[]).await, Archive::in_a_folder());
+    let key = archive.scratch("the key");
+    add_key(&key);
+    archive.use_keys(Some(&key));
+    archive.take(&cluster, &[]).await;
+    let emptied = Cluster::start(Version::V3_6, 1).await;
+
+    let diff = paste(&archive, &once(&archive, &emptied).await.stderr).await;
+
+    assert_eq!(count(&diff, "created"), 200, "{diff}");
+    assert!(!once(&archive, &emptied).await.stderr.contains(VANISHED));
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn keys_are_counted_while_etcd_compacts() {
+    // The compaction stays unfinished after its first batch.
+    let slow = [
+        "--compaction-batch-limit=10",
+        "--compaction-sleep-interval=1h",
+        "--backend-batch-interval=10ms",
+    ];
+    let (cluster, archive) = (filled(&slow).await, Archive::in_a_folder());
+    cluster.etcdctl("del --prefix /shop/a");
+    cluster.etcdctl("compact 5");
+    let file = archive.scratch("compacting.db").display().to_string();
+    eventually("a snapshot that one pass cannot count", async || {
+        save(&archive, &cluster, "compacting.db");
+        let shown = archive.run(&["show", "--file", &file]).await;
+        shown.stdout.contains("not counted").then_some(())
+    })
+    .await;
+
+    assert_eq!(archive.take(&cluster, &[]).await.counts.live_keys, Some(105));
+    let imported = archive.json(&["import", &file, "--cluster=old"]).await;
+    assert_eq!(imported["counts"]["liveKeys"], 105);
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn imports_under_one_name_are_compared_and_prune_says_how_to_delete_them() {
+    let (cluster, archive) = (filled(&[]).await, Archive::in_a_folder());
+    let mut warned = Vec::new();
+    for change in ["put /other/0 fig", "del --prefix /shop/", "put /other/0 pear"] {
+        cluster.etcdctl(change);
+        let file = save(&archive, &cluster, "saved.db");
+        let run = archive.run(&["import", &file, "--cluster=old"]).await;
+        assert_eq!(run.code, Some(0), "{run:?}");
+        warned.push(run.stderr.contains(VANISHED));
+    }
+    assert_eq!(warned, [false, true, false]);
+    let all = archive.ids().await;
+
+    let pruned = archive.run(&["prune", "--keep-last", "1"]).await;
+
+    assert_eq!((pruned.code, archive.ids().await), (Some(0), all.clone()));
+    assert!(pruned.stderr.contains("has its own UID"), "{pruned:?}");
+    for folder in pruned.stderr.split_whitespace().filter_map(|it| it.strip_prefix("file://")) {
+        std::fs::remove_dir_all(folder).unwrap();
+    }
+    assert_eq!(archive.ids().await, all[..1]);
+    assert_eq!(archive.run(&["prune", "--keep-last", "1"]).await.stderr, "");
+}

@@ -1,0 +1,26 @@
+//! A backup in which most keys have vanished.
+
+use serde::{Deserialize, Serialize};
+
+/// The last drop that the sidecar has noticed. It is sent once the retention after that backup has ended.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct KeyDropReport {
+    /// The backup that lacks the keys.
+    pub later: CountedBackup,
+    /// The one before it.
+    pub earlier: CountedBackup,
+    /// The last stored backup from before the drop. That is `earlier`, unless it was deleted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub remaining: Option<CountedBackup>,
+}
+
+/// A backup with its number of keys.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct CountedBackup {
+    pub id: String,
+    pub cluster_uid: String,
+    pub revision: u64,
+    pub keys: u64,
+}
