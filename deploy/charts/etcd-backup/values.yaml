@@ -55,8 +55,9 @@ drill:
   schedule: "30 3 * * *"
   # The longest acceptable restore time, such as 2m.
   rto: ""
-  # The etcd that drills start: the minor version of yours, or the next.
-  etcdVersion: 3.6.16
+  # The etcd that drills start: the minor version of yours, or the next. Empty: 3.6 or 3.7, whichever reads the backup.
+  # With another repository, empty means 3.6.16.
+  etcdVersion: ""
   repository: quay.io/coreos/etcd
   resources:
     requests:

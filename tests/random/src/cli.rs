@@ -28,7 +28,7 @@
 //! | `Listed` | After `put-back`, a real API server lists every object |
 //! | `Leaders` | No lock or leader moves without the warning `LeasedKeys` |
 //! | `ClusterId`, `Readable`, `Undone` | Three more warnings appear where they are due, and not where they are needless |
-//! | `Explained` | A command that fails has a documented exit code and a message. If a restored etcd has an alarm, the restore has said how to disarm it |
+//! | `Explained` | A command that fails has a documented exit code and a message. If a restored etcd has an alarm, the restore has said how to disarm it. A `run` that finds its directory restored warns that it did nothing |
 //!
 //! `plan.rs` lists the operations and the features of a configuration. After each operation that changes a store, the
 //! tester also reads `latest`.

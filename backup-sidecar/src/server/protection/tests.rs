@@ -1,5 +1,7 @@
 //! The copy beside a scheduler, with a paused clock and stores in memory.
 
+mod restarts;
+
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::Ordering;
 

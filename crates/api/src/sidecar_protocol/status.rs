@@ -101,6 +101,9 @@ pub struct CopyReport {
     /// What was stored after this time may not be in the copy. Absent while it is keeping up.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub behind_since: Option<Timestamp>,
+    /// The lag may have begun before `behind_since`, which is then only the start of the process.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_start_unknown: bool,
     /// Why the last attempt to update it has failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,

@@ -236,6 +236,12 @@ fn restorable(log: &ChangeLogReport, now: Timestamp) -> String {
 }
 
 fn copy(report: &CopyReport, now: Timestamp) -> String {
-    let stored = |ids: &Vec<String>| text::copy(ids.len(), report.behind_since, now);
+    let stored = |ids: &Vec<String>| {
+        if report.is_start_unknown {
+            format!("{} stored, behind for an unknown time", ids.len())
+        } else {
+            text::copy(ids.len(), report.behind_since, now)
+        }
+    };
     report.backups.as_ref().map_or_else(|| UNKNOWN.into(), stored)
 }

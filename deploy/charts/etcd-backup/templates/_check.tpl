@@ -147,7 +147,7 @@
 {{- if and .copy.retention (not (values .copy.retention | compact)) }}
 {{- fail "copy.retention keeps no backups; set one of its rules above 0, or remove it" }}
 {{- end }}
-{{- if not (regexMatch "^v?[0-9]+\\.[0-9]+\\.[0-9]+(-[-.A-Za-z0-9]+)?$" .drill.etcdVersion) }}
+{{- if not (regexMatch "^(v?[0-9]+\\.[0-9]+\\.[0-9]+(-[-.A-Za-z0-9]+)?)?$" .drill.etcdVersion) }}
 {{- fail (printf "invalid drill.etcdVersion %q; set it to a full etcd version such as 3.6.16" .drill.etcdVersion) }}
 {{- end }}
 {{- end }}

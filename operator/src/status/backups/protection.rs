@@ -27,7 +27,8 @@ pub(super) fn copy(status: &Report, before: Option<&BackupServiceStatus>) -> Opt
     copy.behind_since = match report.behind_since {
         // This process has completed a round, so it knows how far the copy is.
         Some(since) if report.backups.is_some() && report.problem.is_none() => Some(seconds(since)),
-        Some(since) => copy.behind_since.or(Some(seconds(since))),
+        // A restarted sidecar may find an earlier start in the stores, or know none.
+        Some(since) => Some(seconds(copy.behind_since.map_or(since, |known| known.0.min(since)))),
         None => copy.behind_since.filter(|_| report.backups.is_none()),
     };
     Some(copy)

@@ -298,6 +298,18 @@ fn a_queue_is_warned_of_and_the_end_of_the_log_outlasts_its_loss() {
 }
 
 #[test]
+fn a_lag_of_the_copy_keeps_the_earliest_start_that_any_process_has_reported() {
+    let mut status = healthy();
+    for (reported, expected) in [(500, 500), (100, 100), (600, 100)] {
+        let copy = json!({"behindSince": at(reported), "problem": "refused"});
+        let report = merged(checked(0), &json!({"protection": {"copy": copy}}));
+        reconcile(&mut status, &state(report), 700);
+        let known = status.backup_service_status.clone().unwrap().copy.unwrap();
+        assert_eq!(known.behind_since.unwrap().0, at(expected));
+    }
+}
+
+#[test]
 fn a_copy_that_is_always_a_little_behind_is_healthy() {
     let mut status = healthy();
     for now in (120..2000).step_by(120) {

@@ -10,8 +10,12 @@ use tokio::{
     net::TcpStream,
 };
 
-/// Sends a request such as `GET /status`, and returns the body of the answer.
 pub async fn json(address: SocketAddr, request: &str) -> Result<Value> {
+    Ok(serde_json::from_str(&text(address, request).await?)?)
+}
+
+/// Sends a request such as `GET /status`, and returns the body of the answer.
+pub async fn text(address: SocketAddr, request: &str) -> Result<String> {
     let exchange = async {
         let mut stream = TcpStream::connect(address).await?;
         // With this version, the answer has no chunks and ends with the connection.
@@ -20,7 +24,7 @@ pub async fn json(address: SocketAddr, request: &str) -> Result<Value> {
         let mut answer = String::new();
         stream.read_to_string(&mut answer).await?;
         let (_, body) = answer.split_once("\r\n\r\n").context("the answer has no body")?;
-        anyhow::Ok(serde_json::from_str(body)?)
+        anyhow::Ok(body.to_owned())
     };
     tokio::time::timeout(TIMEOUT, exchange).await?
 }

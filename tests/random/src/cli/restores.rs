@@ -81,6 +81,10 @@ impl World {
             return Ok(true);
         }
 
+        if used.is_some() && !output.stderr.contains("nothing was restored") {
+            self.violate(Rule::Explained, "repeated", &output);
+        }
+
         let states = if then == Then::Inspect {
             self.judge_new_token(&output);
             let _process = self.site.start(&self.site.spare[0], &folder, FIRST_TOKEN);

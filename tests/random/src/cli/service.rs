@@ -13,7 +13,7 @@
 //! |---|---|
 //! | routine | writes, compactions, restarts of the leader or the service, `once`, restores, `put-back`, and new content in attached files |
 //! | faults | changes to the key file, root's password, the key for encryption at rest, and a store's address or objects; lost or reverted disks, also together with the first store; an emptied etcd that gets the same first writes; a second etcd under the same name; keys in the v2 store |
-//! | incidents | the first store refuses writes across a restart or while users and attached files change, or etcd pauses twelve times. The pauses may cause four backups. All end without the user |
+//! | incidents | the first store refuses writes across a restart or while users and attached files change, the copy's folder is missing across a restart, or etcd pauses twelve times. The pauses may cause four backups. All end without the user |
 //! | decisions | a fresh start with `--accept-uid`, or encrypted Secrets with `--keys-kept-elsewhere`. The service keeps its flags during later faults |
 //! | the disaster | SIGKILL, SIGTERM, SIGHUP, or a writer that is killed in a backup. Sometimes only a `member/snap/db` is left. One key always has a lease |
 //!
@@ -22,7 +22,7 @@
 //! | `Protected` | After a green status, the restore succeeds with `--strict`, if the binaries have that flag. etcd has the data, accepts root's present password and takes a write. The attached files come back, with the key of the Secrets. No warning excuses anything |
 //! | `Exact` | Whatever the status says, no command returns another etcd's data or another moment without a warning about that. `--strict` refuses another etcd as `latest` |
 //! | `Quiet` | Without a fault, the status has no problem, except about an outage of etcd in the last minute. Each backup has a cause: a start, a request, a restore, a changed file, a fault, or an outage with no logged change to tell it from a restore. After a fault, one more is allowed every five minutes |
-//! | `Lasting` | While the store refuses writes, or etcd has only its first writes again, a restarted service is never green with nothing `pending`. It reports the problem within two minutes |
+//! | `Lasting` | While the store refuses writes, the copy is missing, or etcd has only its first writes again, a restarted service is never green with nothing `pending`. It reports the problem within two minutes, and no shorter lag of the copy than it had at the restart |
 //! | `Available` | Without a fault, the service becomes ready, `once` succeeds, and the log gives each revision that no restore has undone and only one etcd has had |
 //! | `Explained`, `Recovers` | Before a decision, the status names the flag within two minutes. With that flag it turns green as quickly, and the run counts as one without a fault. The same holds once an incident has ended |
 //!
@@ -46,6 +46,7 @@ mod faults;
 pub mod generate;
 mod host;
 mod incidents;
+mod lost_copy;
 pub mod plan;
 mod reads;
 mod routine;
@@ -131,6 +132,7 @@ async fn perform(world: &mut World, operation: Operation) -> Result<bool> {
         Operation::Readdress { to } => world.readdress(to).await,
         Operation::LoseDisks { all } => world.lose_disks(all).await,
         Operation::ReplayFirstWrites => world.replay_first_writes().await,
+        Operation::LoseCopy { signal } => world.lose_copy(signal).await,
         Operation::RefuseWrites { signal } => world.refuse_writes(signal).await,
         Operation::ChangeDuringOutage { seconds, restart } => {
             world.change_during_outage(seconds, restart).await

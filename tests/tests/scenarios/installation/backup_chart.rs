@@ -209,6 +209,22 @@ async fn the_policy_follows_the_values() -> Result<()> {
 }
 
 #[tokio::test]
+async fn a_drill_has_a_second_etcd_unless_the_values_choose_the_image() -> Result<()> {
+    for (own, image, fallback) in [
+        (json!({}), "quay.io/coreos/etcd:v3.6.16", json!("quay.io/coreos/etcd:v3.7.3")),
+        (json!({"etcdVersion": "v3.6.16"}), "quay.io/coreos/etcd:v3.6.16", Value::Null),
+        (json!({"repository": "mirror.test/etcd"}), "mirror.test/etcd:v3.6.16", Value::Null),
+    ] {
+        let objects = render(&json!({"drill": own})).await?;
+        let [_, drill] = pods(&objects)?;
+        assert_eq!(at(drill, "/containers/0/image"), image);
+        assert_eq!(at(named(drill, "/initContainers", "fallback-etcd"), "/image"), &fallback);
+        assert_eq!(variable(drill, "ETCD_DRILL_FALLBACK_ETCD").is_null(), fallback.is_null());
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn each_store_has_a_drill_with_only_its_own_credentials() -> Result<()> {
     let objects = render(&json!({"copy": {"store": "s3://far?region=x"}})).await?;
     for (name, from, own, other) in [

@@ -135,7 +135,13 @@ pub(super) fn copy_behind(case: &Case<'_>, now: Timestamp) -> Option<Gap> {
     let since = copy.behind_since?;
     let why = copy.problem.as_deref().unwrap_or("copying is slower than the backups are written");
     let gap = |what: &str| Gap::new(Rule::Stores, reason::COPY_BEHIND, format!("{what}: {why}"));
-    let lag = gap(&format!("what was stored since {since:.0} may be missing in the copy"));
+    let lag = gap(&if copy.is_start_unknown {
+        format!(
+            "the start of the lag is unknown, so even what was stored before {since:.0} may be missing in the copy"
+        )
+    } else {
+        format!("what was stored since {since:.0} may be missing in the copy")
+    });
     Some(if case.writer == Writer::Standalone {
         lag
     } else if copy.problem.is_some() && copy.backups.as_ref().is_none_or(Vec::is_empty) {

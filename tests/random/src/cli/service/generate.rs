@@ -47,6 +47,7 @@ pub fn plan(seed: u64) -> Plan {
     if rng.u8(..3) == 0 {
         let incidents = [
             Operation::RefuseWrites { signal: pick(rng, &SIGNALS) },
+            Operation::LoseCopy { signal: pick(rng, &SIGNALS) },
             Operation::PauseEtcd { milliseconds: pick(rng, &[700, 3000]) },
         ];
         operations.insert(before_faults, pick(rng, &incidents));

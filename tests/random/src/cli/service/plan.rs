@@ -87,6 +87,10 @@ pub enum Operation {
     },
     /// While the service is stopped, etcd loses all disks, and the application repeats its first writes.
     ReplayFirstWrites,
+    /// The copy's folder is missing for a while, during which the service is restarted.
+    LoseCopy {
+        signal: Signal,
+    },
     /// The first store is read-only for a while, during which the service is restarted.
     RefuseWrites {
         signal: Signal,
