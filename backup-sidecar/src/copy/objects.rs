@@ -1,6 +1,6 @@
 //! Writes small objects into the target of a copy.
 
-use archive::{Error, Result, key::Key, store::Span};
+use archive::{Error, Result, internal::piece_stored_at, key::Key, store::Span};
 use bytes::Bytes;
 use jiff::Timestamp;
 
@@ -12,7 +12,11 @@ pub(super) async fn put(to: &Side, key: &Key, bytes: Bytes, lock: Option<Timesta
     let store = to.store.inner();
     let writing = async {
         let size = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
-        store.put_if_absent(key, bytes.clone(), lock).await?;
+        if piece_stored_at(key).is_some() {
+            store.put_idempotent(key, bytes.clone(), lock).await?;
+        } else {
+            store.put_if_absent(key, bytes.clone(), lock).await?;
+        }
         let there = store.get(key, Span::ALL).await?;
         if there.size() == size && there.bytes(size).await? == bytes {
             return Ok(());

@@ -53,6 +53,8 @@ pub(crate) enum Bench {
     Speed(speed::Options),
     /// How soon changes are stored, and what the change log costs etcd's writers
     Log(log::Options),
+    /// How soon the change log catches up after an outage of a distant store, beside the previous release
+    Outage(log::outage::Options),
     /// How soon `serve --standalone` protects an etcd, also after a restore, and its memory, beside `follow`
     Standalone(standalone::Options),
     /// The objects, requests, memory and start of `serve --standalone` after a year, beside those after a month
@@ -107,6 +109,7 @@ impl Bench {
             Self::Backup(options) => Box::pin(backup::run(&options)).await?,
             Self::PreviousBackup(options) => Box::pin(previous_backup::run(&options)).await?,
             Self::Speed(options) => Box::pin(speed::run(&options)).await?,
+            Self::Outage(options) => Box::pin(log::outage::run(&options)).await?,
             Self::Log(options) => Box::pin(log::run(&options)).await?,
             Self::Standalone(options) => Box::pin(standalone::run(&options)).await?,
             Self::Age(options) => Box::pin(age::run(&options)).await?,

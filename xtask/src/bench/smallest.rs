@@ -19,6 +19,7 @@ const LINES: &[&str] = &[
     "previous-backup --runs=1 --keys=10000",
     "speed --runs=1 --megabytes=20 --objects=json --only=native",
     "log --runs=1 --megabytes=5 --revisions=10000",
+    "outage --seconds=5 --without-previous",
     "standalone --runs=1 --megabytes=10 --seconds=6",
     "age --runs=1 --seconds=1 --full-days=2",
     "keys --runs=1 --keys=10000",

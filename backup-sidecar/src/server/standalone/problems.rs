@@ -65,7 +65,12 @@ pub(super) fn add(
 /// A gap's [`Rule`] affects its rank among the problems. `judge` also treats a gap of [`Rule::Reported`] as the cause
 /// of those that have a grace period, such as changed users, and keeps them pending.
 fn failing(log: &LogStatus) -> Option<Gap> {
-    let message = format!("the change log is failing: {}", log.problem.as_ref()?);
+    let mut message = format!("the change log is failing: {}", log.problem.as_ref()?);
+    if log.waiting > 0 {
+        message.push_str(
+            "; a restart, as for new credentials, drops the queued changes that etcd can no longer resend",
+        );
+    }
     (log.failing_since?.elapsed() > LOG_GRACE)
         .then(|| Gap::new(Rule::Reported, "LogFailing", message))
 }

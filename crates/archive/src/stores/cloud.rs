@@ -272,7 +272,7 @@ impl HttpService for RetryThrottled {
             }
             let is_busy = matches!(answer.status().as_u16(), 429 | 503);
             if !is_busy || !backoff.wait().await {
-                return Ok(answer);
+                return super::paging::check_response(&request, answer).await;
             }
         }
     }

@@ -23,10 +23,12 @@ mod hung;
 mod leftovers;
 mod minio;
 mod odd;
+mod paging;
 mod renewal;
 mod s3;
 mod suite;
 mod throttling;
+mod unconditional;
 mod undeletion;
 
 use std::sync::Arc;

@@ -20,9 +20,12 @@ pub(super) fn status(
     ChangeLogStatus { since, until, holes: report.holes.iter().map(hole).collect() }
 }
 
-/// A warning for a user who would restart the sidecar to repair it.
+/// A warning for a user whose repair would replace the sidecar's pod.
 pub(super) fn queue_note(report: &ChangeLogReport) -> Option<&'static str> {
-    let note = "do not delete the sidecar's pod, because its queue may have changes that etcd can no longer resend";
+    let note = "do not delete the sidecar's pod, because its queue may have changes that etcd can no longer resend; \
+                correcting a Secret or changing spec.backup can replace that pod too, and those changes are then \
+                missing from the change log, though etcd keeps its data; to keep them, repair the store or \
+                re-enable the credentials in use";
     (report.waiting > 0 && report.problem.is_some()).then_some(note)
 }
 

@@ -149,10 +149,15 @@ impl World<'_> {
         let name = self.bucket_name(store);
         self.server().await.create_bucket(&name).await;
         self.write_credentials(store, SECRET_KEY).await?;
-        Ok(json!({
+        let mut bucket = json!({
             "bucket": name, "endpoint": self.server().await.endpoint(), "region": "us-east-1",
             "forcePathStyle": true, "credentialsSecret": self.credentials(store),
-        }))
+        });
+        // This bucket starts as the copy, and may become the first store.
+        if self.credentials(store) == FAR_SECRET {
+            bucket["conditionalWrites"] = json!(false);
+        }
+        Ok(bucket)
     }
 
     pub async fn write_credentials(&self, store: Store, secret_key: &str) -> Result<()> {

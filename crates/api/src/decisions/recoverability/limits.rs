@@ -18,7 +18,7 @@ const LONGEST_LOG_FAILURE: SignedDuration = SignedDuration::from_secs(60);
 /// How old `until` can be in a log that keeps up: an idle one advances it once a minute, and the operator's copy of the
 /// status is up to 30 seconds old.
 const IDLE_LOG_AGE: SignedDuration = SignedDuration::from_secs(90);
-pub const SLOW_STORE: &str = "clients are writing faster than the store accepts changes";
+pub const SLOW_STORE: &str = "uploads to the store are too slow to keep up with the changes";
 const COPY_DELAY: SignedDuration = SignedDuration::from_mins(15);
 /// The same while the copy fails and no backup is known to be in it. The sidecar has then tried twice.
 const EMPTY_COPY_DELAY: SignedDuration = SignedDuration::from_secs(45);

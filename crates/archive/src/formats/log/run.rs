@@ -137,7 +137,8 @@ impl RunInfo {
         let mut bytes = serde_json::to_vec_pretty(self)
             .map_err(|error| Error::BadInput(format!("{key}: {error}")))?;
         bytes.push(b'\n');
-        match store.put_if_absent(&key, Bytes::from(bytes), lock_until).await? {
+        // The ID is random, so only this writer's own requests overlap.
+        match store.put_idempotent(&key, Bytes::from(bytes), lock_until).await? {
             Put::Created => Ok(()),
             Put::AlreadyThere => Err(Error::AlreadyExists(key.to_string())),
         }

@@ -145,6 +145,17 @@ impl Store for Renewing {
             .await
     }
 
+    async fn put_idempotent(
+        &self,
+        key: &Key,
+        bytes: Bytes,
+        lock_until: Option<Timestamp>,
+    ) -> Result<Put> {
+        let bytes = &bytes;
+        self.call(|store| async move { store.put_idempotent(key, bytes.clone(), lock_until).await })
+            .await
+    }
+
     async fn begin_upload(
         &self,
         key: &Key,
