@@ -24,7 +24,7 @@
 //! | `Quiet` | Without a fault, the status has no problem, except about an outage of etcd in the last minute. Each backup has a cause: a start, a request, a restore, a changed file, a fault, or an outage with no logged change to tell it from a restore. After a fault, one more is allowed every five minutes |
 //! | `Lasting` | While the store refuses writes, the copy is missing, or etcd has only its first writes again, a restarted service is never green with nothing `pending`. It reports the problem within two minutes, and no shorter lag of the copy than it had at the restart |
 //! | `Available` | Without a fault, the service becomes ready, `once` succeeds, and the log gives each revision that no restore has undone and only one etcd has had |
-//! | `Explained`, `Recovers` | Before a decision, the status names the flag within two minutes. With that flag it turns green as quickly, and the run counts as one without a fault. The same holds once an incident has ended |
+//! | `Explained`, `Recovers` | Before a decision, the status names the flag within two minutes. With that flag it turns green as quickly, and the run counts as one without a fault. The same holds once an incident has ended, and after the manual's repair for a test restore that was backed up, when `--strict` must pass too |
 //!
 //! After users and files have changed during an outage of the store, `Protected` has no window: the first status that is
 //! green with nothing `pending` promises the files, and with a change log the users. `Recovers` allows seven minutes for
@@ -49,6 +49,7 @@ mod incidents;
 mod lost_copy;
 pub mod plan;
 mod reads;
+mod repairs;
 mod routine;
 mod unsaved;
 mod watch;
@@ -141,6 +142,7 @@ async fn perform(world: &mut World, operation: Operation) -> Result<bool> {
         Operation::RevertDisks => world.revert_disks().await,
         Operation::RevertMachine => world.revert_machine().await,
         Operation::Rehearse => world.rehearse().await,
+        Operation::BackUpTestRestore => world.back_up_test_restore().await,
         Operation::WriteV2 => world.write_v2().await,
         Operation::StartAfresh { by_once } => world.start_afresh(by_once).await,
         Operation::KeepKeysElsewhere => world.keep_keys_elsewhere().await,

@@ -110,6 +110,8 @@ pub enum Operation {
     RevertMachine,
     /// Restores a second etcd, and runs `follow` for it under the same name.
     Rehearse,
+    /// Restores a second etcd, and runs `once` for it under the same name. Then backs up production. Only in written plans.
+    BackUpTestRestore,
     WriteV2,
     /// The user replaces etcd by an empty one on purpose, and passes the `--accept-uid` from the status.
     StartAfresh {
