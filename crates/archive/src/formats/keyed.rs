@@ -256,10 +256,18 @@ impl Store for Keyed {
     }
 
     async fn delete_many(&self, keys: &[Key]) -> Vec<Result<()>> {
-        match keys.iter().map(|key| self.stored_key(key)).collect::<Result<Vec<_>>>() {
+        let outcomes = match keys.iter().map(|key| self.stored_key(key)).collect::<Result<Vec<_>>>()
+        {
             Ok(stored) => self.inner.delete_many(&stored).await,
             Err(error) => vec![Err(error); keys.len()],
+        };
+        // A run expires with its `run.json`, after its pieces.
+        for (key, outcome) in keys.iter().zip(&outcomes) {
+            if let (Some((run, Object::Info)), Ok(())) = (Object::parse(key), outcome) {
+                self.runs().remove(&run);
+            }
         }
+        outcomes
     }
 
     async fn unfinished(&self, folder: &Key) -> Result<Vec<Unfinished>> {
@@ -286,3 +294,6 @@ impl Store for Keyed {
         self.inner.undelete(hidden).await
     }
 }
+
+#[cfg(test)]
+mod tests;
