@@ -26,7 +26,7 @@ pub(super) fn end(
     let is_refuted =
         why != RestartReason::First && memory.end.is_some_and(|(_, written)| written.end == at);
     (memory.is_new_process() && !is_refuted)
-        .then(|| (newest.run, begin_at(at, present.cluster, present.raft_index)))
+        .then(|| (newest.run_to_continue, begin_at(at, present.cluster, present.raft_index)))
 }
 
 /// Whether the newest backup has the member's keys. In doubt it has not, which only costs a backup.

@@ -33,6 +33,8 @@ pub(super) struct Newest {
     pub(super) run: RunId,
     info: Option<RunInfo>,
     has_changes: bool,
+    /// The run that a new one continues if this one has no changes.
+    pub(crate) run_to_continue: RunId,
     /// The time of the last piece of any run.
     pub(super) until: Option<Timestamp>,
 }
@@ -71,6 +73,7 @@ pub(super) async fn read(
         newest = runs.last().map(|run| Newest {
             run: run.id,
             info: run.info.clone(),
+            run_to_continue: archive::internal::run_to_continue(&runs, run.id),
             has_changes: run.pieces.iter().any(|piece| !piece.name.is_empty()),
             until: runs.iter().flat_map(|run| &run.pieces).map(|piece| piece.name.time).max(),
         });

@@ -68,7 +68,7 @@ pub struct ChangeLogStatus {
     /// Changes after this time are not in the store yet. Unset while the log is keeping up.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub until: Option<Time>,
-    /// The newest three ranges of revisions that cannot be restored.
+    /// The newest three ranges of revisions within changeLog.keep that cannot be restored.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub holes: Vec<LogHoleStatus>,
 }
