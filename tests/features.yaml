@@ -144,6 +144,7 @@
     adding and removing a policy: backups::basics::a_policy_with_a_volume_is_added_and_removed_while_the_members_run
     schedule and retention: backups::generations::clusters_of_one_name_use_a_bucket_once_its_errors_are_corrected
     suspend and keep: backups::basics::on_a_volume_a_requested_backup_is_kept_until_the_cluster_is_deleted
+    vanished keys: backups::basics::a_policy_with_a_volume_is_added_and_removed_while_the_members_run
     deletionPolicy: backups::basics::a_policy_with_a_volume_is_added_and_removed_while_the_members_run
     the final backup: backups::generations::clusters_of_one_name_use_a_bucket_once_its_errors_are_corrected
     errors of the store: backups::generations::clusters_of_one_name_use_a_bucket_once_its_errors_are_corrected

@@ -21,6 +21,7 @@ mod reading;
 mod retention;
 mod scheduler;
 mod server;
+mod shell;
 mod terminal;
 
 use std::process::ExitCode;

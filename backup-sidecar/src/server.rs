@@ -240,8 +240,9 @@ async fn serve(
     };
     // The operator reads the Secret only every five minutes.
     let watched_file = args.key_file.as_deref().filter(|_| !args.read_only);
-    let scheduler =
-        Scheduler::new(context, shared.clone(), commands, stop).with_copy_runner(copy_runner);
+    let scheduler = Scheduler::new(context, shared.clone(), commands, stop)
+        .with_copy_runner(copy_runner)
+        .with_key_file(args.key_file.clone());
     let all = run_all(scheduler, log, protecting, server, health);
     tokio::select! {
         ended = all => ended,

@@ -24,12 +24,14 @@ use archive::{
     store::Store,
 };
 use archive_reader::{Backup, Held, Inventory, LaterKind, Reader, Scope, State, StoreSource};
+use archive_reader::internal::KeyDrop;
 use jiff::SignedDuration;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::clock::now;
 use crate::cluster_archive::both::CopyArchive;
+use crate::retention::key_drop::find_in_overview;
 
 /// How long a finished upload waits for the listing, and how long the warnings may take.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -118,18 +120,24 @@ pub(super) fn reader(store: &Arc<dyn Store>, archive: &ArchivePath) -> Reader {
 }
 
 /// Logs the [`warnings`] about a backup, and warns of a wrong clock. `before` is the listing from before the backup.
-/// `new_backup` is `None` if etcd was unchanged, so that nothing was written.
+/// `new_backup` is `None` if etcd was unchanged, so that nothing was written. Returns the drop if most keys have
+/// vanished, because only the caller knows the flags for the commands in that warning.
 pub(super) async fn warn(
     store: &Arc<dyn Store>,
     archive: &ArchivePath,
     before: Option<Listing>,
     new_backup: Option<&Manifest>,
-) {
+) -> Option<Box<KeyDrop>> {
+    let mut key_drop = None;
     let checking = async {
         if let Some(before) = before {
             let before = reader(store, archive).overview_of(before).await?;
             for warning in warnings(&before, archive, new_backup) {
                 tracing::warn!("{warning}");
+            }
+            if let Some(new_backup) = new_backup {
+                let finding = find_in_overview(store, archive, new_backup, &before);
+                key_drop = Box::pin(finding).await?.map(Box::new);
             }
         }
         let Some(new_backup) = new_backup else { return Ok(()) };
@@ -146,6 +154,7 @@ pub(super) async fn warn(
     if let Ok(Err(error)) = timeout(TIMEOUT, Box::pin(checking)).await {
         tracing::info!("cannot compare the backup with the earlier ones: {error}");
     }
+    key_drop
 }
 
 /// Returns a warning for each of these surprises: this etcd does not become `latest`, it displaces an archive with a

@@ -15,6 +15,7 @@ use archive::{
     manifest::{Manifest, Reason},
     store::{Moved, Store},
 };
+use archive_reader::internal::KeyDrop;
 use async_trait::async_trait;
 use etcd::ClusterId;
 use jiff::Timestamp;
@@ -66,6 +67,8 @@ pub enum BackupOutcome {
         digest: Digest,
         /// When the backup was read back and found good, if it was.
         verified: Option<Timestamp>,
+        /// Set if most keys of the backup before have vanished. A scheduler finds that in its own listing.
+        key_drop: Option<Box<KeyDrop>>,
     },
     /// Nothing has changed since the last backup, so nothing was written.
     Unchanged,

@@ -214,10 +214,12 @@ impl EtcdBackup {
             );
             chosen = other;
         };
-        if !self.has_operator() {
+        let key_drop = if self.has_operator() {
+            None
+        } else {
             // The same warnings as for an unchanged etcd, and one if the local clock differs from the store's.
-            earlier::warn(&store, &archive, before, Some(&manifest)).await;
-        }
+            earlier::warn(&store, &archive, before, Some(&manifest)).await
+        };
         // A backup that may become the only copy of the data is *read back*: downloaded and checked. But without an
         // operator, `BeforeRecovery` and `Final` come from the command `once`, which deletes no member afterwards, and
         // whose credentials need not allow reading.
@@ -228,7 +230,7 @@ impl EtcdBackup {
         } else {
             None
         };
-        Ok(BackupOutcome::Stored { manifest: Box::new(manifest), digest, verified })
+        Ok(BackupOutcome::Stored { manifest: Box::new(manifest), digest, verified, key_drop })
     }
 
     fn has_operator(&self) -> bool {
@@ -292,6 +294,7 @@ impl EtcdBackup {
             keys_hash,
             spec: self.cluster_info.read().await.spec,
         });
+        manifest::count_keys(&mut manifest, source).await;
         // The position ties the backup to the change log that continues it.
         let (log_position, before) =
             tokio::join!(manifest::log_position(&*store, archive, &manifest), listing.finish());

@@ -9,6 +9,7 @@ use kube_objects::{Names, Namespaces};
 
 use crate::flags::args::{KeyArgs, ScopeArgs};
 use crate::flags::etcd_prefix::EtcdPrefixArgs;
+use crate::shell::quoted;
 
 #[derive(Clone)]
 pub(super) struct Undo {
@@ -187,15 +188,6 @@ fn typed(key: &[u8]) -> String {
         text.extend(chunk.invalid().iter().map(escaped));
     }
     text
-}
-
-/// One word for a POSIX shell.
-fn quoted(word: &str) -> String {
-    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "/._-:".contains(letter);
-    if !word.is_empty() && word.chars().all(is_plain) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
 }
 
 #[cfg(test)]

@@ -32,6 +32,7 @@ mod harness;
 mod histories;
 mod hold;
 mod interrupted;
+mod key_drops;
 mod known_damage;
 mod kubeadm;
 mod lagging;

@@ -12,5 +12,6 @@ pub use crate::decisions::recoverability::rules::{
 };
 pub use crate::init_protocol::data_owner;
 pub use crate::sidecar_protocol::checks::{Check, Checks, Finding};
+pub use crate::sidecar_protocol::key_drop::{CountedBackup, KeyDropReport};
 pub use crate::sidecar_protocol::report::{CheckResults, Report, StoreState};
 pub use crate::sidecar_protocol::{provenance, survey};

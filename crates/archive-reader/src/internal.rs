@@ -3,6 +3,7 @@
 pub use crate::base::scratch_folder::ScratchFolder;
 pub use crate::inventory::ancestry::branch::{Branch, BranchChoice};
 pub use crate::inventory::ancestry::record::{AncestryWriter, is_recorded};
+pub use crate::inventory::key_drops::{Counted, KeyDrop, key_drops};
 pub use crate::inventory::origin::verdict_by_origin;
 pub use crate::inventory::succession::{Likeness, Thresholds};
 pub use crate::inventory::unsettled::awaits_choice;

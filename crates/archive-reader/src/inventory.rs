@@ -9,6 +9,7 @@
 //! | What can be restored? | `restorable`, `range`, `histories` |
 //! | What must be kept? | `retention`, `log_needs`, `superseded` |
 //! | Does a store hold later data than a restore would use? | `later_data` |
+//! | In which backup have most keys vanished? | `key_drops` |
 //! | Which Cluster of a name has all the data? | `ancestry` |
 //! | Does an etcd have the data of the one backed up before it? | `succession`, `origin`, `unsettled` |
 
@@ -19,6 +20,7 @@ pub(crate) mod catalog;
 mod damage;
 mod histories;
 mod items;
+pub(crate) mod key_drops;
 pub(crate) mod later_data;
 mod log_needs;
 pub(crate) mod origin;

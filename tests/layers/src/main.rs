@@ -42,6 +42,7 @@ const SIDECAR: &[&str] = &[
     "checks",
     "metrics",
     "members",
+    "shell",
     "retention",
     "cluster_archive",
     "backup",

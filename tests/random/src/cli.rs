@@ -28,6 +28,7 @@
 //! | `Listed` | After `put-back`, a real API server lists every object |
 //! | `Leaders` | No lock or leader moves without the warning `LeasedKeys` |
 //! | `ClusterId`, `Readable`, `Undone` | Three more warnings appear where they are due, and not where they are needless |
+//! | `Vanished` | `once` warns if and only if its backup has under half the keys of the one before, and at least 100 fewer. So does `prune` when it deletes that earlier backup |
 //! | `Explained` | A command that fails has a documented exit code and a message. If a restored etcd has an alarm, the restore has said how to disarm it. A `run` that finds its directory restored warns that it did nothing |
 //!
 //! `plan.rs` lists the operations and the features of a configuration. After each operation that changes a store, the
@@ -107,6 +108,7 @@ mod faults;
 mod folders;
 mod follower;
 mod http;
+mod key_drops;
 mod keyring;
 mod leases;
 mod listing;
@@ -233,6 +235,8 @@ async fn perform(world: &mut World, operation: &Operation) -> Result<bool> {
         Operation::Write { count, salt } => world.write(count, salt).await,
         Operation::EndLease { of, has_successor } => world.end_lease(of, has_successor).await,
         Operation::Compact => world.compact().await,
+        Operation::AddKeys { count } => world.add_keys(count).await,
+        Operation::DeleteKeys => world.delete_keys().await,
         Operation::Seed => world.seed().await,
         Operation::AddUser => world.add_user().await,
         Operation::Upgrade => world.upgrade().await,

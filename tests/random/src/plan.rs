@@ -53,6 +53,12 @@ pub enum Operation {
         count: u8,
         salt: u16,
     },
+    /// Writes many new keys. Only fixed plans have this and `DeleteKeys`.
+    AddKeys {
+        count: u8,
+    },
+    /// Deletes all of those keys.
+    DeleteKeys,
     /// The holder of a key with a lease dies.
     EndLease {
         of: Leased,
@@ -509,6 +515,8 @@ impl Operation {
             Self::Write { .. }
                 | Self::EndLease { .. }
                 | Self::Compact
+                | Self::AddKeys { .. }
+                | Self::DeleteKeys
                 | Self::Seed
                 | Self::AddUser
                 | Self::Upgrade

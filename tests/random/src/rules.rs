@@ -29,6 +29,7 @@ pub enum Rule {
     ClusterId,
     Readable,
     Undone,
+    Vanished,
     Explained,
     Apart,
     AsSpecified,

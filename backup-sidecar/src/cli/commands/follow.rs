@@ -27,6 +27,7 @@ use crate::members::EtcdConnection;
 use crate::members::cluster_info::ClusterInfoSource;
 use crate::metrics::LogMetrics;
 use crate::reading::opened::open_store;
+use crate::retention::key_drop::StoreFlags;
 use crate::terminal::output;
 
 /// How long the exit waits for a backup that the log needs.
@@ -67,6 +68,7 @@ struct BackupFlags {
     rate: Option<Rate>,
     attachments: Attachments,
     accepted: Option<String>,
+    store: StoreFlags,
 }
 
 /// Runs until a stop signal, then stores the changes received so far.
@@ -107,7 +109,12 @@ pub(crate) async fn run(args: FollowArgs) -> anyhow::Result<()> {
         lock: location.lock(),
         limits: Limits::default(),
     };
-    let flags = BackupFlags { rate: Rate::from_megabytes(args.rate), attachments, accepted };
+    let flags = BackupFlags {
+        rate: Rate::from_megabytes(args.rate),
+        attachments,
+        accepted,
+        store: StoreFlags::new(&location.to_string(), args.store.key.key_file.as_deref()),
+    };
     loop {
         let archive = &settings.archive;
         output::hint(format!(
@@ -198,6 +205,7 @@ async fn write(
         },
         cluster,
         store: store.clone(),
+        store_flags: flags.store.clone(),
         archive: settings.archive.clone(),
         keep: settings.keep,
         state: log.state.clone(),

@@ -103,7 +103,8 @@ pub(super) async fn run(
     let keys = options.keys.clone();
     // The default `Spread` adds no delay to the schedule.
     let context = settings.into_context(keys, Spread::default(), Some(runner.clone()), metrics);
-    let scheduler = Scheduler::new(context, shared.clone(), commands, stop.clone());
+    let scheduler = Scheduler::new(context, shared.clone(), commands, stop.clone())
+        .with_key_file(options.key_file.clone());
     // Request a backup at once, because only an attempt shows that the settings work. It stores nothing if etcd is
     // unchanged. The request is dropped if a backup that the log has ordered is stored first.
     drop(send.try_send(Command::BackupDue));

@@ -83,6 +83,7 @@ impl World {
                 }
             }
         }
+        self.judge_drop(&output, &keys, &before, &stored);
         let was_encrypted = before.backups().last().is_some_and(|it| it.key.is_some());
         if was_encrypted
             && keys.is_empty()

@@ -28,6 +28,7 @@ pub enum Concern {
     /// `put-back --deleted` may not have found the last deletion.
     OtherDeletion,
     UnknownOwners,
+    VanishedKeys,
     /// A lock or a leader key goes to another holder.
     LeasedKeys,
     SameClusterId,
@@ -91,6 +92,7 @@ impl Concern {
             Self::ClientsMustRestart => &["must be restarted"],
             Self::IgnoredUid => &["ETCD_BACKUP_UID"],
             Self::OtherDeletion => &["older version", "history that was undone", "are not stored"],
+            Self::VanishedKeys => &["most keys have vanished", "most keys vanished"],
             Self::UnknownOwners => &["cannot read the owners"],
             Self::LeasedKeys
             | Self::SameClusterId
