@@ -10,6 +10,7 @@
 )]
 
 mod archived;
+mod behind_proxy;
 mod copying;
 mod credentials;
 mod denied;

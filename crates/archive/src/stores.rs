@@ -18,6 +18,7 @@ mod moved;
 pub mod objects;
 mod paging;
 mod parts;
+mod proxy;
 mod reading;
 pub mod s3;
 mod scattered;

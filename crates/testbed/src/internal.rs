@@ -1,5 +1,6 @@
 //! What only the tests of this workspace use. It may change in any release.
 
+pub use crate::forward_proxy::ForwardProxy;
 pub use crate::on_default_version;
 
 /// Returns `all` with `THOROUGH_TESTS`, which `cargo xtask test --all` sets, and otherwise `sample`.

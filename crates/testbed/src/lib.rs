@@ -23,6 +23,7 @@ pub mod cluster;
 mod compat;
 mod endless;
 mod etcdctl;
+mod forward_proxy;
 #[doc(hidden)]
 pub mod internal;
 pub mod kubeadm;

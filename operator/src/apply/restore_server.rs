@@ -93,6 +93,7 @@ impl RestoreServer<'_> {
             Some(copied) => SidecarMode::copy(cluster, copied),
             None => SidecarMode::restore(cluster, volume.as_ref()),
         };
+        let mode = SidecarMode { proxy: self.backups.memory.defaults.proxy.clone(), ..mode };
         let source = ClusterIdentity {
             namespace: query.namespace.clone(),
             name: query.cluster.clone(),

@@ -242,6 +242,7 @@ mod tests {
             bucket: None,
             volumes: VolumeProvisioner::DefaultClass,
             spread: None,
+            proxy: None,
         }
     }
 

@@ -1,5 +1,7 @@
 //! The operator's flags about backups.
 
+use crate::spec::store_proxy::StoreProxy;
+
 /// Defaults for the backups of all clusters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackupDefaults {
@@ -13,6 +15,8 @@ pub struct BackupDefaults {
     pub volumes: VolumeProvisioner,
     /// The time over which the scheduled backups of all clusters are spread.
     pub spread: Option<jiff::SignedDuration>,
+    /// The proxy for buckets.
+    pub proxy: Option<StoreProxy>,
 }
 
 /// The bucket from the operator's flags.

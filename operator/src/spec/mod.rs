@@ -21,6 +21,7 @@ pub mod pod_template;
 pub mod provenance;
 pub mod restore;
 pub mod store_access;
+pub mod store_proxy;
 pub mod store_url;
 pub mod stored_backup;
 pub mod tls;

@@ -369,6 +369,7 @@ mod tests {
             bucket: None,
             volumes: VolumeProvisioner::DefaultClass,
             spread: None,
+            proxy: None,
         }
     }
 

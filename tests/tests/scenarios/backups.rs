@@ -7,6 +7,7 @@ mod deletion;
 mod generations;
 mod key_drop;
 mod policy;
+mod proxy;
 mod schedule;
 mod store_errors;
 

@@ -24,6 +24,7 @@ mod leftovers;
 mod minio;
 mod odd;
 mod paging;
+mod proxies;
 mod renewal;
 mod s3;
 mod suite;

@@ -13,6 +13,7 @@ use crate::spec::backup::{BackupVolume, Credentials};
 use crate::spec::backup_defaults::{BackupDefaults, VolumeProvisioner};
 use crate::spec::restore::BackupTarget;
 use crate::spec::store_access::StoreAccess;
+use crate::spec::store_proxy::StoreProxy;
 use crate::spec::{store_url, validate};
 
 const NAME: &str = "orders-restore-reader";
@@ -70,6 +71,7 @@ async fn with_server<T>(
         bucket: None,
         volumes: VolumeProvisioner::DefaultClass,
         spread: None,
+        proxy: StoreProxy::parse("http://gate:3128", "").unwrap(),
     };
     let memory = BackupMemory::new(defaults, watches);
     let cluster = serde_json::from_value(json!({
@@ -131,6 +133,17 @@ async fn a_restore_server_that_is_no_longer_needed_is_deleted_with_all_its_objec
     assert_eq!(table.changes(), expected);
     with_server(&table, async |server| server.remove().await).await.unwrap();
     assert_eq!(table.changes(), Vec::<String>::new());
+}
+
+#[tokio::test]
+async fn the_restore_server_of_a_bucket_gets_the_operators_proxy() {
+    let table = FakeApiServer::default();
+    let place = ValidatedBackup { store: "s3://far".into(), volume: None, ..query().place };
+    let query = BackupQuery { place, claim: None, ..query() };
+    with_server(&table, async |server| server.apply(&query).await).await.unwrap();
+    let env = &table.get(DEPLOYMENT).unwrap()["spec"]["template"]["spec"]["containers"][0]["env"];
+    let variable = json!({"name": "HTTPS_PROXY", "value": "http://gate:3128"});
+    assert!(env.as_array().unwrap().contains(&variable), "{env}");
 }
 
 /// Puts a pod there with these annotations.

@@ -15,6 +15,7 @@ fn defaults() -> BackupDefaults {
         bucket: None,
         volumes: backup_defaults::VolumeProvisioner::DefaultClass,
         spread: None,
+        proxy: None,
     }
 }
 

@@ -30,6 +30,7 @@ async fn a_deleted_key_is_replaced_within_a_minute_and_restarts_the_sidecar() {
         bucket: None,
         volumes: VolumeProvisioner::DefaultClass,
         spread: None,
+        proxy: None,
     };
     let policy = backup::validate(&object, &defaults).unwrap().unwrap();
     let memory = BackupMemory::new(defaults, SidecarWatches::new().0);

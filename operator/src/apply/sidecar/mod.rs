@@ -216,6 +216,7 @@ impl BackupContext<'_> {
         }
         let mode = SidecarMode {
             spread: self.memory.defaults.spread,
+            proxy: self.memory.defaults.proxy.clone(),
             saved: IncludedSecret::all(&self.cluster.name.name, &object.spec, backup),
             ..SidecarMode::backup(self.cluster)
         };

@@ -65,6 +65,7 @@ async fn apply_to(object: Value, may_change: bool, table: &FakeApiServer) -> Bac
         bucket: None,
         volumes: VolumeProvisioner::DefaultClass,
         spread: None,
+        proxy: None,
     };
     let memory = BackupMemory::new(defaults, watches);
     let object: Arc<Cluster> = Arc::new(serde_json::from_value(object).unwrap());

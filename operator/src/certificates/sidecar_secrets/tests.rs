@@ -33,6 +33,7 @@ fn cluster(backup: &Value) -> (ValidatedCluster, ValidatedBackup) {
         bucket: Some(bucket),
         volumes: VolumeProvisioner::DefaultClass,
         spread: None,
+        proxy: None,
     };
     let backup = backup::validate(&cluster, &defaults).unwrap().unwrap();
     (validate(&cluster), backup)

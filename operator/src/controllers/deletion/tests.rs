@@ -143,6 +143,7 @@ pub(crate) fn context(client: kube::Client, caches: Caches) -> Context {
         bucket: None,
         volumes: VolumeProvisioner::DefaultClass,
         spread: None,
+        proxy: None,
     };
     let (watches, _triggers) = SidecarWatches::new();
     let mut registry = telemetry::Metrics::new("etcd_operator", "0.0.0");

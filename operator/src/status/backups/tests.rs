@@ -39,6 +39,7 @@ fn backup() -> ValidatedBackup {
         bucket: None,
         volumes: VolumeProvisioner::DefaultClass,
         spread: None,
+        proxy: None,
     };
     backup::validate(&cluster, &defaults).unwrap().unwrap()
 }

@@ -1,6 +1,7 @@
 //! What the chart `etcd-backup` renders for which values. The scenarios in `kubeadm` run it.
 
 mod alerts;
+mod proxy;
 mod refusals;
 mod steps;
 

@@ -13,7 +13,7 @@ use crate::{
     error::{
         CLOCK_ADVICE, Error, HARD_LINK_ADVICE, NO_HARD_LINKS, chain, is_about_clock, owner_advice,
     },
-    stores::ca_bundle,
+    stores::{ca_bundle, proxy::ProxyError},
 };
 
 /// `store` is the store's name, `what` the call and its object.
@@ -27,6 +27,7 @@ pub(in crate::stores) fn translate(store: &str, what: &str, error: Foreign) -> E
         return error;
     }
     match &error {
+        _ if ProxyError::is_cause_of(&error) => Error::Unavailable(detail()),
         _ if io_error(&error).is_some_and(|io| io.kind() != io::ErrorKind::NotFound) => {
             from_io(what, &error)
         }

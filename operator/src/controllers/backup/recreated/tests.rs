@@ -89,6 +89,7 @@ fn a_new_cluster_can_be_restored_from_it_before_it_has_a_status() {
         bucket: None,
         volumes: VolumeProvisioner::DefaultClass,
         spread: None,
+        proxy: None,
     };
     let spec =
         json!({"size": 1, "backup": {"pv": {"volumeSizeInMB": 64}}, "restore": {"backup": "one"}});
