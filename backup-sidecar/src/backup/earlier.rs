@@ -23,8 +23,8 @@ use archive::{
     manifest::{Follows, Manifest},
     store::Store,
 };
-use archive_reader::{Backup, Held, Inventory, LaterKind, Reader, Scope, State, StoreSource};
 use archive_reader::internal::KeyDrop;
+use archive_reader::{Backup, Held, Inventory, LaterKind, Reader, Scope, State, StoreSource};
 use jiff::SignedDuration;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
