@@ -16,21 +16,19 @@ use snapshot::{Database, Record};
 use tokio::{task::spawn_blocking, time::timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::job::Progress;
-
 /// Shorter than the time after which the scheduler gives up a backup that makes no progress.
 const TIMEOUT: Duration = Duration::from_mins(4);
 
 /// Reads earlier databases for one new backup.
 pub(super) struct DatabaseLookup<'a> {
-    progress: &'a Progress,
+    on_progress: &'a (dyn Fn() + Sync),
     stop: &'a CancellationToken,
     has_begun: AtomicBool,
 }
 
 impl<'a> DatabaseLookup<'a> {
-    pub(super) fn new(progress: &'a Progress, stop: &'a CancellationToken) -> Self {
-        Self { progress, stop, has_begun: AtomicBool::new(false) }
+    pub(super) fn new(on_progress: &'a (dyn Fn() + Sync), stop: &'a CancellationToken) -> Self {
+        Self { on_progress, stop, has_begun: AtomicBool::new(false) }
     }
 
     /// The time that the caller must add to its own timeout: zero until a lookup has begun.
@@ -78,7 +76,7 @@ impl<'a> DatabaseLookup<'a> {
         let folder = ScratchFolder::in_tmpdir()
             .context("cannot create a temporary folder; set TMPDIR to a writable folder")?;
         // Show the scheduler that the backup is not stuck.
-        let on_progress = |_, _| self.progress.next_stage();
+        let on_progress = |_, _| (self.on_progress)();
         // Either value works, because no change log is replayed.
         let keep_revisions = true;
         let mut destination = Destination::new(folder.path(), keep_revisions, &on_progress);

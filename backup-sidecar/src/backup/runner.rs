@@ -296,12 +296,13 @@ impl EtcdBackup {
         let (log_position, before) =
             tokio::join!(manifest::log_position(&*store, archive, &manifest), listing.finish());
         manifest.log = log_position;
+        let on_progress = || progress.next_stage();
         let new = NewBackup {
             store: &store,
             archive,
             manifest: &manifest,
             sampled_keys: &sampled_keys,
-            lookup: &DatabaseLookup::new(progress, &self.stop),
+            lookup: &DatabaseLookup::new(&on_progress, &self.stop),
             source,
             copy: self.copy.as_deref(),
             has_operator: self.has_operator(),
