@@ -10,17 +10,13 @@
 //! describes what is written.
 
 mod backups;
-mod begin;
-mod destination;
 mod follow;
-mod idle;
 mod interruption;
 mod jump;
 mod lag;
 mod leases;
 mod maintenance;
 pub(crate) mod members;
-mod memory;
 mod merge;
 mod opener;
 mod overload;
@@ -31,8 +27,6 @@ mod run;
 mod ship;
 mod snapshots;
 mod state;
-mod stored_keys;
-mod tail;
 mod users;
 mod watcher;
 
@@ -47,10 +41,11 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use crate::backup::Owner;
-use crate::backup::log_end::resend::DeliveryLimit;
 use crate::checks::{Checks, Subject};
 use crate::clock::Clock;
+use crate::lineage::Owner;
+use crate::lineage::log_end::resend::DeliveryLimit;
+use crate::lineage::log_start::memory::Memory;
 use crate::members::EtcdConnection;
 use crate::members::cluster_info::ClusterInfoSource;
 use crate::metrics::LogMetrics;
@@ -59,7 +54,6 @@ use follow::Output;
 use jump::Jumps;
 use leases::Leases;
 use maintenance::Maintenance;
-use memory::Memory;
 use opener::Opener;
 use overload::Overloads;
 use pack::{Event, Packer};
@@ -69,8 +63,6 @@ use users::Users;
 use watcher::Watcher;
 
 pub(crate) use backups::Backups;
-pub(crate) use begin::Present;
-pub(crate) use destination::{Destination, is_superseded};
 pub(crate) use interruption::Ending;
 pub(crate) use maintenance::locks::Locks;
 pub(crate) use merge::MERGED_SIZE;

@@ -13,6 +13,7 @@ mod copy;
 mod error;
 mod export;
 mod flags;
+mod lineage;
 mod members;
 mod metrics;
 mod page;

@@ -41,10 +41,11 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use crate::backup::attachments::Attachments;
-use crate::backup::{EtcdBackup, Owner, job::BackupRunner, pipeline::Rate};
+use crate::backup::{EtcdBackup, job::BackupRunner, pipeline::Rate};
 use crate::change_log::{self, ChangeLog};
 use crate::checks::Subject;
 use crate::error::Usage;
+use crate::lineage::Owner;
 use crate::members::announcement_file::AnnouncementFile;
 use crate::members::{EtcdConnection, announced::Announced, cluster_info::ClusterInfoSource};
 use crate::metrics::{self, Metrics};

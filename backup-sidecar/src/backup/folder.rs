@@ -12,8 +12,8 @@ use std::time::Duration;
 use archive::{Result, attempt::Attempt, layout::ArchivePath, store::Store};
 use jiff::{SignedDuration, Timestamp};
 
-use super::earlier::BackgroundListing;
 use crate::clock::now;
+use crate::lineage::earlier::BackgroundListing;
 
 /// How long to wait for the list of backups. If the store is slower, so are backups, and their folders do not get ahead
 /// of the clock.

@@ -16,11 +16,12 @@ use archive::{
     store::Store,
 };
 
-use super::continuity::has_other_keys;
+use super::attachments;
 use super::job::BackupJob;
 use super::saved_spec::MemberSettings;
-use super::{attachments, compare, log_end};
 use crate::error::BackupError;
+use crate::lineage::continuity::has_other_keys;
+use crate::lineage::{compare, log_end};
 use crate::members::source::ReachableMember;
 
 /// How etcd relates to what its archive holds. Each text says in what respect etcd is behind.

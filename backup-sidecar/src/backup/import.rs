@@ -15,9 +15,9 @@ use futures::TryStreamExt;
 use jiff::SignedDuration;
 use tokio_util::sync::CancellationToken;
 
-use super::earlier::{self, BackgroundListing};
 use super::{folder, job::Progress, pipeline::StreamError, read_back, upload};
 use crate::clock::now;
+use crate::lineage::earlier::{self, BackgroundListing};
 
 /// Uploads `file` as a new backup in `archive`, the folder of one cluster's backups. Returns the manifest once the
 /// backup was read back and checked. `lock` is how long the store's object lock protects the backup.

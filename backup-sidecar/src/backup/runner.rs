@@ -23,19 +23,20 @@ use jiff::{SignedDuration, Timestamp};
 use tokio_util::sync::CancellationToken;
 
 use super::attachments::{self, Attachments};
-use super::continuity::NewBackup;
-use super::earlier::{self, BackgroundListing};
-use super::earlier_database::DatabaseLookup;
-use super::fingerprints::SampledKeys;
 use super::handling::Handling;
 use super::history::{Changes, Comparison, History};
 use super::job::{BackupJob, BackupOutcome, BackupRunner, Progress};
-use super::owner::Owner;
 use super::pipeline::{Rate, StreamError, Streamed};
-use super::{compare, folder, log_boundary, manifest, member, read_back};
+use super::{folder, manifest, member, read_back};
 use crate::clock::now;
 use crate::cluster_archive::both::CopyArchive;
 use crate::error::BackupError;
+use crate::lineage::Owner;
+use crate::lineage::continuity::NewBackup;
+use crate::lineage::earlier::{self, BackgroundListing};
+use crate::lineage::earlier_database::DatabaseLookup;
+use crate::lineage::fingerprints::SampledKeys;
+use crate::lineage::{ancestry, compare, log_boundary};
 use crate::members::EtcdConnection;
 use crate::members::cluster_info::ClusterInfoSource;
 use crate::members::source::ReachableMember;
@@ -141,7 +142,7 @@ impl EtcdBackup {
                 // `provenance` has the user's choices about other clusters' data, such as giving it up. They must get
                 // into a manifest's `ancestry`. So a backup is needed if the newest one lacks any of them, or if a
                 // store did not answer when its `ancestry` was computed.
-                super::ancestry::has_choices(&newest, info.provenance.as_deref())
+                ancestry::has_choices(&newest, info.provenance.as_deref())
                     && Box::pin(comparison.is_unchanged(
                         &newest,
                         &files,

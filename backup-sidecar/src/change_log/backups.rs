@@ -27,13 +27,14 @@ use super::{
     snapshots::order_id,
     state::{Stage, State},
 };
+use crate::backup::EtcdBackup;
 use crate::backup::attachments::Renewal;
 use crate::backup::job::{BackupJob, BackupOutcome, BackupRunner};
-use crate::backup::succession::{Review, needs_review};
-use crate::backup::{EtcdBackup, compare};
 use crate::clock::latch::Latch;
 use crate::clock::now;
 use crate::error::BackupError;
+use crate::lineage::compare;
+use crate::lineage::succession::{Review, needs_review};
 use crate::retention::{delete_unwanted, with_store_time};
 
 /// The pause after a backup that failed doubles from the first to the longest.

@@ -11,14 +11,14 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval, sleep_until};
 
 use super::{
-    begin::{RestartReason, Written},
     jump::Jumps,
     leases::Leases,
     pack::Event,
     state::{Stage, State},
 };
-use crate::backup::log_end::resend::{DeliveryLimit, LoggedChanges, Matched, change, stored_size};
 use crate::clock::now;
+use crate::lineage::log_end::resend::{DeliveryLimit, LoggedChanges, Matched, change, stored_size};
+use crate::lineage::log_start::begin::{RestartReason, Written};
 use recent::Recent;
 
 mod recent;
@@ -253,11 +253,6 @@ async fn mark(client: MemberClient) -> Result<Mark, Error> {
     let asked = now();
     let moment = client.moment(MARK_TIMEOUT).await?;
     Ok(Mark { asked, answered: now(), revision: moment.revision })
-}
-
-/// The initial state of a new run that starts after the complete revision at `end`.
-pub(super) fn begin_at(end: Position, cluster: u64, raft_index: u64) -> Written {
-    Written { before: end, end, cluster, raft_index }
 }
 
 #[cfg(test)]

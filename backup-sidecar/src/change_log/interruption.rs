@@ -5,8 +5,8 @@ use std::time::Duration;
 use archive::layout::ArchivePath;
 use etcd::{ClusterId, Error, WatchEnd};
 
-use super::begin::RestartReason;
 use crate::error::BackupError;
+use crate::lineage::log_start::begin::RestartReason;
 use crate::members::source::{self, SourceError};
 
 /// Why the log is no longer written.

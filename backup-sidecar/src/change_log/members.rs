@@ -3,11 +3,11 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use etcd::{Error, MemberClient, Window};
+use etcd::Window;
 use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use tokio::time::sleep;
 
-use super::{begin::Present, follow::SLOW_READ};
+use super::follow::SLOW_READ;
 use crate::error::BackupError;
 use crate::members::EtcdConnection;
 use crate::members::cluster_info::ClusterInfoSource;
@@ -15,8 +15,6 @@ use crate::members::source::ReachableMember;
 
 /// How often the connections to unwatched members are used, to keep their auth tokens valid.
 const SIGN_IN_INTERVAL: Duration = Duration::from_mins(1);
-/// Timeout for the first read.
-const PRESENT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// All members that answer. Starts over when another cluster is announced, instead of waiting for the old addresses.
 pub(crate) async fn find(
@@ -58,11 +56,4 @@ pub(super) async fn first_to_answer<'a>(
         }
     }
     None
-}
-
-/// Reads the current state of etcd. The linearizable read comes first, so the member has applied all earlier commits.
-pub(crate) async fn present(client: &MemberClient) -> Result<Present, Error> {
-    let moment = client.moment(PRESENT_TIMEOUT).await?;
-    let raft_index = client.status().await?.raft_index;
-    Ok(Present { revision: moment.revision, cluster: moment.cluster_id.0, raft_index })
 }

@@ -15,26 +15,29 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::{
-    begin::{Present, RestartReason, Written},
-    destination::{Destination, is_superseded, later_backup},
-    follow::{Follower, Output, begin_at},
-    idle,
+    follow::{Follower, Output},
     interruption::{Ending, Interruption},
     lag::Backlog,
-    members::present,
-    memory::{LaterBackup, Memory, StoredKeys},
     overload::Overloads,
     pack::Event,
     run::Run,
     snapshots::BackupRequests,
-    stored_keys, tail,
-};
-use crate::backup::{
-    Owner,
-    log_end::{resend::DeliveryLimit, warn_unchecked},
 };
 use crate::checks::Subject;
 use crate::clock::{now, run_id::new_id};
+use crate::lineage::log_start::{
+    begin::{RestartReason, Written, begin_at},
+    idle,
+    memory::{LaterBackup, Memory, StoredKeys},
+    stored_keys::{self, later_backup},
+    tail,
+};
+use crate::lineage::{
+    Owner,
+    destination::{Destination, is_superseded},
+    log_end::{resend::DeliveryLimit, warn_unchecked},
+    present::{Present, present},
+};
 use crate::members::source::ReachableMember;
 
 /// Opens the watches for one archive.

@@ -14,10 +14,10 @@ use tokio::time::{sleep, timeout};
 
 use super::state::{Stage, State};
 use super::{pack::Event, snapshots::BackupRequests};
-use crate::backup::compare;
 use crate::checks::Subject;
 use crate::clock::now;
 use crate::error::BackupError;
+use crate::lineage::compare;
 use crate::members::source;
 use pair::{Observed, Pair};
 

@@ -8,7 +8,6 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    begin::RestartReason,
     follow::{End, Follower},
     interruption::{Ending, Interruption},
     members::{find, first_to_answer, keep_signed_in},
@@ -18,6 +17,7 @@ use super::{
 };
 use crate::clock::now;
 use crate::error::BackupError;
+use crate::lineage::log_start::begin::RestartReason;
 use crate::members::EtcdConnection;
 use crate::members::choice::{self, Purpose};
 use crate::members::cluster_info::ClusterInfoSource;

@@ -10,8 +10,8 @@ use encryption::Keys;
 
 use super::args::{EtcdArgs, KeyArgs, OwnerArgs};
 use super::etcdctl::NEEDS_CA;
-use crate::backup::Owner;
 use crate::error::Usage;
+use crate::lineage::Owner;
 use crate::members::announcement_file::AnnouncementFile;
 use crate::members::{EtcdConnection, TlsFiles};
 

@@ -12,10 +12,10 @@ use archive_reader::Backup;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
-use crate::backup::ancestry::has_choices;
 use crate::backup::saved_spec::MemberSettings;
 use crate::checks::{Difference, Subject};
 use crate::clock::now;
+use crate::lineage::ancestry::has_choices;
 use crate::members::cluster_info::ClusterInfoSource;
 use crate::scheduler::{Command, SharedState};
 

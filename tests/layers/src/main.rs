@@ -44,6 +44,7 @@ const SIDECAR: &[&str] = &[
     "members",
     "retention",
     "cluster_archive",
+    "lineage",
     "backup",
     "change_log",
     "copy",

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use archive::log::Position;
 
-use crate::backup::log_end::last_changes::{COMPARED_BYTES, COMPARED_REVISIONS};
+use crate::lineage::log_end::last_changes::{COMPARED_BYTES, COMPARED_REVISIONS};
 
 /// By default, etcd accepts writes of up to 1.5 MiB. So [`COMPARED_BYTES`] remain even if such a write is forgotten.
 const MOST_BYTES: u64 = COMPARED_BYTES + (2 << 20);

@@ -14,15 +14,16 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use crate::backup::EtcdBackup;
 use crate::backup::attachments::Attachments;
 use crate::backup::pipeline::Rate;
-use crate::backup::{EtcdBackup, Owner, compare};
 use crate::change_log::members::find;
 use crate::change_log::{BackupRequests, Backups, ChangeLog, Ending, Limits, Settings};
 use crate::error::BackupError;
 use crate::flags::args::{EncryptionArgs, EtcdArgs, OwnerArgs, StoreArgs};
 use crate::flags::attach::AttachArgs;
 use crate::flags::config;
+use crate::lineage::{Owner, compare};
 use crate::members::EtcdConnection;
 use crate::members::cluster_info::ClusterInfoSource;
 use crate::metrics::LogMetrics;

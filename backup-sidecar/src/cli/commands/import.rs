@@ -7,9 +7,10 @@ use anyhow::bail;
 use archive::{internal::Extensions, layout::ArchivePath, manifest::ImportedFile};
 use archive_reader::{ArchiveSource, FileOptions};
 
-use crate::backup::{compare::refuse_unencrypted, import, job::Progress};
+use crate::backup::{import, job::Progress};
 use crate::error::Usage;
 use crate::flags::args::{EncryptionArgs, FILE, ScopeArgs, StoreArgs};
+use crate::lineage::compare::refuse_unencrypted;
 use crate::reading::opened::{OpenStore, open_file};
 use crate::terminal::output;
 use crate::terminal::progress::Bar;

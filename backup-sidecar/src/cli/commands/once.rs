@@ -15,15 +15,16 @@ use archive::{
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
+use crate::backup::EtcdBackup;
 use crate::backup::job::{BackupJob, BackupOutcome, BackupRunner, Progress};
 use crate::backup::pipeline::Rate;
-use crate::backup::succession::{Review, needs_review};
-use crate::backup::{EtcdBackup, Owner};
 use crate::clock::now;
 use crate::error::{BackupError, Usage};
 use crate::flags::args::{EncryptionArgs, EtcdArgs, OwnerArgs, ScopeArgs, StoreArgs};
 use crate::flags::attach::AttachArgs;
 use crate::flags::config::client_url;
+use crate::lineage::Owner;
+use crate::lineage::succession::{Review, needs_review};
 use crate::members::EtcdConnection;
 use crate::members::cluster_info::ClusterInfoSource;
 use crate::reading::opened::OpenStore;

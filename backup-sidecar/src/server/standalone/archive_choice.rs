@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use archive::{
     layout::ArchivePath,
-    log,
     store::{Keyed, Store},
 };
 use tokio::time::{sleep, timeout};
@@ -18,10 +17,10 @@ use tokio::time::{sleep, timeout};
 use super::etcd_watch;
 use super::options::Options;
 use super::reporter::Reporter;
-use crate::backup::{compare, log_end};
-use crate::change_log::{Destination, Present};
 use crate::checks::Subject;
 use crate::error::BackupError;
+use crate::lineage::present::{self, Present};
+use crate::lineage::{compare, destination::Destination, rollback::is_rolled_back};
 use crate::members::source::ReachableMember;
 use crate::server::settings::opener;
 
@@ -97,7 +96,7 @@ async fn choose(
     // that is higher.
     let destination = Destination::read(&owner, &*store, cluster, lowest_allowed).await?;
     // Read etcd after the listing. Otherwise a backup that is stored in between would make etcd seem to have gone back.
-    let present = etcd_watch::read(member).await?;
+    let present = present::read(member).await?;
     let mut archive = destination.archive(&owner, &present)?;
     // If etcd's revision is below the end of a stored log with its cluster ID (`why_behind_log`), a restore would
     // wrongly apply that log to new backups. A running change log prevents that by recording a new history in this
@@ -129,7 +128,7 @@ async fn choose_in_copy(
         let copy = open(options, url).await?;
         let destination =
             Destination::read(&owner, &copy, member.status.cluster_id, in_use).await?;
-        let present = etcd_watch::read(member).await?;
+        let present = present::read(member).await?;
         Ok((destination.archive(&owner, &present)?, copy))
     });
     let timed_out = |_| Err(archive::Error::Timeout("listing the copy".into()).into());
@@ -156,30 +155,6 @@ async fn choose_in_copy(
         return owner.next_archive(member.status.cluster_id, &archive).ok()?;
     }
     Some(archive)
-}
-
-/// Whether only the copy's log shows that etcd has gone back, because the first store was rolled back or lost with it.
-async fn is_rolled_back(
-    first: &dyn Store,
-    copy: &dyn Store,
-    archive: &ArchivePath,
-    member: &ReachableMember,
-) -> Result<bool, BackupError> {
-    let in_copy = compare::readable(log::list(copy, archive).await)?.unwrap_or_default();
-    if in_copy.is_empty() {
-        return Ok(false);
-    }
-    let in_first = compare::readable(log::list(first, archive).await)?.unwrap_or_default();
-    // If the first store shows it too, the change log records a new history, or without a log, `choose` moves on.
-    if compare::why_behind_runs(&in_first, member).await?.is_some() {
-        return Ok(false);
-    }
-    if compare::why_behind_runs(&in_copy, member).await?.is_some() {
-        return Ok(true);
-    }
-    // etcd may already have passed the end of the copy's log. The first store's log is compared with etcd anyway.
-    let has_copy_more = log_end::last_revision(&in_copy) > log_end::last_revision(&in_first);
-    Ok(has_copy_more && log_end::has_other_changes(copy, archive, &in_copy, member).await?)
 }
 
 /// Opens the store at `url`, with the encryption keys.

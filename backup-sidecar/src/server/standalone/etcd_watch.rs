@@ -11,10 +11,10 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
 use super::reporter::Reporter;
-use crate::backup::continuity::has_lost_majority;
-use crate::change_log::{Present, members::present};
 use crate::checks::Subject;
 use crate::error::BackupError;
+use crate::lineage::continuity::has_lost_majority;
+use crate::lineage::present::{Present, read};
 use crate::members::EtcdConnection;
 use crate::members::choice::{self, Purpose};
 use crate::members::source::ReachableMember;
@@ -72,13 +72,6 @@ pub(super) async fn connect(
     let connected = Box::pin(connecting).await;
     reporter.report(Subject::Etcd, connected.as_ref().err().cloned());
     connected
-}
-
-/// Reads etcd's cluster ID, revision and Raft index. The read is linearizable, so it fails without a quorum.
-pub(super) async fn read(member: &ReachableMember) -> Result<Present, BackupError> {
-    present(&member.client).await.map_err(|error| {
-        BackupError::new(error.reason(), format!("cannot read from {}: {error}", member.url))
-    })
 }
 
 /// Waits until etcd has another cluster ID or has gone back, and returns its cluster ID. The caller then chooses the

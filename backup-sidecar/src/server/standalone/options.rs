@@ -8,8 +8,9 @@ use api::v1beta1::BackupPolicy;
 use archive::layout::OUTSIDE_KUBERNETES;
 use encryption::Keys;
 
-use crate::backup::{Owner, attachments::Attachments, pipeline::Rate};
+use crate::backup::{attachments::Attachments, pipeline::Rate};
 use crate::error::Usage;
+use crate::lineage::Owner;
 use crate::members::EtcdConnection;
 use crate::server::protection::Protection;
 use crate::server::settings::Settings;

@@ -16,13 +16,15 @@ use tokio_util::sync::CancellationToken;
 
 use super::earlier;
 use super::reporter::Reporter;
+use crate::backup::EtcdBackup;
 use crate::backup::job::{BackupJob, BackupOutcome, BackupRunner, Progress};
-use crate::backup::succession::needs_review;
-use crate::backup::{EtcdBackup, Owner};
-use crate::change_log::{State, is_superseded};
+use crate::change_log::State;
 use crate::checks::Subject;
 use crate::clock::latch::Latch;
 use crate::error::BackupError;
+use crate::lineage::Owner;
+use crate::lineage::destination::is_superseded;
+use crate::lineage::succession::needs_review;
 
 /// A change log that fails delays a backup by this much at most.
 const LOG_TIMEOUT: Duration = Duration::from_secs(30);
@@ -104,7 +106,7 @@ impl Runner {
     /// count as a part of the history that the restore undid. `None` after a stop signal.
     ///
     /// After the timeout the backup is taken anyway. It compares etcd with the end of the stored log itself, and begins
-    /// a new history if they differ (see `backup::log_boundary`).
+    /// a new history if they differ (see `lineage::log_boundary`).
     pub(super) async fn wait_for_log(&self) -> Option<()> {
         let following = async {
             while self.log.as_ref().is_some_and(|log| !log.is_following()) {

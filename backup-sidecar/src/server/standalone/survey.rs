@@ -26,13 +26,13 @@ use super::earlier::{RetiredArchives, last_write};
 use super::files;
 use super::options::Options;
 use super::reporter::Reporter;
-use crate::backup::succession::Review;
 use crate::change_log::Locks;
 use crate::checks::Subject;
 use crate::clock::{Clock, now};
 use crate::cluster_archive::{ClusterArchive, both::CopyArchive};
 use crate::copy::{CheckedAttachments, Copier, Side, Summary};
 use crate::error::BackupError;
+use crate::lineage::succession::Review;
 
 /// The pauses between rounds. The first ones are short, so that a wrong setup is reported soon after the start.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);

@@ -7,11 +7,12 @@ use archive::{layout::OUTSIDE_KUBERNETES, location::StoreUrl};
 use archive_reader::input;
 use clap::{Arg, ArgMatches, Command, FromArgMatches, builder::Resettable, parser::ValueSource};
 
-use crate::backup::{Owner, pipeline::Rate};
+use crate::backup::pipeline::Rate;
 use crate::error::Usage;
 use crate::flags::args::{EncryptionArgs, EtcdArgs, KeyArgs};
 use crate::flags::attach::AttachArgs;
 use crate::flags::config;
+use crate::lineage::Owner;
 use crate::members::{EtcdConnection, KnownMembers};
 use crate::server::standalone::{Options, read_policy};
 

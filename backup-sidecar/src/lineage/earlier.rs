@@ -37,14 +37,14 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const CLOCK_TOLERANCE: SignedDuration = SignedDuration::from_mins(2);
 
 /// A listing that can continue beside the upload, so that a store that cannot be listed does not prevent a backup.
-pub(super) enum BackgroundListing {
+pub(crate) enum BackgroundListing {
     Running(JoinSet<Result<Listing>>),
     Ended(Box<Result<Listing>>),
 }
 
 impl BackgroundListing {
     /// Starts to list all archives with the same cluster name as `archive`.
-    pub(super) fn start(store: &Arc<dyn Store>, archive: &ArchivePath) -> Self {
+    pub(crate) fn start(store: &Arc<dyn Store>, archive: &ArchivePath) -> Self {
         let store = store.clone();
         let folder = ArchivePath::folder_of_name(archive.namespace(), archive.cluster());
         let mut task = JoinSet::new();
@@ -54,7 +54,7 @@ impl BackgroundListing {
     }
 
     /// Waits for the listing. `None` if it has failed, or is still running after `limit`.
-    pub(super) async fn wait(&mut self, limit: Duration) -> Option<&Listing> {
+    pub(crate) async fn wait(&mut self, limit: Duration) -> Option<&Listing> {
         if let Self::Running(task) = self
             && let Ok(Some(Ok(listed))) = timeout(limit, task.join_next()).await
         {
@@ -67,7 +67,7 @@ impl BackgroundListing {
     }
 
     /// Waits a last time. Warns and returns `None` if there is no listing.
-    pub(super) async fn finish(mut self) -> Option<Listing> {
+    pub(crate) async fn finish(mut self) -> Option<Listing> {
         self.wait(TIMEOUT).await;
         let listed = match self {
             Self::Ended(listed) => *listed,
@@ -119,7 +119,7 @@ pub(super) fn reader(store: &Arc<dyn Store>, archive: &ArchivePath) -> Reader {
 
 /// Logs the [`warnings`] about a backup, and warns of a wrong clock. `before` is the listing from before the backup.
 /// `new_backup` is `None` if etcd was unchanged, so that nothing was written.
-pub(super) async fn warn(
+pub(crate) async fn warn(
     store: &Arc<dyn Store>,
     archive: &ArchivePath,
     before: Option<Listing>,

@@ -4,42 +4,35 @@ use api::internal::Progress;
 use archive::log::Position;
 use etcd::{MAX_BEHIND, WatchEnd};
 
+use crate::lineage::present::Present;
+
 /// The end of the written log, and the etcd cluster that the log came from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Written {
+pub(crate) struct Written {
     /// A position before the end. The watch starts after this position, so that the resent changes can be compared.
-    pub(super) before: Position,
-    pub(super) end: Position,
+    pub(crate) before: Position,
+    pub(crate) end: Position,
     /// The ID that etcd has for the cluster.
-    pub(super) cluster: u64,
+    pub(crate) cluster: u64,
     /// The last entry of etcd's log that was seen.
-    pub(super) raft_index: u64,
+    pub(crate) raft_index: u64,
 }
 
 impl Written {
     /// Without changes, a new watch resends nothing that could reveal another history.
-    pub(super) fn has_changes_to_compare(&self) -> bool {
+    pub(crate) fn has_changes_to_compare(&self) -> bool {
         self.before != self.end
     }
 }
 
-/// The answer to a linearizable read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Present {
-    pub(crate) revision: u64,
-    pub(crate) cluster: u64,
-    pub(crate) raft_index: u64,
-}
-
-impl Present {
-    pub(crate) fn progress(&self) -> Progress {
-        Progress::new(self.revision, self.raft_index)
-    }
+/// The initial state of a new run that starts after the complete revision at `end`.
+pub(crate) fn begin_at(end: Position, cluster: u64, raft_index: u64) -> Written {
+    Written { before: end, end, cluster, raft_index }
 }
 
 /// Why a run cannot continue the written log. The run starts at the current revision, and a backup closes the gap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum RestartReason {
+pub(crate) enum RestartReason {
     #[error("there is no change log yet")]
     First,
     #[error("etcd's cluster ID has changed")]
@@ -60,7 +53,7 @@ pub(super) enum RestartReason {
 
 impl RestartReason {
     /// A fixed word for metrics.
-    pub(super) fn reason(self) -> &'static str {
+    pub(crate) fn reason(self) -> &'static str {
         match self {
             Self::First => "First",
             Self::OtherCluster => "OtherCluster",
@@ -74,22 +67,22 @@ impl RestartReason {
     }
 
     /// Whether etcd may be writing faster than a watch can follow. Such restarts are rate-limited.
-    pub(super) fn is_overload(self) -> bool {
+    pub(crate) fn is_overload(self) -> bool {
         matches!(self, Self::TooFar | Self::TooLarge)
     }
 
     /// Whether etcd has kept its cluster ID, but its revisions may mean other changes than those in the log.
-    pub(super) fn is_other_history(self) -> bool {
+    pub(crate) fn is_other_history(self) -> bool {
         matches!(self, Self::WentBack | Self::OtherChanges)
     }
 
     /// Whether etcd cannot resend the log's last changes, so that it may have another history without showing it.
-    pub(super) fn prevents_comparison(self) -> bool {
+    pub(crate) fn prevents_comparison(self) -> bool {
         matches!(self, Self::TooFar | Self::Compacted | Self::TooLarge | Self::Missing)
     }
 
     /// The reason to restart after a watch has ended. `None` if a new watch can continue at the same position.
-    pub(super) fn after(end: &WatchEnd) -> Option<Self> {
+    pub(crate) fn after(end: &WatchEnd) -> Option<Self> {
         match end {
             WatchEnd::Compacted { .. } => Some(Self::Compacted),
             WatchEnd::Behind { .. } => Some(Self::TooFar),
@@ -101,7 +94,7 @@ impl RestartReason {
 }
 
 /// Checks whether a watch can continue the written log. The caller must still compare the resent changes.
-pub(super) fn begin(
+pub(crate) fn begin(
     written: Option<&Written>,
     present: &Present,
 ) -> Result<Written, RestartReason> {

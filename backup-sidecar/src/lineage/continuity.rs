@@ -36,21 +36,21 @@ const SAMPLED_KEYS: u16 = 32;
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A backup that is about to be committed.
-pub(super) struct NewBackup<'a> {
-    pub(super) store: &'a Arc<dyn Store>,
+pub(crate) struct NewBackup<'a> {
+    pub(crate) store: &'a Arc<dyn Store>,
     /// The folder with the backups of this cluster's UID.
-    pub(super) archive: &'a ArchivePath,
-    pub(super) manifest: &'a Manifest,
+    pub(crate) archive: &'a ArchivePath,
+    pub(crate) manifest: &'a Manifest,
     /// The member that sent the snapshot.
-    pub(super) source: &'a ReachableMember,
+    pub(crate) source: &'a ReachableMember,
     /// The keys that were picked from the snapshot for its fingerprints. The manifest's sample does not use them.
-    pub(super) sampled_keys: &'a SampledKeys,
+    pub(crate) sampled_keys: &'a SampledKeys,
     /// Looks keys up in the database of an earlier backup.
-    pub(super) lookup: &'a DatabaseLookup<'a>,
+    pub(crate) lookup: &'a DatabaseLookup<'a>,
     /// The second store, to which backups are copied.
-    pub(super) copy: Option<&'a CopyArchive>,
+    pub(crate) copy: Option<&'a CopyArchive>,
     /// Whether this process is a Cluster's sidecar. `is_managed` also covers other commands that back up a Cluster.
-    pub(super) has_operator: bool,
+    pub(crate) has_operator: bool,
 }
 
 impl NewBackup<'_> {

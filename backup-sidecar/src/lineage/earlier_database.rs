@@ -20,14 +20,14 @@ use tokio_util::sync::CancellationToken;
 const TIMEOUT: Duration = Duration::from_mins(4);
 
 /// Reads earlier databases for one new backup.
-pub(super) struct DatabaseLookup<'a> {
+pub(crate) struct DatabaseLookup<'a> {
     on_progress: &'a (dyn Fn() + Sync),
     stop: &'a CancellationToken,
     has_begun: AtomicBool,
 }
 
 impl<'a> DatabaseLookup<'a> {
-    pub(super) fn new(on_progress: &'a (dyn Fn() + Sync), stop: &'a CancellationToken) -> Self {
+    pub(crate) fn new(on_progress: &'a (dyn Fn() + Sync), stop: &'a CancellationToken) -> Self {
         Self { on_progress, stop, has_begun: AtomicBool::new(false) }
     }
 

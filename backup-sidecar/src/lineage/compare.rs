@@ -65,7 +65,7 @@ pub(crate) async fn newest(
 }
 
 /// Like [`newest`], for backups that are already listed.
-pub(super) async fn newest_in(
+pub(crate) async fn newest_in(
     store: &dyn Store,
     backups: &[catalogue::Listed],
 ) -> Result<Option<Manifest>, BackupError> {
@@ -147,7 +147,7 @@ async fn warn_of_other_keys(store: &dyn Store, newest: &catalogue::Listed) {
 /// Whether the backup is from these members' cluster, lists each of them, and has exactly the revision and raft index
 /// of the most advanced one. This is the normal test for skipping a scheduled backup. It needs the raft index because a
 /// change of users does not raise the revision. Two clusters may agree in all of that, see [`has_same_keys`].
-pub(super) fn is_unchanged(newest: &Manifest, members: &[ReachableMember]) -> bool {
+pub(crate) fn is_unchanged(newest: &Manifest, members: &[ReachableMember]) -> bool {
     let position = |member: &ReachableMember| (member.status.raft_applied_index, revision(member));
     let backed_up = (newest.raft_applied_index, newest.revision);
     let has_same_id =
@@ -183,7 +183,7 @@ pub(crate) async fn can_compare_users(newest: &Manifest, member: &ReachableMembe
 
 /// Whether the store fails to return the first byte of the backup's data, as in cold storage. A denied read does not
 /// count, because credentials need not allow reading.
-pub(super) async fn is_withheld(
+pub(crate) async fn is_withheld(
     store: &dyn Store,
     archive: &ArchivePath,
     backup: &Manifest,
@@ -195,7 +195,7 @@ pub(super) async fn is_withheld(
 }
 
 /// The hash of all keys up to this revision, if the member can compute it.
-pub(super) async fn hash(source: &ReachableMember, revision: u64) -> Option<u32> {
+pub(crate) async fn hash(source: &ReachableMember, revision: u64) -> Option<u32> {
     let revision = i64::try_from(revision).ok()?;
     let hash = source.client.hash_of_keys(revision, HASH_TIMEOUT).await;
     if let Err(error) = &hash {
@@ -216,7 +216,7 @@ pub(crate) async fn has_same_keys(newest: &Manifest, members: &[ReachableMember]
 
 /// Explains how etcd is behind the newest backup, which means that it is another cluster or was restored. `None` if it
 /// is not behind. Raft indexes are compared only if the cluster ID is the same.
-pub(super) fn why_other_cluster(newest: &Manifest, members: &[ReachableMember]) -> Option<String> {
+pub(crate) fn why_other_cluster(newest: &Manifest, members: &[ReachableMember]) -> Option<String> {
     let has_same_id =
         members.iter().all(|member| member.status.cluster_id.0 == newest.cluster.etcd_cluster_id.0);
     let applied = members.iter().map(|member| member.status.raft_applied_index).max()?;
@@ -268,7 +268,7 @@ pub(crate) async fn why_behind_runs(
 
 /// Explains that etcd's revision is lower than the newest backup's, if it is. Backups are ordered by revision, so a new
 /// backup would count as an older one.
-pub(super) fn why_lower_revision(newest: &Manifest, members: &[ReachableMember]) -> Option<String> {
+pub(crate) fn why_lower_revision(newest: &Manifest, members: &[ReachableMember]) -> Option<String> {
     went_back(newest, Progress::at(members.iter().map(revision).max()?))
 }
 

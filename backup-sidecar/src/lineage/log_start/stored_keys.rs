@@ -3,20 +3,23 @@
 //! It is not always enough that etcd resends the log's last changes. An emptied etcd may have repeated all that it can
 //! resend, and differ only in what was written before the log began, or in what it has compacted.
 
+use std::time::Duration;
+
 use anyhow::Context;
 use archive::{
+    catalogue,
     layout::ArchivePath,
-    log::{self, Position},
+    log::{self, Position, RunId},
     store::Store,
 };
 use etcd::MemberClient;
 use tokio::time::timeout;
 
 use super::{
-    destination::store_timeout,
-    memory::{Memory, StoredKeys},
+    begin::Written,
+    memory::{LaterBackup, Memory, StoredKeys},
 };
-use crate::backup::{
+use crate::lineage::{
     compare,
     continuity::{has_other_keys, unless_refused},
     fingerprints::{self, read_first_keys},
@@ -25,9 +28,49 @@ use crate::backup::{
 };
 use crate::members::source::ReachableMember;
 
+/// The watch must also open while the store is down. A backup is then ordered, which notices an etcd that has gone back.
+const LIST_TIMEOUT: Duration = Duration::from_secs(3);
+/// A new process has just read the end of the log, so the store is at worst slow.
+const FIRST_LIST_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How long a check of the backups may delay a watch.
+fn store_timeout(memory: &Memory) -> Duration {
+    if memory.is_new_process() { FIRST_LIST_TIMEOUT } else { LIST_TIMEOUT }
+}
+
+/// Looks for a backup that was taken beyond the end of the log while etcd went unwatched.
+pub(crate) async fn later_backup(
+    store: &dyn Store,
+    archive: &ArchivePath,
+    memory: &Memory,
+) -> LaterBackup {
+    let Some((run, written)) = memory.unwatched_since() else { return LaterBackup::None };
+    match timeout(store_timeout(memory), backup_beyond(store, archive, run, &written)).await {
+        Ok(Ok(Some(revision))) => LaterBackup::AtRevision(revision),
+        Ok(Ok(None)) => LaterBackup::None,
+        Ok(Err(_)) | Err(_) => LaterBackup::Unknown,
+    }
+}
+
+/// The highest revision that was backed up during this run and that the log lacks.
+async fn backup_beyond(
+    store: &dyn Store,
+    archive: &ArchivePath,
+    run: RunId,
+    written: &Written,
+) -> archive::Result<Option<u64>> {
+    let backups = catalogue::list(store, archive).await?.into_iter().map(|it| it.id);
+    let of_run = backups.filter(|id| id.start().as_second() >= run.start().as_second());
+    let Some(id) = of_run.max().filter(|id| id.revision() > written.end.revision) else {
+        return Ok(None);
+    };
+    let manifest = catalogue::read(store, archive, id).await?.manifest;
+    Ok((manifest.cluster.etcd_cluster_id.0 == written.cluster).then_some(id.revision()))
+}
+
 /// Compares etcd's first keys, in the order of their names, with the newest backup. That happens in a new process and
 /// after an outage, but not if the writer has only switched to another member.
-pub(super) async fn compare_with_backup(
+pub(crate) async fn compare_with_backup(
     store: &dyn Store,
     archive: &ArchivePath,
     member: &ReachableMember,
@@ -55,7 +98,7 @@ pub(super) async fn compare_with_backup(
 
 /// Looks the keys of the log's last changes up in etcd, as it was at the log's `end`. Then looks etcd's first keys up in
 /// the log. `flush` is awaited first, so that the store has the log up to `end`.
-pub(super) async fn compare_with_log(
+pub(crate) async fn compare_with_log(
     store: &dyn Store,
     archive: &ArchivePath,
     client: &MemberClient,

@@ -19,7 +19,7 @@ impl NewBackup<'_> {
     /// `before` lists what was stored under the cluster's name, or is `None` if the listing has failed. `lineage` and
     /// `ancestry` then list the store again. `follows` is left out, because an empty one would claim that nothing was
     /// stored.
-    pub(super) async fn records(
+    pub(crate) async fn records(
         &self,
         before: Option<&Listing>,
         cluster_info: &ClusterInfoSource,

@@ -56,7 +56,7 @@ pub(super) enum Evidence {
 
 /// The keys that were sampled from the pages of a new snapshot. They include deleted keys, so etcd is asked which
 /// exist.
-pub(super) struct SampledKeys {
+pub(crate) struct SampledKeys {
     sample: KeySample,
     read: OnceCell<Result<ReadKeys, Error>>,
 }
@@ -69,7 +69,7 @@ pub(super) struct ReadKeys {
 }
 
 impl SampledKeys {
-    pub(super) fn new(sample: KeySample) -> Self {
+    pub(crate) fn new(sample: KeySample) -> Self {
         Self { sample, read: OnceCell::new() }
     }
 

@@ -7,15 +7,16 @@ use archive::{
 };
 use jiff::Timestamp;
 
-use super::begin::{Present, Written};
-use crate::backup::log_end::last_changes::LastChanges;
+use super::begin::Written;
+use crate::lineage::log_end::last_changes::LastChanges;
+use crate::lineage::present::Present;
 
 /// The end of the stored log.
-pub(super) struct Tail {
-    pub(super) run: RunId,
-    pub(super) written: Written,
+pub(crate) struct Tail {
+    pub(crate) run: RunId,
+    pub(crate) written: Written,
     /// The positions from [`Written::before`] to the end.
-    pub(super) positions: Vec<Position>,
+    pub(crate) positions: Vec<Position>,
 }
 
 impl Tail {
@@ -29,17 +30,17 @@ impl Tail {
 
 /// The newest stored run.
 #[derive(Debug)]
-pub(super) struct Newest {
-    pub(super) run: RunId,
+pub(crate) struct Newest {
+    pub(crate) run: RunId,
     info: Option<RunInfo>,
     has_changes: bool,
     /// The time of the last piece of any run.
-    pub(super) until: Option<Timestamp>,
+    pub(crate) until: Option<Timestamp>,
 }
 
 impl Newest {
     /// Where this run began, if it has no changes and etcd is still at that revision.
-    pub(super) fn idle_at(&self, present: &Present) -> Option<Position> {
+    pub(crate) fn idle_at(&self, present: &Present) -> Option<Position> {
         let info =
             self.info.as_ref().filter(|_| !self.has_changes && !self.is_ahead_of(present))?;
         let is_there = info.cluster.etcd_cluster_id.0 == present.cluster
@@ -51,7 +52,7 @@ impl Newest {
     }
 
     /// Whether etcd is behind the start of this run. A log without changes has no other sign of a restore.
-    pub(super) fn is_ahead_of(&self, present: &Present) -> bool {
+    pub(crate) fn is_ahead_of(&self, present: &Present) -> bool {
         self.info.as_ref().is_some_and(|info| {
             info.cluster.etcd_cluster_id.0 == present.cluster
                 && (info.after > Some(present.revision) || info.raft_index > present.raft_index)
@@ -61,7 +62,7 @@ impl Newest {
 
 /// Returns the newest run and the end. There is no end if there is no log, or if its last piece is damaged or needs
 /// another key.
-pub(super) async fn read(
+pub(crate) async fn read(
     store: &dyn Store,
     archive: &ArchivePath,
 ) -> log::Result<(Option<Newest>, Option<Tail>)> {

@@ -9,14 +9,13 @@ use archive::{
     store::Store,
 };
 
-use super::begin::{Present, RestartReason, Written};
-use super::follow::begin_at;
+use super::begin::{RestartReason, Written, begin_at};
 use super::memory::Memory;
-use crate::backup::compare;
+use crate::lineage::{compare, present::Present};
 use crate::members::source::ReachableMember;
 
 /// The end of the newest run, if that has no changes. `why` is the result for the last run that has some.
-pub(super) fn end(
+pub(crate) fn end(
     memory: &Memory,
     present: &Present,
     why: RestartReason,
@@ -30,7 +29,7 @@ pub(super) fn end(
 }
 
 /// Whether the newest backup has the member's keys. In doubt it has not, which only costs a backup.
-pub(super) async fn is_backed_up(
+pub(crate) async fn is_backed_up(
     store: &dyn Store,
     archive: &ArchivePath,
     member: &ReachableMember,

@@ -6,15 +6,16 @@ use etcd::WatchEnd;
 use jiff::Timestamp;
 
 use super::{
-    begin::{Present, RestartReason, Written, begin},
+    begin::{RestartReason, Written, begin},
     tail::{Newest, Tail},
 };
-use crate::backup::log_end::last_changes::{ENOUGH_REVISIONS, first_to_compare};
+use crate::lineage::log_end::last_changes::{ENOUGH_REVISIONS, first_to_compare};
+use crate::lineage::present::Present;
 
 /// Whether a backup went beyond the end of the log while no member was watched. An etcd below such a backup has gone
 /// back, although it agrees with the whole log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum LaterBackup {
+pub(crate) enum LaterBackup {
     None,
     AtRevision(u64),
     /// The store could not be read.
@@ -23,7 +24,7 @@ pub(super) enum LaterBackup {
 
 /// How etcd's keys relate to those of the newest backup, or to those that the log's last changes have written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum StoredKeys {
+pub(crate) enum StoredKeys {
     /// They match, or there is nothing to compare.
     NoDifference,
     Different,
@@ -32,17 +33,17 @@ pub(super) enum StoredKeys {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Memory {
+pub(crate) struct Memory {
     /// Where the log ends, and in which run.
-    pub(super) end: Option<(RunId, Written)>,
+    pub(crate) end: Option<(RunId, Written)>,
     /// The positions from [`Written::before`] to the end of the log.
-    pub(super) positions: Vec<Position>,
+    pub(crate) positions: Vec<Position>,
     /// The run of this process, once it has one.
-    pub(super) run: Option<RunId>,
+    pub(crate) run: Option<RunId>,
     /// Whether no member could be watched for a moment since the last watch was opened.
-    pub(super) was_interrupted: bool,
+    pub(crate) was_interrupted: bool,
     /// The newest run that was in the store when this process began to write.
-    pub(super) newest_stored: Option<Newest>,
+    pub(crate) newest_stored: Option<Newest>,
     /// The run by which a backup has begun another history while this process was writing.
     boundary: Option<RunId>,
     /// The last run by which this process has begun another history.
@@ -55,7 +56,7 @@ pub(super) struct Memory {
 }
 
 impl Memory {
-    pub(super) fn note_stored(&mut self, newest: Option<Newest>, tail: Option<Tail>) {
+    pub(crate) fn note_stored(&mut self, newest: Option<Newest>, tail: Option<Tail>) {
         self.newest_stored = newest;
         if let Some(tail) = tail {
             self.end = Some((tail.run, tail.written));
@@ -64,14 +65,14 @@ impl Memory {
     }
 
     /// Moves the end to what a watch has received. Only opening a watch reads a new Raft index.
-    pub(super) fn note_received(&mut self, received: Written, positions: Vec<Position>) {
+    pub(crate) fn note_received(&mut self, received: Written, positions: Vec<Position>) {
         self.positions = positions;
         if let Some((_, written)) = &mut self.end {
             *written = Written { raft_index: written.raft_index, ..received };
         }
     }
 
-    pub(super) fn note_watch_end(&mut self, why: &WatchEnd) {
+    pub(crate) fn note_watch_end(&mut self, why: &WatchEnd) {
         self.broken = match RestartReason::after(why) {
             // Another watch may deliver skipped revisions. If it skips them too, only a comparison notices that.
             Some(RestartReason::Missing) if self.has_changes_to_compare() => None,
@@ -79,7 +80,7 @@ impl Memory {
         };
     }
 
-    pub(super) fn note_later_backup(&mut self, later: LaterBackup, present: &Present) {
+    pub(crate) fn note_later_backup(&mut self, later: LaterBackup, present: &Present) {
         if matches!(later, LaterBackup::AtRevision(revision) if present.progress().gone_back_from(Progress::at(revision)).is_some())
         {
             self.broken = Some(RestartReason::WentBack);
@@ -87,17 +88,17 @@ impl Memory {
     }
 
     /// The log must restart with a run that sorts after `boundary`.
-    pub(super) fn note_boundary(&mut self, boundary: Option<RunId>) {
+    pub(crate) fn note_boundary(&mut self, boundary: Option<RunId>) {
         self.boundary = boundary;
     }
 
     /// The run of this process is the first one of another history.
-    pub(super) fn note_other_history(&mut self) {
+    pub(crate) fn note_other_history(&mut self) {
         self.history_start = self.run;
     }
 
     /// A watch is open, and the run of this process goes on from `written`.
-    pub(super) fn note_opened(&mut self, written: Written) {
+    pub(crate) fn note_opened(&mut self, written: Written) {
         let is_shortened =
             written.has_changes_to_compare() && self.has_uncompared_changes(&written);
         self.shortened_to = is_shortened.then_some(written.before.revision);
@@ -108,38 +109,38 @@ impl Memory {
         self.was_interrupted = false;
     }
 
-    pub(super) fn is_broken(&self) -> bool {
+    pub(crate) fn is_broken(&self) -> bool {
         self.broken.is_some()
     }
 
-    pub(super) fn is_new_process(&self) -> bool {
+    pub(crate) fn is_new_process(&self) -> bool {
         self.run.is_none()
     }
 
     /// The end of the log, if etcd went unwatched since then.
-    pub(super) fn unwatched_since(&self) -> Option<(RunId, Written)> {
+    pub(crate) fn unwatched_since(&self) -> Option<(RunId, Written)> {
         self.end.filter(|_| self.was_interrupted || self.is_new_process())
     }
 
     /// Whether a backup that started at this `time` is from an earlier history than the log's.
-    pub(super) fn has_begun_history_since(&self, time: Timestamp) -> bool {
+    pub(crate) fn has_begun_history_since(&self, time: Timestamp) -> bool {
         self.history_start.is_some_and(|run| run.start() > time)
     }
 
     /// The log's last revision, if it restarts for a reason that has prevented the comparison with an unwatched etcd.
-    pub(super) fn uncompared_end(&self, why: RestartReason) -> Option<u64> {
+    pub(crate) fn uncompared_end(&self, why: RestartReason) -> Option<u64> {
         let (_, written) = self.unwatched_since().filter(|_| why.prevents_comparison())?;
         written.has_changes_to_compare().then_some(written.end.revision)
     }
 
     /// A new run must sort after this one.
-    pub(super) fn newest_run(&self) -> Option<RunId> {
+    pub(crate) fn newest_run(&self) -> Option<RunId> {
         let stored = self.newest_stored.as_ref().map(|newest| newest.run);
         self.run.max(stored).max(self.boundary)
     }
 
     /// Where a watch can continue. The caller must still compare the resent changes.
-    pub(super) fn continuation(&self, present: &Present) -> Result<Written, RestartReason> {
+    pub(crate) fn continuation(&self, present: &Present) -> Result<Written, RestartReason> {
         if self.boundary > self.run {
             return Err(RestartReason::OtherChanges);
         }
@@ -152,7 +153,7 @@ impl Memory {
     }
 
     /// Whether only a backup can show that the etcd which continues from `written` is still the same.
-    pub(super) fn is_unchecked(
+    pub(crate) fn is_unchecked(
         &self,
         written: &Written,
         present: &Present,
@@ -166,20 +167,20 @@ impl Memory {
     }
 
     /// Whether etcd has resent only the later ones of the log's last changes, as after a compaction.
-    pub(super) fn has_uncompared_changes(&self, compared: &Written) -> bool {
+    pub(crate) fn has_uncompared_changes(&self, compared: &Written) -> bool {
         let start = compared.before.revision;
         self.shortened_to == Some(start)
             || self.end.is_some_and(|(_, remembered)| remembered.before.revision < start)
     }
 
     /// Whether a compaction has left too few of the log's last changes to show that etcd is still the same.
-    pub(super) fn is_cut_short(&self, compared: &Written) -> bool {
+    pub(crate) fn is_cut_short(&self, compared: &Written) -> bool {
         let revisions = compared.end.revision.saturating_sub(compared.before.revision);
         self.has_uncompared_changes(compared) && revisions < ENOUGH_REVISIONS
     }
 
     /// A stored log without changes has no end, but the start of its run can still show a restore.
-    pub(super) fn reason_to_restart(
+    pub(crate) fn reason_to_restart(
         &self,
         found: RestartReason,
         present: &Present,

@@ -23,7 +23,7 @@ use crate::members::source::ReachableMember;
 /// Stores a boundary if etcd is behind the end of the archive's change log, or has other changes there.
 ///
 /// A failed check only gets a warning, because it needs a quorum, which a backup before a recovery lacks.
-pub(super) async fn store_if_etcd_has_left_log(
+pub(crate) async fn store_if_etcd_has_left_log(
     store: &dyn Store,
     archive: &ArchivePath,
     member: &ReachableMember,
@@ -38,7 +38,7 @@ pub(super) async fn store_if_etcd_has_left_log(
 /// Stores a boundary after the log's `last_run`. The manifest of the next backup then names the boundary. `lock` is the
 /// time for which the store locks each backup. The boundary is locked as long, because a restore of that backup needs
 /// it.
-pub(super) async fn store_after(
+pub(crate) async fn store_after(
     last_run: RunId,
     store: &dyn Store,
     archive: &ArchivePath,
