@@ -43,9 +43,9 @@ use tokio_util::sync::CancellationToken;
 
 use crate::checks::{Checks, Subject};
 use crate::clock::Clock;
-use crate::lineage::Owner;
 use crate::lineage::log_end::resend::DeliveryLimit;
 use crate::lineage::log_start::memory::Memory;
+use crate::lineage::{Operator, Owner};
 use crate::members::EtcdConnection;
 use crate::members::cluster_info::ClusterInfoSource;
 use crate::metrics::LogMetrics;
@@ -151,8 +151,8 @@ pub(crate) struct Work {
 }
 
 impl Work {
-    /// For a log without an operator. Only such a log ends with [`Ending::Moved`] or [`Ending::Failed`].
-    pub(crate) fn alone(self, owner: Owner) -> Self {
+    /// Says how the UID was chosen. With a derived one, the log ends with [`Ending::Moved`] if etcd needs another archive.
+    pub(crate) fn owned_by(self, owner: Owner) -> Self {
         Self { owner: Some(owner), ..self }
     }
 
@@ -202,7 +202,8 @@ impl Work {
             snapshots: snapshots.clone(),
         };
         let opener = Opener {
-            owner: self.owner,
+            operator: Operator::of(&cluster_info, &archive),
+            owner: self.owner.unwrap_or_else(|| Owner::Known(archive.clone())),
             archive,
             store,
             output: Output { events, leases, state: state.clone(), jumps: Jumps::default() },

@@ -24,19 +24,20 @@ use tokio_util::sync::CancellationToken;
 
 use super::attachments::{self, Attachments};
 use super::handling::Handling;
-use super::history::{Changes, Comparison, History};
 use super::job::{BackupJob, BackupOutcome, BackupRunner, Progress};
 use super::pipeline::{Rate, StreamError, Streamed};
-use super::{folder, manifest, member, read_back};
+use super::{folder, manifest, member, read_back, stored_objects};
 use crate::clock::now;
 use crate::cluster_archive::both::CopyArchive;
 use crate::error::BackupError;
-use crate::lineage::Owner;
 use crate::lineage::continuity::NewBackup;
 use crate::lineage::earlier::{self, BackgroundListing};
 use crate::lineage::earlier_database::DatabaseLookup;
 use crate::lineage::fingerprints::SampledKeys;
-use crate::lineage::{ancestry, compare, log_boundary};
+use crate::lineage::rules::before_backup::BeforeBackup;
+use crate::lineage::rules::unchanged::{Occasion, Unchanged};
+use crate::lineage::unchanged::{self, Comparison};
+use crate::lineage::{Operator, Owner, ancestry, compare, history, log_boundary};
 use crate::members::EtcdConnection;
 use crate::members::cluster_info::ClusterInfoSource;
 use crate::members::source::ReachableMember;
@@ -83,7 +84,7 @@ impl BackupRunner for EtcdBackup {
         job: BackupJob,
         progress: Arc<Progress>,
     ) -> Result<BackupOutcome, BackupError> {
-        Box::pin(self.take(store, job, progress, Changes::Any)).await
+        Box::pin(self.take(store, job, progress, Occasion::Scheduled)).await
     }
 }
 
@@ -96,17 +97,17 @@ impl EtcdBackup {
         job: BackupJob,
         progress: Arc<Progress>,
     ) -> Result<BackupOutcome, BackupError> {
-        Box::pin(self.take(store, job, progress, Changes::OfData)).await
+        Box::pin(self.take(store, job, progress, Occasion::BesideNewLog)).await
     }
 
-    /// Takes the backup, unless it is a scheduled one and etcd has no `changes`. If a member fails to send a good
+    /// Takes the backup, unless it is a scheduled one and etcd is unchanged. If a member fails to send a good
     /// snapshot, the other members are tried.
     async fn take(
         &self,
         store: Arc<dyn Store>,
         job: BackupJob,
         progress: Arc<Progress>,
-        changes: Changes,
+        occasion: Occasion,
     ) -> Result<BackupOutcome, BackupError> {
         let (all, mut chosen) = self.choose_member(&job, &[]).await?;
         // A derived UID may have several archives, and the latest one with a backup is used. Only the change log and
@@ -118,80 +119,34 @@ impl EtcdBackup {
             compare::refuse_unencrypted(&store, &archive).await?;
         }
         let files = self.attachments.read().await;
-        let comparison = Comparison {
-            store: &*store,
-            archive: &archive,
-            job: &job,
-            members: &all,
-            has_operator: self.has_operator(),
-            has_derived_uid: matches!(self.owner, Owner::ByEtcd { .. }),
+        let operator = Operator::of(&self.cluster_info, &archive);
+        let has_derived_uid = matches!(self.owner, Owner::ByEtcd { .. });
+        let before_backup = BeforeBackup {
+            operator,
+            reason: job.reason,
+            has_derived_uid,
+            names_member: job.member.is_some(),
+            is_for_log: job.is_for_log(),
         };
-        // `Continues` means that etcd is not behind the archive. `Unknown` means that the comparison was not needed or
-        // not possible.
-        let history = Box::pin(comparison.history()).await?;
-        // This decides below whether the change log may need a boundary. For a job that names its member, `Continues`
-        // says nothing about the log, because the comparison leaves it out.
-        let continues_log = matches!(history, History::Continues { .. }) && job.member.is_none();
-        let left_run = match history {
-            History::OtherChanges { last_run } => Some(last_run),
-            _ => None,
-        };
-        let is_unchanged = match history {
-            History::Continues { newest } if job.reason == Reason::Scheduled => {
-                let info = self.cluster_info.read().await;
-                // `provenance` has the user's choices about other clusters' data, such as giving it up. They must get
-                // into a manifest's `ancestry`. So a backup is needed if the newest one lacks any of them, or if a
-                // store did not answer when its `ancestry` was computed.
-                ancestry::has_choices(&newest, info.provenance.as_deref())
-                    && Box::pin(comparison.is_unchanged(
-                        &newest,
-                        &files,
-                        info.spec.as_ref(),
-                        changes,
-                    ))
-                    .await
+        let history = Box::pin(history::check(before_backup, &*store, &archive, &all)).await?;
+        if let Some(newest) = &history.may_suffice {
+            let has_current_objects =
+                Box::pin(self.has_current_objects(&*store, &archive, newest, &job, &files));
+            let mut comparison =
+                Comparison { store: &*store, newest, members: &all, has_current_objects };
+            if comparison.is_unchanged(Unchanged { occasion, operator, has_derived_uid }).await {
+                if !operator.runs_process {
+                    // Warn if a restore of `latest` may not select what the user expects, given what is stored under
+                    // the cluster's name. An operator reports the data of other UIDs itself.
+                    let before = BackgroundListing::start(&store, &archive).finish().await;
+                    let new_backup = None;
+                    earlier::warn(&store, &archive, before, new_backup).await;
+                }
+                return Ok(BackupOutcome::Unchanged);
             }
-            History::Continues { .. } | History::OtherChanges { .. } | History::Unknown => false,
-            // etcd is behind the backups of a UID that the user has chosen.
-            History::LowerRevision(why) => {
-                let advice = "was it restored from an earlier backup? Pass a new --uid NAME, so that its backups count \
-                              as the newer ones";
-                return Err(BackupError::permanent("OtherCluster", format!("{why}: {advice}")));
-            }
-            // etcd is behind the archive of a UID that is derived from the cluster ID.
-            History::MaybeOtherCluster(why) => {
-                let advice = "is this another etcd with the same cluster ID, or a restored one? Pass --uid NAME to \
-                              keep its backups separate from the existing ones. If it has lost its data, restore it instead";
-                return Err(BackupError::permanent("OtherCluster", format!("{why}: {advice}")));
-            }
-            // etcd is known to belong to this archive, or its data must be stored before a recovery.
-            History::Behind(why) => {
-                tracing::warn!("etcd is behind its own backups: {why}");
-                false
-            }
-        };
-        if is_unchanged {
-            if !self.has_operator() {
-                // Warn if a restore of `latest` may not select what the user expects, given what is stored under the
-                // cluster's name. An operator reports the data of other UIDs itself.
-                let before = BackgroundListing::start(&store, &archive).finish().await;
-                let new_backup = None;
-                earlier::warn(&store, &archive, before, new_backup).await;
-            }
-            return Ok(BackupOutcome::Unchanged);
         }
-        // If etcd has gone back, a boundary in the change log keeps a restore from applying the old changes to this
-        // backup. An operator needs none: its restores change the cluster ID, and the changes of another cluster ID are
-        // never applied. Nor does a log that requests a backup, because it has already begun a new run. In both cases
-        // `history` has not compared the log, so `left_run` is `None`.
-        if let Some(run) = left_run {
-            Box::pin(log_boundary::store_after(run, &*store, &archive, &chosen, self.lock)).await?;
-        } else if !continues_log && !self.has_operator() && !job.is_for_log() {
-            Box::pin(log_boundary::store_if_etcd_has_left_log(
-                &*store, &archive, &chosen, self.lock,
-            ))
+        Box::pin(log_boundary::store(history.boundary, &*store, &archive, &chosen, self.lock))
             .await?;
-        }
         let mut failed = Vec::new();
         let Written { manifest, digest, before } = loop {
             let writing = self.write(store.clone(), &archive, &chosen, &job, &files, &progress);
@@ -215,7 +170,7 @@ impl EtcdBackup {
             );
             chosen = other;
         };
-        if !self.has_operator() {
+        if !operator.runs_process {
             // The same warnings as for an unchanged etcd, and one if the local clock differs from the store's.
             earlier::warn(&store, &archive, before, Some(&manifest)).await;
         }
@@ -223,7 +178,7 @@ impl EtcdBackup {
         // operator, `BeforeRecovery` and `Final` come from the command `once`, which deletes no member afterwards, and
         // whose credentials need not allow reading.
         let skips_read_back =
-            !self.has_operator() && matches!(job.reason, Reason::BeforeRecovery | Reason::Final);
+            !operator.runs_process && matches!(job.reason, Reason::BeforeRecovery | Reason::Final);
         let verified = if Handling::of(job.reason).is_read_back && !skips_read_back {
             Some(read_back::run(&store, &archive, manifest.id, &progress).await?)
         } else {
@@ -232,8 +187,24 @@ impl EtcdBackup {
         Ok(BackupOutcome::Stored { manifest: Box::new(manifest), digest, verified })
     }
 
-    fn has_operator(&self) -> bool {
-        !matches!(self.cluster_info, ClusterInfoSource::None)
+    /// Whether the `newest` backup has all that a new one would store besides etcd's data, and can be read.
+    async fn has_current_objects(
+        &self,
+        store: &dyn Store,
+        archive: &ArchivePath,
+        newest: &Manifest,
+        job: &BackupJob,
+        files: &Files,
+    ) -> bool {
+        let info = self.cluster_info.read().await;
+        // A service checks between its backups that the store returns their data. Without an operator, only the
+        // services `serve --standalone` and `follow` set `job.cluster`.
+        let is_service =
+            Operator::of(&self.cluster_info, archive).runs_process || job.cluster.is_some();
+        // The user's choices about other clusters' data, such as giving it up, must get into a manifest.
+        ancestry::has_choices(newest, info.provenance.as_deref())
+            && stored_objects::has_files(store, newest, files, info.spec.as_ref()).await
+            && (is_service || !stored_objects::is_withheld(store, archive, newest).await)
     }
 
     fn rate(&self, job: &BackupJob) -> Option<Rate> {
@@ -278,9 +249,15 @@ impl EtcdBackup {
         fault::point("after-data");
         // Report progress although no more bytes flow, so that the backup does not look stuck.
         progress.next_stage();
-        let keys_hash =
-            Box::pin(self.keys_hash(&*store, job, source, streamed.checked.contents.revision))
-                .await;
+        let operator = Operator::of(&self.cluster_info, archive);
+        let keys_hash = Box::pin(self.keys_hash(
+            &*store,
+            operator,
+            job,
+            source,
+            streamed.checked.contents.revision,
+        ))
+        .await;
         let sampled_keys = SampledKeys::new(streamed.key_sample.clone());
         let mut manifest = manifest::build(manifest::Inputs {
             attempt: &attempt,
@@ -306,7 +283,7 @@ impl EtcdBackup {
             lookup: &DatabaseLookup::new(&on_progress, &self.stop),
             source,
             copy: self.copy.as_deref(),
-            has_operator: self.has_operator(),
+            operator,
         };
         // The records relate this backup to those stored before. They tell readers which etcd and which Clusters came
         // earlier, and order the backups of different UIDs without clocks.
@@ -340,11 +317,12 @@ impl EtcdBackup {
     async fn keys_hash(
         &self,
         store: &dyn Store,
+        operator: Operator,
         job: &BackupJob,
         source: &ReachableMember,
         revision: u64,
     ) -> Option<u32> {
-        let is_needed = if job.is_for_log() && !self.has_operator() {
+        let is_needed = if job.is_for_log() && !operator.runs_process {
             let is_idle = |revision_now: i64| revision_now == source.status.revision;
             // The hash is not encrypted, and could confirm a guess of a small database.
             let is_unencrypted = store.keys().is_empty();
@@ -353,7 +331,7 @@ impl EtcdBackup {
         } else {
             matches!((&self.owner, job.reason), (Owner::ByEtcd { .. }, Reason::Scheduled))
         };
-        if is_needed { compare::hash(source, revision).await } else { None }
+        if is_needed { unchanged::hash(source, revision).await } else { None }
     }
 
     /// Uploads the data; the object is complete when this returns.

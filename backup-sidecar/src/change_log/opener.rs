@@ -1,4 +1,4 @@
-//! Opens a watch on a member, and begins the run that receives its changes. [`Memory`] decides whether that run continues
+//! Opens a watch on a member, and begins the run that receives its changes. [`LogStart`] decides whether that run continues
 //! the log.
 
 use std::sync::Arc;
@@ -10,6 +10,7 @@ use archive::{
     manifest::EtcdId,
     store::Store,
 };
+use async_trait::async_trait;
 use etcd::{ClusterId, MemberClient};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -28,22 +29,25 @@ use crate::clock::{now, run_id::new_id};
 use crate::lineage::log_start::{
     begin::{RestartReason, Written, begin_at},
     idle,
-    memory::{LaterBackup, Memory, StoredKeys},
+    memory::{LaterBackup, Memory},
     stored_keys::{self, later_backup},
     tail,
 };
 use crate::lineage::{
-    Owner,
+    Operator, Owner,
     destination::{Destination, is_superseded},
+    driver::{Source, decide},
     log_end::{resend::DeliveryLimit, warn_unchecked},
     present::{Present, present},
+    rules::Finding,
+    rules::log_start::{Check, LogStart, Start},
 };
 use crate::members::source::ReachableMember;
 
 /// Opens the watches for one archive.
 pub(super) struct Opener {
-    /// Set if there is no operator, which would choose the archive and correct the login.
-    pub(super) owner: Option<Owner>,
+    pub(super) operator: Operator,
+    pub(super) owner: Owner,
     pub(super) archive: ArchivePath,
     pub(super) store: Arc<dyn Store>,
     pub(super) output: Output,
@@ -76,31 +80,23 @@ impl Opener {
         let present = present(client).await?;
         let latency = asked.elapsed();
         self.memory.note_later_backup(later, &present);
-        let mut keys = Box::pin(self.compare_with_backup(member, later)).await;
-        let mut continued = match self.memory.continuation(&present) {
-            Ok(_) if keys == StoredKeys::Different => Err(RestartReason::OtherChanges),
-            Ok(written) => self.watch_after(client, written).await?,
-            Err(why) => Err(why),
-        };
-        if let Ok(Follower { written: compared, .. }) = continued
-            && keys == StoredKeys::NoDifference
+        let rule = LogStart { operator: self.operator };
+        let mut opening =
+            Opening { opener: self, member, present, later, follower: None, why: None };
+        let (start, keys) = decide(rule, &mut opening).await?;
+        // Without another reason, the keys have differed.
+        let why = opening.why.unwrap_or(RestartReason::OtherChanges);
+        let mut continued = opening.follower.filter(|_| start == Start::Continue);
+        if start == Start::ContinueIdleRun
+            && let Some((run, written)) = idle::end(&self.memory, &present)
         {
-            keys = Box::pin(self.compare_with_log(client, compared)).await;
-            if keys == StoredKeys::Different {
-                continued = Err(RestartReason::OtherChanges);
-            }
-        }
-        if let Err(why) = continued
-            && let Some((run, written)) = idle::end(&self.memory, &present, why)
-            && Box::pin(idle::is_backed_up(&*self.store, &self.archive, member, &present)).await
-        {
-            continued = Ok(Follower::begin(client.clone(), written).await?);
+            continued = Some(Follower::begin(client.clone(), written).await?);
             self.link_to(run, &written).await?;
             self.memory.note_opened(written);
         }
         let mut follower = match continued {
-            Ok(follower) => Box::pin(self.go_on(follower, &present, keys)).await,
-            Err(why) => Box::pin(self.restart(client, ClusterId(present.cluster), why)).await,
+            Some(follower) => Box::pin(self.go_on(follower, &present, keys)).await,
+            None => Box::pin(self.restart(client, ClusterId(present.cluster), why)).await,
         }?;
         follower.expect_latency(latency);
         Ok(follower)
@@ -111,33 +107,6 @@ impl Opener {
         let (reply, answer) = oneshot::channel();
         self.output.events.send(Event::Flush(reply)).await.ok()?;
         answer.await.ok()
-    }
-
-    async fn compare_with_backup(
-        &self,
-        member: &ReachableMember,
-        later: LaterBackup,
-    ) -> StoredKeys {
-        // The operator's restores change the cluster ID, so its clusters need no such check.
-        if self.owner.is_none() {
-            return StoredKeys::NoDifference;
-        }
-        // The store has just failed, so do not wait for it again.
-        if later == LaterBackup::Unknown {
-            return StoredKeys::Unknown;
-        }
-        stored_keys::compare_with_backup(&*self.store, &self.archive, member, &self.memory).await
-    }
-
-    /// Without an operator, compares keys in place of the changes that etcd could not resend. This must precede the
-    /// next change: once the log has changes of two etcds, a restore would return a mix of both.
-    async fn compare_with_log(&self, client: &MemberClient, compared: Written) -> StoredKeys {
-        if self.owner.is_none() || !self.memory.has_uncompared_changes(&compared) {
-            return StoredKeys::NoDifference;
-        }
-        let Self { store, archive, memory, .. } = self;
-        stored_keys::compare_with_log(&**store, archive, client, memory, compared.end, self.flush())
-            .await
     }
 
     /// Watches from shortly before the end of the log, and compares the resent changes with it.
@@ -165,19 +134,19 @@ impl Opener {
         &mut self,
         follower: Follower,
         present: &Present,
-        keys: StoredKeys,
+        keys: Finding,
     ) -> Result<Follower, Interruption> {
         let written = Written { raft_index: present.raft_index, ..follower.written };
         // The operator's restores change the cluster ID, so its clusters need no such check.
         let is_unchecked =
-            self.owner.is_some() && self.memory.is_unchecked(&written, present, keys);
+            !self.operator.runs_process && self.memory.is_unchecked(&written, present, keys);
         if let Some((earlier, _)) = self.memory.end
             && self.memory.is_new_process()
         {
             self.link_to(earlier, &written).await?;
         }
         // A restart would be safe from a mix of two etcds, but would cost a healthy one the writes of each outage.
-        if keys == StoredKeys::Unknown && self.memory.is_cut_short(&written) {
+        if keys == Finding::Unknown && self.memory.is_cut_short(&written) {
             let obstacle = "etcd has compacted them, and their keys could not be compared";
             warn_unchecked(&*self.store, &self.archive, obstacle, written.end.revision);
         }
@@ -206,7 +175,7 @@ impl Opener {
 
     /// Each process writes its own run.
     async fn link_to(&mut self, earlier: RunId, written: &Written) -> Result<(), Interruption> {
-        let needs_backup = is_superseded(self.owner.as_ref(), &self.store, &self.archive).await?;
+        let needs_backup = is_superseded(&self.owner, &self.store, &self.archive).await?;
         let run = new_id(now(), self.memory.newest_run());
         let continues = Some(Place::new(earlier, &written.end));
         self.begin_run(RunInfo { continues, ..self.run_info(run, written) }, written.end).await?;
@@ -281,7 +250,10 @@ impl Opener {
         client: &MemberClient,
         cluster: ClusterId,
     ) -> Result<(Present, Option<Destination>), Interruption> {
-        let Some(owner) = &self.owner else { return Ok((present(client).await?, None)) };
+        if self.operator.runs_process {
+            return Ok((present(client).await?, None));
+        }
+        let owner = &self.owner;
         let destination =
             Destination::read(owner, &*self.store, cluster, Some(&self.archive)).await?;
         let present = present(client).await?;
@@ -308,5 +280,60 @@ impl Opener {
         self.output.events.send(begin).await.map_err(|_| Interruption::End(Ending::Crashed))?;
         self.memory.run = Some(id);
         Ok(())
+    }
+}
+
+/// The checks before one watch.
+struct Opening<'a> {
+    opener: &'a mut Opener,
+    member: &'a ReachableMember,
+    present: Present,
+    later: LaterBackup,
+    /// The watch that has resent the log's last changes.
+    follower: Option<Follower>,
+    /// Why no watch can do that.
+    why: Option<RestartReason>,
+}
+
+#[async_trait]
+impl Source for Opening<'_> {
+    type Check = Check;
+    type Error = Interruption;
+
+    async fn fetch(&mut self, check: Check) -> Result<Finding, Interruption> {
+        let Self { member, present, .. } = *self;
+        let Opener { operator, store, archive, memory, .. } = &*self.opener;
+        Ok(match check {
+            // The store has just failed, so do not wait for it again.
+            Check::BackupKeys if self.later == LaterBackup::Unknown => Finding::Unknown,
+            Check::BackupKeys => {
+                stored_keys::compare_with_backup(&**store, archive, member, memory).await
+            }
+            Check::Position => {
+                self.why = memory.continuation(&present).err();
+                Finding::agrees_if(self.why.is_none())
+            }
+            Check::Resent => {
+                if let Ok(written) = memory.continuation(&present) {
+                    match self.opener.watch_after(&member.client, written).await? {
+                        Ok(follower) => self.follower = Some(follower),
+                        Err(why) => self.why = Some(why),
+                    }
+                }
+                Finding::agrees_if(self.follower.is_some())
+            }
+            Check::LoggedKeys => match self.follower.as_ref().map(|it| it.written) {
+                Some(compared) if memory.has_uncompared_changes(&compared) => {
+                    let (client, end, flush) = (&member.client, compared.end, self.opener.flush());
+                    stored_keys::compare_with_log(&**store, archive, client, memory, end, flush)
+                        .await
+                }
+                _ => Finding::Agrees,
+            },
+            Check::IdleRun => Finding::agrees_if(
+                idle::end(memory, &present).is_some()
+                    && idle::is_backed_up(&**store, archive, *operator, member, &present).await,
+            ),
+        })
     }
 }

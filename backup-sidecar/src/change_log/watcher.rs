@@ -47,7 +47,8 @@ impl Watcher {
             let replaced = self.cluster_info.announced().next();
             let Err(interruption) = Box::pin(self.watch()).await;
             // A login that has worked before may work again, for instance after the user is recreated.
-            let is_first_login = self.opener.owner.is_some() && self.opener.memory.is_new_process();
+            let is_first_login =
+                !self.opener.operator.runs_process && self.opener.memory.is_new_process();
             match interruption.refusal() {
                 Some(refusal) if is_first_login => return Ending::Failed(refusal),
                 // Has the state of the users read at once.

@@ -1,37 +1,18 @@
-//! Compares etcd with the newest backup in the archive: is it the same cluster, and has anything changed?
-//!
-//! The cluster ID of etcd is not enough: it is a hash of the first members' URLs and token, so a cluster that was
-//! recreated or restored with the same ones has the same ID (see `archive::layout`). But within one cluster the
-//! revision and the raft index only grow, and the same revision has the same hash of all keys.
-//!
-//! An *archive* is the folder with the backups of one UID, and a cluster's name can have several. The *change log*
-//! stores etcd's writes between backups, in uninterrupted *runs* that consist of *pieces*. A store's `keys()` are its
-//! encryption keys. [`Progress`] is how far an etcd has come: a revision and a raft index, or with `Progress::at` a
-//! revision alone.
-//!
-//! The *newest* backup of an archive has the highest revision, and the start time only breaks a tie.
+//! Reads the newest backup, and compares etcd's revision with it and with the change log.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::internal::Progress;
+use api::internal::{Progress, Regression};
 use archive::{
-    catalogue,
-    internal::Extensions,
-    inventory::Usability,
-    layout::ArchivePath,
-    log,
-    manifest::Manifest,
-    store::{Span, Store},
+    catalogue, internal::Extensions, inventory::Usability, layout::ArchivePath, log,
+    manifest::Manifest, store::Store,
 };
 
-use super::earlier;
+use super::{earlier, rules::Finding};
 use crate::error::BackupError;
 use crate::members::source::ReachableMember;
 
-/// Enough for a database of 8 GB.
-const HASH_TIMEOUT: Duration = Duration::from_mins(1);
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Turns an error that a retry would not fix, such as a damaged object or a missing key, into `Ok(None)`.
@@ -65,7 +46,7 @@ pub(crate) async fn newest(
 }
 
 /// Like [`newest`], for backups that are already listed.
-pub(crate) async fn newest_in(
+pub(super) async fn newest_in(
     store: &dyn Store,
     backups: &[catalogue::Listed],
 ) -> Result<Option<Manifest>, BackupError> {
@@ -144,87 +125,20 @@ async fn warn_of_other_keys(store: &dyn Store, newest: &catalogue::Listed) {
     }
 }
 
-/// Whether the backup is from these members' cluster, lists each of them, and has exactly the revision and raft index
-/// of the most advanced one. This is the normal test for skipping a scheduled backup. It needs the raft index because a
-/// change of users does not raise the revision. Two clusters may agree in all of that, see [`has_same_keys`].
-pub(crate) fn is_unchanged(newest: &Manifest, members: &[ReachableMember]) -> bool {
-    let position = |member: &ReachableMember| (member.status.raft_applied_index, revision(member));
-    let backed_up = (newest.raft_applied_index, newest.revision);
-    let has_same_id =
-        |member: &ReachableMember| member.status.cluster_id.0 == newest.cluster.etcd_cluster_id.0;
-    let member_ids: BTreeSet<_> = newest.members.iter().map(|member| member.id.0).collect();
-    let is_member = |member: &ReachableMember| member_ids.contains(&member.status.member_id.0);
-    members.iter().all(|member| has_same_id(member) && is_member(member))
-        && members.iter().map(position).max() == Some(backed_up)
-}
-
-/// Whether the backup lists this member of its cluster, and the member still has the backup's revision and etcd
-/// version. A new member or an upgrade calls for a new backup, although neither changes the revision.
-///
-/// This is the test for when a change log starts. Unlike `is_unchanged`, it accepts a higher raft index, because the
-/// log's own logins and polls of the auth status raise that. It therefore misses a change of users, and callers also
-/// require `can_compare_users`.
-pub(crate) fn has_stayed_at(newest: &Manifest, member: &ReachableMember) -> bool {
-    let status = &member.status;
-    status.cluster_id.0 == newest.cluster.etcd_cluster_id.0
-        && newest.members.iter().any(|known| known.id.0 == status.member_id.0)
-        && revision(member) == newest.revision
-        && status.version == newest.source.etcd_version
-        && status.raft_applied_index >= newest.raft_applied_index
-}
-
-/// Whether the change log can notice that users have changed since the backup. It polls etcd's auth revision and
-/// compares it with the manifest's, which is recorded only if authentication is enabled. An etcd that is still at auth
-/// revision 1 needs no record, because it never had users.
-pub(crate) async fn can_compare_users(newest: &Manifest, member: &ReachableMember) -> bool {
-    Extensions::of(newest).auth_revision.valid().is_some()
-        || member.client.auth_state().await.is_ok_and(|state| state.revision <= 1)
-}
-
-/// Whether the store fails to return the first byte of the backup's data, as in cold storage. A denied read does not
-/// count, because credentials need not allow reading.
-pub(crate) async fn is_withheld(
-    store: &dyn Store,
-    archive: &ArchivePath,
+/// Compares a revision, and a Raft index if there is one, with those of a backup.
+pub(super) fn position(
+    revision: u64,
+    raft_index: Option<u64>,
     backup: &Manifest,
-) -> bool {
-    let reading = async {
-        store.get(&archive.object(backup.id, &backup.stored.object)?, Span::between(0, 1)).await
+) -> (Finding, Option<Regression>) {
+    let now = raft_index.map_or(Progress::at(revision), |index| Progress::new(revision, index));
+    let regression = now.gone_back_from(Progress::new(backup.revision, backup.raft_applied_index));
+    let finding = match regression {
+        Some(_) if revision < backup.revision => Finding::LowerRevision,
+        Some(_) => Finding::LowerRaftIndex,
+        None => Finding::Agrees,
     };
-    reading.await.is_err_and(|error| !matches!(error, archive::Error::Denied { .. }))
-}
-
-/// The hash of all keys up to this revision, if the member can compute it.
-pub(crate) async fn hash(source: &ReachableMember, revision: u64) -> Option<u32> {
-    let revision = i64::try_from(revision).ok()?;
-    let hash = source.client.hash_of_keys(revision, HASH_TIMEOUT).await;
-    if let Err(error) = &hash {
-        tracing::warn!(%error, "etcd did not return a hash of its keys, so the next scheduled backup is stored even \
-                                if nothing has changed");
-    }
-    hash.ok().map(|keys| keys.hash)
-}
-
-/// Whether the most advanced member's keys have the same hash as in the newest backup. False if a hash is missing.
-pub(crate) async fn has_same_keys(newest: &Manifest, members: &[ReachableMember]) -> bool {
-    let Some(member) = members.iter().max_by_key(|member| member.status.raft_applied_index) else {
-        return false;
-    };
-    let Some(backed_up) = newest.keys_hash else { return false };
-    hash(member, newest.revision).await == Some(backed_up)
-}
-
-/// Explains how etcd is behind the newest backup, which means that it is another cluster or was restored. `None` if it
-/// is not behind. Raft indexes are compared only if the cluster ID is the same.
-pub(crate) fn why_other_cluster(newest: &Manifest, members: &[ReachableMember]) -> Option<String> {
-    let has_same_id =
-        members.iter().all(|member| member.status.cluster_id.0 == newest.cluster.etcd_cluster_id.0);
-    let applied = members.iter().map(|member| member.status.raft_applied_index).max()?;
-    let revision = members.iter().map(revision).max()?;
-    went_back(
-        newest,
-        if has_same_id { Progress::new(revision, applied) } else { Progress::at(revision) },
-    )
+    (finding, regression)
 }
 
 /// Explains how etcd is behind the end of the archive's change log, or returns `None` if it is not. Such an etcd has
@@ -242,7 +156,7 @@ pub(crate) async fn why_behind_log(
 /// Explains how etcd is behind the last of the `runs` that have its cluster ID. A new backup would join that run's
 /// *history* (one etcd between two restores), and a restore never applies the runs of another history or cluster ID
 /// to it.
-pub(crate) async fn why_behind_runs(
+pub(super) async fn why_behind_runs(
     runs: &[log::Run],
     member: &ReachableMember,
 ) -> Result<Option<String>, BackupError> {
@@ -256,7 +170,7 @@ pub(crate) async fn why_behind_runs(
     // A run without pieces ends at the revision after which it began.
     let last_revision = run.pieces.iter().map(|piece| piece.name.last).max().or(info.after);
     let Some(end) = last_revision.map(Progress::at) else { return Ok(None) };
-    if Progress::at(revision(member)).gone_back_from(end).is_none() {
+    if Progress::at(member.status.revision).gone_back_from(end).is_none() {
         return Ok(None);
     }
     // A running log may have moved on since the member's status was read, so confirm with a linearizable read.
@@ -264,23 +178,6 @@ pub(crate) async fn why_behind_runs(
     let now = now.map_err(|error| BackupError::new(error.reason(), error))?;
     let difference = Progress::at(now.revision).gone_back_from(end);
     Ok(difference.map(|difference| format!("the change log has {difference}")))
-}
-
-/// Explains that etcd's revision is lower than the newest backup's, if it is. Backups are ordered by revision, so a new
-/// backup would count as an older one.
-pub(crate) fn why_lower_revision(newest: &Manifest, members: &[ReachableMember]) -> Option<String> {
-    went_back(newest, Progress::at(members.iter().map(revision).max()?))
-}
-
-/// Describes how `now` is behind the newest backup. `None` if it is not behind.
-fn went_back(newest: &Manifest, now: Progress) -> Option<String> {
-    let difference =
-        now.gone_back_from(Progress::new(newest.revision, newest.raft_applied_index))?;
-    Some(format!("the newest backup, {}, has {difference}", newest.id))
-}
-
-fn revision(member: &ReachableMember) -> u64 {
-    u64::try_from(member.status.revision).unwrap_or_default()
 }
 
 #[cfg(test)]

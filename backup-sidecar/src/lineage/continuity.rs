@@ -1,33 +1,30 @@
-//! Decides whether a new backup continues the history of the previous backup.
-//!
-//! A *history* is one etcd for as long as its revisions continue. A restore or a loss of data begins a new history, but
-//! can keep the cluster ID. So the members, the revision and the change log (the writes stored between backups) are
-//! checked too. Without an operator, keys are also compared, in three ways:
-//!
-//! - A manifest's *sample* is one hash of the first keys. It can be checked until etcd compacts that revision.
-//! - Its [`Fingerprints`] are hashes of single keys, which can still be checked after a compaction.
-//! - [`super::logged_keys`] looks single keys up in the change log.
+//! Compares a new snapshot with the previous backup.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
-use api::internal::Progress;
+use anyhow::{Result, bail};
 use archive::{
     digest::Digest,
-    internal::{Extensions, Field, Fingerprints},
-    layout::{ArchivePath, OUTSIDE_KUBERNETES},
+    internal::{Extensions, Field, Fingerprints, LiveKey},
+    layout::ArchivePath,
     log::RunInfo,
     manifest::{Manifest, Reason},
     store::Store,
 };
 use archive_reader::{Backup, Inventory};
+use async_trait::async_trait;
 use encryption::KeyId;
 use etcd::{Error, Fingerprint, MemberId};
 
-use super::compare::readable;
+use super::compare::{position, readable};
+use super::driver::{Source, decide};
 use super::earlier_database::DatabaseLookup;
 use super::fingerprints::{Evidence, ReadKeys, SampledKeys};
+use super::logged_keys::LogPart;
+use super::operator::Operator;
+use super::rules::Finding;
+use super::rules::after_snapshot::{AfterSnapshot, Check, Verdict};
 use crate::cluster_archive::both::CopyArchive;
 use crate::members::source::ReachableMember;
 
@@ -38,7 +35,6 @@ const READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// A backup that is about to be committed.
 pub(crate) struct NewBackup<'a> {
     pub(crate) store: &'a Arc<dyn Store>,
-    /// The folder with the backups of this cluster's UID.
     pub(crate) archive: &'a ArchivePath,
     pub(crate) manifest: &'a Manifest,
     /// The member that sent the snapshot.
@@ -47,29 +43,23 @@ pub(crate) struct NewBackup<'a> {
     pub(crate) sampled_keys: &'a SampledKeys,
     /// Looks keys up in the database of an earlier backup.
     pub(crate) lookup: &'a DatabaseLookup<'a>,
-    /// The second store, to which backups are copied.
     pub(crate) copy: Option<&'a CopyArchive>,
-    /// Whether this process is a Cluster's sidecar. `is_managed` also covers other commands that back up a Cluster.
-    pub(crate) has_operator: bool,
+    pub(crate) operator: Operator,
 }
 
 impl NewBackup<'_> {
-    /// Whether the etcd belongs to a Cluster of the operator: this process is its sidecar, or was given a Kubernetes
-    /// namespace. It then needs fewer checks, because the operator tracks the members and each new cluster ID, and
-    /// reports the data of other UIDs.
-    pub(super) fn is_managed(&self) -> bool {
-        self.has_operator || self.archive.namespace() != OUTSIDE_KUBERNETES
-    }
-
     pub(super) fn has_cluster_id_of(&self, previous: &Manifest) -> bool {
         previous.cluster.etcd_cluster_id == self.manifest.cluster.etcd_cluster_id
     }
 
-    /// Whether the source may have no quorum, as before a recovery or a deletion. Such a member may lag behind, and
-    /// cannot answer a linearizable read.
-    pub(super) fn may_lack_quorum(&self) -> bool {
-        self.source.status.leader.is_none()
-            || matches!(self.manifest.reason, Reason::BeforeRecovery | Reason::Final)
+    pub(super) fn rule(&self) -> AfterSnapshot {
+        let status = &self.source.status;
+        AfterSnapshot {
+            operator: self.operator,
+            may_lack_quorum: status.leader.is_none()
+                || matches!(self.manifest.reason, Reason::BeforeRecovery | Reason::Final),
+            can_read_linearizably: status.leader.is_some() && !status.is_learner,
+        }
     }
 
     /// Whether this backup is from the same history as the earlier `backup`, whose manifest is `previous`. `stored` is
@@ -80,66 +70,26 @@ impl NewBackup<'_> {
         previous: &Manifest,
         stored: &Inventory,
     ) -> Result<bool> {
-        let extensions = Extensions::of(previous);
-        let has_broken = !self.has_cluster_id_of(previous)
-            || !self.is_managed() && has_lost_majority(&voters(previous), &voters(self.manifest))
-            || self.is_behind(previous).await?
-            || self.compares_sample()
-                && has_other_keys(&**self.store, self.source, previous).await?
-            || self.has_log_restarted_since(previous, &extensions, stored).await?
-            || Box::pin(self.contradicts(backup, previous)).await?
-            || Box::pin(self.contradicts_log(backup, stored)).await?;
-        Ok(!has_broken)
-    }
-
-    /// Whether etcd has a lower revision or Raft index than the `previous` backup.
-    async fn is_behind(&self, previous: &Manifest) -> Result<bool> {
-        let earlier = Progress::new(previous.revision, previous.raft_applied_index);
-        // Either counter suffices.
-        let is_behind_previous = |now: Progress| now.gone_back_from(earlier).is_some();
-        let of_snapshot = Progress::new(self.manifest.revision, self.manifest.raft_applied_index);
-        if !is_behind_previous(of_snapshot) {
-            return Ok(false);
-        }
-        if self.may_lack_quorum() {
-            // A managed member is assumed to lag, because the operator also backs up such members. For others, a lower
-            // Raft index alone proves nothing, and `contradicts` decides by comparing keys.
-            let is_only_raft_index_lower = self.manifest.revision >= previous.revision;
-            if self.is_managed() || is_only_raft_index_lower {
-                return Ok(false);
+        let mut pair = Pair { new: self, backup, previous, stored, uncovered: Vec::new() };
+        match decide(self.rule(), &mut pair).await? {
+            // The manifest then records that the check is incomplete, and the next backup repeats it.
+            Verdict::MayLag => {
+                bail!("the member is behind the last backup, and may only be lagging")
             }
-            // Only the linearizable read below can tell a member that lags from an emptied etcd. This error does not
-            // fail the backup: its manifest records that the check is incomplete, and the next backup repeats it.
-            let status = &self.source.status;
-            let can_read_linearizably = status.leader.is_some() && !status.is_learner;
-            ensure!(
-                can_read_linearizably,
-                "the member is behind the last backup, and may only be lagging"
-            );
+            verdict => Ok(verdict == Verdict::Continues),
         }
-        // Another process may have taken `previous` after this snapshot, so ask etcd for its present state.
-        let client = &self.source.client;
-        // `moment` is a linearizable read of the revision. If etcd refuses either call, the snapshot's revision
-        // decides. If only its Raft index is lower, the member may just lag, so the other checks of `continues` decide.
-        let moment = unless_refused(client.moment(READ_TIMEOUT).await)?;
-        let status = unless_refused(client.status().await)?;
-        let now =
-            moment.zip(status).map(|(it, status)| Progress::new(it.revision, status.raft_index));
-        let without_raft_index = Progress::at(self.manifest.revision);
-        Ok(is_behind_previous(now.unwrap_or(without_raft_index)))
     }
 
-    /// Whether the change log has found another history since the `previous` backup. The log then starts a new *run*
-    /// (an uninterrupted part), and marks that run.
+    /// Whether the change log has found another history since the `previous` backup. It then starts a marked run.
     async fn has_log_restarted_since(
         &self,
         previous: &Manifest,
-        extensions: &Extensions,
         stored: &Inventory,
     ) -> Result<bool> {
         // The last run that was listed when `previous` was taken (`follows` records that listing), or else the run that
         // has the revision of `previous`. Without either, the start times decide.
-        let seen = extensions.follows.valid().and_then(|it| it.seen(self.archive.uid())?.log);
+        let follows = Extensions::of(previous).follows;
+        let seen = follows.valid().and_then(|it| it.seen(self.archive.uid())?.log);
         let last_known_run =
             seen.map(|end| end.run).or(previous.log.as_ref().map(|place| place.run));
         for run in stored.runs_of(self.archive).iter().map(|stored| stored.run.id) {
@@ -159,15 +109,10 @@ impl NewBackup<'_> {
         Ok(false)
     }
 
-    /// Whether this backup gets a sample, and is checked against that of the previous backup. Reading it needs a quorum.
-    fn compares_sample(&self) -> bool {
-        !self.is_managed() && !self.may_lack_quorum()
-    }
-
     /// Reads the keys for the fingerprints from the member's own data, which needs no quorum. `None` for a managed etcd,
     /// or if etcd refuses the reads.
     pub(super) async fn live_keys(&self) -> Result<Option<&ReadKeys>> {
-        if self.is_managed() {
+        if self.operator.manages_etcd() {
             return Ok(None);
         }
         Ok(unless_refused(
@@ -175,24 +120,24 @@ impl NewBackup<'_> {
         )?)
     }
 
-    /// Whether etcd has a key that cannot be from the history of the earlier `backup`. The fingerprints in its
-    /// manifest, `previous`, decide. If they cannot, its database is downloaded.
-    async fn contradicts(&self, backup: &Backup, previous: &Manifest) -> Result<bool> {
-        // `is_behind` has accepted the lower revision, as when another process took `previous` after this snapshot.
-        // Keys may have been deleted in between, so they prove nothing.
-        if previous.revision > self.manifest.revision {
+    /// Whether etcd has a key that cannot be from the history of the change log after the `earlier` backup. That backup
+    /// may be almost empty, because it is often taken before the application starts. Only the log then has the data.
+    async fn contradicts_log(&self, earlier: &Backup, stored: &Inventory) -> Result<bool> {
+        let after = earlier.id.revision();
+        let mut listed = stored.runs_of(&earlier.archive).iter().flat_map(|it| &it.run.pieces);
+        // Skip the listing below if no piece is newer than the backup.
+        if listed.all(|piece| piece.name.last <= after) {
             return Ok(false);
         }
-        let Some(live) = self.live_keys().await? else { return Ok(false) };
-        let (store, client) = (self.store, &self.source.client);
-        let comparing = self.sampled_keys.compare(&**store, client, live, previous, self.manifest);
-        match unless_refused(Box::pin(comparing).await)? {
-            Some(Evidence::Contradiction) => Ok(true),
-            Some(Evidence::Inconclusive(keys)) => {
-                self.lookup.contradicts(store, backup, keys).await
-            }
-            Some(Evidence::NoContradiction) | None => Ok(false),
-        }
+        let Some(sampled) = self.live_keys().await? else { return Ok(false) };
+        let Some(log) = LogPart::after(&**self.store, earlier).await? else { return Ok(false) };
+        // The few keys in `sampled` may all be newer than the log, so add some that are not.
+        let (client, revision) = (&self.source.client, self.manifest.revision);
+        let created = self.sampled_keys.created_in(&log.revisions, client, revision).await;
+        // If etcd refuses the reads for good, go on without these keys.
+        let created = unless_refused(created)?.unwrap_or_default();
+        let keys = [sampled.live.as_slice(), &created].concat();
+        Ok(log.contradicts(&**self.store, &earlier.archive, &keys).await?)
     }
 
     /// The fingerprints for this backup's manifest. They are absent if the keys were not read.
@@ -203,11 +148,72 @@ impl NewBackup<'_> {
 
     /// The [`sample`] for this backup's manifest.
     pub(super) async fn sample(&self) -> Result<Option<Digest>> {
-        if !self.compares_sample() {
+        if !self.rule().compares_first_keys() {
             return Ok(None);
         }
         let key = self.store.keys().current();
         sample(&**self.store, self.source, self.manifest.revision, key).await
+    }
+}
+
+/// The new backup and an earlier one, as in [`NewBackup::continues`].
+struct Pair<'a> {
+    new: &'a NewBackup<'a>,
+    backup: &'a Backup,
+    previous: &'a Manifest,
+    stored: &'a Inventory,
+    /// The keys that only the earlier backup's database can confirm.
+    uncovered: Vec<LiveKey>,
+}
+
+#[async_trait]
+impl Source for Pair<'_> {
+    type Check = Check;
+    type Error = anyhow::Error;
+
+    async fn fetch(&mut self, check: Check) -> Result<Finding> {
+        let Self { new, backup, previous, stored, .. } = *self;
+        let NewBackup { store, manifest, source, sampled_keys, lookup, .. } = *new;
+        let client = &source.client;
+        let differs = match check {
+            Check::ClusterId => !new.has_cluster_id_of(previous),
+            Check::Voters => has_lost_majority(&voters(previous), &voters(manifest)),
+            Check::Snapshot => {
+                return Ok(position(
+                    manifest.revision,
+                    Some(manifest.raft_applied_index),
+                    previous,
+                )
+                .0);
+            }
+            Check::Present => {
+                let moment = unless_refused(client.moment(READ_TIMEOUT).await)?;
+                let status = unless_refused(client.status().await)?;
+                let Some((moment, status)) = moment.zip(status) else {
+                    return Ok(Finding::Unknown);
+                };
+                return Ok(position(moment.revision, Some(status.raft_index), previous).0);
+            }
+            Check::FirstKeys => has_other_keys(&**store, source, previous).await?,
+            Check::LogRuns => new.has_log_restarted_since(previous, stored).await?,
+            Check::Fingerprints => {
+                let Some(live) = new.live_keys().await? else { return Ok(Finding::Agrees) };
+                let comparing = sampled_keys.compare(&**store, client, live, previous, manifest);
+                match unless_refused(Box::pin(comparing).await)? {
+                    Some(Evidence::Contradiction) => true,
+                    Some(Evidence::Inconclusive(keys)) => {
+                        self.uncovered = keys;
+                        return Ok(Finding::Unknown);
+                    }
+                    Some(Evidence::NoContradiction) | None => false,
+                }
+            }
+            Check::Database => {
+                lookup.contradicts(store, backup, std::mem::take(&mut self.uncovered)).await?
+            }
+            Check::LoggedKeys => Box::pin(new.contradicts_log(backup, stored)).await?,
+        };
+        Ok(Finding::agrees_if(!differs))
     }
 }
 

@@ -83,11 +83,11 @@ impl Destination {
 /// Whether a restore would prefer a backup of another etcd cluster, as after a restore that was reverted. With a UID of
 /// the user's choice, the other archives belong to other clusters.
 pub(crate) async fn is_superseded(
-    owner: Option<&Owner>,
+    owner: &Owner,
     store: &Arc<dyn Store>,
     archive: &ArchivePath,
 ) -> Result<bool, BackupError> {
-    let Some(Owner::ByEtcd { .. }) = owner else { return Ok(false) };
+    let Owner::ByEtcd { .. } = owner else { return Ok(false) };
     let newest = compare::newest_of_name(store, archive).await?;
     Ok(newest.is_some_and(|newest| newest.archive != *archive))
 }

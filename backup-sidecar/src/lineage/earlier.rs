@@ -1,14 +1,8 @@
 //! Lists what is already stored under a cluster's name, and relates a new backup to it.
 //!
-//! A name has one *archive* (folder of backups) for each UID, and a restore of `latest` takes the newest backup of them
-//! all. To order archives without clocks, each manifest records in [`Follows`] what was stored before it. This module
-//! builds that record, and warns if `latest` may not mean what the user expects.
-//!
-//! Within an archive, the *newest* backup has the highest ID, and IDs sort by revision, then by time.
-//! `catalog.latest()` is what `latest` selects: the newest backup of all archives that is not known to be damaged.
-//!
-//! The *copy* is the optional second store. The *change log* stores etcd's writes between backups, in *runs*.
-//! *Attached files* are small files, such as Secrets, that are stored beside a backup's snapshot.
+//! A restore of `latest` takes the newest backup of all archives of a name that is not known to be damaged. To order
+//! archives without clocks, each manifest records in [`Follows`] what was stored before it. This module builds that
+//! record, and warns if `latest` may not mean what the user expects.
 
 use std::slice;
 use std::sync::Arc;

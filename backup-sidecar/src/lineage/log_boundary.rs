@@ -1,10 +1,9 @@
 //! Separates a new backup from the change log of an earlier history.
 //!
-//! The *change log* stores etcd's writes between backups, in *runs*. After a restore or a loss of data, etcd uses the
-//! log's revision numbers again for other changes. A log that is running notices that, and begins a run that is marked
-//! as another history. If none has done so, the backup stores such a run itself, without any changes: a *boundary*.
-//! Otherwise a restore would apply the earlier etcd's changes to this backup, or this backup would hide that they are
-//! lost.
+//! After a restore or a loss of data, etcd uses the log's revision numbers again for other changes. A log that is
+//! running notices that, and begins a run that is marked as another history. If none has done so, the backup stores such
+//! a run itself, without any changes: a *boundary*. Otherwise a restore would apply the earlier etcd's changes to this
+//! backup, or this backup would hide that they are lost.
 
 use archive::{
     Error,
@@ -20,31 +19,32 @@ use crate::clock::{now, run_id::new_id};
 use crate::error::BackupError;
 use crate::members::source::ReachableMember;
 
-/// Stores a boundary if etcd is behind the end of the archive's change log, or has other changes there.
-///
-/// A failed check only gets a warning, because it needs a quorum, which a backup before a recovery lacks.
-pub(crate) async fn store_if_etcd_has_left_log(
-    store: &dyn Store,
-    archive: &ArchivePath,
-    member: &ReachableMember,
-    lock: Option<SignedDuration>,
-) -> Result<(), Error> {
-    let checked = compare::retried(|| last_run_if_left(store, archive, member)).await;
-    // The outer `None` means that the check failed twice, and the inner one that no boundary is needed.
-    let Some(Some(last_run)) = checked else { return Ok(()) };
-    store_after(last_run, store, archive, member, lock).await
+/// Whether a backup needs a boundary.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Boundary {
+    None,
+    After(RunId),
+    /// A failed check only gets a warning, because it needs a quorum, which a backup before a recovery lacks.
+    IfEtcdHasLeftLog,
 }
 
-/// Stores a boundary after the log's `last_run`. The manifest of the next backup then names the boundary. `lock` is the
-/// time for which the store locks each backup. The boundary is locked as long, because a restore of that backup needs
-/// it.
-pub(crate) async fn store_after(
-    last_run: RunId,
+/// Stores the boundary, which the manifest of the next backup then names. `lock` is the time for which the store locks
+/// each backup. The boundary is locked as long, because a restore of that backup needs it.
+pub(crate) async fn store(
+    boundary: Boundary,
     store: &dyn Store,
     archive: &ArchivePath,
     member: &ReachableMember,
     lock: Option<SignedDuration>,
 ) -> Result<(), Error> {
+    let last_run = match boundary {
+        Boundary::None => None,
+        Boundary::After(run) => Some(run),
+        Boundary::IfEtcdHasLeftLog => {
+            compare::retried(|| last_run_if_left(store, archive, member)).await.flatten()
+        }
+    };
+    let Some(last_run) = last_run else { return Ok(()) };
     // The ID sorts after `last_run` even if a clock is wrong, because the order of runs tells the histories apart.
     let (id, status) = (new_id(now(), Some(last_run)), &member.status);
     let mut boundary = RunInfo {
@@ -66,7 +66,7 @@ async fn last_run_if_left(
     member: &ReachableMember,
 ) -> Result<Option<RunId>, BackupError> {
     let runs = log::list(store, archive).await?;
-    let is_behind = compare::why_behind_runs(&runs, member).await?.is_some();
-    let has_left = is_behind || log_end::has_other_changes(store, archive, &runs, member).await?;
-    Ok(runs.last().filter(|_| has_left).map(|run| run.id))
+    let checked_until = None;
+    let departure = log_end::departure(store, archive, &runs, member, checked_until).await?;
+    Ok(departure.and(runs.last()).map(|run| run.id))
 }

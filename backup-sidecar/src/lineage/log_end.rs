@@ -1,7 +1,7 @@
 //! Checks whether etcd has made the last changes of the stored change log.
 //!
-//! The *change log* stores etcd's writes between backups. An etcd that was emptied or restored may pass the log's last
-//! revision before anything sees it. It then has other changes under the same revision numbers.
+//! An etcd that was emptied or restored may pass the log's last revision before anything sees it. It then has other
+//! changes under the same revision numbers.
 
 use std::fmt::Display;
 
@@ -9,12 +9,12 @@ use archive::{
     catalogue,
     inventory::Usability,
     layout::{ArchivePath, BackupId},
-    log::{self, Position, Run},
+    log::{self, Position, Run, RunId},
     store::Store,
 };
 use etcd::{Error, MAX_BEHIND, WatchEnd};
 
-use super::compare::readable;
+use super::compare::{readable, why_behind_runs};
 use crate::error::BackupError;
 use crate::members::source::ReachableMember;
 use last_changes::{LastChanges, first_to_compare};
@@ -28,32 +28,47 @@ pub(crate) mod resend;
 /// The start of the warnings about a comparison that is not possible. They go on with "in STORE holds".
 const UNCHECKED: &str = "cannot check whether etcd still has the writes that only the change log";
 
-/// Whether the member's changes differ from the log's last ones. The member must not be behind the log.
+/// How etcd has left the change log.
+pub(super) enum Departure {
+    /// The text says by how much.
+    Behind(String),
+    OtherChanges {
+        last_run: RunId,
+    },
+}
+
+/// Compares the member with the log's last revision. If that is above `checked_until`, also compares the last changes.
 ///
-/// False if they cannot be compared for a reason that a retry would not change. It then warns, unless a backup has
-/// these changes too.
-pub(crate) async fn has_other_changes(
+/// `None` if they match, or cannot be compared for a reason that a retry would not change. It then warns, unless a
+/// backup has these changes too.
+pub(super) async fn departure(
     store: &dyn Store,
     archive: &ArchivePath,
     runs: &[Run],
     member: &ReachableMember,
-) -> Result<bool, BackupError> {
+    checked_until: Option<u64>,
+) -> Result<Option<Departure>, BackupError> {
+    if let Some(why) = why_behind_runs(runs, member).await? {
+        return Ok(Some(Departure::Behind(why)));
+    }
+    let Some(last) = runs.last().filter(|_| last_revision(runs) > checked_until) else {
+        return Ok(None);
+    };
     match compare(store, archive, runs, member).await? {
-        Compared::NoDifference => Ok(false),
-        Compared::Different => Ok(true),
+        Compared::NoDifference => {}
+        Compared::Different => return Ok(Some(Departure::OtherChanges { last_run: last.id })),
         Compared::Impossible(obstacle) => {
             if let Some(revision) = end_without_backup(store, archive, runs).await? {
                 warn_unchecked(store, archive, obstacle, revision);
             }
-            Ok(false)
         }
         Compared::Unreadable(error) => {
             if end_without_backup(store, archive, runs).await?.is_some() {
                 tracing::warn!("{UNCHECKED} in {} holds: {error}", store.name());
             }
-            Ok(false)
         }
     }
+    Ok(None)
 }
 
 /// Warns that the log's changes up to `revision` were not compared with etcd, and that no backup has them.
@@ -85,7 +100,7 @@ async fn end_without_backup(
 }
 
 /// The revision of the log's last change.
-pub(crate) fn last_revision(runs: &[Run]) -> Option<u64> {
+pub(super) fn last_revision(runs: &[Run]) -> Option<u64> {
     log::tip(runs).map(|tip| tip.piece.last)
 }
 

@@ -1,8 +1,7 @@
 //! Detects that etcd was emptied or restored, by looking up some of its keys in the change log.
 //!
-//! The *change log* stores etcd's writes between backups, in objects called *pieces*. Each key says which revision
-//! created it and which one last changed it. If the log has that revision without such a write, the log is from another
-//! etcd.
+//! Each key says which revision created it and which one last changed it. If the log has that revision without such a
+//! write, the log is from another etcd.
 //!
 //! [`super::log_end`] compares only the log's last changes, and cannot do so once etcd has compacted beyond them. So every
 //! backup without an operator also runs this check, and so does a log that resumes after a compaction. It reads only a
@@ -11,7 +10,6 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
 
-use anyhow::Result;
 use archive::{
     digest::Digest,
     internal::LiveKey,
@@ -25,7 +23,6 @@ use futures::future::try_join_all;
 use snapshot::{Record, build};
 
 use super::compare::readable;
-use super::continuity::{NewBackup, unless_refused};
 use super::log_end::last_changes::pieces_before;
 
 /// The most pieces that are read.
@@ -59,35 +56,9 @@ impl<'a> ExpectedWrite<'a> {
     }
 }
 
-impl NewBackup<'_> {
-    /// Whether etcd has a key that cannot be from the history of the change log after the `earlier` backup. That backup
-    /// may be almost empty, because it is often taken before the application starts. Only the log then has the data.
-    pub(super) async fn contradicts_log(
-        &self,
-        earlier: &Backup,
-        stored: &Inventory,
-    ) -> Result<bool> {
-        let after = earlier.id.revision();
-        let mut listed = stored.runs_of(&earlier.archive).iter().flat_map(|it| &it.run.pieces);
-        // Skip the listing below if no piece is newer than the backup.
-        if listed.all(|piece| piece.name.last <= after) {
-            return Ok(false);
-        }
-        let Some(sampled) = self.live_keys().await? else { return Ok(false) };
-        let Some(log) = LogPart::after(&**self.store, earlier).await? else { return Ok(false) };
-        // The few keys in `sampled` may all be newer than the log, so add some that are not.
-        let (client, revision) = (&self.source.client, self.manifest.revision);
-        let created = self.sampled_keys.created_in(&log.revisions, client, revision).await;
-        // If etcd refuses the reads for good, go on without these keys.
-        let created = unless_refused(created)?.unwrap_or_default();
-        let keys = [sampled.live.as_slice(), &created].concat();
-        Ok(log.contradicts(&**self.store, &earlier.archive, &keys).await?)
-    }
-}
-
 /// Consecutive revisions of the log.
 pub(crate) struct LogPart {
-    revisions: RangeInclusive<u64>,
+    pub(super) revisions: RangeInclusive<u64>,
     /// The pieces that have them, oldest first.
     pieces: Vec<Step>,
     /// The stored size of each piece.
@@ -97,7 +68,7 @@ pub(crate) struct LogPart {
 impl LogPart {
     /// The part that a restore of `latest` applies to a backup. `None` if the backup cannot be used, or if listing its
     /// log is denied.
-    async fn after(store: &dyn Store, backup: &Backup) -> archive::Result<Option<Self>> {
+    pub(super) async fn after(store: &dyn Store, backup: &Backup) -> archive::Result<Option<Self>> {
         let is_selected = |archive: &ArchivePath| *archive == backup.archive;
         let listing = inventory::list(store, &backup.archive.folder()?, &is_selected).await;
         // `readable` turns a lasting error into `None`.

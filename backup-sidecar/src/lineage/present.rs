@@ -23,6 +23,20 @@ impl Present {
     pub(crate) fn progress(&self) -> Progress {
         Progress::new(self.revision, self.raft_index)
     }
+
+    /// Whether etcd may need another archive than at the `last` read. Below the newest backup's revision, its next
+    /// backup would not sort last. If it is only behind that read, a change log can record the restore in this archive.
+    pub(crate) fn is_replaced_since(
+        &self,
+        last: &Self,
+        backup_revision: i64,
+        has_log: bool,
+    ) -> bool {
+        let is_behind = |earlier| self.progress().gone_back_from(earlier).is_some();
+        self.cluster != last.cluster
+            || is_behind(Progress::at(backup_revision))
+            || !has_log && is_behind(last.progress())
+    }
 }
 
 /// Reads the current state of etcd. The linearizable read comes first, so the member has applied all earlier commits.

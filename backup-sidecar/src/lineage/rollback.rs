@@ -22,10 +22,7 @@ pub(crate) async fn is_rolled_back(
     if compare::why_behind_runs(&in_first, member).await?.is_some() {
         return Ok(false);
     }
-    if compare::why_behind_runs(&in_copy, member).await?.is_some() {
-        return Ok(true);
-    }
-    // etcd may already have passed the end of the copy's log. The first store's log is compared with etcd anyway.
-    let has_copy_more = log_end::last_revision(&in_copy) > log_end::last_revision(&in_first);
-    Ok(has_copy_more && log_end::has_other_changes(copy, archive, &in_copy, member).await?)
+    // The first store's log is compared with etcd anyway.
+    let checked_until = log_end::last_revision(&in_first);
+    Ok(log_end::departure(copy, archive, &in_copy, member, checked_until).await?.is_some())
 }

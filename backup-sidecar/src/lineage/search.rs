@@ -1,15 +1,10 @@
 //! Builds the [`Lineage`] record of a new backup: which history the backup belongs to, and which ones came before.
 //!
-//! A *history* is one etcd for as long as its revisions continue. A backup that continues the previous one repeats its
-//! record. Otherwise it begins a new history, and [`super::succession`] compares the data later. If etcd or a store
-//! does not answer, the record is *provisional*, and the next backup asks again.
+//! A backup that continues the previous one repeats its record. Otherwise it begins a new history, and
+//! [`super::succession`] compares the data later. If etcd or a store does not answer, the record is *provisional*, and
+//! the next backup asks again. For a managed etcd, only its own archive in the first store counts.
 //!
-//! A cluster's name has one *archive* (folder of backups) for each UID. For a *managed* etcd, which belongs to the
-//! operator, only its own archive in the first store counts, because the operator tracks its restores and reports the
-//! data of other UIDs. The *copy* is the optional second store.
-//!
-//! A catalog lists backups newest first. Within an archive, *newest* means the highest revision. Between archives it
-//! means taken later, by what the manifests record, or else by the clocks.
+//! A catalog lists backups newest first. Between archives, that goes by what the manifests record, or else by the clocks.
 
 use std::time::Duration;
 
@@ -34,7 +29,7 @@ impl NewBackup<'_> {
     ///
     /// `before` lists what was stored under the cluster's name. If it is `None`, the store is listed again.
     pub(super) async fn lineage(&self, before: Option<&Listing>) -> Lineage {
-        let limit = if self.may_lack_quorum() { TIMEOUT_WITHOUT_QUORUM } else { TIMEOUT };
+        let limit = if self.rule().may_lack_quorum { TIMEOUT_WITHOUT_QUORUM } else { TIMEOUT };
         // The default: a history that begins with this backup, and has none before it.
         let mut lineage = Lineage::first(self.manifest.id);
         let searching = async {
@@ -91,7 +86,7 @@ impl NewBackup<'_> {
 
     /// Derives the record from the backups in the copy, because the first store may have been lost with etcd's disk.
     async fn find_in_copy(&self) -> Result<Lineage> {
-        let Some(copy) = self.copy.filter(|_| !self.is_managed()) else {
+        let Some(copy) = self.copy.filter(|_| !self.operator.manages_etcd()) else {
             return Ok(Lineage::first(self.manifest.id));
         };
         let in_copy = NewBackup { store: copy.opened().await?.store(), ..*self };
@@ -108,7 +103,7 @@ impl NewBackup<'_> {
         let mut stored = earlier::reader(self.store, self.archive).inventory_of_backups().await?;
         let backups = &mut stored.catalog.backups;
         backups.retain(|backup| !backup.is_provisional());
-        backups.retain(|backup| !self.is_managed() || backup.archive == *self.archive);
+        backups.retain(|backup| !self.operator.manages_etcd() || backup.archive == *self.archive);
         self.find(&stored).await
     }
 
@@ -119,7 +114,9 @@ impl NewBackup<'_> {
             Some(before) => before.clone(),
             None => reader.source().names().await?.unwrap_or_default(),
         };
-        listing.backups.retain(|backup| !self.is_managed() || backup.archive == *self.archive);
+        listing
+            .backups
+            .retain(|backup| !self.operator.manages_etcd() || backup.archive == *self.archive);
         let mut stored = reader.overview_of(listing.clone()).await?;
         // After etcd has gone back to a lower revision, the backup with the latest start is not the newest. It is
         // appended out of order, which is harmless: only `last_taken` needs it, and that ignores the order.
@@ -150,7 +147,7 @@ impl NewBackup<'_> {
             let previous =
                 reader.source().manifest(&candidate.archive, candidate.id).await?.manifest;
             // A new cluster ID means that the operator has restored the cluster, so there is nothing to compare.
-            if self.is_managed() && !self.has_cluster_id_of(&previous) {
+            if self.operator.manages_etcd() && !self.has_cluster_id_of(&previous) {
                 return Ok(Lineage::first(self.manifest.id));
             }
             let was_replaced =
@@ -163,7 +160,8 @@ impl NewBackup<'_> {
         // learns that this etcd may lack its data. A managed etcd needs no such warning, because the operator itself
         // notices if the members lose their data.
         let undecryptable = stored.catalog.backups.first().filter(|newest| {
-            !self.is_managed() && newest.usability() == Usability::Unreadable(Obstacle::KeyMissing)
+            !self.operator.manages_etcd()
+                && newest.usability() == Usability::Unreadable(Obstacle::KeyMissing)
         });
         // The new history follows the newest one. `latest_elsewhere` is set only if it is newer than `last_here`.
         Ok(match latest_elsewhere.or(last_here).or(undecryptable) {

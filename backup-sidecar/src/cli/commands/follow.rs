@@ -205,7 +205,7 @@ async fn write(
         accepted: flags.accepted.clone(),
         review_due: Notify::new(),
     };
-    let (work, end) = (work.alone(owner.clone()), CancellationToken::new());
+    let (work, end) = (work.owned_by(owner.clone()), CancellationToken::new());
     let mut writing = pin!(work.run(settings.clone(), store.clone(), snapshots, end.clone()));
     let finished = tokio::select! {
         biased;

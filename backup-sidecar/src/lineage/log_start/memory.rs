@@ -10,7 +10,7 @@ use super::{
     tail::{Newest, Tail},
 };
 use crate::lineage::log_end::last_changes::{ENOUGH_REVISIONS, first_to_compare};
-use crate::lineage::present::Present;
+use crate::lineage::{present::Present, rules::Finding};
 
 /// Whether a backup went beyond the end of the log while no member was watched. An etcd below such a backup has gone
 /// back, although it agrees with the whole log.
@@ -19,16 +19,6 @@ pub(crate) enum LaterBackup {
     None,
     AtRevision(u64),
     /// The store could not be read.
-    Unknown,
-}
-
-/// How etcd's keys relate to those of the newest backup, or to those that the log's last changes have written.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum StoredKeys {
-    /// They match, or there is nothing to compare.
-    NoDifference,
-    Different,
-    /// The store or etcd did not answer, or the log is damaged. The log then continues, and a backup is taken.
     Unknown,
 }
 
@@ -153,13 +143,8 @@ impl Memory {
     }
 
     /// Whether only a backup can show that the etcd which continues from `written` is still the same.
-    pub(crate) fn is_unchecked(
-        &self,
-        written: &Written,
-        present: &Present,
-        keys: StoredKeys,
-    ) -> bool {
-        if keys == StoredKeys::Unknown {
+    pub(crate) fn is_unchecked(&self, written: &Written, present: &Present, keys: Finding) -> bool {
+        if keys == Finding::Unknown {
             return true;
         }
         let may_be_replaced = self.was_interrupted || present.revision > written.end.revision;
@@ -303,13 +288,13 @@ mod tests {
 
     #[test]
     fn a_backup_checks_what_neither_the_log_nor_the_store_can_show() {
-        use StoredKeys::{NoDifference, Unknown};
+        use Finding::{Agrees, Unknown};
         for (situation, changes, was_interrupted, revision, keys, expected) in [
-            ("an idle etcd, and another member", 0, false, 100, NoDifference, false),
-            ("an outage, with changes to compare", 10, true, 110, NoDifference, false),
+            ("an idle etcd, and another member", 0, false, 100, Agrees, false),
+            ("an outage, with changes to compare", 10, true, 110, Agrees, false),
             ("an outage of etcd and the store", 10, true, 110, Unknown, true),
-            ("an outage during an empty run", 0, true, 100, NoDifference, true),
-            ("unseen writes during an empty run", 0, false, 101, NoDifference, true),
+            ("an outage during an empty run", 0, true, 100, Agrees, true),
+            ("unseen writes during an empty run", 0, false, 101, Agrees, true),
         ] {
             let memory = Memory { was_interrupted, ..watching(written(changes)) };
             assert_eq!(

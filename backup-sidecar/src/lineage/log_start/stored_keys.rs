@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 use super::{
     begin::Written,
-    memory::{LaterBackup, Memory, StoredKeys},
+    memory::{LaterBackup, Memory},
 };
 use crate::lineage::{
     compare,
@@ -25,6 +25,7 @@ use crate::lineage::{
     fingerprints::{self, read_first_keys},
     log_end::last_writes::LastWrites,
     logged_keys::LogPart,
+    rules::Finding,
 };
 use crate::members::source::ReachableMember;
 
@@ -75,8 +76,8 @@ pub(crate) async fn compare_with_backup(
     archive: &ArchivePath,
     member: &ReachableMember,
     memory: &Memory,
-) -> StoredKeys {
-    let Some((_run, log_end)) = memory.unwatched_since() else { return StoredKeys::NoDifference };
+) -> Finding {
+    let Some((_run, log_end)) = memory.unwatched_since() else { return Finding::Agrees };
     let differs = async {
         let Some(newest) = compare::newest(store, archive).await? else { return Ok(false) };
         // A backup of another cluster, or of an etcd that the log has already left, would always differ.
@@ -105,7 +106,7 @@ pub(crate) async fn compare_with_log(
     memory: &Memory,
     end: Position,
     flush: impl Future,
-) -> StoredKeys {
+) -> Finding {
     let differs = async {
         flush.await;
         let runs = log::list(store, archive).await?;
@@ -121,17 +122,13 @@ pub(crate) async fn compare_with_log(
 }
 
 /// Waits a few seconds for a comparison, because the watch waits too. After an error or a timeout the result is
-/// [`StoredKeys::Unknown`], so that a backup is taken.
-async fn in_time(
-    memory: &Memory,
-    differs: impl Future<Output = anyhow::Result<bool>>,
-) -> StoredKeys {
+/// [`Finding::Unknown`], so that a backup is taken.
+async fn in_time(memory: &Memory, differs: impl Future<Output = anyhow::Result<bool>>) -> Finding {
     match timeout(store_timeout(memory), differs).await.context("timed out").flatten() {
-        Ok(false) => StoredKeys::NoDifference,
-        Ok(true) => StoredKeys::Different,
+        Ok(differs) => Finding::agrees_if(!differs),
         Err(error) => {
             tracing::info!("cannot compare etcd's keys with the stored ones: {error:#}");
-            StoredKeys::Unknown
+            Finding::Unknown
         }
     }
 }

@@ -5,7 +5,6 @@
 
 use std::time::Duration;
 
-use api::internal::Progress;
 use etcd::{ClusterId, MemberId, Window};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
@@ -112,13 +111,7 @@ pub(super) async fn until_replaced(
                 break;
             };
             let revision = present.revision.cast_signed();
-            // etcd is behind if its revision or its Raft index is lower. `Progress::at` has only a revision.
-            let is_behind = |earlier| present.progress().gone_back_from(earlier).is_some();
-            // Backups sort by revision, so if etcd is behind the backup, its next backup would not sort last. If it is
-            // only behind the last read, the archive can stay, provided that a change log records the restore.
-            let has_gone_back =
-                is_behind(Progress::at(backup_revision)) || !has_log && is_behind(last.progress());
-            if present.cluster != last.cluster || has_gone_back {
+            if present.is_replaced_since(&last, backup_revision, has_log) {
                 return ClusterId(present.cluster);
             }
             if !has_log && let Ok(status) = member.client.status().await {

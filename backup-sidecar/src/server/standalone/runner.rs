@@ -81,7 +81,7 @@ impl BackupRunner for Runner {
         // that was reverted. This etcd must then become the latest again. An on-demand backup is stored even if nothing
         // has changed.
         if outcome == BackupOutcome::Unchanged
-            && Box::pin(is_superseded(Some(&self.owner), &store, &self.archive)).await?
+            && Box::pin(is_superseded(&self.owner, &store, &self.archive)).await?
         {
             let job = BackupJob { reason: Reason::OnDemand, ..job };
             outcome = self.backup.run(store.clone(), job, progress).await?;

@@ -81,8 +81,8 @@ pub(super) async fn run(
         metrics.log.register(registry.registry());
         let (log, work) = ChangeLog::checked_by(metrics.log.clone(), shared.checks.clone());
         shared.log = SharedLog::new(log, settings.keep);
-        // `alone` means without an operator: the log ends by itself if etcd was restored.
-        log_task::run(work.alone(options.owner()), settings, shared.clone(), send.clone())
+        // With a derived UID, the log ends by itself if etcd was restored.
+        log_task::run(work.owned_by(options.owner()), settings, shared.clone(), send.clone())
     });
     let mut protection_task = protection.start(&shared, send.clone(), registry.registry());
     let mut log_writing = Box::pin(or_never(log_writing)).fuse();
