@@ -25,7 +25,9 @@ use archive::{
     store::Store,
     timeline::Moment,
 };
-use archive_reader::internal::{Likeness, ScratchFolder, Thresholds, verdict_by_origin};
+use archive_reader::internal::{
+    Likeness, ScratchFolder, Thresholds, shares_restore, verdict_by_origin,
+};
 use archive_reader::{Backup, Inventory, Reader, Sample, Target, last_taken};
 use tokio::time::timeout;
 
@@ -159,6 +161,7 @@ impl Review<'_> {
         earlier: &Backup,
         is_settled: bool,
         newcomer: &Backup,
+        has_old_restore: bool,
     ) -> anyhow::Result<Likeness> {
         let old = catalogue::read(&**self.store, &earlier.archive, earlier.id).await?.manifest;
         let new = catalogue::read(&**self.store, &newcomer.archive, newcomer.id).await?.manifest;
@@ -167,7 +170,8 @@ impl Review<'_> {
         // the downloads, which each retry would repeat.
         let is_still_served = Box::pin(probe::is_still_served(self.members, &old, &new)).await?;
         let earlier = self.read_sample(earlier, Some(Moment::Latest)).await?;
-        let newcomer = self.read_sample(newcomer, None).await?;
+        let mut newcomer = self.read_sample(newcomer, None).await?;
+        newcomer.was_restored &= !has_old_restore;
         let mut likeness =
             Thresholds::default().compare(&earlier, &newcomer, is_still_served, is_settled);
         // `--force-new-cluster` begins a history although the data is intact, so clients may have deleted the missing
@@ -275,7 +279,12 @@ impl<'a> Comparisons<'a> {
         }
         let last = self.last_backups.get(&index).context("its backups were deleted")?;
         let is_settled = lineage.earlier.get(index).is_some_and(|it| it.is_settled);
-        let comparing = Box::pin(self.review.compare(last, is_settled, self.newcomer));
+        // A restore that began any earlier history says nothing about the newcomer. That also holds in a comparison with
+        // the history before that restore, because `Restored` would settle all later ones.
+        let has_old_restore =
+            self.last_backups.values().any(|it| shares_restore(&it.stored, &self.newcomer.stored));
+        let comparing =
+            Box::pin(self.review.compare(last, is_settled, self.newcomer, has_old_restore));
         let result = timeout(COMPARISON_TIMEOUT, comparing).await;
         let result = result.context("timed out reading the backups").flatten();
         self.results.insert(index, result.as_ref().copied().map_err(|error| format!("{error:#}")));

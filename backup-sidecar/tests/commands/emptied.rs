@@ -1,6 +1,8 @@
 //! An etcd that has restarted empty does not pass for the real one, whatever is written into it.
 
 use std::ops::Range;
+use std::path::Path;
+use std::process::Command;
 
 use testbed::{TIMEOUT, member::Place, programs::Version, until};
 
@@ -137,6 +139,57 @@ async fn only_a_restore_of_the_real_data_ends_the_report() {
         let has_warned = is_reported(&etcd.archive, &restored.place.client_url, &[]).await;
         assert_eq!(has_warned, backup != real, "{backup}");
     }
+}
+
+/// Restarts etcd on the data directory that `replace` leaves at this path.
+async fn restart_after(etcd: &mut Followed, replace: impl FnOnce(&Path)) {
+    let member = &mut etcd.cluster.members[0];
+    member.kill();
+    replace(&member.data_dir());
+    member.restart();
+    etcd.client = etcd.cluster.client(0).await;
+    until("etcd serves", async || etcd.client.get(b"/fig").await.ok()).await;
+}
+
+fn succeed(command: &mut Command) {
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn an_earlier_restore_does_not_hide_a_reverted_disk() {
+    let mut etcd = Followed::in_a_folder().await;
+    put(&etcd, "/old", 0..20, "old").await;
+    etcd.archive.take(&etcd.cluster, &[]).await;
+    let (_, file) = fetch(&etcd.archive, &["latest", "--bump-revision=auto"]).await;
+    let Place { name, peer_url, .. } = etcd.cluster.members[0].place.clone();
+    restart_after(&mut etcd, |data| {
+        std::fs::remove_dir_all(data).unwrap();
+        let mut etcdutl = Command::new(Version::V3_6.program("etcdutl"));
+        etcdutl.args(["snapshot", "restore"]).arg(&file).arg("--data-dir").arg(data);
+        etcdutl.args(["--name", &name, "--initial-advertise-peer-urls", &peer_url]);
+        etcdutl.arg("--initial-cluster-token=restored");
+        succeed(etcdutl.arg(format!("--initial-cluster={name}={peer_url}")));
+    })
+    .await;
+    put(&etcd, "/restored", 0..3, "shared").await;
+    assert!(!is_reported(&etcd.archive, url(&etcd), &[]).await);
+
+    let disk = etcd.archive.scratch("disk");
+    restart_after(&mut etcd, |data| succeed(Command::new("cp").arg("-a").arg(data).arg(&disk)))
+        .await;
+    put(&etcd, "/real", 0..100, "real").await;
+    let real = etcd.archive.take(&etcd.cluster, &[]).await;
+    restart_after(&mut etcd, |data| {
+        std::fs::remove_dir_all(data).unwrap();
+        succeed(Command::new("cp").arg("-a").arg(&disk).arg(data));
+    })
+    .await;
+    advance(&etcd, 120).await;
+
+    assert!(is_reported(&etcd.archive, url(&etcd), &[]).await);
+    assert!(etcd.archive.ids().await.contains(&real.id.to_string()));
 }
 
 #[tokio::test]

@@ -1,5 +1,6 @@
 //! What only the crates of this workspace use. It may change in any release.
 
+pub use crate::base::revision_jump::shares_restore;
 pub use crate::base::scratch_folder::ScratchFolder;
 pub use crate::inventory::ancestry::branch::{Branch, BranchChoice};
 pub use crate::inventory::ancestry::record::{AncestryWriter, is_recorded};

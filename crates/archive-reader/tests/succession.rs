@@ -111,6 +111,12 @@ fn named_situations() {
             Unrelated,
         ),
         ("nothing to lose", empty(), present(), Empty),
+        (
+            "reverted far, after a short history with a restore",
+            past().raised().put(20..250, "a"),
+            Etcd { was_restored: false, ..past().raised().put(20..25, "a") },
+            Unrelated,
+        ),
     ] {
         assert_eq!(verdict(&earlier, &newcomer), expected, "{name}");
     }

@@ -11,6 +11,8 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use archive::{digest::Digest, lineage::Verdict};
 use snapshot::Record;
 
+use crate::base::revision_jump::without_jumps;
+
 /// How many changes, and how many keys, a sample holds. It takes the oldest, which are the most likely to be shared.
 const SAMPLE_SIZE: usize = 10_000;
 
@@ -201,8 +203,9 @@ impl Thresholds {
             // Without a sign of a restore, it takes a long shared past, or half of the values. The values do not
             // suffice for a settled history, which may be little more than an application's first writes: `Restored`
             // would also end the warnings about the histories after it, which have the real data.
-            last_shared
-                .is_some_and(|revision| revision > self.long_history || (has_values && !is_settled))
+            last_shared.is_some_and(|revision| {
+                without_jumps(revision) > self.long_history || (has_values && !is_settled)
+            })
         };
         // A restore may leave out the keys with leases, because their clients register again.
         let dispensable_keys = if newcomer.was_restored { earlier.leased_keys } else { 0 };

@@ -2,10 +2,9 @@
 
 use std::path::Path;
 
-use api::restore::REVISION_JUMP;
-
 use crate::base::error::{Error, Result};
 use crate::base::key::Selection;
+use crate::base::revision_jump::shows_restore;
 use crate::inventory::succession::Sample;
 use crate::listing::reader::Reader;
 use crate::planning::restore_plan::RestorePlan;
@@ -20,8 +19,7 @@ impl Reader {
         let file = Box::pin(self.write_database(plan, &to)).await?;
         let manifest = &plan.manifest;
         let mut sample = Sample::default();
-        // Each revision takes an entry of the Raft log, which a restore starts afresh unless it raises both.
-        sample.was_restored = manifest.revision > manifest.raft_applied_index.min(REVISION_JUMP);
+        sample.was_restored = shows_restore(manifest.revision, manifest.raft_applied_index);
         let reading = tokio::task::spawn_blocking(move || {
             let all = Selection::new(Vec::new(), vec![Vec::new()]);
             let rows = Keyspace::open(&file)?.rows_seeing(&all, false, |it| sample.add(it))?;
