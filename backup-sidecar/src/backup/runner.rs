@@ -119,16 +119,9 @@ impl EtcdBackup {
             compare::refuse_unencrypted(&store, &archive).await?;
         }
         let files = self.attachments.read().await;
-        let operator = Operator::of(&self.cluster_info, &archive);
-        let has_derived_uid = matches!(self.owner, Owner::ByEtcd { .. });
-        let before_backup = BeforeBackup {
-            operator,
-            reason: job.reason,
-            has_derived_uid,
-            names_member: job.member.is_some(),
-            is_for_log: job.is_for_log(),
-        };
-        let history = Box::pin(history::check(before_backup, &*store, &archive, &all)).await?;
+        let circumstances = self.circumstances(&job, &archive);
+        let BeforeBackup { operator, has_derived_uid, .. } = circumstances;
+        let history = Box::pin(history::check(circumstances, &*store, &archive, &all)).await?;
         if let Some(newest) = &history.may_suffice {
             let has_current_objects =
                 Box::pin(self.has_current_objects(&*store, &archive, newest, &job, &files));
@@ -185,6 +178,16 @@ impl EtcdBackup {
             None
         };
         Ok(BackupOutcome::Stored { manifest: Box::new(manifest), digest, verified })
+    }
+
+    fn circumstances(&self, job: &BackupJob, archive: &ArchivePath) -> BeforeBackup {
+        BeforeBackup {
+            operator: Operator::of(&self.cluster_info, archive),
+            reason: job.reason,
+            has_derived_uid: matches!(self.owner, Owner::ByEtcd { .. }),
+            names_member: job.member.is_some(),
+            is_for_log: job.is_for_log(),
+        }
     }
 
     /// Whether the `newest` backup has all that a new one would store besides etcd's data, and can be read.
@@ -249,15 +252,13 @@ impl EtcdBackup {
         fault::point("after-data");
         // Report progress although no more bytes flow, so that the backup does not look stuck.
         progress.next_stage();
-        let operator = Operator::of(&self.cluster_info, archive);
-        let keys_hash = Box::pin(self.keys_hash(
-            &*store,
-            operator,
-            job,
-            source,
-            streamed.checked.contents.revision,
-        ))
-        .await;
+        let circumstances = self.circumstances(job, archive);
+        let is_encrypted = !store.keys().is_empty();
+        let keys_hash = if circumstances.can_use_hash(is_encrypted) {
+            Box::pin(unchanged::hash_if_idle(source, streamed.checked.contents.revision)).await
+        } else {
+            None
+        };
         let sampled_keys = SampledKeys::new(streamed.key_sample.clone());
         let mut manifest = manifest::build(manifest::Inputs {
             attempt: &attempt,
@@ -283,7 +284,7 @@ impl EtcdBackup {
             lookup: &DatabaseLookup::new(&on_progress, &self.stop),
             source,
             copy: self.copy.as_deref(),
-            operator,
+            operator: circumstances.operator,
         };
         // The records relate this backup to those stored before. They tell readers which etcd and which Clusters came
         // earlier, and order the backups of different UIDs without clocks.
@@ -305,33 +306,6 @@ impl EtcdBackup {
         let digest = attempt.commit(&manifest).await?;
         fault::point("after-manifest");
         Ok(Written { manifest, digest, before })
-    }
-
-    /// Returns etcd's hash of all keys, by which this etcd can be recognized later. etcd blocks writes while it
-    /// computes the hash, so it is requested in only two cases:
-    ///
-    /// - An unencrypted change log without an operator starts on an idle etcd. The log then has no changes by which the
-    ///   next process could recognize this etcd.
-    /// - A scheduled backup has a UID that is derived from the cluster ID, which another etcd may share. This includes
-    ///   encrypted backups: without the hash, the next scheduled backup is never skipped as unchanged.
-    async fn keys_hash(
-        &self,
-        store: &dyn Store,
-        operator: Operator,
-        job: &BackupJob,
-        source: &ReachableMember,
-        revision: u64,
-    ) -> Option<u32> {
-        let is_needed = if job.is_for_log() && !operator.runs_process {
-            let is_idle = |revision_now: i64| revision_now == source.status.revision;
-            // The hash is not encrypted, and could confirm a guess of a small database.
-            let is_unencrypted = store.keys().is_empty();
-            is_unencrypted
-                && source.client.status().await.is_ok_and(|status| is_idle(status.revision))
-        } else {
-            matches!((&self.owner, job.reason), (Owner::ByEtcd { .. }, Reason::Scheduled))
-        };
-        if is_needed { unchanged::hash(source, revision).await } else { None }
     }
 
     /// Uploads the data; the object is complete when this returns.

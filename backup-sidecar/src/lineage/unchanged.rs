@@ -93,8 +93,15 @@ fn has_stayed_at(member: &ReachableMember, backup: &Manifest) -> bool {
         && member.status.version == backup.source.etcd_version
 }
 
+/// The hash for a new backup at `revision`. It is only compared while etcd stays at that revision, so an etcd that has
+/// moved on is spared the pause of its writes.
+pub(crate) async fn hash_if_idle(source: &ReachableMember, revision: u64) -> Option<u32> {
+    let present = source.client.status().await.ok()?.revision.unsigned_abs();
+    if present > revision { None } else { hash(source, revision).await }
+}
+
 /// The hash of all keys up to this revision, if the member can compute it.
-pub(crate) async fn hash(source: &ReachableMember, revision: u64) -> Option<u32> {
+async fn hash(source: &ReachableMember, revision: u64) -> Option<u32> {
     let revision = i64::try_from(revision).ok()?;
     let hash = source.client.hash_of_keys(revision, HASH_TIMEOUT).await;
     if let Err(error) = &hash {

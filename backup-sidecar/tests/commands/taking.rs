@@ -142,6 +142,18 @@ async fn only_a_scheduled_backup_without_a_uid_has_etcd_hash_its_keys() {
         let manifest = archive.take(&cluster, more).await;
         assert_eq!(manifest.keys_hash.is_some(), hashes, "{more:?}");
     }
+
+    // The hash would never be compared if etcd has moved on. The rate limit leaves time for that.
+    fill(&cluster, 1).await;
+    let client = cluster.client(0).await;
+    let writer = tokio::spawn(async move {
+        for number in 0_u64.. {
+            client.put(b"/fig", &number.to_be_bytes()).await.unwrap();
+        }
+    });
+    let manifest = archive.take(&cluster, &["--reason=scheduled", "--rate=1"]).await;
+    writer.abort();
+    assert_eq!(manifest.keys_hash, None);
 }
 
 #[tokio::test]

@@ -122,6 +122,18 @@ fn etcd_is_unchanged_only_if_its_position_and_its_keys_agree() {
 }
 
 #[test]
+fn a_backup_gets_a_hash_only_if_a_later_check_asks_for_it() {
+    for job in jobs() {
+        let occasion = if job.is_for_log { Occasion::LogStart } else { Occasion::Scheduled };
+        let later =
+            Unchanged { occasion, operator: job.operator, has_derived_uid: job.has_derived_uid };
+        let is_asked_for = run(&later, &[]).0.contains(&unchanged::Check::AllKeys);
+        let is_encrypted = false;
+        assert!(is_asked_for || !job.can_use_hash(is_encrypted), "{job:?}");
+    }
+}
+
+#[test]
 fn a_snapshot_never_continues_after_a_contradiction_and_never_breaks_without_one() {
     use after_snapshot::{Check, Verdict};
     for (operator, [may_lack_quorum, can_read_linearizably]) in circumstances() {
