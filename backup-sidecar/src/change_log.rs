@@ -151,7 +151,7 @@ pub(crate) struct Work {
 }
 
 impl Work {
-    /// Says how the UID was chosen. With a derived one, the log ends with [`Ending::Moved`] if etcd needs another archive.
+    /// Says how the UID was chosen. With a derived one, the log ends if etcd needs another archive.
     pub(crate) fn owned_by(self, owner: Owner) -> Self {
         Self { owner: Some(owner), ..self }
     }

@@ -1,5 +1,5 @@
-//! Opens a watch on a member, and begins the run that receives its changes. [`LogStart`] decides whether that run continues
-//! the log.
+//! Opens a watch on a member, and begins the run that receives its changes. [`LogStart`] decides whether that run
+//! continues the log.
 
 use std::sync::Arc;
 use std::time::Duration;

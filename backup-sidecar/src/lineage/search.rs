@@ -4,7 +4,7 @@
 //! [`super::succession`] compares the data later. If etcd or a store does not answer, the record is *provisional*, and
 //! the next backup asks again. For a managed etcd, only its own archive in the first store counts.
 //!
-//! A catalog lists backups newest first. Between archives, that goes by what the manifests record, or else by the clocks.
+//! A catalog lists backups newest first. Between archives, that goes by what the manifests record, or else by clocks.
 
 use std::time::Duration;
 

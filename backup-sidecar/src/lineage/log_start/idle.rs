@@ -1,5 +1,5 @@
-//! Lets a new process continue a run without changes. etcd cannot resend anything to compare, so the newest backup must show
-//! that it is the same etcd.
+//! Lets a new process continue a run without changes. etcd cannot resend anything to compare, so the newest backup must
+//! show that it is the same etcd.
 
 use archive::{layout::ArchivePath, log::RunId, store::Store};
 
