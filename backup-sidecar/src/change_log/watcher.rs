@@ -8,7 +8,6 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    begin::RestartReason,
     follow::{End, Follower},
     interruption::{Ending, Interruption},
     members::{find, first_to_answer, keep_signed_in},
@@ -18,6 +17,7 @@ use super::{
 };
 use crate::clock::now;
 use crate::error::BackupError;
+use crate::lineage::log_start::begin::RestartReason;
 use crate::members::EtcdConnection;
 use crate::members::choice::{self, Purpose};
 use crate::members::cluster_info::ClusterInfoSource;
@@ -47,7 +47,8 @@ impl Watcher {
             let replaced = self.cluster_info.announced().next();
             let Err(interruption) = Box::pin(self.watch()).await;
             // A login that has worked before may work again, for instance after the user is recreated.
-            let is_first_login = self.opener.owner.is_some() && self.opener.memory.is_new_process();
+            let is_first_login =
+                !self.opener.operator.runs_process && self.opener.memory.is_new_process();
             match interruption.refusal() {
                 Some(refusal) if is_first_login => return Ending::Failed(refusal),
                 // Has the state of the users read at once.

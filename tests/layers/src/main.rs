@@ -45,6 +45,7 @@ const SIDECAR: &[&str] = &[
     "shell",
     "retention",
     "cluster_archive",
+    "lineage",
     "backup",
     "change_log",
     "copy",

@@ -8,10 +8,11 @@ use anyhow::bail;
 use archive::{internal::Extensions, layout::ArchivePath, manifest::ImportedFile};
 use archive_reader::{ArchiveSource, FileOptions, FileSource, Reader, Selection, Target};
 
-use crate::backup::{compare::refuse_unencrypted, import, job::Progress};
+use crate::backup::{import, job::Progress};
 use crate::clock::now;
 use crate::error::Usage;
 use crate::flags::args::{EncryptionArgs, FILE, ScopeArgs, StoreArgs};
+use crate::lineage::compare::refuse_unencrypted;
 use crate::reading::moment::blocking;
 use crate::reading::opened::{OpenStore, Opened, open_file};
 use crate::terminal::output;

@@ -5,16 +5,15 @@
 
 use std::time::Duration;
 
-use api::internal::Progress;
 use etcd::{ClusterId, MemberId, Window};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
 use super::reporter::Reporter;
-use crate::backup::continuity::has_lost_majority;
-use crate::change_log::{Present, members::present};
 use crate::checks::Subject;
 use crate::error::BackupError;
+use crate::lineage::continuity::has_lost_majority;
+use crate::lineage::present::{Present, read};
 use crate::members::EtcdConnection;
 use crate::members::choice::{self, Purpose};
 use crate::members::source::ReachableMember;
@@ -74,13 +73,6 @@ pub(super) async fn connect(
     connected
 }
 
-/// Reads etcd's cluster ID, revision and Raft index. The read is linearizable, so it fails without a quorum.
-pub(super) async fn read(member: &ReachableMember) -> Result<Present, BackupError> {
-    present(&member.client).await.map_err(|error| {
-        BackupError::new(error.reason(), format!("cannot read from {}: {error}", member.url))
-    })
-}
-
 /// Waits until etcd has another cluster ID or has gone back, and returns its cluster ID. The caller then chooses the
 /// archive again. `last` and `term` are etcd's state when the current archive was chosen.
 pub(super) async fn until_replaced(
@@ -119,13 +111,7 @@ pub(super) async fn until_replaced(
                 break;
             };
             let revision = present.revision.cast_signed();
-            // etcd is behind if its revision or its Raft index is lower. `Progress::at` has only a revision.
-            let is_behind = |earlier| present.progress().gone_back_from(earlier).is_some();
-            // Backups sort by revision, so if etcd is behind the backup, its next backup would not sort last. If it is
-            // only behind the last read, the archive can stay, provided that a change log records the restore.
-            let has_gone_back =
-                is_behind(Progress::at(backup_revision)) || !has_log && is_behind(last.progress());
-            if present.cluster != last.cluster || has_gone_back {
+            if present.is_replaced_since(&last, backup_revision, has_log) {
                 return ClusterId(present.cluster);
             }
             if !has_log && let Ok(status) = member.client.status().await {

@@ -1,14 +1,8 @@
 //! Lists what is already stored under a cluster's name, and relates a new backup to it.
 //!
-//! A name has one *archive* (folder of backups) for each UID, and a restore of `latest` takes the newest backup of them
-//! all. To order archives without clocks, each manifest records in [`Follows`] what was stored before it. This module
-//! builds that record, and warns if `latest` may not mean what the user expects.
-//!
-//! Within an archive, the *newest* backup has the highest ID, and IDs sort by revision, then by time.
-//! `catalog.latest()` is what `latest` selects: the newest backup of all archives that is not known to be damaged.
-//!
-//! The *copy* is the optional second store. The *change log* stores etcd's writes between backups, in *runs*.
-//! *Attached files* are small files, such as Secrets, that are stored beside a backup's snapshot.
+//! A restore of `latest` takes the newest backup of all archives of a name that is not known to be damaged. To order
+//! archives without clocks, each manifest records in [`Follows`] what was stored before it. This module builds that
+//! record, and warns if `latest` may not mean what the user expects.
 
 use std::slice;
 use std::sync::Arc;
@@ -39,14 +33,14 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const CLOCK_TOLERANCE: SignedDuration = SignedDuration::from_mins(2);
 
 /// A listing that can continue beside the upload, so that a store that cannot be listed does not prevent a backup.
-pub(super) enum BackgroundListing {
+pub(crate) enum BackgroundListing {
     Running(JoinSet<Result<Listing>>),
     Ended(Box<Result<Listing>>),
 }
 
 impl BackgroundListing {
     /// Starts to list all archives with the same cluster name as `archive`.
-    pub(super) fn start(store: &Arc<dyn Store>, archive: &ArchivePath) -> Self {
+    pub(crate) fn start(store: &Arc<dyn Store>, archive: &ArchivePath) -> Self {
         let store = store.clone();
         let folder = ArchivePath::folder_of_name(archive.namespace(), archive.cluster());
         let mut task = JoinSet::new();
@@ -56,7 +50,7 @@ impl BackgroundListing {
     }
 
     /// Waits for the listing. `None` if it has failed, or is still running after `limit`.
-    pub(super) async fn wait(&mut self, limit: Duration) -> Option<&Listing> {
+    pub(crate) async fn wait(&mut self, limit: Duration) -> Option<&Listing> {
         if let Self::Running(task) = self
             && let Ok(Some(Ok(listed))) = timeout(limit, task.join_next()).await
         {
@@ -69,7 +63,7 @@ impl BackgroundListing {
     }
 
     /// Waits a last time. Warns and returns `None` if there is no listing.
-    pub(super) async fn finish(mut self) -> Option<Listing> {
+    pub(crate) async fn finish(mut self) -> Option<Listing> {
         self.wait(TIMEOUT).await;
         let listed = match self {
             Self::Ended(listed) => *listed,
@@ -122,7 +116,7 @@ pub(super) fn reader(store: &Arc<dyn Store>, archive: &ArchivePath) -> Reader {
 /// Logs the [`warnings`] about a backup, and warns of a wrong clock. `before` is the listing from before the backup.
 /// `new_backup` is `None` if etcd was unchanged, so that nothing was written. Returns the drop if most keys have
 /// vanished, because only the caller knows the flags for the commands in that warning.
-pub(super) async fn warn(
+pub(crate) async fn warn(
     store: &Arc<dyn Store>,
     archive: &ArchivePath,
     before: Option<Listing>,
