@@ -3237,7 +3237,9 @@ spec:
                     description: The change log, with spec.backup.changeLog.
                     properties:
                       holes:
-                        description: The newest three ranges of revisions that cannot be restored.
+                        description: >-
+                          The newest three ranges of revisions within changeLog.keep that cannot be
+                          restored.
                         items:
                           description: Revisions that the change log does not have.
                           properties:
@@ -4074,6 +4076,11 @@ spec:
                       was in the future.
                     format: int64
                     type: integer
+                  keyDrop:
+                    description: >-
+                      The ID of the last backup in which most keys had vanished, so that its Event is
+                      written only once.
+                    type: string
                   lastRecovery:
                     description: >-
                       When the last recovery from a lost quorum finished. Restores that you request

@@ -435,7 +435,8 @@ spec:
           value: {{ toJson .Values.backup.awsSecret }}
         - name: BACKUP_AWS_CONFIG
           value: {{ toJson .Values.backup.awsConfig }}
-{{- range .Values.extraEnvVars }}
+{{- $proxy := include `etcd-operator.proxyEnv` .Values.storeProxy | fromJsonArray }}
+{{- range concat $proxy (default (list) .Values.extraEnvVars) }}
 {{ printf `- %s` (toJson .) | indent 8 }}
 {{- end }}
         image: {{ .Values.image.repository }}{{ with .Values.image.digest }}@{{ . }}{{ else }}:{{ .Values.image.tag | default .Chart.AppVersion }}{{ end }}
