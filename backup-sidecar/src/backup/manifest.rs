@@ -36,16 +36,13 @@ pub(super) struct Inputs<'a> {
     pub(super) finished: Timestamp,
     /// Until when the store refuses to delete the backup. `None` if backups are not locked.
     pub(super) lock_until: Option<Timestamp>,
-    /// The result of etcd's `HashKV`, if it was requested.
-    pub(super) keys_hash: Option<u32>,
     /// The spec of the Cluster, if an operator manages this etcd.
     pub(super) spec: Option<Value>,
 }
 
 /// Describes the snapshot and its stored object. The caller adds how the backup relates to earlier ones.
 pub(super) fn build(inputs: Inputs<'_>) -> Manifest {
-    let Inputs { attempt, archive, source, streamed, job, finished, lock_until, keys_hash, spec } =
-        inputs;
+    let Inputs { attempt, archive, source, streamed, job, finished, lock_until, spec } = inputs;
     let checked = streamed.checked.clone();
     let start = attempt.start();
     let cluster = EtcdId(source.status.cluster_id.0);
@@ -55,7 +52,6 @@ pub(super) fn build(inputs: Inputs<'_>) -> Manifest {
         finished: finished.max(start),
         reason: job.reason,
         request: job.request.clone(),
-        keys_hash,
         locked_until: lock_until,
         spec,
         ..archive_reader::describe(checked, archive, cluster, source, start)

@@ -4,7 +4,7 @@
 //! An *archive* is the folder with the backups of one UID. The *change log* stores etcd's writes between backups, and
 //! requests a backup when it needs one to start from. At each `fault::point`, tests can inject a crash.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use archive::{
@@ -36,7 +36,7 @@ use crate::lineage::earlier_database::DatabaseLookup;
 use crate::lineage::fingerprints::SampledKeys;
 use crate::lineage::rules::before_backup::BeforeBackup;
 use crate::lineage::rules::unchanged::{Occasion, Unchanged};
-use crate::lineage::unchanged::{self, Comparison};
+use crate::lineage::unchanged::Comparison;
 use crate::lineage::{Operator, Owner, ancestry, compare, history, log_boundary};
 use crate::members::EtcdConnection;
 use crate::members::cluster_info::ClusterInfoSource;
@@ -255,12 +255,6 @@ impl EtcdBackup {
         // Report progress although no more bytes flow, so that the backup does not look stuck.
         progress.next_stage();
         let circumstances = self.circumstances(job, archive);
-        let is_encrypted = !store.keys().is_empty();
-        let keys_hash = if circumstances.can_use_hash(is_encrypted) {
-            Box::pin(unchanged::hash_if_idle(source, streamed.checked.contents.revision)).await
-        } else {
-            None
-        };
         let sampled_keys = SampledKeys::new(streamed.key_sample.clone());
         let mut manifest = manifest::build(manifest::Inputs {
             attempt: &attempt,
@@ -270,7 +264,6 @@ impl EtcdBackup {
             job,
             finished: now(),
             lock_until,
-            keys_hash,
             spec: self.cluster_info.read().await.spec,
         });
         manifest::count_keys(&mut manifest, source).await;
@@ -288,10 +281,16 @@ impl EtcdBackup {
             source,
             copy: self.copy.as_deref(),
             operator: circumstances.operator,
+            is_idle: &OnceLock::new(),
         };
         // The records relate this backup to those stored before. They tell readers which etcd and which Clusters came
         // earlier, and order the backups of different UIDs without clocks.
         let records = Box::pin(new.records(before.as_ref(), &self.cluster_info)).await;
+        let is_encrypted = !store.keys().is_empty();
+        if circumstances.can_use_hash(is_encrypted) {
+            progress.next_stage();
+            manifest.keys_hash = Box::pin(new.hash_if_idle()).await;
+        }
         records.add_to(&mut manifest);
         let spec = self.cluster_info.read().await.spec;
         // An encrypted backup has the spec as one of its files, because its manifest omits the spec.

@@ -1,6 +1,6 @@
 //! Compares a new snapshot with the previous backup.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::{Result, bail};
@@ -15,7 +15,7 @@ use archive::{
 use archive_reader::{Backup, Inventory};
 use async_trait::async_trait;
 use encryption::KeyId;
-use etcd::{Error, Fingerprint, MemberId};
+use etcd::{Error, Fingerprint, MemberId, internal::current_revision};
 
 use super::compare::{position, readable};
 use super::driver::{Source, decide};
@@ -45,6 +45,8 @@ pub(crate) struct NewBackup<'a> {
     pub(crate) lookup: &'a DatabaseLookup<'a>,
     pub(crate) copy: Option<&'a CopyArchive>,
     pub(crate) operator: Operator,
+    /// Whether etcd was still at the snapshot's revision when its first keys were read.
+    pub(crate) is_idle: &'a OnceLock<bool>,
 }
 
 impl NewBackup<'_> {
@@ -152,7 +154,12 @@ impl NewBackup<'_> {
             return Ok(None);
         }
         let key = self.store.keys().current();
-        sample(&**self.store, self.source, self.manifest.revision, key).await
+        let revision = self.manifest.revision;
+        let Some(first) = sample(&**self.store, self.source, revision, key).await? else {
+            return Ok(None);
+        };
+        self.is_idle.get_or_init(|| first.current_revision == Some(revision));
+        Ok(first.hash)
     }
 }
 
@@ -230,28 +237,35 @@ pub(crate) async fn has_other_keys(
     };
     let key = extensions.encryption.valid().map(|encryption| encryption.key);
     let live = sample(store, member, previous.revision, key).await?;
-    Ok(live.is_some_and(|live| live != stored))
+    Ok(live.and_then(|live| live.hash).is_some_and(|live| live != stored))
+}
+
+struct FirstKeys {
+    /// `None` if the key file lacks the encryption key.
+    hash: Option<Digest>,
+    current_revision: Option<u64>,
 }
 
 /// A hash of the first keys at a revision. With an encryption `key` it is a MAC, so that nobody can test a guess
-/// against it. `None` if etcd has compacted the revision or refuses the read, or if the key file lacks `key`.
+/// against it. `None` if etcd has compacted the revision or refuses the read.
 async fn sample(
     store: &dyn Store,
     member: &ReachableMember,
     revision: u64,
     key: Option<KeyId>,
-) -> Result<Option<Digest>> {
+) -> Result<Option<FirstKeys>> {
     // To etcd, revision 0 would mean the current one.
     let pages = member.client.pages(b"", revision.max(1).try_into()?);
     let (from_first_key, no_end) = (b"", None);
-    let first = pages.between(from_first_key, no_end, SAMPLED_KEYS).next().await;
-    let Some(first) = unless_refused(first)? else { return Ok(None) };
+    let mut pages = pages.between(from_first_key, no_end, SAMPLED_KEYS);
+    let Some(first) = unless_refused(pages.next().await)? else { return Ok(None) };
     let key_hashes = first.into_iter().flatten().map(Fingerprint::from);
     let bytes: Vec<u8> = key_hashes.flat_map(|it| [it.key, it.hash]).flatten().collect();
-    Ok(match key {
+    let hash = match key {
         Some(key) => store.keys().sign(key, "lineage/sample", &bytes).map(Digest::from),
         None => Some(Digest::of(&bytes)),
-    })
+    };
+    Ok(Some(FirstKeys { hash, current_revision: current_revision(&pages) }))
 }
 
 /// Turns a lasting refusal by etcd into `Ok(None)`, because the next backup would get the same. Temporary errors stay,

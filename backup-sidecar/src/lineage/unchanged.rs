@@ -11,7 +11,7 @@ use archive::{
 use async_trait::async_trait;
 use futures::future::BoxFuture;
 
-use super::continuity::has_other_keys;
+use super::continuity::{NewBackup, has_other_keys};
 use super::driver::{Source, decide};
 use super::rules::Finding;
 use super::rules::unchanged::{Check, Unchanged};
@@ -93,11 +93,13 @@ fn has_stayed_at(member: &ReachableMember, backup: &Manifest) -> bool {
         && member.status.version == backup.source.etcd_version
 }
 
-/// The hash for a new backup at `revision`. It is only compared while etcd stays at that revision, so an etcd that has
-/// moved on is spared the pause of its writes.
-pub(crate) async fn hash_if_idle(source: &ReachableMember, revision: u64) -> Option<u32> {
-    let present = source.client.status().await.ok()?.revision.unsigned_abs();
-    if present > revision { None } else { hash(source, revision).await }
+impl NewBackup<'_> {
+    /// The hash of all keys for this backup. It is only compared while etcd stays at its revision, so an etcd that has
+    /// moved on is spared the pause of its writes. Call this after [`Self::records`], which finds that out.
+    pub(crate) async fn hash_if_idle(&self) -> Option<u32> {
+        let is_idle = self.is_idle.get() == Some(&true);
+        if is_idle { hash(self.source, self.manifest.revision).await } else { None }
+    }
 }
 
 /// The hash of all keys up to this revision, if the member can compute it.

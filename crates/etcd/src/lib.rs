@@ -62,6 +62,7 @@ pub use watch::{AuthState, KeyChange, MAX_BEHIND, Moment, Revision, Watch, Watch
 #[doc(hidden)]
 pub mod internal {
     pub use crate::kv::{count_locally, read_locally};
+    pub use crate::pages::current_revision;
     pub use crate::traffic::{Traffic, leader_traffic};
     pub use crate::v2::find_v2_keys;
 }

@@ -33,6 +33,8 @@ pub struct Pages<'a> {
     /// The first key that is not read.
     until: Option<Vec<u8>>,
     revision: i64,
+    /// etcd's revision when it sent the last page.
+    current_revision: Option<i64>,
     limit: i64,
     page_size: usize,
     largest: usize,
@@ -51,6 +53,7 @@ impl MemberClient {
             from,
             until: None,
             revision,
+            current_revision: None,
             limit: FIRST_LIMIT,
             page_size: PAGE_SIZE,
             largest: MAX_PAGE_SIZE,
@@ -137,8 +140,9 @@ impl Pages<'_> {
                     }
                     answer => answer?,
                 };
+            self.current_revision = answer.header().map(etcd_client::ResponseHeader::revision);
             if self.revision == 0 {
-                self.revision = answer.header().map_or(0, etcd_client::ResponseHeader::revision);
+                self.revision = self.current_revision.unwrap_or_default();
             }
             let keys = take_keys(&mut answer);
             match keys.first().zip(keys.last()).filter(|_| answer.more()) {
@@ -176,6 +180,11 @@ impl Pages<'_> {
             self.limit = (self.limit / 2).max(1);
         }
     }
+}
+
+/// etcd's revision when it last answered, even if the pages are read at an earlier one.
+pub fn current_revision(pages: &Pages<'_>) -> Option<u64> {
+    pages.current_revision.map(i64::unsigned_abs)
 }
 
 /// The first key after all that begin with `prefix`; a zero byte means "no end" to etcd.
