@@ -287,7 +287,8 @@ impl EtcdBackup {
         // earlier, and order the backups of different UIDs without clocks.
         let records = Box::pin(new.records(before.as_ref(), &self.cluster_info)).await;
         let is_encrypted = !store.keys().is_empty();
-        if circumstances.can_use_hash(is_encrypted) {
+        let logs_in = self.members.user.is_some() && manifest.auth_enabled;
+        if circumstances.can_use_hash(is_encrypted, logs_in) {
             progress.next_stage();
             manifest.keys_hash = Box::pin(new.hash_if_idle()).await;
         }

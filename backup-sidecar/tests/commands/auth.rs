@@ -41,8 +41,12 @@ async fn with_a_password_only_root_takes_backups(version: Version) {
     }
     assert_eq!(archive.ids().await.len(), 1);
 
-    let manifest = archive.take(&cluster, &["--user", "root", "--password", "secret"]).await;
-    assert!(manifest.auth_enabled);
+    let scheduled = ["--user", "root", "--password", "secret", "--reason=scheduled"];
+    // Each login counts as a change, so a hash of all keys would never be compared.
+    for _ in 0..2 {
+        let manifest = archive.take(&cluster, &scheduled).await;
+        assert!(manifest.auth_enabled && manifest.keys_hash.is_none());
+    }
     let mut by_environment = archive.once(&cluster, &[]);
     by_environment.env("ETCDCTL_USER", "root").env("ETCDCTL_PASSWORD", "secret");
     let run = Run::of(by_environment.spawn().unwrap()).await;

@@ -71,13 +71,14 @@ impl Rule for BeforeBackup {
 
 impl BeforeBackup {
     /// Whether [`super::unchanged`] can later ask for this backup's hash of all keys.
-    pub(crate) fn can_use_hash(self, is_encrypted: bool) -> bool {
+    pub(crate) fn can_use_hash(self, is_encrypted: bool, logs_in: bool) -> bool {
         if self.is_for_log {
             // The hash is not encrypted, and could confirm a guess of a small database.
             return !self.operator.manages_etcd() && !is_encrypted;
         }
-        // Also if it is encrypted, or the next scheduled backup would never be skipped.
-        self.has_derived_uid && self.reason == Reason::Scheduled
+        // Also if it is encrypted, or the next scheduled backup would never be skipped. With a password it never is
+        // anyway, because each login raises the Raft index.
+        self.has_derived_uid && self.reason == Reason::Scheduled && !logs_in
     }
 
     /// Whether the change log must still be checked for a boundary before the backup is written. A Cluster's log needs

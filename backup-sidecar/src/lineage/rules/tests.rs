@@ -127,9 +127,12 @@ fn a_backup_gets_a_hash_only_if_a_later_check_asks_for_it() {
         let occasion = if job.is_for_log { Occasion::LogStart } else { Occasion::Scheduled };
         let later =
             Unchanged { occasion, operator: job.operator, has_derived_uid: job.has_derived_uid };
-        let is_asked_for = run(&later, &[]).0.contains(&unchanged::Check::AllKeys);
-        let is_encrypted = false;
-        assert!(is_asked_for || !job.can_use_hash(is_encrypted), "{job:?}");
+        for (logs_in, raft_index) in [(false, Agrees), (true, Differs)] {
+            let (checks, _) = run(&later, &[(unchanged::Check::RaftIndex, raft_index)]);
+            let is_asked_for = checks.contains(&unchanged::Check::AllKeys);
+            let is_encrypted = false;
+            assert!(is_asked_for || !job.can_use_hash(is_encrypted, logs_in), "{job:?}");
+        }
     }
 }
 
