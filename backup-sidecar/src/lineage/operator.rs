@@ -18,8 +18,13 @@ impl Operator {
     pub(crate) fn of(cluster_info: &ClusterInfoSource, archive: &ArchivePath) -> Self {
         Self {
             runs_process: !matches!(cluster_info, ClusterInfoSource::None),
-            owns_archive: archive.namespace() != OUTSIDE_KUBERNETES,
+            owns_archive: Self::owns(archive),
         }
+    }
+
+    /// For questions that are only about what is stored.
+    pub(crate) fn owns(archive: &ArchivePath) -> bool {
+        archive.namespace() != OUTSIDE_KUBERNETES
     }
 
     /// A managed etcd needs fewer checks, because the operator tracks its members and each new cluster ID, and reports

@@ -19,7 +19,7 @@ use api::standalone::UNRELATED_ETCD;
 use archive::{
     catalogue,
     internal::Extensions,
-    layout::{ArchivePath, OUTSIDE_KUBERNETES},
+    layout::ArchivePath,
     lineage::{Lineage, Marker, Verdict},
     manifest::Manifest,
     store::Store,
@@ -32,7 +32,7 @@ use archive_reader::{Backup, Inventory, Reader, Sample, Target, last_taken};
 use tokio::time::timeout;
 
 use super::continuity::{has_lost_majority, voters};
-use super::earlier;
+use super::{Operator, earlier};
 use crate::error::BackupError;
 use crate::members::EtcdConnection;
 
@@ -57,7 +57,7 @@ pub(crate) fn needs_review(manifest: &Manifest) -> bool {
 impl Review<'_> {
     /// Lists the store, and calls [`Self::run`]. Does nothing for a Cluster, whose histories the operator reports.
     pub(crate) async fn list_and_run(&self) -> Option<BackupError> {
-        if self.archive.namespace() != OUTSIDE_KUBERNETES {
+        if Operator::owns(self.archive) {
             return None;
         }
         let listed = earlier::reader(self.store, self.archive).inventory_of_backups().await;

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use api::condition::reason::HISTORY_DIVERGED;
 use api::sidecar::{ApiError, RecentBackup};
-use archive::layout::OUTSIDE_KUBERNETES;
 use archive_reader::Backup;
 
 use super::super::failures::Work;
 use super::super::state::Scheduler;
+use crate::lineage::Operator;
 
 /// The unit of sizes in the API, as in the 2017 operator: 10⁶ bytes.
 const MEGABYTE: f64 = 1e6;
@@ -20,7 +20,7 @@ impl Scheduler {
         let own = self.listing.as_ref().map(|listing| listing.own.clone()).unwrap_or_default();
         // Without the operator, an etcd that goes back gets another archive.
         let diverged = archive_reader::divergence(&own)
-            .filter(|_| self.context.archive.namespace() != OUTSIDE_KUBERNETES)
+            .filter(|_| Operator::owns(&self.context.archive))
             .map(|message| ApiError { reason: HISTORY_DIVERGED.to_owned(), message });
         self.shared.backups.send_replace(own);
         self.shared.status.update(|status| {
