@@ -12,8 +12,8 @@
 //! | does a snapshot continue the previous backup? | [`rules::after_snapshot`] | [`continuity`] |
 //! | may the change log continue? | [`rules::log_start`] | [`log_start`], and the log's watch |
 //!
-//! [`destination`] chooses the archive, [`records`] writes the results into a manifest, and [`succession`] later
-//! compares the data of two histories.
+//! [`destination`] and [`archive_choice`] choose the archive, [`records`] writes the results into a manifest, and
+//! [`succession`] later compares the data of two histories.
 //!
 //! - An *archive* is the folder with the backups of one UID. The UID is that of a Cluster, is chosen by the user, or is
 //!   *derived* from etcd's cluster ID. An archive's *newest* backup has the highest revision, and then the latest start.
@@ -22,6 +22,7 @@
 //! - A *history* is one etcd for as long as its revisions continue. A restore or a loss of data begins a new history.
 
 pub(crate) mod ancestry;
+pub(crate) mod archive_choice;
 pub(crate) mod compare;
 pub(crate) mod continuity;
 pub(crate) mod destination;
@@ -38,7 +39,7 @@ mod operator;
 mod owner;
 pub(crate) mod present;
 mod records;
-pub(crate) mod rollback;
+mod rollback;
 pub(crate) mod rules;
 mod search;
 pub(crate) mod succession;
