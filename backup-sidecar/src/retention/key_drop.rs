@@ -25,7 +25,7 @@ pub(crate) fn find<'a>(
 }
 
 /// Like [`find`], for a writer that has read only the newest backup of each archive. It makes no request, unless the
-/// backup before has no count, which earlier releases could leave out.
+/// backup before has no count, which earlier releases could leave out, or etcd has gone back in its archive.
 pub(crate) async fn find_in_overview(
     store: &Arc<dyn Store>,
     archive: &ArchivePath,
@@ -37,7 +37,16 @@ pub(crate) async fn find_in_overview(
     let previous =
         overview.backups_of(archive).chain(&overview.catalog.backups).find(|it| it.is_good());
     if previous.is_none_or(|it| Counted::of(it).is_some()) {
-        return Ok(find(&new, &overview.catalog.backups));
+        let found = find(&new, &overview.catalog.backups);
+        // The overview has the highest revision. If a lower one came after it, that backup may have had the drop.
+        let last = new.follows.as_ref().and_then(|follows| follows.seen(archive.uid())?.last);
+        let has_gone_back = |KeyDrop { earlier, .. }: &KeyDrop| {
+            earlier.archive == *archive
+                && last.is_some_and(|last| last.revision < earlier.id.revision())
+        };
+        if !found.as_ref().is_some_and(has_gone_back) {
+            return Ok(found);
+        }
     }
     let name = Scope::new(Some(archive.namespace()), Some(archive.cluster()), None);
     let reader = Reader::new(StoreSource::new(store.clone(), "", name));

@@ -116,6 +116,28 @@ async fn an_emptied_etcd_is_compared_with_the_encrypted_archive_before_it() {
 
 #[tokio::test]
 #[ignore = "needs etcd"]
+async fn an_etcd_that_has_gone_back_in_its_archive_is_reported_once() {
+    let (cluster, archive) = (filled(&[]).await, Archive::in_a_folder());
+    let full = archive.take(&cluster, &["--uid=same"]).await;
+    let emptied = Cluster::start(Version::V3_6, 1).await;
+    let client = emptied.client(0).await;
+    // Without --member, an etcd that is behind its backups is refused.
+    let flags = ["--uid=same", "--member", emptied.members[0].place.client_url.as_str()];
+    let mut warned = Vec::new();
+    // The last backup has a higher revision than the full one.
+    for writes in [0, 1, full.revision] {
+        for _ in 0..writes {
+            client.put(b"/other/0", b"fig").await.unwrap();
+        }
+        let run = Run::of(archive.once(&emptied, &flags).spawn().unwrap()).await;
+        assert_eq!(run.code, Some(0), "{run:?}");
+        warned.push(run.stderr.contains(VANISHED));
+    }
+    assert_eq!(warned, [true, false, false]);
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
 async fn keys_are_counted_while_etcd_compacts() {
     // The compaction stays unfinished after its first batch.
     let slow = [
