@@ -30,6 +30,28 @@ async fn an_idle_etcd_gets_no_second_backup_of_a_revision() {
 
 #[tokio::test]
 #[ignore = "needs etcd"]
+async fn vanished_keys_are_logged_once_with_the_commands() {
+    let scene = Scene::new().await;
+    let mut transaction = scene.client.transaction();
+    (0..120).for_each(|it| transaction.put(format!("/shop/{it}").as_bytes(), b"plum", 0));
+    transaction.commit().await.unwrap();
+    let full = scene.archive.take(&scene.cluster, &[]).await.id;
+    scene.cluster.etcdctl("del --prefix /shop/");
+
+    for expected in [1, 0] {
+        let running = start(&scene).await;
+        let said = running.process.said();
+        running.stop().await;
+        for words in
+            ["most keys have vanished", &format!("--keep {full}`"), &format!("--from {full} --to")]
+        {
+            assert_eq!(said.matches(words).count(), expected, "{words}: {said}");
+        }
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
 async fn other_data_at_the_same_revision_gets_a_backup() {
     let mut scene = Scene::new().await;
     for (value, entries) in [("first", 0), ("second", 9)] {
