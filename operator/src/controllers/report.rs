@@ -27,7 +27,6 @@ use crate::status::ready::{with_only_cause, with_ready};
 use crate::status::rebuildable::with_rebuildable;
 use crate::status::sidecar_wait::with_sidecar_cause;
 use crate::status::{backups, events, recovery};
-use api::current::ClusterStatus;
 use api::labels::CLUSTER_UID;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
@@ -103,15 +102,18 @@ pub async fn report(
         .extend(error.and_then(|it| events::name_clash_event(history.name_clash.as_ref(), it)));
     new_events.extend(backups::event(&before, &after));
     new_events.extend(backups::protection::key_event(&before, &after));
-    new_events.extend(key_drop_event(current, backups, &before, &after, ctx, history));
+    let key_drop = backups::key_drop::unreported(&before, &after, history.key_drop.as_deref());
+    if key_drop.is_some() {
+        new_events.extend(key_drop_event(current, backups, ctx));
+    }
     new_events.extend(later_data::event(&before, &after));
     new_events.extend(ended.iter().map(drills::event));
     if let (Some(Step::FinishRestore { number, .. }), Some(StepOutcome::Done)) = (&plan.step, done)
     {
         new_events.extend(current.pods.get(number).and_then(|pod| recovery::log_refused(pod)));
     }
-    let key_drop = after.records().key_drop;
-    let cluster = if cluster_status::has_changed(&before, &after, history.drops_records) {
+    let has_changed = cluster_status::has_changed(&before, &after, history.drops_records);
+    let cluster = if has_changed || key_drop.is_some() {
         fault::point("before-report");
         let written = cluster_status::write(&ctx.client, &current.cluster, after).await?;
         fault::point("after-report");
@@ -125,24 +127,16 @@ pub async fn report(
     }
     ctx.event_recorder.publish(cluster.as_ref(), &new_events).await;
     history.name_clash = error.and_then(events::clashing_object);
-    history.key_drop = key_drop;
+    history.key_drop = key_drop.or(history.key_drop.take());
     Ok(())
 }
 
-/// The status remembers a drop across restarts, and `history` does if the CRD drops `status.records`.
 fn key_drop_event(
     current: &ClusterState,
     state: &BackupState,
-    before: &ClusterStatus,
-    after: &ClusterStatus,
     ctx: &Context,
-    history: &History,
 ) -> Option<ClusterEvent> {
     let report = state.seen.status.as_ref()?.key_drop.as_ref()?;
-    let recorded = after.records().key_drop;
-    if recorded.is_none() || recorded == before.records().key_drop || recorded == history.key_drop {
-        return None;
-    }
     let records = ctx.caches.backups.of_cluster(&current.name);
     let records: Vec<_> = records.iter().filter_map(|record| record.0.clone().ok()).collect();
     Some(backups::key_drop::event(report, &current.name, &records))

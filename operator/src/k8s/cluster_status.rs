@@ -41,6 +41,7 @@ pub fn has_changed(before: &ClusterStatus, after: &ClusterStatus, drops_records:
             records.stored_revision = records.stored_revision.min(stored);
         }
         (records.seen_revision, records.reads_nodes, records.first_backup) = (None, None, None);
+        records.key_drop = None;
         status.records.take_if(|_| drops_records);
         status
     };

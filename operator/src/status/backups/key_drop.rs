@@ -1,5 +1,6 @@
 //! The Event for a backup in which most keys have vanished. Pure.
 
+use api::current::ClusterStatus;
 use api::internal::{CountedBackup, KeyDropReport};
 use api::objects;
 use api::v1beta1::Backup;
@@ -7,6 +8,19 @@ use kube::ResourceExt;
 use planner::names::ClusterName;
 
 use crate::k8s::events::ClusterEvent;
+
+/// The ID of a backup that needs an Event. The status remembers the last one across restarts. `remembered` does if an
+/// earlier CRD drops that record.
+pub fn unreported(
+    before: &ClusterStatus,
+    after: &ClusterStatus,
+    remembered: Option<&str>,
+) -> Option<String> {
+    let recorded = before.records().key_drop;
+    let id = after.records().key_drop?;
+    let is_reported = [recorded.as_deref(), remembered].contains(&Some(id.as_str()));
+    (!is_reported).then_some(id)
+}
 
 /// `records` are the cluster's `Backup` objects.
 pub fn event(report: &KeyDropReport, cluster: &ClusterName, records: &[Backup]) -> ClusterEvent {
