@@ -13,12 +13,14 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream, stream::BoxStream};
 use jiff::Timestamp;
 use object_store::local::LocalFileSystem;
+use tokio::sync::Semaphore;
 
 use super::{
     interface::{Entry, Put, Span, Store, Timeouts, Unfinished, Upload, Uploaded},
@@ -40,6 +42,8 @@ use access::Access;
 use walk::Walk;
 
 const PIECE: usize = 1 << 20;
+/// How many calls of [`Store::put_idempotent`] may use the disk at a time, including abandoned ones.
+const WRITERS: usize = 8;
 
 /// A folder that keeps objects as files.
 #[derive(Clone, Debug)]
@@ -47,6 +51,7 @@ pub struct Files {
     root: PathBuf,
     access: Access,
     objects: Objects,
+    writers: Arc<Semaphore>,
 }
 
 impl Files {
@@ -68,7 +73,7 @@ impl Files {
             batch: None,
             date: None,
         };
-        Ok(Self { root, access, objects })
+        Ok(Self { root, access, objects, writers: Arc::new(Semaphore::new(WRITERS)) })
     }
 
     /// Fails if the folder is gone, so that an unmounted volume does not look like an empty store.
@@ -112,8 +117,11 @@ impl Files {
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {
-    let done = tokio::task::spawn_blocking(work).await;
-    done.unwrap_or_else(|error| Err(disk::error("the file system", io::Error::other(error))))
+    tokio::task::spawn_blocking(work).await.unwrap_or_else(|error| Err(task_failed(error)))
+}
+
+fn task_failed(error: tokio::task::JoinError) -> Error {
+    disk::error("the file system", io::Error::other(error))
 }
 
 fn open_folder(root: &Path, name: &str) -> Result<(PathBuf, Access, LocalFileSystem)> {
@@ -152,6 +160,28 @@ impl Store for Files {
             self.restrict(self.root.join(key.as_str())).await;
         }
         Ok(put)
+    }
+
+    /// The change log repeats this call for as long as a volume hangs. A blocked thread cannot be cancelled and holds
+    /// its bytes, so a write keeps its permit until it has really ended.
+    async fn put_idempotent(
+        &self,
+        key: &Key,
+        bytes: Bytes,
+        lock_until: Option<Timestamp>,
+    ) -> Result<Put> {
+        let (mut this, target) = (self.clone(), key.clone());
+        this.objects.timeouts.call = Duration::MAX;
+        let writing = async move {
+            let permit = Arc::clone(&this.writers).acquire_owned().await;
+            let task = tokio::spawn(async move {
+                let put = this.put_if_absent(&target, bytes, lock_until).await;
+                drop(permit);
+                put
+            });
+            task.await.unwrap_or_else(|error| Err(task_failed(error)))
+        };
+        with_timeout(self.objects.timeouts.call, || format!("writing {key}"), writing).await
     }
 
     async fn begin_upload(
@@ -280,5 +310,37 @@ impl Drop for FileUpload {
             // If this fails, `Store::unfinished` finds the files.
             drop(runtime.spawn_blocking(move || disk::remove_all(&root, &left)));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::{process::Command, runtime::Builder, time::timeout};
+
+    use super::*;
+
+    #[test]
+    fn writes_that_hang_and_are_abandoned_leave_threads_for_other_work() {
+        let root = tempfile::tempdir().unwrap();
+        let (hung, other): (Key, Key) = ("pipe".parse().unwrap(), "other".parse().unwrap());
+        let pipe = root.path().join("pipe");
+        let runtime =
+            Builder::new_current_thread().enable_all().max_blocking_threads(WRITERS + 2).build();
+        let runtime = runtime.unwrap();
+        let (listed, written) = runtime.block_on(async {
+            // Opening a named pipe blocks until its other end is open.
+            assert!(Command::new("mkfifo").arg(&pipe).status().await.unwrap().success());
+            let store = Files::open(root.path(), Timeouts::default()).await.unwrap();
+            let put = |key| store.put_idempotent(key, Bytes::from_static(b"plums"), None);
+            for _ in 0..WRITERS * 4 {
+                assert!(timeout(Duration::from_millis(30), put(&hung)).await.is_err());
+            }
+            let listed = store.list(&other).try_collect::<Vec<_>>().await;
+            let _other_end = std::fs::File::options().read(true).write(true).open(&pipe).unwrap();
+            (listed, put(&other).await)
+        });
+        runtime.shutdown_background();
+        assert_eq!(listed.unwrap().len(), 0);
+        assert_eq!(written.unwrap(), Put::Created);
     }
 }
