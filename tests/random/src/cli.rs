@@ -29,6 +29,7 @@
 //! | `Leaders` | No lock or leader moves without the warning `LeasedKeys` |
 //! | `ClusterId`, `Readable`, `Undone` | Three more warnings appear where they are due, and not where they are needless |
 //! | `Vanished` | `once` warns if and only if its backup has under half the keys of the one before, and at least 100 fewer. So does `prune` when it deletes that earlier backup |
+//! | `Direct` | Every command has a proxy in its variables, and reaches etcd and the sidecar without it |
 //! | `Explained` | A command that fails has a documented exit code and a message. If a restored etcd has an alarm, the restore has said how to disarm it. A `run` that finds its directory restored warns that it did nothing |
 //!
 //! `plan.rs` lists the operations and the features of a configuration. After each operation that changes a store, the
@@ -84,7 +85,7 @@
 //!
 //! Without `--service` or `--kubernetes`:
 //!
-//! - etcd has one member, except in the test of separate restores. Stores are folders.
+//! - etcd has one member, except in the test of separate restores. Stores are folders, so none is behind the proxy.
 //! - Passwords are on or off for a whole run, and `serve` uses TLS to etcd only with `--standalone`.
 //! - The monotonic clock is real, so what a program does every ten minutes does not happen. A running log need not
 //!   notice damage, for example.
@@ -224,6 +225,7 @@ async fn run_all(world: &mut World, operations: &[Operation]) -> Result<Vec<Stri
         world.check_untouched(aspects).await.with_context(what)?;
         world.check_retention(operation, &before);
         world.glance(&before).await.with_context(what)?;
+        world.check_proxy();
     }
     world.ask_api_server().await.context("asking the API server")?;
     Ok(ran)

@@ -30,6 +30,7 @@ pub enum Rule {
     Readable,
     Undone,
     Vanished,
+    Direct,
     Explained,
     Apart,
     AsSpecified,

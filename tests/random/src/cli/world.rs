@@ -4,6 +4,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fmt::Display,
     fs,
+    net::TcpListener,
     path::{Path, PathBuf},
     process::{Command, Stdio},
     time::Instant,
@@ -127,6 +128,9 @@ pub struct World {
     pub step_began: Time,
     pub violations: Vec<Violation>,
     names: usize,
+    /// It never answers, because no request is meant for it.
+    proxy: TcpListener,
+    proxy_url: String,
 }
 
 impl World {
@@ -142,6 +146,8 @@ impl World {
             keyring.add()?;
         }
         let clock = Clock::new(folder, config.has(Feature::StoreClock))?;
+        let proxy = TcpListener::bind("127.0.0.1:0")?;
+        proxy.set_nonblocking(true)?;
         let mut world = Self {
             binaries: binaries.into(),
             varies_spelling: Spelling::is_understood_by(binaries)?,
@@ -169,6 +175,8 @@ impl World {
             step: 0,
             violations: Vec::new(),
             names: 0,
+            proxy_url: format!("http://{}", proxy.local_addr()?),
+            proxy,
             config,
             site,
         };
@@ -232,6 +240,12 @@ impl World {
         self.violate(Rule::Available, &subject, details);
     }
 
+    pub fn check_proxy(&mut self) {
+        if self.proxy.accept().is_ok() {
+            self.violate(Rule::Direct, "proxy", "a program has connected to the proxy for stores");
+        }
+    }
+
     /// A command of the sidecar on the cluster in a store.
     pub fn on_store(&self, command: &str, which: Which) -> Call {
         let store = self.store(which).path.display();
@@ -248,6 +262,7 @@ impl World {
             .env("PATH", self.site.version().program("etcd").with_file_name(""))
             .env("TMPDIR", self.folder.join("tmp"))
             .env("AWS_EC2_METADATA_DISABLED", "true")
+            .envs(["HTTP_PROXY", "HTTPS_PROXY"].map(|name| (name, &self.proxy_url)))
             .envs(call.variables.iter().cloned())
             .kill_on_drop(true);
         command
