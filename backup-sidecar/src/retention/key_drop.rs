@@ -111,8 +111,10 @@ pub(crate) fn deletion_warnings(
             let Counted { id, keys, .. } = &it.earlier;
             format!(". Backup {id} has {keys}, and stays for now; to protect it, run `prune` with --keep {id}")
         });
+        let revision = earlier.id.revision();
         format!(
-            "{action} backup {} of {}, the last one before most keys vanished: it has {}, and backup {} has {}{}",
+            "{action} backup {} of {}, the last one before most keys vanished: it has {}, and backup {} has {}{}. \
+             If you have a change log, revision {revision} stays restorable until that part of it expires",
             earlier.id,
             earlier.archive,
             earlier.keys,

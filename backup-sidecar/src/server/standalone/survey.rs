@@ -276,7 +276,7 @@ impl Survey<'_> {
         })?;
         let message = format!(
             "another cluster also writes backups under the name {}, with the UID {}, so `latest` may mean either; \
-             give each cluster its own name",
+             give each cluster its own name, and then back up the one that keeps this name",
             other.cluster(),
             other.uid()
         );

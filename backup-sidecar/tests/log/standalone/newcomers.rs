@@ -181,6 +181,10 @@ async fn the_copy_keeps_the_earlier_data_if_the_first_store_has_lost_manifests()
         copy.age(72);
         let in_first_store = log_files(&scene.archive);
         let running = Standalone::start(&scene, WITH_LOG, &flags).await;
+        // A backup of the service that came after the other one would end `SharedName`.
+        let own = running.uid().await;
+        let has_backup = async || files(&scene.archive, &own, "manifest-").pop();
+        until("the service has a backup", has_backup).await;
         // Only a later round can notice this backup, so the report shows that the first round has applied retention.
         scene.archive.take(&scene.cluster, &["--uid=other"]).await;
         running.reports("SharedName").await;

@@ -42,6 +42,7 @@ impl Proxies {
             for name in VARIABLES {
                 if value(name).is_some_and(|url| !is_proxy_url(&url)) {
                     tracing::warn!(
+                        target: "archive::store::proxy",
                         "{name} is invalid and is ignored; set it to a URL such as http://proxy.example:3128"
                     );
                 }

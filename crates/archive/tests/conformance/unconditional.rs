@@ -35,7 +35,7 @@ async fn the_log_does_not_wait_for_other_writers_and_replaces_no_piece() {
             let bytes = Bytes::from_static(text.as_bytes());
             let put = write_piece(&store, &archive, &step, bytes, None).await;
             // The server returns no encrypted piece.
-            assert_eq!(put.ok(), is_plain.then_some(expected));
+            assert_eq!(put.unwrap(), if is_plain { expected } else { Put::AlreadyThere });
         }
         let written = RunInfo::new(step.run, &archive, EtcdId(7)).write(&store, &archive).await;
         assert!(written.is_err(), "other bytes are read back");

@@ -40,8 +40,9 @@ pub fn event(report: &KeyDropReport, cluster: &ClusterName, records: &[Backup]) 
             advice(kept, later, cluster, records)
         ),
         None => format!(
-            "{finding}. Retention has already deleted that one. If you need the keys, look for them in the copy or in \
-             the bucket's earlier versions"
+            "{finding}. Retention has already deleted that one. If you need the keys, restore revision {} from the \
+             change log if you have one, or look in the copy and in the bucket's earlier versions",
+            earlier.revision
         ),
     };
     ClusterEvent { warning: true, reason: "KeysVanished", note, pod: None }
@@ -104,7 +105,7 @@ mod tests {
         let replaced = note(last.clone(), Some(older));
         assert!(replaced.contains("already deleted") && replaced.contains("etcdbackup kv-b7 "));
         let gone = note(last, None);
-        assert!(gone.contains("already deleted") && !gone.contains("kubectl"), "{gone}");
+        assert!(gone.contains("restore revision 8 ") && !gone.contains("kubectl"), "{gone}");
         let recreated = note(of_other.clone(), Some(of_other));
         assert!(recreated.contains("kv --cluster kv --from B9 --to B70`"), "{recreated}");
         assert!(!recreated.contains("patch"), "{recreated}");
