@@ -148,7 +148,6 @@
     deletionPolicy: backups::basics::a_policy_with_a_volume_is_added_and_removed_while_the_members_run
     the final backup: backups::generations::clusters_of_one_name_use_a_bucket_once_its_errors_are_corrected
     errors of the store: backups::generations::clusters_of_one_name_use_a_bucket_once_its_errors_are_corrected
-    a store behind a proxy: backups::proxy::a_bucket_behind_a_proxy_gets_backups_and_restores_a_new_cluster
     a store with a private CA: backups::generations::clusters_of_one_name_use_a_bucket_once_its_errors_are_corrected
 
 - area: drills, encryption and the copy
