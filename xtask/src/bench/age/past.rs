@@ -146,7 +146,8 @@ impl<'a> Past<'a> {
     /// Writes the pieces as they are after their merge.
     pub(super) async fn write_log(&self) -> Result<()> {
         let first = self.first()?;
-        let mut run = self.begin_run(first, None)?;
+        let first_run = self.begin_run(first, None)?;
+        let mut run = first_run;
         let mut end = Position::begin(run, first.revision);
         for moment in self.moments.iter().skip(1) {
             if !self.is_busy {
@@ -156,7 +157,9 @@ impl<'a> Past<'a> {
             }
             end = self.write_piece(run, end, *moment).await?;
             if moment.steps_ago % STEPS_PER_RUN == STEPS_PER_RUN / 2 {
-                run = self.begin_run(*moment, Some(Place::new(run, &end)))?;
+                // The service skips the runs without changes, see `run_to_continue`.
+                let continued = if self.is_busy { run } else { first_run };
+                run = self.begin_run(*moment, Some(Place::new(continued, &end)))?;
             }
         }
         Ok(())
