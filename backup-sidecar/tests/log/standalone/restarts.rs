@@ -26,6 +26,10 @@ async fn an_idle_etcd_gets_no_second_backup_of_a_revision() {
         running.stop().await;
         assert_eq!(scene.backups().await.len(), backups);
     }
+    // A chain of runs without changes could never expire.
+    let runs = scene.runs().await;
+    let continued = runs.iter().filter_map(|run| Some(run.info.as_ref()?.continues.as_ref()?.run));
+    assert_eq!(continued.collect::<Vec<_>>(), [0, 0, 2, 2, 2].map(|index| runs[index].id));
 }
 
 #[tokio::test]
