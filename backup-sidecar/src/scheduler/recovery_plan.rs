@@ -16,6 +16,7 @@ use archive::{
 use archive_reader::{Backup, Inventory};
 use tokio::time::timeout;
 
+use super::export_check::ExportCheck;
 use crate::change_log::State;
 use crate::cluster_archive::{ClusterArchive, needed};
 
@@ -31,6 +32,7 @@ pub(super) struct RecoveryPlan {
     pub(super) logged: Option<u64>,
     /// An object of the backup that is gone, damaged or in an archive tier.
     pub(super) missing: Option<Key>,
+    pub(super) export: ExportCheck,
     /// The backup whose attachments were found intact, and their size.
     intact: Option<(BackupId, u64)>,
     pieces: needed::Sizes,
@@ -46,6 +48,7 @@ impl RecoveryPlan {
     ) -> Result<Self> {
         let is_fresh = previous.as_ref().is_none_or(|plan| plan.missing.is_some());
         let intact = previous.as_ref().and_then(|plan| plan.intact);
+        let export = previous.as_ref().map(|plan| plan.export.clone()).unwrap_or_default();
         let mut plan = match (log.filter(|_| !backups.is_empty()), previous) {
             (Some(log), Some(plan)) if plan.is_confirmed(archive, log).await => plan,
             (Some(log), _) => {
@@ -59,9 +62,14 @@ impl RecoveryPlan {
                 Self::of(&inventory, None)
             }
         };
-        plan.intact = intact;
+        (plan.intact, plan.export) = (intact, export);
         let checked = timeout(TIMEOUT, Box::pin(plan.check_objects(archive, is_fresh))).await;
         checked.unwrap_or_else(|_| Err(Error::Timeout("reading the newest backup".into())))?;
+        if let Some(backup) = plan.backup.as_ref().filter(|backup| backup.is_good()) {
+            let checking = Box::pin(plan.export.update(&**archive.store(), backup));
+            let checked = timeout(TIMEOUT, checking).await;
+            checked.unwrap_or_else(|_| Err(Error::Timeout("reading the saved spec".into())))?;
+        }
         Ok(plan)
     }
 

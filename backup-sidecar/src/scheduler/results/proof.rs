@@ -141,6 +141,7 @@ impl Scheduler {
         check.reported_revision = self.proof.reported.max(found.logged.map(u64::cast_signed));
         check.unreadable.clone_from(&backup.stored.damaged);
         check.missing_object = found.missing.as_ref().map(ToString::to_string);
+        check.unexportable.clone_from(&found.export.problem);
         check.plan = found.revision.map(|revision| {
             let mut plan = Plan::default();
             plan.backup = backup.id.to_string();

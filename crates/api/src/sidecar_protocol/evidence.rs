@@ -83,6 +83,9 @@ pub struct StoreCheck {
     /// Why the newest data cannot be read. A recovery does not skip it, because it may be intact.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unreadable: Option<String>,
+    /// Why `export` could not get the key or the spec from the newest backup. A recovery needs neither.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unexportable: Option<String>,
     /// The time of the last good check before the latest gap, or else of the first check.
     pub since: Timestamp,
     /// A backup was stored after this check, and the next check is under way.
