@@ -103,6 +103,18 @@ spec:
             summary: "The backups of {{ $labels.namespace }}/{{ $labels.name }} may not restore, or not in time."
             description: "A restore drill has failed, was too slow, is overdue, or has an invalid schedule. The condition RestoreProven says which."
             runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdrestoreunproven{{ end }}"
+        - alert: EtcdRebuildAtRisk
+          # While the condition is Unknown, other alerts report the usual causes.
+          expr: >-
+            max by (namespace, name) (etcd_operator_cluster_condition{condition="Rebuildable",status="False"}) == 1
+            and on (namespace, name) etcd_operator_cluster_rebuild_expected == 1
+          for: 15m
+          labels:
+            severity: warning
+          annotations:
+            summary: "After the loss of its namespace or Kubernetes, {{ $labels.namespace }}/{{ $labels.name }} would not come back as it is."
+            description: "The cluster has ifNoBackup or includeSecrets, but a rebuild would fail or differ. The condition Rebuildable says why and what to do."
+            runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdrebuildatrisk{{ end }}"
         - alert: EtcdLaterData
           expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="LaterData",status="True"}) == 1
           for: 1m

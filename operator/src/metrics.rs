@@ -38,6 +38,7 @@ pub struct Metrics {
     last_restore: Family<ClusterLabels, Gauge<f64, AtomicU64>>,
     last_recovery: Family<ClusterLabels, Gauge<f64, AtomicU64>>,
     backups: Family<ClusterLabels, Gauge>,
+    rebuild_expected: Family<ClusterLabels, Gauge>,
     conditions: Family<ConditionLabels, Gauge>,
     /// The series that exist for each cluster's conditions.
     reported: Arc<Mutex<HashMap<ClusterLabels, HashSet<ConditionLabels>>>>,
@@ -193,6 +194,7 @@ impl Metrics {
             last_restore: Family::default(),
             last_recovery: Family::default(),
             backups: Family::default(),
+            rebuild_expected: Family::default(),
             conditions: Family::default(),
             reported: Arc::default(),
             leader: Gauge::default(),
@@ -242,6 +244,8 @@ impl Metrics {
         let help = "The last revision in the newest backup; if all members are lost, later ones survive only in a change log";
         registry.register("cluster_last_backup_revision", help, self.last_backup_revision.clone());
         registry.register("cluster_backups", "Stored backups of the cluster", self.backups.clone());
+        let help = "1 if the cluster is set up for a rebuild, with ifNoBackup or includeSecrets";
+        registry.register("cluster_rebuild_expected", help, self.rebuild_expected.clone());
         let seconds = || Unit::Seconds;
         let help = "Unix time at which the cluster was last known to be backed up";
         let name = "cluster_last_backup_timestamp";
@@ -342,6 +346,12 @@ impl Metrics {
         }
     }
 
+    /// Records whether the user of one cluster relies on a rebuild.
+    pub fn rebuild_expected(&self, namespace: &str, name: &str, is_expected: bool) {
+        let labels = ClusterLabels { namespace: namespace.into(), name: name.into() };
+        self.rebuild_expected.get_or_create(&labels).set(i64::from(is_expected));
+    }
+
     /// Records the conditions of one cluster.
     pub fn conditions(&self, namespace: &str, name: &str, conditions: &[Condition]) {
         let cluster = ClusterLabels { namespace: namespace.into(), name: name.into() };
@@ -372,6 +382,7 @@ impl Metrics {
         self.revision.remove(&cluster);
         self.last_restore.remove(&cluster);
         self.last_recovery.remove(&cluster);
+        self.rebuild_expected.remove(&cluster);
         self.backups(namespace, name, None, None);
         self.conditions(namespace, name, &[]);
         self.drills.set(namespace, name, &[]);

@@ -22,7 +22,6 @@ use kube::ResourceExt;
 
 use self::deletion::Protection;
 use self::freshness::overdue;
-use self::outlook::Answer;
 use self::placement::Placement;
 use crate::args::{Format, StatusArgs};
 use crate::kubernetes::Kubernetes;
@@ -59,9 +58,8 @@ pub(crate) async fn run(kubernetes: &Kubernetes, args: &StatusArgs) -> Result<()
             cluster.metadata.managed_fields = None;
             let now = output::now();
             let placement = Box::pin(Placement::read(kubernetes, &cluster)).await;
-            let answers = outlook::answers(&cluster, &placement, now);
             let protection = Box::pin(Protection::read(kubernetes, &cluster)).await;
-            print(&cluster, &answers, &protection, args.output, now)?;
+            print(&cluster, &placement, &protection, args.output, now)?;
             !attention(&cluster, &protection, now).is_empty()
         }
         Target::External(installation) => {
@@ -73,27 +71,29 @@ pub(crate) async fn run(kubernetes: &Kubernetes, args: &StatusArgs) -> Result<()
 
 fn print(
     cluster: &Cluster,
-    answers: &[Answer],
+    placement: &Placement,
     protection: &Protection,
     format: Option<Format>,
     now: Timestamp,
 ) -> Result<()> {
     let Some(format) = format else {
-        return output::line(&screen(cluster, answers, protection, now));
+        return output::line(&screen(cluster, placement, protection, now));
     };
     let mut object = serde_json::to_value(cluster)?;
     if let Some(fields) = object.as_object_mut() {
         fields.insert("attention".into(), attention(cluster, protection, now).into());
         fields.insert("deletionProtection".into(), protection.name().into());
+        let answers = outlook::answers(cluster, placement, now);
         fields.insert("ifYouLose".into(), serde_json::to_value(answers)?);
-        fields.extend(rebuild::command(cluster).map(|command| ("rebuild".into(), command.into())));
+        let command = rebuild::command(cluster, placement);
+        fields.extend(command.map(|command| ("rebuild".into(), command.into())));
     }
     output::object(format, &object)
 }
 
 fn screen(
     cluster: &Cluster,
-    answers: &[Answer],
+    placement: &Placement,
     protection: &Protection,
     now: Timestamp,
 ) -> String {
@@ -117,9 +117,10 @@ fn screen(
         lines.push(String::new());
     }
     let mut facts = facts(cluster, &status, now);
+    facts.extend(rebuild::facts(cluster, placement));
     facts.extend(protection.fact());
     lines.extend(text::facts(&facts));
-    lines.extend(text::facts(&outlook::table(answers)));
+    lines.extend(text::facts(&outlook::table(&outlook::answers(cluster, placement, now))));
     lines.extend(text::verdict(&attention(cluster, protection, now)));
     lines.join("\n")
 }
@@ -188,7 +189,6 @@ fn facts(cluster: &Cluster, status: &ClusterStatus, now: Timestamp) -> Vec<text:
         let message = last.message.as_deref().unwrap_or_default();
         ("Last restore", format!("{} ago: {message}", span(now.duration_since(last.time.0))))
     }));
-    facts.extend(rebuild::facts(cluster));
     facts
 }
 

@@ -13,6 +13,7 @@ use crate::observe::history::History;
 use crate::observe::later_data::LaterData;
 use crate::observe::state::ClusterState;
 use crate::sidecar::state::BackupState;
+use crate::spec::rebuild;
 use crate::status;
 use crate::status::backups::with_backups;
 use crate::status::causes::{Cause, Situation};
@@ -159,6 +160,7 @@ pub async fn report_undecided(
     let after = status::conditions::with_problem(before.clone(), problem, generation, now());
     let after = with_only_cause(after, &cause, generation, &mut history.progress, now());
     let (namespace, name) = (key.namespace.as_deref().unwrap_or_default(), &key.name);
+    ctx.metrics.rebuild_expected(namespace, name, rebuild::is_expected(&cluster.spec));
     ctx.metrics.conditions(namespace, name, &after.conditions);
     if after != before {
         cluster_status::write(&ctx.client, cluster, after).await?;
@@ -194,6 +196,7 @@ fn copying_pods(decided: &Decision, ctx: &Context) -> Vec<Arc<Pod>> {
 
 fn count(current: &ClusterState, ctx: &Context) {
     let (namespace, name) = (&current.name.namespace, &current.name.name);
+    ctx.metrics.rebuild_expected(namespace, name, rebuild::is_expected(&current.cluster.spec));
     if let Some(members) = current.members() {
         let healthy = members.members.iter().filter(|member| member.healthy && !member.learner);
         ctx.metrics.members(namespace, name, members.members.len(), healthy.count());

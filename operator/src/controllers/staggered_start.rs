@@ -16,6 +16,7 @@ use crate::controllers::context::Context;
 use crate::observe::pods::state::pod_state;
 use crate::observe::{in_place, nodes};
 use crate::pace::Pace;
+use crate::spec::rebuild;
 
 /// How long the first reconcile of a cluster can wait. Its metrics come from its status until then.
 pub fn delay(cluster: &Cluster, ctx: &Context) -> Option<Duration> {
@@ -36,6 +37,7 @@ pub fn delay(cluster: &Cluster, ctx: &Context) -> Option<Duration> {
     ctx.metrics.members(namespace, name, members, members);
     ctx.metrics.conditions(namespace, name, &status.conditions);
     ctx.metrics.backups(namespace, name, status.backup_service_status.as_ref(), None);
+    ctx.metrics.rebuild_expected(namespace, name, rebuild::is_expected(&cluster.spec));
     ctx.metrics.drills.set(namespace, name, &status.drills);
     Some(window.mul_f64(fastrand::f64()))
 }

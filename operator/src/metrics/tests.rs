@@ -66,6 +66,9 @@ fn a_condition_has_one_series_which_ends_with_its_cluster() {
     assert!(!text(&registry).contains("orders"), "{}", text(&registry));
     metrics.members("shop", "orders", 3, 3);
     metrics.conditions("shop", "orders", &[is("False")]);
+    metrics.rebuild_expected("shop", "orders", true);
+    let expected = r#"cluster_rebuild_expected{namespace="shop",name="orders"} 1"#;
+    assert!(text(&registry).contains(expected), "{}", text(&registry));
     metrics.clusters(std::iter::empty());
     assert!(!text(&registry).contains("orders"), "{}", text(&registry));
 }

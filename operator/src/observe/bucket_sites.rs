@@ -1,4 +1,4 @@
-//! Whether the buckets of a cluster with `ifNoBackup` are behind Services of this Kubernetes.
+//! Whether a cluster's buckets are behind Services of this Kubernetes.
 
 use api::cluster::Cluster;
 use api::current::ClusterStatus;
@@ -11,7 +11,6 @@ use kube::{Api, Client};
 use crate::error::Error;
 use crate::k8s::{is_refused, with_timeout};
 use crate::pace::Pace;
-use crate::spec::if_no_backup;
 
 /// No watch sees the Services of other owners.
 const CACHED_FOR: SignedDuration = SignedDuration::from_mins(10);
@@ -40,7 +39,6 @@ impl BucketSites {
         status: &ClusterStatus,
         now: Timestamp,
     ) -> Option<Sites> {
-        if_no_backup::policy(cluster)?;
         let addresses = Address::of_stores(cluster.spec.backup.as_ref()?);
         let namespace = cluster.metadata.namespace.as_deref()?;
         let in_use = [why_restore_is_unproven(status).is_none(), is_copied(status)];
@@ -98,7 +96,7 @@ mod tests {
     async fn a_bucket_is_outside_only_if_no_namespace_has_its_service() {
         let backup =
             json!({"storageType": "S3", "s3": {"bucket": "b", "endpoint": "http://minio.shop"}});
-        let spec = json!({"size": 1, "backup": backup, "restore": {"ifNoBackup": "Wait"}});
+        let spec = json!({"size": 1, "backup": backup});
         let cluster = state(&spec, &json!({})).cluster;
         let server = FakeApiServer::default();
         let (client, _task) = server.serve();

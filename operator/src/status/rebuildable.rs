@@ -1,15 +1,19 @@
-//! The condition `Rebuildable`: what `spec.restore.ifNoBackup` would find if the cluster were lost now. Pure.
+//! The condition `Rebuildable`: whether the cluster would come back if it were lost now. With `spec.restore.ifNoBackup`,
+//! that means from its manifest. With encryption, the rebuild command must work too. Pure.
 
 #[cfg(test)]
 mod tests;
 
-use api::condition::{REBUILDABLE, reason, status};
+use api::cluster::{Cluster, ClusterSpec, IfNoBackup, PlainClients};
+use api::condition::{LATER_DATA, REBUILDABLE, reason, status};
 use api::current::ClusterStatus;
+use api::internal::provenance::Data;
 use api::internal::rebuild::{
-    BackupFacts, Finding, SecretSource, Site, compare, lost_with_kubernetes, needs_copy,
-    why_rebuild_is_unproven,
+    BackupFacts, Finding, SecretSource, Site, compare, is_copied, lost_with_kubernetes, needs_copy,
+    why_restore_is_unproven,
 };
-use api::internal::{Check, CheckResults, Report, StoreState};
+use api::internal::{Check, CheckResults, Report, StoreState, gaps_in_stores};
+use api::proof::Facts;
 use api::sidecar::StoredBackup;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -18,9 +22,10 @@ use crate::observe::bucket_sites::Sites;
 use crate::observe::later_data::LaterData;
 use crate::observe::state::ClusterState;
 use crate::sidecar::state::BackupState;
-use crate::spec::if_no_backup;
 use crate::spec::modes::TlsProgress;
+use crate::spec::{if_no_backup, rebuild};
 use crate::status::conditions::since;
+use crate::status::later_data::how_to_decline;
 
 /// This status with the condition.
 #[must_use]
@@ -33,7 +38,7 @@ pub fn with_rebuildable(
     now: Timestamp,
 ) -> ClusterStatus {
     let cluster = &current.cluster;
-    if if_no_backup::policy(cluster).is_none() || !after.served {
+    if !rebuild::is_forecast(&cluster.spec) || !after.served {
         return after;
     }
     let before = cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
@@ -42,7 +47,8 @@ pub fn with_rebuildable(
         before.iter().find(|it| it.type_ == REBUILDABLE && it.observed_generation == generation);
     let was_true = known.is_some_and(|it| it.status == status::TRUE);
     let listed = backups.seen.backups.as_ref().map(|list| list.backups.as_slice());
-    let why_unproven = why_rebuild_is_unproven(&after, sites.unwrap_or_default());
+    let reads_copy = reads_copy(&cluster.spec, sites.unwrap_or_default());
+    let why_unproven = doubt_in_status(&after, reads_copy);
     // A restart of the operator must not change the status.
     if let Some(known) = known.filter(|_| listed.is_none() && (why_unproven.is_none() || !was_true))
     {
@@ -52,12 +58,20 @@ pub fn with_rebuildable(
     let is_own =
         |backup: &&StoredBackup| Some(&backup.cluster_uid) == cluster.metadata.uid.as_ref();
     let newest = listed.unwrap_or_default().iter().filter(is_own).find(|it| it.damaged.is_none());
-    let why_unproven = why_unproven.or_else(|| missing_evidence(backups, newest, sites, was_true));
+    let why_unproven =
+        why_unproven.or(sites.is_none().then_some("it is not known yet where the bucket is"));
+    let why_unproven =
+        why_unproven.or_else(|| missing_evidence(backups, newest, reads_copy, was_true));
     let uncompared = "the sidecar has not said whether another cluster has written under this name";
-    let why_unproven = why_unproven.or(later.other_data.is_none().then_some(uncompared));
-    let findings = compare(&current.name.name, &cluster.spec, &facts(current, newest));
+    let policy = if_no_backup::policy(cluster);
+    let is_only_from_git = policy.is_some() && !has_command(&cluster.spec);
+    let others = if is_only_from_git { &later.other_data } else { &later.export_obstacles };
+    let why_unproven = why_unproven.or(others.is_none().then_some(uncompared));
+    let findings = findings(current, newest, policy.is_some());
     let mut faults: Vec<_> = findings.iter().filter(|it| it.is_fault()).map(with_remedy).collect();
     faults.extend(sites.and_then(lost_with_kubernetes).map(str::to_owned));
+    faults.extend(others.as_deref().and_then(|others| other_cluster(cluster, others)));
+    faults.extend(export_fault(backups));
     let (status, reason, message) = if !faults.is_empty() {
         let message = format!("a rebuild would fail or differ: {}", faults.join("; "));
         (status::FALSE, reason::REBUILD_AT_RISK, message)
@@ -68,28 +82,62 @@ pub fn with_rebuildable(
             format!("a rebuild is not proven, because {why}"),
         )
     } else {
-        (status::TRUE, reason::SPEC_FITS_BACKUP, steps(&findings, sites.unwrap_or_default()))
+        let mut parts = steps(&findings, policy.is_some());
+        parts.extend(caveats(&cluster.spec, policy, sites.unwrap_or_default()));
+        (status::TRUE, reason::SPEC_FITS_BACKUP, parts.join("; "))
     };
+    let scope = policy.map_or("", |_| "; this checks the live spec, not the one in Git");
     after.conditions.push(Condition {
         type_: REBUILDABLE.into(),
         status: status.into(),
         reason: reason.into(),
-        message: format!("{message}; this checks the live spec, not the one in Git"),
+        message: format!("{message}{scope}"),
         observed_generation: generation,
         last_transition_time: since(REBUILDABLE, status, before, now),
     });
     after
 }
 
-/// Returns a reason for an unproven rebuild that the Cluster's status does not show. The plugin learns of it
-/// through the condition.
+/// Only encrypted backups have a rebuild command.
+fn has_command(spec: &ClusterSpec) -> bool {
+    spec.backup.as_ref().is_some_and(|policy| policy.encryption.is_some())
+}
+
+/// The rebuild command prefers the copy, unless that is lost with this Kubernetes.
+fn reads_copy(spec: &ClusterSpec, sites @ [_, copy]: Sites) -> bool {
+    needs_copy(sites) || has_command(spec) && copy.is_some_and(|site| site != Site::Inside)
+}
+
+fn doubt_in_status(after: &ClusterStatus, reads_copy: bool) -> Option<&'static str> {
+    let has_later_data =
+        after.conditions.iter().any(|it| it.type_ == LATER_DATA && it.status == status::TRUE);
+    why_restore_is_unproven(after)
+        .or((reads_copy && !is_copied(after)).then_some("the copy is not up to date"))
+        .or(has_later_data.then_some("another cluster of this name has left data (see LaterData)"))
+}
+
+fn other_cluster(cluster: &Cluster, others: &[Data]) -> Option<String> {
+    let Data { uid, revision } = others.first()?;
+    Some(format!(
+        "another cluster of this name has stored data (UID {uid}, revision {revision}), so a rebuild would restore \
+         it or stop for your choice; {}",
+        how_to_decline(cluster, others)
+    ))
+}
+
+fn export_fault(backups: &BackupState) -> Option<String> {
+    let report = backups.seen.status.as_deref().filter(|_| backups.follows_spec)?;
+    let why = report.store.check()?.unexportable.as_ref()?;
+    Some(format!("the newest backup cannot be exported ({why}): take a backup"))
+}
+
+/// Returns a reason for an unproven rebuild that the Cluster's status does not show.
 fn missing_evidence(
     backups: &BackupState,
     newest: Option<&StoredBackup>,
-    sites: Option<Sites>,
+    reads_copy: bool,
     was_true: bool,
 ) -> Option<&'static str> {
-    let Some(sites) = sites else { return Some("it is not known yet where the bucket is") };
     let Some(report) = backups.seen.status.as_deref().filter(|_| backups.follows_spec) else {
         return Some("no sidecar with the present settings has answered yet");
     };
@@ -97,11 +145,14 @@ fn missing_evidence(
         return Some("no backup is listed yet");
     };
     let is_copied = report.copied_backups().is_some_and(|ids| ids.contains(&newest.id));
+    let has_gap = !gaps_in_stores(report, &Facts::default()).is_empty();
     let reasons = [
+        // `BackupHealthy` allows two minutes for a repair.
+        (has_gap, "the store lacks part of the newest data"),
         (report.files_changed.is_some(), "no backup has the present Secrets yet"),
         // Checks and copies follow every backup. Only the first for a spec is waited for, or the condition would flap.
         (!was_true && is_checking(report), "the sidecar has not checked the backups yet"),
-        (!was_true && needs_copy(sites) && !is_copied, "the copy lacks the newest backup"),
+        (!was_true && reads_copy && !is_copied, "the copy lacks the newest backup"),
     ];
     reasons.into_iter().find_map(|(applies, why)| applies.then_some(why))
 }
@@ -111,6 +162,21 @@ fn is_checking(report: &Report) -> bool {
     let is_open = |it: &Check| !it.needs_etcd && it.finding != api::internal::Finding::Holds;
     report.store == StoreState::NotCheckedYet
         || matches!(&report.checks, CheckResults::Known(checks) if checks.all.iter().any(is_open))
+}
+
+fn findings(
+    current: &ClusterState,
+    newest: Option<&StoredBackup>,
+    is_from_git: bool,
+) -> Vec<Finding> {
+    let mut spec = current.cluster.spec.clone();
+    if !is_from_git {
+        // The rebuild command sets both.
+        (spec.restore, spec.version) = (None, None);
+    }
+    let mut findings = compare(&current.name.name, &spec, &facts(current, newest));
+    findings.retain(|it| is_from_git || !matches!(it, Finding::VersionFromBackup(_)));
+    findings
 }
 
 /// The list does not show a backup's key and Secrets. Unless the rebuild is unproven, they follow the spec.
@@ -136,27 +202,49 @@ fn with_remedy(fault: &Finding) -> String {
     }
 }
 
-fn steps(findings: &[Finding], sites: Sites) -> String {
+fn steps(findings: &[Finding], is_from_git: bool) -> Vec<String> {
+    let secrets = findings.iter().filter_map(Finding::secret);
+    // A rebuild from Git gets the Secrets that its spec names from the secret manager.
+    let (saved, own): (Vec<_>, Vec<_>) = secrets
+        .partition(|it| if is_from_git { it.source == SecretSource::Backup } else { it.is_saved });
+    let by_command = if is_from_git {
+        "you must bring back these Secrets with the rebuild command"
+    } else {
+        "the rebuild command brings back these Secrets"
+    };
     let mut parts = vec!["the newest backup would rebuild this cluster".to_owned()];
-    for (source, step) in [
-        (SecretSource::User, "you must supply these Secrets again"),
-        (SecretSource::Backup, "you must bring back these Secrets with the rebuild command"),
-    ] {
-        let secrets = findings.iter().filter_map(Finding::secret).filter(|it| it.source == source);
-        let names: Vec<_> = secrets.map(|secret| secret.name.as_str()).collect();
+    for (secrets, step) in [(own, "you must supply these Secrets again"), (saved, by_command)] {
+        let names: Vec<_> = secrets.iter().map(|secret| secret.name.as_str()).collect();
         if !names.is_empty() {
             parts.push(format!("{step}: {}", names.join(", ")));
         }
     }
     parts.extend(findings.iter().filter(|it| it.secret().is_none()).map(ToString::to_string));
-    if !sites.contains(&Some(Site::Outside)) {
-        parts.push(
-            "check that the bucket is outside this Kubernetes, since the operator cannot tell"
-                .into(),
-        );
-    }
-    if sites.contains(&Some(Site::Inside)) {
-        parts.push("one bucket is in this Kubernetes, so you must recreate it first".into());
-    }
-    parts.join("; ")
+    parts
+}
+
+fn caveats(spec: &ClusterSpec, policy: Option<IfNoBackup>, sites: Sites) -> Vec<String> {
+    let all = [
+        (
+            !sites.contains(&Some(Site::Outside)),
+            "check that the bucket is outside this Kubernetes, since the operator cannot tell",
+        ),
+        (
+            sites.contains(&Some(Site::Inside)),
+            "one bucket is in this Kubernetes, so you must recreate it first",
+        ),
+        (
+            spec.backup.as_ref().is_some_and(|it| it.cleanup_backups_on_cluster_delete),
+            "if the Cluster is deleted first, so are its backups (cleanupBackupsOnClusterDelete)",
+        ),
+        (
+            policy == Some(IfNoBackup::StartEmpty),
+            "ifNoBackup is still StartEmpty, so a wrong prefix would start an empty cluster: set Wait",
+        ),
+        (
+            spec.tls.as_ref().and_then(|tls| tls.plain_clients) == Some(PlainClients::Allow),
+            "plainClients is still Allow, so clients need no certificate: set Refuse",
+        ),
+    ];
+    all.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text.to_owned()).collect()
 }

@@ -1,6 +1,6 @@
 //! Compares a spec with a backup: what would block a rebuild, and what would come back differently. Pure.
 //!
-//! A rebuild, a running cluster and the kubectl plugin all ask [`compare`].
+//! A rebuild and a running cluster both ask [`compare`].
 
 mod backup;
 mod finding;
@@ -14,7 +14,7 @@ use etcd_version::Version;
 pub use self::backup::BackupFacts;
 pub use self::finding::{Finding, NeededSecret, SecretSource};
 pub use self::site::{Address, Site, lost_with_kubernetes};
-pub use self::unproven::{is_copied, needs_copy, why_rebuild_is_unproven, why_restore_is_unproven};
+pub use self::unproven::{is_copied, needs_copy, why_restore_is_unproven};
 use crate::decisions::restored_spec::key_secret;
 use crate::names::objects;
 use crate::resources::quantity;
@@ -37,6 +37,12 @@ pub fn compare(name: &str, spec: &ClusterSpec, backup: &BackupFacts) -> Vec<Find
     let secrets =
         SavedSecret::ALL.map(|kind| secret(kind, name, spec, backup).map(Finding::Secret));
     settings.into_iter().chain(secrets).flatten().collect()
+}
+
+/// Whether a rebuild from this spec waits for generated Secrets that only the rebuild command brings back.
+pub fn needs_command(name: &str, spec: &ClusterSpec) -> bool {
+    let findings = compare(name, spec, &BackupFacts::expected(spec));
+    findings.iter().filter_map(Finding::secret).any(|it| it.source == SecretSource::Backup)
 }
 
 /// etcd's quota on a volume of this size. By default it is at most half the volume, which leaves room to defragment.

@@ -51,8 +51,8 @@ pub const LOST: &str = "Lost";
 /// True while drills restore the data from each store in time. Only with `spec.backup.drill`.
 pub const RESTORE_PROVEN: &str = "RestoreProven";
 
-/// True while the live spec and the newest backup would bring the same cluster back after a loss. Only with
-/// `spec.restore.ifNoBackup`. It affects no other condition.
+/// True while the live spec and the newest backup would bring the same cluster back after a loss. Only with a bucket,
+/// `spec.restore.ifNoBackup` or `includeSecrets`. It affects no other condition.
 pub const REBUILDABLE: &str = "Rebuildable";
 
 /// True while the cluster is restored from a backup; the message says which one, and what is lost.

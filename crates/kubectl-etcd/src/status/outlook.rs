@@ -9,8 +9,7 @@ mod tests;
 use api::cluster::Cluster;
 use jiff::Timestamp;
 
-pub(super) use self::answer::Answer;
-use self::answer::Loss;
+use self::answer::{Answer, Loss};
 use self::data::Backups;
 use self::quorum::Voters;
 use super::placement::Placement;

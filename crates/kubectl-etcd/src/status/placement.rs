@@ -36,6 +36,10 @@ impl Placement {
         let first_bucket = Box::pin(site(kubernetes, first)).await;
         Self { zones, first_bucket, copy: Box::pin(site(kubernetes, copy)).await }
     }
+
+    pub fn sites(&self) -> [Option<Site>; 2] {
+        [self.first_bucket, self.copy]
+    }
 }
 
 async fn zones(kubernetes: &Kubernetes, cluster: &Cluster) -> Result<BTreeMap<String, String>> {

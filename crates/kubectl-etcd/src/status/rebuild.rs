@@ -4,12 +4,14 @@ use api::cluster::Cluster;
 use api::condition::{LATER_DATA, reason, status};
 use api::drill::{COPY, FIRST};
 use api::export_command::export_command;
+use api::internal::rebuild::Site::{Inside, Outside, Unknown};
 use kube::ResourceExt;
 
+use super::placement::Placement;
 use super::text::Fact;
 
 /// Nothing without encryption, or until the sidecar has reported its key.
-pub(super) fn facts(cluster: &Cluster) -> Vec<Fact> {
+pub(super) fn facts(cluster: &Cluster, placement: &Placement) -> Vec<Fact> {
     let encryption = cluster.spec.backup.as_ref().and_then(|policy| policy.encryption.as_ref());
     let Some((encryption, id)) = encryption.zip(key_id(cluster)) else { return Vec::new() };
     let mut conditions = cluster.status.iter().flat_map(|it| &it.conditions);
@@ -20,7 +22,7 @@ pub(super) fn facts(cluster: &Cluster) -> Vec<Fact> {
     } else {
         "backups lack the CA and the passwords (includeSecrets)"
     };
-    let Some(command) = command(cluster) else {
+    let Some(command) = command(cluster, placement) else {
         let advice = if has_later_data(cluster) {
             "not shown while LaterData is True; keep the line that you noted for the earlier cluster"
         } else {
@@ -33,13 +35,17 @@ pub(super) fn facts(cluster: &Cluster) -> Vec<Fact> {
     vec![("Encryption", fact), ("Rebuild", command)]
 }
 
-/// The copy is preferred, because it is meant to survive the site.
-pub(super) fn command(cluster: &Cluster) -> Option<String> {
+/// The copy is preferred, because it is meant to survive the site, unless it is likelier to be lost with Kubernetes.
+pub(super) fn command(cluster: &Cluster, placement: &Placement) -> Option<String> {
     if has_later_data(cluster) {
         return None;
     }
     let policy = cluster.spec.backup.as_ref()?;
-    let store = if policy.copy.is_some() { COPY } else { FIRST };
+    let store = match placement.sites() {
+        [Some(Outside), Some(Inside | Unknown)] | [Some(Unknown), Some(Inside)] => FIRST,
+        _ if policy.copy.is_some() => COPY,
+        _ => FIRST,
+    };
     let id = key_id(cluster)?;
     export_command(&cluster.namespace()?, &cluster.name_any(), None, policy, store, id)
 }

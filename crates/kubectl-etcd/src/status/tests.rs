@@ -32,7 +32,7 @@ fn cluster(conditions: &Value) -> Cluster {
 
 fn screen(cluster: &Cluster, now: Timestamp) -> String {
     let placement = Placement { zones: Err("forbidden".into()), first_bucket: None, copy: None };
-    super::screen(cluster, &outlook::answers(cluster, &placement, now), &Protection::Off, now)
+    super::screen(cluster, &placement, &Protection::Off, now)
 }
 
 fn attention(cluster: &Cluster, now: Timestamp) -> Vec<String> {
@@ -151,6 +151,41 @@ Rebuild      etcd-backup-sidecar export --store s3://far --namespace shop --clus
     let beside_later_data = shown(&cluster);
     assert!(beside_later_data.contains("keep the line that you noted"), "{beside_later_data}");
     assert!(!beside_later_data.contains("--key-id"), "{beside_later_data}");
+}
+
+#[test]
+fn the_rebuild_command_reads_a_store_that_outlasts_kubernetes() {
+    use api::internal::rebuild::Site::{Inside, Outside, Unknown};
+
+    let mut cluster = serde_json::to_value(cluster(&json!([]))).unwrap();
+    cluster["spec"]["backup"] = json!({
+        "storageType": "S3", "s3": {"bucket": "first"}, "copy": {"s3": {"bucket": "copy"}},
+        "encryption": {"escrow": ["age1"]},
+    });
+    cluster["status"]["backupServiceStatus"]["keys"] = json!([{"id": "new", "position": 1}]);
+    let cluster = serde_json::from_value(cluster).unwrap();
+    for (first, copy, store) in [
+        (Outside, Outside, "s3://copy"),
+        (Inside, Outside, "s3://copy"),
+        (Unknown, Outside, "s3://copy"),
+        (Inside, Unknown, "s3://copy"),
+        (Outside, Inside, "s3://first"),
+        (Outside, Unknown, "s3://first"),
+        (Unknown, Inside, "s3://first"),
+    ] {
+        let placement =
+            Placement { zones: Err(String::new()), first_bucket: Some(first), copy: Some(copy) };
+        let command = rebuild::command(&cluster, &placement).unwrap();
+        assert!(command.contains(store), "{first:?} {copy:?}: {command}");
+    }
+}
+
+#[test]
+fn no_forecast_needs_attention() {
+    for status in ["False", "Unknown"] {
+        let cluster = cluster(&json!([condition("Rebuildable", status, "details")]));
+        assert!(attention(&cluster, now()).is_empty(), "{status}");
+    }
 }
 
 #[test]

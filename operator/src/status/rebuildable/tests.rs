@@ -25,6 +25,16 @@ fn from_git(mut spec: Value, status: &Value) -> ClusterState {
     state(&spec, status)
 }
 
+/// A spec with a bucket, and without `ifNoBackup`.
+fn with_bucket(encryption: &Value) -> Value {
+    let backup = json!({"storageType": "S3", "s3": {"bucket": "b"}, "encryption": encryption});
+    json!({"size": 1, "backup": backup})
+}
+
+fn with_secrets() -> Value {
+    with_bucket(&json!({"escrow": ["age1"], "includeSecrets": true}))
+}
+
 /// What a reconcile has found besides the spec.
 struct Inputs {
     status: Value,
@@ -44,7 +54,11 @@ impl Inputs {
             report: Report::from(SidecarStatus::default()),
             listed: Some(backups(false).to_vec()),
             follows_spec: true,
-            later: LaterData { other_data: Some(Vec::new()), ..LaterData::default() },
+            later: LaterData {
+                other_data: Some(Vec::new()),
+                export_obstacles: Some(Vec::new()),
+                ..LaterData::default()
+            },
             sites: Some([Some(Site::Outside), None]),
         };
         found.add("BackupHealthy", "True", "BackedUp");
@@ -59,6 +73,10 @@ impl Inputs {
     fn copy(&mut self, ids: &[&str]) {
         self.status["backupServiceStatus"]["copy"] = json!({"backups": ids.len()});
         self.report.copy = from_value(json!({"backups": ids})).unwrap();
+    }
+
+    fn checked(&mut self, check: Value) {
+        self.report.store = StoreState::Checked(from_value(check).unwrap());
     }
 
     fn condition(&self, current: &ClusterState) -> Option<Condition> {
@@ -83,7 +101,12 @@ impl Inputs {
 
     #[track_caller]
     fn says(&self, status: &str, words: &str) {
-        let found = self.condition(&from_git(json!({}), &json!({}))).unwrap();
+        self.says_of(&from_git(json!({}), &json!({})), status, words);
+    }
+
+    #[track_caller]
+    fn says_of(&self, current: &ClusterState, status: &str, words: &str) {
+        let found = self.condition(current).unwrap();
         assert!(found.status == status && found.message.contains(words), "{found:?}");
     }
 }
@@ -150,6 +173,9 @@ fn each_doubt_alone_withholds_the_promise() {
     is_withheld("no backup is listed", |it| {
         it.listed.as_mut().unwrap()[0].cluster_uid = "u-2".into();
     });
+    is_withheld("lacks part of the newest data", |it| {
+        it.checked(json!({"plan": {"backup": "b"}, "missingObject": "files.age"}));
+    });
     is_withheld("not checked", |it| it.report.store = StoreState::NotCheckedYet);
     is_withheld("not checked", |it| {
         let check =
@@ -194,4 +220,110 @@ fn the_condition_stays_true_while_a_routine_backup_is_copied() {
     let good = found.condition(&from_git(json!({}), &json!({})));
     found.listed.as_mut().unwrap()[0].id = "c".into();
     assert_eq!(found.condition(&from_git(json!({}), &json!({"conditions": [good]}))), good);
+}
+
+#[test]
+fn every_cluster_with_a_bucket_has_a_forecast_but_only_some_have_the_alert() {
+    let on_volume = |backup: Value| json!({"size": 1, "backup": backup});
+    let saved = json!({"encryption": {"escrow": ["age1"], "includeSecrets": true}});
+    for (spec, has_condition, has_alert) in [
+        (on_volume(json!({})), false, false),
+        (on_volume(json!({"copy": {"s3": {"bucket": "b"}}})), true, false),
+        (on_volume(saved), true, true),
+        (with_bucket(&json!(null)), true, false),
+        (with_bucket(&json!({"escrow": ["age1"]})), true, false),
+        (with_secrets(), true, true),
+        (json!({"size": 1, "backup": {}, "restore": {"ifNoBackup": "Wait"}}), true, true),
+    ] {
+        let current = state(&spec, &json!({}));
+        let found = Inputs::healthy().condition(&current);
+        let is_expected = rebuild::is_expected(&current.cluster.spec);
+        assert_eq!((found.is_some(), is_expected), (has_condition, has_alert), "{spec}");
+    }
+}
+
+#[test]
+fn the_checklist_shows_the_promise_for_its_cluster() {
+    let mut spec = with_secrets();
+    spec["TLS"] = json!({"auto": {}});
+    let found = Inputs::healthy().condition(&state(&spec, &json!({}))).unwrap();
+    let checklist = include_str!("../../../../docs/production.md");
+    assert!(checklist.contains(&format!("- {}\n", found.message)), "{found:?}");
+}
+
+#[test]
+fn a_rehearsal_that_makes_the_command_refuse_is_reported_with_its_remedy() {
+    let none = json!({});
+    let mut found = Inputs::healthy();
+    found.later.export_obstacles = Some(vec![Data { uid: "u-2".into(), revision: 12 }]);
+    let with_command = [state(&with_secrets(), &none), from_git(with_secrets(), &none)];
+    for current in &with_command {
+        found.says_of(current, "False", "decline-data=u-2:12");
+    }
+    found.says("True", "would rebuild");
+    found.later.other_data = found.later.export_obstacles.take();
+    found.says("False", "decline-data=u-2:12");
+    for current in &with_command {
+        found.says_of(current, "Unknown", "under this name");
+    }
+}
+
+#[test]
+fn the_command_needs_the_key_and_the_spec_in_the_store_that_it_reads() {
+    let current = state(&with_secrets(), &json!({}));
+    let mut found = Inputs::healthy();
+    found.checked(json!({"plan": {"backup": "b"}, "unexportable": "it has no saved spec"}));
+    found.says_of(&current, "False", "(it has no saved spec): take a backup");
+
+    for (copy, copied, status) in [
+        (Site::Outside, &[][..], "Unknown"),
+        (Site::Outside, &["a"], "Unknown"),
+        (Site::Unknown, &["a"], "Unknown"),
+        (Site::Outside, &["b"], "True"),
+        (Site::Inside, &[], "True"),
+    ] {
+        let sites = Some([Some(Site::Outside), Some(copy)]);
+        let mut found = Inputs { sites, ..Inputs::healthy() };
+        found.copy(copied);
+        found.says_of(&current, status, "");
+    }
+}
+
+#[test]
+fn the_fields_that_the_command_replaces_matter_only_for_a_rebuild_from_git() {
+    let mut spec = with_secrets();
+    spec["version"] = json!("3.5.17");
+    spec["restore"] = json!({"backupClusterName": "old", "keySecret": "old"});
+    Inputs::healthy().says_of(&state(&spec, &json!({})), "True", "would rebuild");
+    Inputs::healthy().says_of(&from_git(spec, &json!({})), "False", "cannot be started");
+}
+
+#[test]
+fn settings_that_may_spoil_a_rebuild_are_named() {
+    let mut spec = with_secrets();
+    spec["backup"]["cleanupBackupsOnClusterDelete"] = json!(true);
+    spec["restore"] = json!({"ifNoBackup": "StartEmpty"});
+    spec["TLS"] = json!({"auto": {}, "plainClients": "Allow"});
+    for words in ["so are its backups", "still StartEmpty", "still Allow"] {
+        Inputs::healthy().says_of(&state(&spec, &json!({})), "True", words);
+    }
+}
+
+#[test]
+fn a_failing_forecast_changes_nothing_else_and_is_written_once() {
+    let mut spec = with_bucket(&json!(null));
+    spec["auth"] = json!({"enabled": true});
+    let found = Inputs { listed: Some(backups(true).to_vec()), ..Inputs::healthy() };
+    let first = found.condition(&state(&spec, &json!({}))).unwrap();
+    assert_eq!(first.status, "False");
+
+    let status: ClusterStatus = from_value(found.status.clone()).unwrap();
+    let mut after = status.clone();
+    after.conditions.push(first.clone());
+    let current = state(&spec, &json!(after));
+    let restarted = reported(SidecarReport::default());
+    let later = TIME.parse::<Timestamp>().unwrap() + jiff::SignedDuration::from_hours(1);
+    let unknown = LaterData::default();
+    assert_eq!(with_rebuildable(status, &current, &restarted, None, &unknown, later), after);
+    assert_eq!(found.condition(&current), Some(first));
 }

@@ -56,7 +56,7 @@ pub(super) enum Outcome {
     NothingBack,
     /// There are backups, but no evidence that they work now.
     Unproven,
-    /// The placement cannot be read.
+    /// The placement cannot be read, or the operator gives no answer.
     Unknown,
 }
 

@@ -1,11 +1,10 @@
 //! What the backups bring back once no member is left.
 
-use api::cluster::{Cluster, ClusterSpec, IfNoBackup, PlainClients};
+use api::cluster::Cluster;
 use api::condition::{AVAILABLE, REBUILDABLE, status};
 use api::current::ClusterStatus;
 use api::internal::rebuild::{
-    BackupFacts, Finding, SecretSource, Site, compare, is_copied, lost_with_kubernetes, needs_copy,
-    why_rebuild_is_unproven, why_restore_is_unproven,
+    Site, lost_with_kubernetes, needs_command, needs_copy, why_restore_is_unproven,
 };
 use api::v1beta1::{BackupPolicy, QuorumLossPolicy};
 use jiff::Timestamp;
@@ -64,84 +63,48 @@ impl Backups<'_> {
         }
     }
 
+    /// The operator's answer. The user may be allowed to see the Service of a bucket that the operator is not.
     pub fn without_kubernetes(&self, placement: &Placement) -> Forecast {
         let Some(policy) = &self.cluster.spec.backup else { return no_backups() };
-        let sites = [placement.first_bucket, placement.copy];
-        let mut forecast = if sites.contains(&Some(Site::Outside)) {
-            self.rebuild(policy, placement)
-        } else if let Some(why) = lost_with_kubernetes(sites) {
-            Forecast::new(Outcome::NothingBack, why)
-        } else {
-            Forecast::new(
-                Outcome::Unknown,
-                "cannot tell whether the bucket is outside this Kubernetes",
-            )
-        };
-        let findings = findings(self.cluster);
-        let unsaved =
-            findings.iter().filter(|it| it.secret().is_none_or(|secret| !secret.is_saved));
-        let notes = unsaved.map(ToString::to_string);
-        forecast.notes.extend(notes.filter(|note| !forecast.message.contains(note)));
-        forecast
-            .notes
-            .extend(forgotten_settings(&self.cluster.spec).into_iter().map(str::to_owned));
-        forecast
-    }
-
-    /// At least one bucket is outside this Kubernetes.
-    fn rebuild(&self, policy: &BackupPolicy, placement: &Placement) -> Forecast {
-        let sites = [placement.first_bucket, placement.copy];
-        if let Some(why) = self.outdated().or_else(|| why_rebuild_is_unproven(self.status, sites)) {
+        if let Some(why) = lost_with_kubernetes(placement.sites()) {
+            return Forecast::new(Outcome::NothingBack, why);
+        }
+        if let Some(why) = self.outdated() {
             return Forecast::new(Outcome::Unproven, why);
         }
-        let is_from_manifest = if_no_backup(&self.cluster.spec).is_some();
-        let findings = findings(self.cluster);
-        if let Some(why) = self.rebuild_fault(&findings).filter(|_| is_from_manifest) {
-            return Forecast::new(Outcome::Unproven, &why);
+        let Some(answer) = self.status.conditions.iter().find(|it| it.type_ == REBUILDABLE) else {
+            let why = "the operator has not said whether a rebuild would work; if the cluster is running, upgrade the \
+                       operator";
+            return Forecast::new(Outcome::Unknown, why);
+        };
+        if answer.status != status::TRUE {
+            return Forecast::new(Outcome::Unproven, &answer.message);
         }
-        let needs_export =
-            findings.iter().filter_map(Finding::secret).any(|it| it.source == SecretSource::Backup);
+        let forecast = if placement.sites().contains(&Some(Site::Outside)) {
+            self.rebuild(policy, placement)
+        } else {
+            let why = "cannot tell whether the bucket is outside this Kubernetes";
+            Forecast::new(Outcome::Unknown, why)
+        };
+        Forecast { notes: vec![answer.message.clone()], ..forecast }
+    }
+
+    fn rebuild(&self, policy: &BackupPolicy, placement: &Placement) -> Forecast {
+        let (spec, sites) = (&self.cluster.spec, placement.sites());
+        let is_from_manifest = spec.restore.as_ref().is_some_and(|it| it.if_no_backup.is_some());
+        let needs_export = needs_command(&self.cluster.name_any(), spec);
         let step = match (is_from_manifest, needs_export) {
             (true, false) => "once its manifest and Secrets are applied again",
             (true, true) => "once you have brought back its Secrets",
             (false, _) if policy.encryption.is_some() => "once you have run the Rebuild command",
             (false, _) => "once you have created it with spec.restore",
         };
-        // The Rebuild command reads the copy if there is one.
-        let reads_copy = needs_copy(sites) || !is_from_manifest && placement.copy.is_some();
+        let reads_copy =
+            needs_copy(sites) || !is_from_manifest && placement.copy == Some(Site::Outside);
         let lost = self.lost_writes(policy, if reads_copy { COPY_SECONDS } else { 0.0 });
-        let mut forecast =
-            Forecast::new(Outcome::Rebuild, &format!("a rebuild that loses {lost}, {step}"));
-        forecast.needs_user = !is_from_manifest || needs_export;
-        if is_from_manifest {
-            forecast.notes.push("this checks the live spec, not the one in Git".to_owned());
-        }
-        if sites.contains(&Some(Site::Inside)) {
-            forecast.needs_user = true;
-            forecast
-                .notes
-                .push("one bucket is in this Kubernetes, so recreate it first".to_owned());
-        }
-        if policy.cleanup_backups_on_cluster_delete {
-            let note = "if the Cluster is deleted first, so are its backups (cleanupBackupsOnClusterDelete)";
-            forecast.notes.push(note.to_owned());
-        }
-        if placement.copy.is_some()
-            && (placement.copy != Some(Site::Outside) || !is_copied(self.status))
-        {
-            forecast.notes.push(
-                "rebuild from the first store, because the copy may be behind or lost too"
-                    .to_owned(),
-            );
-        }
-        forecast
-    }
-
-    /// The operator also knows the newest backup, but an earlier release does not report on it.
-    fn rebuild_fault(&self, findings: &[Finding]) -> Option<String> {
-        match self.status.conditions.iter().find(|it| it.type_ == REBUILDABLE) {
-            Some(reported) => (reported.status != status::TRUE).then(|| reported.message.clone()),
-            None => findings.iter().find(|it| it.is_fault()).map(ToString::to_string),
+        Forecast {
+            needs_user: !is_from_manifest || needs_export || sites.contains(&Some(Site::Inside)),
+            ..Forecast::new(Outcome::Rebuild, &format!("a rebuild that loses {lost}, {step}"))
         }
     }
 
@@ -171,33 +134,6 @@ impl Backups<'_> {
 
 fn no_backups() -> Forecast {
     Forecast::new(Outcome::NothingBack, "there are no backups; set spec.backup")
-}
-
-/// What the spec alone says about a rebuild.
-fn findings(cluster: &Cluster) -> Vec<Finding> {
-    let mut spec = cluster.spec.clone();
-    // Without `ifNoBackup`, a rebuild gets another `spec.restore`.
-    spec.restore.take_if(|restore| restore.if_no_backup.is_none());
-    compare(&cluster.name_any(), &spec, &BackupFacts::expected(&spec))
-}
-
-/// Settings that are meant to be temporary.
-fn forgotten_settings(spec: &ClusterSpec) -> Vec<&'static str> {
-    let plain_clients = spec.tls.as_ref().and_then(|tls| tls.plain_clients);
-    applicable([
-        (
-            if_no_backup(spec) == Some(IfNoBackup::StartEmpty),
-            "ifNoBackup is still StartEmpty, so a wrong prefix would start an empty cluster; set Wait",
-        ),
-        (
-            plain_clients == Some(PlainClients::Allow),
-            "plainClients is still Allow, so clients need no certificate; set Refuse",
-        ),
-    ])
-}
-
-fn if_no_backup(spec: &ClusterSpec) -> Option<IfNoBackup> {
-    spec.restore.as_ref()?.if_no_backup
 }
 
 /// The texts whose condition holds.

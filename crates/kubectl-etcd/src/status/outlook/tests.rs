@@ -7,6 +7,8 @@ use super::answer::Outcome::{
 use super::*;
 
 const NOW: &str = "2026-11-24T03:00:00Z";
+const PROMISE: &str = "the newest backup would rebuild this cluster; the rebuild command brings back these Secrets: \
+                       kv-backup-key, kv-client-ca, kv-connection";
 
 /// The production example, with a member in each of three zones.
 struct Case {
@@ -23,13 +25,14 @@ fn production() -> Case {
     cluster["metadata"]["generation"] = json!(1);
     cluster["status"] = json!({
         "observedGeneration": 1, "memberStatuses": members, "records": {"readsNodes": true},
-        "conditions": [condition("BackupHealthy"), condition("RestoreProven")],
+        "conditions": [condition("BackupHealthy"), condition("RestoreProven"), condition("Rebuildable")],
         "backupServiceStatus": {
             "backups": 1, "backupSize": 1, "changeLog": {"since": NOW},
             "recentBackup": {"creationTime": "2026-11-24T02:50:00Z", "size": 1, "version": "3.6.16",
                              "timeTookInSecond": 1, "id": "b", "revision": 812},
         },
     });
+    cluster["status"]["conditions"][2]["message"] = json!(PROMISE);
     let zones = ["a1", "a2", "b1", "c1"].map(|node| (node.to_owned(), node[..1].to_owned()));
     Case {
         cluster,
@@ -122,6 +125,10 @@ fn nothing_is_promised_without_evidence() {
         ("/status/conditions", json!([])),
         ("/status/conditions/1/reason", json!("DrillFailed")),
         ("/status/backupServiceStatus/recentBackup", json!(null)),
+    ] {
+        assert_eq!(production().with(pointer, value).outcomes()[3], Unproven, "{pointer}");
+    }
+    for (pointer, value) in [
         ("/status/backupServiceStatus/next", json!("2026-11-24T02:00:00Z")),
         ("/metadata/generation", json!(2)),
     ] {
@@ -131,20 +138,19 @@ fn nothing_is_promised_without_evidence() {
 }
 
 #[test]
-fn only_a_current_store_outside_kubernetes_outlasts_it() {
+fn only_a_store_outside_kubernetes_outlasts_it() {
     let (outside, inside) = (Some(Site::Outside), Some(Site::Inside));
     for (first, copy, expected) in [
         (None, None, NothingBack),
         (inside, inside, NothingBack),
         (Some(Site::Unknown), inside, Unknown),
-        (None, outside, Unproven),
+        (None, outside, Rebuild),
         (outside, inside, Rebuild),
     ] {
         assert_eq!(production().stores(first, copy).outcomes()[4], expected, "{first:?} {copy:?}");
     }
-    production().stores(outside, inside).says("recreate it first");
-    let copied = production().with("/status/backupServiceStatus/copy", json!({"backups": 1}));
-    copied.stores(None, outside).says("a rebuild that loses about 32 s");
+    production().stores(outside, inside).says("a rebuild that loses about 2 s");
+    production().stores(None, outside).says("a rebuild that loses about 32 s");
 }
 
 #[test]
@@ -158,33 +164,37 @@ fn settings_that_change_the_result_are_named() {
         ("/spec/recovery", json!({"quorumLoss": "Manual"}), "lost and approved it"),
         ("/status/records/readsNodes", json!(false), "lost and approved it"),
         ("/status/records/readsNodes", json!(null), "if the operator may not read nodes"),
-        ("/spec/backup/cleanupBackupsOnClusterDelete", json!(true), "so are its backups"),
         ("/spec/paused", json!(true), "unset spec.paused"),
-        ("/spec/restore", json!({"ifNoBackup": "StartEmpty"}), "still StartEmpty"),
-        ("/spec/TLS/plainClients", json!("Allow"), "still Allow"),
-        ("/spec/backup/encryption", json!({"keySecret": "k"}), "no escrow"),
-        ("/spec/backup/encryption/includeSecrets", json!(false), "no backup includes the CA"),
     ] {
         production().with(pointer, value).says(words);
     }
 }
 
 #[test]
-fn a_rebuild_from_git_is_not_promised_if_the_spec_does_not_fit_the_backups() {
+fn only_the_operator_promises_a_rebuild() {
+    for restore in [json!(null), json!({"ifNoBackup": "Wait"})] {
+        let case = || production().with("/spec/restore", restore.clone());
+        assert_eq!(case().outcomes()[4], Rebuild);
+        for status in ["False", "Unknown"] {
+            case()
+                .with("/status/conditions/2/status", status)
+                .with("/status/conditions/2/message", "too small: raise it")
+                .says("Kubernetes   NOT PROVEN: too small: raise it");
+        }
+        // As with an operator of an earlier release.
+        let unanswered = case().with("/status/conditions/2/type", "Other");
+        assert_eq!(unanswered.outcomes()[3..], [Recovery, Unknown]);
+        unanswered.says("the operator has not said");
+    }
+}
+
+#[test]
+fn a_rebuild_from_git_needs_the_user_only_for_generated_secrets() {
     let from_git = || production().with("/spec/restore", json!({"ifNoBackup": "Wait"}));
     from_git().says("once you have brought back its Secrets");
-    from_git().says("not the one in Git");
-
-    let lost_password = from_git().with("/spec/TLS", ()).with("/spec/backup/encryption", ());
-    let lost_password = lost_password.with("/spec/auth", json!({"enabled": true}));
-    assert_eq!(lost_password.outcomes()[3..], [Recovery, Unproven]);
-    assert_eq!(lost_password.text().matches("root's password").count(), 1);
-
-    from_git()
-        .with("/status/conditions/1/type", "Rebuildable")
-        .with("/status/conditions/1/status", "False")
-        .with("/status/conditions/1/message", "too small")
-        .says("NOT PROVEN: too small");
+    assert!(from_git().answers()[4].forecast.needs_user);
+    let own_key = from_git().with("/spec/backup/encryption", json!({"keySecret": "k"}));
+    assert!(!own_key.answers()[4].forecast.needs_user);
 }
 
 #[test]
