@@ -10,6 +10,7 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 const DECRYPTING: &str = "decrypting ";
 const AUTHENTICATING: &str = "authenticating ";
 const RETRIEVING: &str = "retrieving ";
+const IDENTIFYING: &str = "identifying ";
 /// A kind of `Error::Denied`.
 const LISTING_FOLDER: &str = "listing the folder ";
 
@@ -140,6 +141,7 @@ impl Error {
             Self::Other { what, .. } if what.starts_with(DECRYPTING) => "KeyMissing",
             Self::Other { what, .. } if what.starts_with(AUTHENTICATING) => "NotEncrypted",
             Self::Other { what, .. } if what.starts_with(RETRIEVING) => "Inaccessible",
+            Self::Other { what, .. } if what.starts_with(IDENTIFYING) => "OtherName",
             Self::Disk { .. } | Self::Other { .. } => "Other",
         }
     }
@@ -169,6 +171,17 @@ impl Error {
                       it, restore it without a key"
             .to_owned();
         Self::Other { what: format!("{AUTHENTICATING}{what}"), detail }
+    }
+
+    /// The backup is in the folder of another cluster than `namespace`/`name`, of which it was taken. Its
+    /// [reason](Self::reason) is `OtherName`.
+    pub(crate) fn other_name(what: &str, namespace: &str, name: &str) -> Self {
+        let detail = format!(
+            "it was taken of {namespace}/{name}, and is valid only under that name; move its cluster's folder back to \
+             v1/{namespace}/{name}, or delete it if it is a spare copy. To restore it elsewhere, name {namespace}/{name} \
+             in spec.restore.location, or rehearse with `export --rehearse-in`"
+        );
+        Self::Other { what: format!("{IDENTIFYING}{what}"), detail }
     }
 
     /// The object is in an archive tier. `answer` is the store's message. Its [reason](Self::reason) is
@@ -208,11 +221,14 @@ impl Error {
         self.reason() == "Inaccessible"
     }
 
-    /// Whether the object may be intact, and could be read with other keys, by a later version, or once the store
-    /// [returns it](Self::is_inaccessible). Such an object must not be marked as damaged, and no older one may take
-    /// its place.
+    /// Whether the object may be intact, and could be read with other keys, under another name, by a later version, or
+    /// once the store [returns it](Self::is_inaccessible). Such an object must not be marked as damaged, and no older
+    /// one may take its place.
     pub fn is_unread(&self) -> bool {
-        matches!(self.reason(), "UnknownFormat" | "KeyMissing" | "NotEncrypted" | "Inaccessible")
+        matches!(
+            self.reason(),
+            "UnknownFormat" | "KeyMissing" | "NotEncrypted" | "Inaccessible" | "OtherName"
+        )
     }
 
     /// Shorthand for [`Error::Damaged`].

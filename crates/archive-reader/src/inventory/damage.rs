@@ -3,7 +3,7 @@
 //! An *archive* holds the backups and the change log of one cluster UID. The log consists of *runs*, one for each time
 //! that its writer was started. A run has a description, `run.json`, and *pieces*, the objects with the changes.
 
-use archive::inventory::Usability;
+use archive::inventory::{Obstacle, Usability};
 
 use super::items::Inventory;
 use crate::inventory::backup::{Backup, State};
@@ -19,6 +19,14 @@ impl Inventory {
             }
         }
         for (archive, contents) in &self.archives {
+            // Signatures cover the path, so those of a copied change log fail although it may be intact.
+            let is_copied = self.catalog.backups.iter().any(|backup| {
+                backup.archive == *archive
+                    && backup.usability() == Usability::Unreadable(Obstacle::OtherName)
+            });
+            if is_copied {
+                continue;
+            }
             let log = format!("the change log of {archive} in {store}");
             // `info_state` is the state of the run's `run.json`.
             for stored in

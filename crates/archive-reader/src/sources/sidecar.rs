@@ -203,7 +203,7 @@ fn translate(url: &str, error: SidecarError) -> Error {
         SidecarError::Unreachable(why) => Error::Unavailable(format!("{url}: {why}")),
         SidecarError::Refused { status, reason, message } => match (&*reason, status.as_u16()) {
             ("Damaged", _) | (_, 416) => Error::damaged(url, message),
-            ("KeyMissing" | "NotEncrypted" | "Inaccessible", _) => match message
+            ("KeyMissing" | "NotEncrypted" | "Inaccessible" | "OtherName", _) => match message
                 .split_once(" failed: ")
             {
                 Some((what, detail)) => Error::Other { what: what.into(), detail: detail.into() },

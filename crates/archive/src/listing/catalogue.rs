@@ -330,8 +330,16 @@ pub async fn read_with_bytes(
     let bytes = store.get(&key, Span::ALL).await?.bytes(MAX_MANIFEST_SIZE).await?;
     let what = format!("backup {id} of {archive}");
     let manifest = Manifest::from_bytes(&what, &bytes)?;
+    // The signature covers the path that the manifest names, which need not be the path that was read.
+    let authenticated = authenticity::check_manifest(&store.keys(), &what, &manifest, &bytes);
     if manifest.id != id || manifest.archive().ok().as_ref() != Some(archive) {
         let claimed = &manifest.cluster;
+        let is_in_copied_folder =
+            manifest.id == id && manifest.archive().is_ok_and(|own| own.uid() == archive.uid());
+        if is_in_copied_folder && !authenticated.as_ref().is_err_and(authenticity::is_not_authentic)
+        {
+            return Err(Error::other_name(&what, &claimed.namespace, &claimed.name));
+        }
         return Err(Error::damaged(
             what,
             format!(
@@ -340,7 +348,7 @@ pub async fn read_with_bytes(
             ),
         ));
     }
-    authenticity::check_manifest(&store.keys(), &what, &manifest, &bytes)?;
+    authenticated?;
     Ok((Committed { manifest, digest: Digest::of(&bytes) }, bytes))
 }
 

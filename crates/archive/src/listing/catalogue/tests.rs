@@ -177,6 +177,26 @@ async fn a_manifest_that_was_copied_from_elsewhere_is_refused() {
 }
 
 #[tokio::test]
+async fn a_folder_under_another_name_is_unread_but_not_damaged() {
+    let store = memory();
+    let manifest = manifest(7, "2026-11-22T11:00:00Z");
+    for (namespace, name, uid, reason) in [
+        ("test", "orders", "0e1f-77", "OtherName"),
+        ("prod", "copy", "0e1f-77", "OtherName"),
+        ("test", "copy", "0e1f-77", "OtherName"),
+        // It must not block the recovery of the cluster that owns this folder.
+        ("test", "orders", "u-2", "Damaged"),
+    ] {
+        let copy = ArchivePath::new(namespace, name, uid).unwrap();
+        let key = copy.manifest(manifest.id).unwrap();
+        store.put_if_absent(&key, manifest.to_bytes().unwrap(), None).await.unwrap();
+        let error = read(&*store, &copy, manifest.id).await.unwrap_err();
+        assert_eq!((error.reason(), error.is_unread()), (reason, reason == "OtherName"), "{error}");
+        assert!(error.to_string().contains("prod/orders"), "{error}");
+    }
+}
+
+#[tokio::test]
 async fn a_manifest_of_absurd_size_is_not_read_into_memory() {
     let store = memory();
     let id = BackupId::new(8, at("11:00:00"));

@@ -35,6 +35,8 @@ pub enum Obstacle {
     Denied,
     /// A later release wrote it.
     LaterFormat,
+    /// Its folder was copied or moved from another namespace or cluster name.
+    OtherName,
 }
 
 impl Usability {
@@ -48,6 +50,7 @@ impl Usability {
             "Inaccessible" => Some(Self::Unreadable(Obstacle::Inaccessible)),
             "Denied" => Some(Self::Unreadable(Obstacle::Denied)),
             "UnknownFormat" => Some(Self::Unreadable(Obstacle::LaterFormat)),
+            "OtherName" => Some(Self::Unreadable(Obstacle::OtherName)),
             _ => None,
         }
     }
