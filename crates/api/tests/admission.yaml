@@ -332,6 +332,8 @@
     size: 3
     backup: {storageType: PersistentVolume, pv: {volumeSizeInMB: 512}}
     restore: {backupClusterName: kv, storageType: ""}
+- case: a rehearsal restores from a location without backups of its own
+  spec: {size: 3, restore: {location: {namespace: shop, clusterName: kv, s3: {bucket: etcd-backups}}}}
 - case: restore without backup
   spec: {size: 3, restore: {backupClusterName: kv}}
   refused: "backup policy must be set if restore policy is set: add spec.backup"

@@ -66,7 +66,7 @@ pub(crate) const SPEC: [Rule; 5] = [
                   member: set it to half of their size or less",
     },
     Rule {
-        rule: "!has(self.restore) || has(self.backup)",
+        rule: "!has(self.restore) || has(self.backup) || has(self.restore.location)",
         message: "backup policy must be set if restore policy is set: add spec.backup with the storage that holds the \
                   backups",
     },

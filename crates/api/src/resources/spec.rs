@@ -121,8 +121,8 @@ pub struct ClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupPolicy>,
 
-    /// Create the cluster from a backup. Needs spec.backup too. Keep this field until the cluster has its own backup:
-    /// if all members are lost before then, the same backup is restored again.
+    /// Create the cluster from a backup. Needs spec.backup too, unless you set location. Keep this field until the
+    /// cluster has its own backup: if all members are lost before then, the same backup is restored again.
     ///
     /// You can change the field until clients can reach the cluster, and the restore then starts again. Later changes
     /// only cause the condition IgnoredField. The Deployment CLUSTER-restore-reader reads the backups. For a volume,
