@@ -12,6 +12,7 @@ mod choice;
 mod key_ring;
 mod manifests;
 mod references;
+mod rehearsal;
 mod same_name;
 mod saved;
 mod silence;
@@ -39,6 +40,7 @@ const NEXT_STEPS: &str = "to check the result, and before Helm or Git takes the 
                           docs/rebuild.md#after-the-rebuild";
 
 pub(crate) async fn run(args: ExportArgs) -> anyhow::Result<()> {
+    rehearsal::check_flags(&args)?;
     // The manifests go to a file or to standard output, or nowhere with `--check`.
     let sink = Sink::of(&args)?;
     let url = config::location(&args.store)?;
@@ -46,14 +48,22 @@ pub(crate) async fn run(args: ExportArgs) -> anyhow::Result<()> {
     let chosen = Box::pin(choice::choose(&args, &url)).await.map_err(reword_missing_bucket)?;
     let plan = &chosen.plan;
     let silence = Silence::of(&chosen).await?;
-    // Only a printed Cluster starts a second etcd. `--secrets-only`, `--key-only` and `--check` print none.
-    if args.wants_cluster() && !args.check && !args.allow_running_source {
+    // Only a printed Cluster starts a second etcd. `--secrets-only`, `--key-only` and `--check` print none. No client
+    // reaches a rehearsal, so it may run beside production.
+    let is_rehearsal = args.rehearse_in.is_some();
+    if args.wants_cluster() && !args.check && !args.allow_running_source && !is_rehearsal {
         // This fails only if the change log was written recently. Without a log, it cannot tell and passes.
         silence.ensure_stopped()?;
     }
     let mut notes = vec![summary(plan, &silence)];
     // These notes are about newer clusters of this name that have another encryption key.
     notes.extend(chosen.same_name.notes());
+    if is_rehearsal {
+        // They advise deleting such a cluster, which may be production.
+        for note in notes.iter_mut().skip(1) {
+            note.insert_str(0, "only a rebuild after a loss must heed this: ");
+        }
+    }
     notes.extend(chosen.warnings.iter().map(|warning| format!("warning: {warning}")));
     if args.namespace == OUTSIDE_KUBERNETES {
         if !args.check {
@@ -72,6 +82,8 @@ pub(crate) async fn run(args: ExportArgs) -> anyhow::Result<()> {
     let manifests = build(&args, &chosen, saved.as_ref(), access_key, &mut notes)?;
     if args.check {
         notes.push(check_passed_note(&chosen, &manifests.names()));
+    } else if let Some(namespace) = &args.rehearse_in {
+        notes.extend(rehearsal::next_steps(namespace, &args.cluster));
     } else if args.wants_cluster() {
         // Asks the user to make sure that the old cluster has stopped, unless its last backup proves that.
         notes.extend(silence.caveat());
@@ -108,10 +120,17 @@ fn build(
     let plan = &chosen.plan;
     let cluster = args.cluster.as_str();
     let policy = saved.and_then(|saved| saved.typed.backup.as_ref());
-    let mut manifests = Manifests::new(&args.namespace, cluster);
+    let is_rehearsal = args.rehearse_in.is_some();
+    let mut manifests = match &args.rehearse_in {
+        Some(namespace) => Manifests::of_rehearsal(namespace, cluster),
+        None => Manifests::new(&args.namespace, cluster),
+    };
     // The store for `spec.restore`, and a note if the user must prepare or check something about that store.
-    let (mut location, store_note) = store::location(&chosen.url, cluster, policy);
+    let (mut location, store_note) = store::location(&chosen.url, cluster, policy, is_rehearsal);
     location.uid = Some(plan.archive.uid().to_owned());
+    if is_rehearsal {
+        rehearsal::qualify(&mut location, &args.namespace);
+    }
     if let (Some(access_key), Some(s3)) = (access_key, &mut location.s3) {
         // `credentials()` is the name of the Secret. It is always set after this `if`.
         if s3.credentials().is_none() {
@@ -124,30 +143,34 @@ fn build(
         );
     }
     if let Some(saved) = saved {
-        saved.secrets(cluster)?.into_iter().for_each(|secret| manifests.add(secret));
+        let adapt =
+            |secret| if is_rehearsal { rehearsal::secret(secret, cluster) } else { Some(secret) };
+        saved
+            .secrets(cluster)?
+            .into_iter()
+            .filter_map(adapt)
+            .for_each(|secret| manifests.add(secret));
         notes.extend(saved.caveats(plan.archive.cluster(), plan.manifest.auth_enabled));
     }
     let key_secret = add_key_secret(&mut manifests, &chosen.keys, cluster, policy);
     let restore = RestorePolicy {
-        location: Some(location),
+        location: Some(location.clone()),
         target: Some(RestoreTarget { revision: Some(plan.revision.try_into()?), time: None }),
         key_secret,
         ..RestorePolicy::default()
     };
     let by_hand = format!("set spec.restore of your Cluster to {}", json!(restore));
     if args.wants_cluster() {
-        let id = plan.manifest.id;
-        let saved = saved.with_context(|| {
-            format!(
-                "backup {id} has no saved spec, because it is from an earlier release or was not taken by the \
-                 operator; run this command with --secrets-only to get the Secret of the backup key, and {by_hand}"
-            )
-        })?;
+        let saved = saved.with_context(|| without_spec(args, plan, &by_hand))?;
         // The new cluster gets the etcd version that wrote the backup, which differs from `spec.version` during an
         // upgrade. An imported snapshot file does not tell the exact version, so the saved `spec.version` then stays.
         let version = Some(plan.manifest.source.etcd_version.as_str());
         let version = version.filter(|_| !plan.extensions.is_from_file());
-        let spec = restored::spec(saved.spec.clone(), version, &restore)?;
+        let mut spec = restored::spec(saved.spec.clone(), version, &restore)?;
+        if let Some(namespace) = &args.rehearse_in {
+            rehearsal::isolate(&mut spec, &location);
+            notes.extend(rehearsal::certificates_note(&spec, namespace, cluster));
+        }
         // Lists the objects that the spec refers to, but that are not exported.
         notes.extend(references::missing(&spec, &manifests.secret_names()));
         if args.trust_store {
@@ -155,8 +178,9 @@ fn build(
         }
         manifests.add_cluster(spec);
         // Without `--at` or with `--at latest`, the user wants the latest data, so the operator should report any later
-        // revision that it finds. A user who names a revision, a time or a backup has chosen the data.
-        if args.at.is_none_or(|at| at.is_latest() && at.backup.is_none()) {
+        // revision that it finds. A user who names a revision, a time or a backup has chosen the data. Production
+        // always has later data than its rehearsal.
+        if !is_rehearsal && args.at.is_none_or(|at| at.is_latest() && at.backup.is_none()) {
             manifests.mark_as_latest(plan.revision);
         }
     } else if saved.and_then(SavedConfig::permanent_restore).is_some() {
@@ -170,6 +194,21 @@ fn build(
     }
     notes.extend(store_note);
     Ok(manifests)
+}
+
+/// The error for a backup without a spec. `by_hand` says how to restore it with a manifest of the user's.
+fn without_spec(args: &ExportArgs, plan: &RestorePlan, by_hand: &str) -> String {
+    let advice = if args.rehearse_in.is_some() {
+        "take a new backup with `kubectl etcd backup`, and rehearse again".to_owned()
+    } else {
+        format!(
+            "run this command with --secrets-only to get the Secret of the backup key, and {by_hand}"
+        )
+    };
+    format!(
+        "backup {} has no saved spec, because it is from an earlier release or was not taken by the operator; {advice}",
+        plan.manifest.id
+    )
 }
 
 /// Adds the Secret with the backups' encryption keys, and returns its name. `None` for unencrypted backups.

@@ -18,7 +18,7 @@ pub(crate) struct ExportArgs {
     #[arg(long, value_name = "URL", env = "ETCD_BACKUP_STORE", value_parser = credentials::argument, help = STORE)]
     pub(super) store: String,
 
-    /// The namespace of the lost Cluster, and of the new one
+    /// The namespace of the lost Cluster. The new one gets the same, except in a rehearsal
     #[arg(long, value_name = "NAMESPACE", env = "ETCD_BACKUP_NAMESPACE", value_parser = credentials::argument)]
     pub(super) namespace: String,
 
@@ -78,6 +78,11 @@ pub(crate) struct ExportArgs {
     /// Continue although the change log was written in the last three minutes
     #[arg(long)]
     pub(super) allow_running_source: bool,
+
+    /// Rehearse the rebuild in this new namespace, while production runs. Pipe the output into `kubectl create -f -`
+    #[arg(long, value_name = "NAMESPACE", value_parser = credentials::argument,
+          conflicts_with_all = ["secrets_only", "key_only"])]
+    pub(super) rehearse_in: Option<String>,
 
     /// Check the keys and the attachments, and print only a summary
     #[arg(long, conflicts_with = "output")]

@@ -3,7 +3,7 @@
 //! Each object is built anew instead of being copied from the store, so a forged backup cannot add other kinds of
 //! objects.
 
-use api::{annotations, saved};
+use api::{annotations, labels, saved};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Map, Value, json};
 
@@ -25,8 +25,17 @@ pub(super) struct Manifests {
 impl Manifests {
     /// Starts with the Namespace.
     pub(super) fn new(namespace: &str, cluster: &str) -> Self {
-        let object =
-            json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}});
+        Self::with_namespace(namespace, cluster, &json!({"name": namespace}))
+    }
+
+    /// Starts with a Namespace that has the label by which the user deletes it.
+    pub(super) fn of_rehearsal(namespace: &str, cluster: &str) -> Self {
+        let metadata = json!({"name": namespace, "labels": {labels::REHEARSAL: namespace}});
+        Self::with_namespace(namespace, cluster, &metadata)
+    }
+
+    fn with_namespace(namespace: &str, cluster: &str, metadata: &Value) -> Self {
+        let object = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata});
         Self { namespace: namespace.to_owned(), cluster: cluster.to_owned(), objects: vec![object] }
     }
 

@@ -30,6 +30,10 @@ impl Sink {
                 "with --trust-store the manifests may be forged; pass --output FILE, and review that file before you \
                  apply it"
             }
+            None if io::stdout().is_terminal() && args.rehearse_in.is_some() => {
+                "the manifests contain Secrets and are not printed to a terminal; pipe them into `kubectl create -f -`, \
+                 or pass --output FILE"
+            }
             None if io::stdout().is_terminal() => {
                 "the manifests contain Secrets and are not printed to a terminal; pipe them into `kubectl apply \
                  --server-side -f -`, or pass --output FILE"

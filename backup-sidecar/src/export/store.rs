@@ -48,6 +48,7 @@ pub(super) fn location(
     url: &StoreUrl,
     cluster: &str,
     policy: Option<&BackupPolicy>,
+    is_rehearsal: bool,
 ) -> (RestoreLocation, Option<String>) {
     let from_flag = from_url(url, cluster);
     // `pv` is set if the URL names a local folder. A path on this machine cannot be matched with the policy's stores.
@@ -77,12 +78,17 @@ pub(super) fn location(
                     address(&first)
                 ),
             };
-            (copy, Some(caveat))
+            // A rehearsal writes to no store.
+            (copy, (!is_rehearsal).then_some(caveat))
         }
         _ => {
-            let caveat = "spec.restore.location is made from --store; check that its endpoint and credentials work \
-                          inside Kubernetes, and that the stores in spec.backup exist";
-            (from_flag, Some(caveat.to_owned()))
+            let stores =
+                if is_rehearsal { "" } else { ", and that the stores in spec.backup exist" };
+            let caveat = format!(
+                "spec.restore.location is made from --store; check that its endpoint and credentials work inside \
+                 Kubernetes{stores}"
+            );
+            (from_flag, Some(caveat))
         }
     }
 }
@@ -171,7 +177,7 @@ mod tests {
         });
         let policy = serde_json::from_value(policy).unwrap();
         let of = |url: &str| {
-            let (found, caveat) = location(&url.parse().unwrap(), "kv", Some(&policy));
+            let (found, caveat) = location(&url.parse().unwrap(), "kv", Some(&policy), false);
             (found.s3.unwrap().credentials_secret.unwrap_or_default(), caveat.unwrap_or_default())
         };
         assert_eq!(of("s3://etcd/a?endpoint=http://near"), ("near".to_owned(), String::new()));

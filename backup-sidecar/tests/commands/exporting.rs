@@ -1,6 +1,7 @@
 //! `export`: the manifests that rebuild a Cluster, and every reason to print none.
 
 mod changed_spec;
+mod rehearsal;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
