@@ -33,6 +33,11 @@
 //! `rebuildable.rs`, `rehearsal.rs` and `protection.rs` have the rules for what comes before that rebuild. The fixed
 //! plan `rehearsal.json` has two rehearsals: it chooses its source after the first, and declines the data of the second.
 //!
+//! `promise.rs` has the rule for the printed rebuild command, and `new_namespace.rs` those for its rehearsal. Any seed may
+//! rehearse at any moment. With `--rehearse`, a short one does so in a new namespace and under the same name, and is then
+//! rebuilt with that command. The fixed plans `declined-rehearsal.json` and `rehearsal-without-git.json` do the same with
+//! and without `ifNoBackup`.
+//!
 //! `loss_report.rs` has the rule for what a recovery reports as lost, and `forecast.rs` that for what the plugin promises.
 //! The fixed plan `copy-becomes-first-store.json` loses all members after the edit in `promotion.rs`.
 //!
@@ -68,9 +73,11 @@ mod healing;
 mod known_modes;
 mod loss_report;
 mod modes;
+mod new_namespace;
 mod nodes;
 mod objects;
 mod plan;
+mod promise;
 mod promotion;
 mod protection;
 mod rebuild;

@@ -55,6 +55,9 @@ struct Args {
     /// Give every seed a short plan that loses the namespace and rebuilds the cluster with `export`
     #[arg(long, requires = "kubernetes", conflicts_with = "replay")]
     rebuild: bool,
+    /// Give every seed a short plan that rehearses in a new namespace and under the same name, and then rebuilds
+    #[arg(long, requires = "kubernetes", conflicts_with_all = ["replay", "rebuild"])]
+    rehearse: bool,
     /// Run this many seeds at a time
     #[arg(long, value_name = "N", default_value = "1")]
     jobs: NonZeroUsize,
@@ -104,6 +107,8 @@ fn main() -> Result<ExitCode> {
         kubernetes::prepare(binaries)?;
         let generate = if args.rebuild {
             kubernetes::generate::rebuild_plan
+        } else if args.rehearse {
+            kubernetes::generate::rehearsal_plan
         } else {
             kubernetes::generate::plan
         };
@@ -184,7 +189,7 @@ fn run_one<F: Item + Ord, O: Item>(
 ) -> Result<Run> {
     let folder = args.out.join(name);
     let start = Instant::now();
-    let outcome = driver(&plan, &folder).and_then(|outcome| require_rebuild(args, outcome));
+    let outcome = driver(&plan, &folder).and_then(|outcome| refuse_skips(args, outcome));
     let has_passed = outcome.as_ref().is_ok_and(|it| it.violations.is_empty());
     let verdict = if has_passed { "passed" } else { "FAILED" };
     let mut lines = vec![format!("{name}: {verdict} in {:.0?}", start.elapsed())];
@@ -208,11 +213,17 @@ fn run_one<F: Item + Ord, O: Item>(
     Ok(Run { has_passed, ran: outcome.unwrap_or_default().ran })
 }
 
-/// With `--rebuild`, a run that has skipped the loss of its namespace shows nothing.
-fn require_rebuild(args: &Args, outcome: Outcome) -> Result<Outcome> {
-    let has_rebuilt = outcome.ran.iter().any(|name| name == "LoseNamespace");
+/// A short plan that has skipped what it is about shows nothing.
+fn refuse_skips(args: &Args, outcome: Outcome) -> Result<Outcome> {
     let is_explained = !outcome.violations.is_empty();
-    ensure!(!args.rebuild || has_rebuilt || is_explained, "the loss of the namespace was skipped");
+    for (name, is_required) in [
+        ("RehearseInNamespace", args.rehearse),
+        ("Decline", args.rehearse),
+        ("LoseNamespace", args.rehearse || args.rebuild),
+    ] {
+        let has_run = outcome.ran.iter().any(|it| it == name);
+        ensure!(!is_required || has_run || is_explained, "the operation {name} was skipped");
+    }
     Ok(outcome)
 }
 

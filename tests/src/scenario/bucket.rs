@@ -119,18 +119,7 @@ impl Bucket {
 
     /// As [`Bucket::files`], for any bucket.
     pub async fn files_in(&self, bucket: &str, folder: &str) -> Result<BTreeSet<String>> {
-        let mut files = BTreeSet::new();
-        let mut folders = vec![String::new()];
-        while let Some(inner) = folders.pop() {
-            for (name, is_folder) in self.entries(&format!("{bucket}/{folder}/{inner}")).await? {
-                if is_folder {
-                    folders.push(format!("{inner}{name}/"));
-                } else {
-                    files.insert(format!("{inner}{name}"));
-                }
-            }
-        }
-        Ok(files)
+        files_of(&self.server, bucket, folder).await
     }
 
     /// Reads a file without credentials, through the server's own file API.
@@ -153,24 +142,40 @@ impl Bucket {
         ensure!((200..300).contains(&status), "writing {path} is answered {status}");
         Ok(())
     }
+}
 
-    /// The names in one folder, each with whether it is a folder. A folder that does not exist has none.
-    async fn entries(&self, folder: &str) -> Result<Vec<(String, bool)>> {
-        let path = format!("/buckets/{folder}?limit=10000");
-        let (status, body) = http::get(&self.server.files(), &path).await?;
-        if status == 404 {
-            return Ok(Vec::new());
+/// As [`Bucket::files`], for a bucket of any server.
+pub async fn files_of(server: &Server, bucket: &str, folder: &str) -> Result<BTreeSet<String>> {
+    let mut files = BTreeSet::new();
+    let mut folders = vec![String::new()];
+    while let Some(inner) = folders.pop() {
+        for (name, is_folder) in entries(server, &format!("{bucket}/{folder}/{inner}")).await? {
+            if is_folder {
+                folders.push(format!("{inner}{name}/"));
+            } else {
+                files.insert(format!("{inner}{name}"));
+            }
         }
-        ensure!(status == 200, "{path} is answered {status}: {body}");
-        let list: Value = serde_json::from_str(&body).with_context(|| path.clone())?;
-        let entries = list.get("Entries").and_then(Value::as_array).cloned().unwrap_or_default();
-        let read = |entry: &Value| {
-            let path = entry.get("FullPath")?.as_str()?;
-            let mode = entry.get("Mode")?.as_u64()?;
-            Some((path.rsplit('/').next()?.to_owned(), mode & FOLDER != 0))
-        };
-        entries.iter().map(|entry| read(entry).context("an entry without a name")).collect()
     }
+    Ok(files)
+}
+
+/// The names in one folder, each with whether it is a folder. A folder that does not exist has none.
+async fn entries(server: &Server, folder: &str) -> Result<Vec<(String, bool)>> {
+    let path = format!("/buckets/{folder}?limit=10000");
+    let (status, body) = http::get(&server.files(), &path).await?;
+    if status == 404 {
+        return Ok(Vec::new());
+    }
+    ensure!(status == 200, "{path} is answered {status}: {body}");
+    let list: Value = serde_json::from_str(&body).with_context(|| path.clone())?;
+    let entries = list.get("Entries").and_then(Value::as_array).cloned().unwrap_or_default();
+    let read = |entry: &Value| {
+        let path = entry.get("FullPath")?.as_str()?;
+        let mode = entry.get("Mode")?.as_u64()?;
+        Some((path.rsplit('/').next()?.to_owned(), mode & FOLDER != 0))
+    };
+    entries.iter().map(|entry| read(entry).context("an entry without a name")).collect()
 }
 
 /// Go's `ModeDir`.

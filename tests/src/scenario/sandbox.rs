@@ -93,13 +93,36 @@ impl Sandbox {
     ) -> Result<()> {
         seed_random_choices()?;
         let sandbox = Self::create(kube, client, name).await?;
-        let outcome = Box::pin(scenario(&sandbox)).await;
-        let outcome = outcome.map_err(|error| sandbox.features.blame(error));
+        Box::pin(sandbox.run_and_delete(scenario)).await
+    }
+
+    /// Runs `steps` with the sandbox of a second namespace, which they must create. It is then deleted like this one.
+    pub async fn beside(
+        &self,
+        namespace: &str,
+        steps: impl AsyncFnOnce(&Sandbox) -> Result<()>,
+    ) -> Result<()> {
+        let other = Self {
+            client: self.client.clone(),
+            kube: self.kube.clone(),
+            namespace: namespace.to_owned(),
+            began: self.began,
+            features: Features::default(),
+        };
+        Box::pin(other.run_and_delete(steps)).await
+    }
+
+    async fn run_and_delete(
+        &self,
+        scenario: impl AsyncFnOnce(&Sandbox) -> Result<()>,
+    ) -> Result<()> {
+        let outcome = Box::pin(scenario(self)).await;
+        let outcome = outcome.map_err(|error| self.features.blame(error));
         if let Err(error) = &outcome {
-            eprintln!("failed after {:?}: {error:#}", sandbox.began.elapsed());
-            dump::print(&sandbox.kube, &sandbox.namespace, sandbox.began.elapsed()).await;
+            eprintln!("failed after {:?}: {error:#}", self.began.elapsed());
+            dump::print(&self.kube, &self.namespace, self.began.elapsed()).await;
         }
-        sandbox.delete().await?;
+        self.delete().await?;
         outcome
     }
 

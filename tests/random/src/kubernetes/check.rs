@@ -43,6 +43,11 @@ impl World<'_> {
 
     /// Ends all work, and waits until the status has been healthy for the window of the first store or the copy.
     pub async fn await_promise(&mut self, of_copy: bool) -> Result<Option<View>> {
+        self.await_health(if of_copy { COPY_WINDOW } else { LOG_WINDOW }).await
+    }
+
+    /// Ends all work, and waits until the status has been healthy for `window`.
+    pub async fn await_health(&mut self, window: Duration) -> Result<Option<View>> {
         // These only delay a recovery. Every fault that threatens the data stays.
         let had_quota = self.lift_quota().await?;
         if self.resume().await? || had_quota || !self.is_at_rest() {
@@ -57,7 +62,7 @@ impl World<'_> {
         if !self.is_at_rest() {
             return Ok(None);
         }
-        self.stays_healthy(if of_copy { COPY_WINDOW } else { LOG_WINDOW }).await
+        self.stays_healthy(window).await
     }
 
     /// Allows the next loss to cost only what was written within the window that began with `view`.

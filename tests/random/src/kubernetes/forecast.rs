@@ -23,20 +23,32 @@ use super::{
 use crate::rules::Rule;
 
 impl World<'_> {
-    /// Returns the status from before the question, if the plugin promises a recovery.
-    pub async fn ask_for_forecast(&mut self) -> Result<Option<View>> {
-        let command = plugin::command(self.sandbox.namespace(), &["status", NAME, "-o", "json"]);
-        let (None, Ok(mut command)) = (self.site.binaries, command) else {
+    pub fn has_plugin(&self) -> bool {
+        self.site.binaries.is_none() && plugin::path().is_ok()
+    }
+
+    /// The Cluster with the plugin's additions. None if there is no plugin to ask.
+    pub async fn plugin_status(&mut self) -> Result<Option<Value>> {
+        if !self.has_plugin() {
             self.sandbox.say("    there is no plugin to ask");
             return Ok(None);
-        };
-        let before = self.look().await?;
+        }
+        let mut status =
+            plugin::command(self.sandbox.namespace(), &["status", NAME, "-o", "json"])?;
         // The exit code is not zero if anything needs attention.
-        let output = within("the plugin's status", TIMEOUT, command.output()).await??;
-        let report: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
-        let answer = items(&report["ifYouLose"]).iter().find(|it| it["loss"] == "AllMembers");
-        let Some(answer) = answer else {
-            let details = format!("the plugin says nothing about losing all members: {output:?}");
+        let output = within("the plugin's status", TIMEOUT, status.output()).await??;
+        match serde_json::from_slice(&output.stdout) {
+            Ok(report) => Ok(Some(report)),
+            Err(error) => self.fail(Rule::Forecast, "answer", &format!("{error}: {output:?}")),
+        }
+    }
+
+    /// Returns the status from before the question, if the plugin promises a recovery.
+    pub async fn ask_for_forecast(&mut self) -> Result<Option<View>> {
+        let before = self.look().await?;
+        let Some(report) = self.plugin_status().await? else { return Ok(None) };
+        let Some(answer) = answer(&report, "AllMembers") else {
+            let details = format!("the plugin says nothing about losing all members: {report}");
             return self.fail(Rule::Forecast, "answer", &details);
         };
         self.sandbox.say(&format!("    the plugin says {answer}"));
@@ -71,4 +83,9 @@ impl World<'_> {
         }
         Ok(())
     }
+}
+
+/// The line of the plugin's table for this loss.
+pub fn answer<'a>(report: &'a Value, loss: &str) -> Option<&'a Value> {
+    items(&report["ifYouLose"]).iter().find(|it| it["loss"] == loss)
 }

@@ -25,7 +25,7 @@ use super::{
     modes::Tls,
     objects::{SECRET, set, text},
     plan::{Obstacle, Store},
-    rebuildable::{INCLUDES_SECRETS, Prospect},
+    rebuildable::{IF_NO_BACKUP, INCLUDES_SECRETS, Prospect},
     requests::KEY_SECRET,
     settle::{LIMIT, POLL, STUCK},
     view::View,
@@ -93,7 +93,9 @@ impl World<'_> {
     }
 
     pub async fn source(&mut self, obstacle: Obstacle) -> Result<Source> {
-        let prospect = self.await_prospect().await?;
+        // Without `ifNoBackup`, the condition is about another way to rebuild.
+        let prospect =
+            if self.has(IF_NO_BACKUP) { self.await_prospect().await? } else { Prospect::Doubtful };
         let mut names = vec![KEY_SECRET, ROOT_SECRET];
         if self.has(INCLUDES_SECRETS) {
             names.extend(["kv-client-ca", client::CONNECTION]);

@@ -54,7 +54,7 @@ const BREAKAGES: [&[Breakage]; 6] = [
     &[Breakage::Finalizer],
 ];
 
-const GROUPS: [&[Kind]; 16] = [
+const GROUPS: [&[Kind]; 17] = [
     &[(2, |_| Operation::Scale), (2, |_| Operation::Restart), (1, |_| Operation::Upgrade)],
     &[(4, restore), (1, |_| Operation::BackUp)],
     &[(6, recreate)],
@@ -75,6 +75,7 @@ const GROUPS: [&[Kind]; 16] = [
     &[(3, quota), (2, restore), (1, |_| Operation::Restart)],
     &[(3, lose_namespace), (1, |_| Operation::RotateKey)],
     &[(3, rebuild_from_git)],
+    &[(4, |_| Operation::RehearseInNamespace), (3, |_| Operation::RehearseAsIs)],
     &[(5, break_member), (2, |_| Operation::LoseService)],
     &[(6, |_| Operation::PromoteCopy), (1, lose)],
     &[
@@ -104,6 +105,14 @@ const AROUND_REBUILD: [Kind; 10] = [
     (1, |_| Operation::Change { policy: Policy::ToggleLog }),
 ];
 
+/// What changes the data or the spec around a rehearsal. The status needs no time to notice these.
+const AROUND_REHEARSAL: [Kind; 4] = [
+    (3, restore),
+    (1, |_| Operation::BackUp),
+    (1, |_| Operation::Upgrade),
+    (1, |_| Operation::Hibernate),
+];
+
 pub fn plan(seed: u64) -> Plan {
     let mut rng = Rng::with_seed(seed);
     let config = config(seed, &mut rng);
@@ -124,14 +133,7 @@ pub fn plan(seed: u64) -> Plan {
 /// A short plan that loses the namespace once or twice.
 pub fn rebuild_plan(seed: u64) -> Plan {
     let mut rng = Rng::with_seed(seed);
-    let mut config = config(seed, &mut rng);
-    if !config.features.contains(&Feature::Production) {
-        let store = pick(&mut rng, &[Feature::Bucket, Feature::Bucket, Feature::Copy]);
-        config.features.extend([Feature::Encryption, store]);
-    }
-    if is_locked_out(&config) || rng.bool() {
-        config.features.insert(Feature::SavedSecrets);
-    }
+    let config = rebuildable_config(seed, &mut rng);
     let mut operations = vec![Operation::Write { count: 3 }];
     for _ in 0..2 {
         add(&mut operations, &AROUND_REBUILD, &config, &mut rng);
@@ -151,6 +153,36 @@ pub fn rebuild_plan(seed: u64) -> Plan {
     Plan { config, operations }
 }
 
+/// A short plan that rehearses in both ways, and then loses the namespace. Every second seed gets `ifNoBackup`.
+pub fn rehearsal_plan(seed: u64) -> Plan {
+    let mut rng = Rng::with_seed(seed);
+    let config = rebuildable_config(seed, &mut rng);
+    let same_name =
+        if seed.is_multiple_of(2) { Operation::Rehearse } else { Operation::RehearseAsIs };
+    let mut parts =
+        [Vec::new(), vec![Operation::RehearseInNamespace], vec![same_name, Operation::Decline]];
+    add(&mut parts[0], &AROUND_REHEARSAL, &config, &mut rng);
+    rng.shuffle(&mut parts);
+    let mut operations = vec![Operation::Write { count: 3 }];
+    operations.extend(parts.concat());
+    // The printed command reads the copy if there is one.
+    operations.push(Operation::LoseNamespace { from: Store::Copy, twist: Twist::Nothing });
+    Plan { config, operations }
+}
+
+/// A configuration that the rebuild command can bring back.
+fn rebuildable_config(seed: u64, rng: &mut Rng) -> Config {
+    let mut config = config(seed, rng);
+    if !config.features.contains(&Feature::Production) {
+        let store = pick(rng, &[Feature::Bucket, Feature::Bucket, Feature::Copy]);
+        config.features.extend([Feature::Encryption, store]);
+    }
+    if is_locked_out(&config) || rng.bool() {
+        config.features.insert(Feature::SavedSecrets);
+    }
+    config
+}
+
 /// Adds one operation, and perhaps an interruption and a write.
 fn add(operations: &mut Vec<Operation>, kinds: &[Kind], config: &Config, rng: &mut Rng) {
     let makers: Vec<_> = kinds.iter().flat_map(|&(weight, make)| vec![make; weight]).collect();
@@ -166,6 +198,8 @@ fn add(operations: &mut Vec<Operation>, kinds: &[Kind], config: &Config, rng: &m
     }
     operations.extend(interruption);
     operations.push(operation);
+    // Only the ending leaves the data of a rehearsal undeclined, since that would skip other operations.
+    operations.extend((operation == Operation::RehearseAsIs).then_some(Operation::Decline));
     // A write takes the place of the operation that would overlap.
     let is_held = matches!(interruption, Some(Operation::Hold { .. }));
     if rng.u8(..4) < if is_held { 1 } else { 3 } {
@@ -254,7 +288,10 @@ fn applies(operation: Operation, config: &Config, before: &[Operation]) -> bool 
         }
         Operation::LoseService => !has_faults && !since_resume.any(is_stop),
         Operation::Repair => has_faults,
-        Operation::LoseNamespace { .. } => {
+        Operation::RehearseAsIs => {
+            (has_bucket || has_copy) && !has_faults && !is_locked_out(config)
+        }
+        Operation::LoseNamespace { .. } | Operation::RehearseInNamespace => {
             has_key && (has_bucket || has_copy) && !has_faults && !is_locked_out(config)
         }
         Operation::Empty { store: Store::Copy }
@@ -337,6 +374,7 @@ fn final_rebuild(config: &Config, before: &[Operation], rng: &mut Rng) -> Vec<Op
         0 => vec![Operation::Rehearse, Operation::BackUp],
         1 => vec![Operation::Rehearse, Operation::Decline],
         2 => vec![Operation::Rehearse],
+        3 | 4 => vec![Operation::RehearseInNamespace],
         _ => Vec::new(),
     };
     let candidates = std::iter::repeat_with(|| rebuild_from_git(rng));
@@ -452,6 +490,8 @@ mod tests {
             include_str!("../../kubernetes/tls-on-and-off.json"),
             include_str!("../../kubernetes/copy-becomes-first-store.json"),
             include_str!("../../kubernetes/rehearsal.json"),
+            include_str!("../../kubernetes/declined-rehearsal.json"),
+            include_str!("../../kubernetes/rehearsal-without-git.json"),
             include_str!("../../kubernetes/broken-members.json"),
         ];
         let fixed: Vec<Plan> = files.iter().map(|it| serde_json::from_str(it).unwrap()).collect();
@@ -471,6 +511,8 @@ mod tests {
                 "PromoteCopy",
                 "Commit",
                 "Rehearse",
+                "RehearseAsIs",
+                "RehearseInNamespace",
                 "Decline",
                 "LoseService",
             ] {
@@ -507,6 +549,22 @@ mod tests {
             let is_loss = |it: &Operation| matches!(it, Operation::LoseNamespace { .. });
             let first = operations.iter().position(is_loss).unwrap();
             assert!(applies(operations[first], &config, &operations[..first]));
+        }
+    }
+
+    #[test]
+    fn any_two_short_seeds_rehearse_in_every_way_before_a_loss() {
+        for first in 0..100 {
+            let mut names = BTreeSet::new();
+            for crate::plan::Plan { config, operations } in (first..first + 2).map(rehearsal_plan) {
+                let (loss, before) = operations.split_last().unwrap();
+                assert!(matches!(loss, Operation::LoseNamespace { .. }));
+                assert!(applies(*loss, &config, before), "{config:?}");
+                assert!(before.contains(&Operation::RehearseInNamespace));
+                assert!(before.contains(&Operation::Decline));
+                names.extend(before.iter().copied().map(Operation::name));
+            }
+            assert!(names.contains("Rehearse") && names.contains("RehearseAsIs"), "{first}");
         }
     }
 

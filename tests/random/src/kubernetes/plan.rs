@@ -96,9 +96,13 @@ pub enum Operation {
     },
     /// Gives the manifest the form that it has in Git.
     Commit,
-    /// Rebuilds the running cluster elsewhere from the same manifest, writes to both, and deletes the new one.
+    /// Adds `ifNoBackup`, rebuilds the running cluster elsewhere under the same name, writes to both, and deletes the new one.
     Rehearse,
-    /// Declines the rehearsal's data, as the condition `LaterData` advises.
+    /// The same without adding `ifNoBackup` to the running cluster.
+    RehearseAsIs,
+    /// Runs the printed rebuild command with `--rehearse-in`, and deletes that namespace.
+    RehearseInNamespace,
+    /// Declines the rehearsal's data, as the status advises.
     Decline,
     /// Waits for a healthy status, deletes the namespace, and applies the same manifest with `ifNoBackup`.
     RebuildFromGit {
@@ -308,6 +312,7 @@ impl Operation {
                 | Self::Hibernate
                 | Self::Resume
                 | Self::Restore { .. }
+                | Self::RehearseInNamespace
                 | Self::Repair
         ) || self.changes_modes()
     }

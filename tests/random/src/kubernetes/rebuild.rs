@@ -3,14 +3,15 @@
 //! One operation deletes the namespace of a healthy, encrypted cluster, with its operator and volumes. Only the S3
 //! server and the escrow key are left. The tester installs the operator again, and runs `export | kubectl apply` on the
 //! first bucket or the copy. In a third of the cases the cluster hibernates before the loss. In another third, Git
-//! creates an empty cluster first, and the tester removes it as the runbook says.
+//! creates an empty cluster first, and the tester removes it as the runbook says. If the status has promised a rebuild,
+//! and its printed command reads that store, the tester runs that command.
 //!
 //! With `--rebuild`, a seed has two operations, such as a key rotation or a restore in place, and then this loss. It
 //! ends with a second one, or with the loss of all members.
 //!
 //! | Rule | What must hold |
 //! |---|---|
-//! | `Protected` | `export --strict` and `kubectl apply` succeed, and the announced revision has everything outside the window |
+//! | `Protected` | `export --strict` and `kubectl apply` succeed, and the announced revision has everything outside the window. The printed command needs no `--uid`, unless Git was first |
 //! | `Exact` | The new cluster has the data of the announced revision |
 //! | `Clients` | With `includeSecrets`, the old CA file, certificate and password work. Before the loss, the tester waits until `export --check` finds them |
 //! | `LaterData` | `export` refuses a running cluster that has a change log, Git's empty cluster reports the earlier data, and `export --check` does not call the restored data later |
@@ -43,12 +44,16 @@ use crate::{ledger::StateId, rules::Rule};
 
 /// The tester has destroyed the source, and does not wait three minutes until `export` can tell.
 const STOPPED: &str = "--allow-running-source";
+/// How `export` warns of a Secret that is not saved yet.
+pub const LACKS_SECRET: &str = "warning: the backup has no";
 
 /// What the user has written down, besides the escrow key.
 struct Notes<'a> {
     program: &'a Path,
     store: Store,
     key_ids: Vec<String>,
+    /// The command that the status has printed with its promise. It takes the place of the fields above.
+    printed: Option<String>,
 }
 
 impl World<'_> {
@@ -61,8 +66,15 @@ impl World<'_> {
         if !self.has("/backup/encryption") || is_locked_out || !self.faults.is_empty() {
             return Ok(false);
         }
+        // Until it is declined, the manual lets the data of a rehearsal win.
+        if self.is_rehearsed() {
+            return Ok(false);
+        }
         let Some(view) = self.await_promise(store == Store::Copy).await? else { return Ok(false) };
-        let notes = Notes { program: &program, store, key_ids: self.look().await?.key_ids() };
+        let url = format!("s3://{}?", self.bucket_name(store));
+        let printed = self.await_command().await?.filter(|it| it.contains(&url));
+        let key_ids = self.look().await?.key_ids();
+        let notes = Notes { program: &program, store, key_ids, printed };
         let credentials = self.objects.secret(client::CONNECTION).await?;
         if self.saves_secrets {
             self.await_saved_secrets(&notes).await?;
@@ -90,7 +102,8 @@ impl World<'_> {
 
         let has_final_backup = twist == Twist::Hibernated && store == Store::First;
         let lost_uid = self.uid.clone();
-        self.rebuild(&notes, if has_final_backup { &[] } else { &[STOPPED] }).await?;
+        let may_ask = self.born > 0 && (notes.printed.is_none() || twist == Twist::GitFirst);
+        self.rebuild(&notes, if has_final_backup { &[] } else { &[STOPPED] }, may_ask).await?;
         if self.saves_secrets {
             self.judge_credentials(&credentials).await?;
         }
@@ -116,6 +129,9 @@ impl World<'_> {
     }
 
     async fn export(&mut self, notes: &Notes<'_>, flags: &[&str]) -> Result<Output> {
+        if let Some(printed) = &notes.printed {
+            return self.run_printed(printed, flags).await;
+        }
         let bucket = self.bucket_name(notes.store);
         let server = self.server().await;
         let mut export = command(notes.program);
@@ -131,8 +147,13 @@ impl World<'_> {
         export.arg("--with-store-credentials").args(flags);
         let output = within("export", TIMEOUT, export.output()).await?;
         let output = output.with_context(|| format!("starting {}", notes.program.display()))?;
+        self.judge_output(&format!("export from {bucket}"), flags, output)
+    }
+
+    /// Logs what a run of `export` has said, and judges a refusal.
+    pub fn judge_output(&mut self, run: &str, flags: &[&str], output: Output) -> Result<Output> {
         let (status, said) = (output.status, message(&output));
-        self.sandbox.say(&format!("    export from {bucket} {flags:?}: {status}: {said}"));
+        self.sandbox.say(&format!("    {run} {flags:?}: {status}: {said}"));
         if !status.success() && (said.is_empty() || !output.stdout.is_empty()) {
             return self.fail(Rule::Explained, "export", "it has failed with output, or silently");
         }
@@ -144,7 +165,7 @@ impl World<'_> {
         let start = Instant::now();
         loop {
             let said = message(&self.export(notes, &["--check"]).await?);
-            if !said.contains("warning: the backup has no") {
+            if !said.contains(LACKS_SECRET) {
                 return Ok(());
             }
             if start.elapsed() > LIMIT {
@@ -182,14 +203,15 @@ impl World<'_> {
     }
 
     /// Applies the export, and compares the data with the revision that it has announced.
-    async fn rebuild(&mut self, notes: &Notes<'_>, flags: &[&str]) -> Result<()> {
-        // Earlier releases print the command without this flag.
+    async fn rebuild(&mut self, notes: &Notes<'_>, flags: &[&str], may_ask: bool) -> Result<()> {
+        // Earlier releases print the command without this flag. The printed one must not get it twice.
         let help = self.export(notes, &["--help"]).await?.stdout;
         let strict = Some("--strict").filter(|it| String::from_utf8_lossy(&help).contains(it));
+        let strict = strict.filter(|_| notes.printed.is_none());
         let flags = &[flags, strict.as_slice()].concat()[..];
         let mut output = self.export(notes, flags).await?;
         // The manual leaves the choice between several clusters of one name to the user.
-        if !output.status.success() && self.born > 0 && message(&output).contains("--uid") {
+        if !output.status.success() && may_ask && message(&output).contains("--uid") {
             let uid = format!("--uid={}", self.uid);
             output = self.export(notes, &[flags, &[uid.as_str()]].concat()).await?;
         }
@@ -218,8 +240,7 @@ impl World<'_> {
 
     /// The state that `export` has named. It must have everything outside the window.
     fn announced(&mut self, said: &str) -> Result<StateId> {
-        let word = said.split(": revision ").nth(1).and_then(|rest| rest.split(' ').next());
-        let revision = word.and_then(|word| word.parse::<i64>().ok());
+        let revision = announced_revision(said);
         let found =
             self.lineage().into_iter().find(|&id| Some(self.ledger[id].revision) == revision);
         let Some(state) = found else {
@@ -263,6 +284,10 @@ impl World<'_> {
     }
 }
 
-fn message(output: &Output) -> String {
+pub fn announced_revision(said: &str) -> Option<i64> {
+    said.split(": revision ").nth(1)?.split(' ').next()?.parse().ok()
+}
+
+pub fn message(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).trim_end().to_owned()
 }

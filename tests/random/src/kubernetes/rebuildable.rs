@@ -2,9 +2,9 @@
 //!
 //! | Rule | What must hold |
 //! |---|---|
-//! | `Forecast` | The condition is false and names the cause if there is no bucket, or root's password would be lost. After a rehearsal it is not true, and the status reports that data. Otherwise it becomes true, unless the status reports the data of a Cluster that the tester has replaced by hand since the last rebuild |
+//! | `Forecast` | The condition is false and names the cause if there is no bucket, or root's password would be lost. After a rehearsal it is not true, and the status reports that data: in `LaterData` with `ifNoBackup`, and otherwise in the condition itself. Otherwise it becomes true, unless the status reports the data of a Cluster that the tester has replaced by hand since the last rebuild |
 //!
-//! `from_git.rs` holds the operator to that answer.
+//! `from_git.rs` and `promise.rs` hold the operator to that answer.
 
 use anyhow::Result;
 use serde_json::{Value, json};
@@ -13,6 +13,7 @@ use super::{
     faults::ROOT_SECRET,
     objects::{NAME, set, text},
     plan::{Feature, Policy},
+    rehearsal::data_to_decline,
     requests::KEY_SECRET,
     settle::LIMIT,
     view::View,
@@ -21,7 +22,8 @@ use super::{
 use crate::rules::Rule;
 
 pub const INCLUDES_SECRETS: &str = "/backup/encryption/includeSecrets";
-const REBUILDABLE: &str = "Rebuildable";
+pub const IF_NO_BACKUP: &str = "/restore/ifNoBackup";
+pub const REBUILDABLE: &str = "Rebuildable";
 
 /// What the cluster says about a rebuild.
 #[derive(PartialEq)]
@@ -75,12 +77,22 @@ impl World<'_> {
     }
 
     pub async fn set_if_no_backup(&mut self, value: &str) -> Result<()> {
-        let mut restore = json!({"backupClusterName": NAME, "ifNoBackup": value});
-        set(&mut restore, "storageType", self.spec["backup"]["storageType"].clone());
-        self.spec["restore"] = restore;
+        self.spec["restore"] = self.restore_from_git(value);
         self.apply().await?;
         self.begin_work();
         self.settle().await
+    }
+
+    /// `spec.restore` with this value of `ifNoBackup`.
+    pub fn restore_from_git(&self, value: &str) -> Value {
+        let mut restore = json!({"backupClusterName": NAME, "ifNoBackup": value});
+        set(&mut restore, "storageType", self.spec["backup"]["storageType"].clone());
+        restore
+    }
+
+    /// Whether the spec alone keeps the condition false.
+    pub fn has_risks(&self) -> bool {
+        !risks(&self.spec).is_empty()
     }
 
     pub async fn reports_prospect(&mut self) -> Result<bool> {
@@ -94,15 +106,18 @@ impl World<'_> {
         }
         let risks = risks(&self.spec);
         let (is_rehearsed, has_rivals) = (self.is_rehearsed(), self.rivals > 0);
+        let is_from_git = self.has(IF_NO_BACKUP);
         let is_expected = |view: &View| {
             let condition = view.condition(REBUILDABLE);
             let (status, message) = (text(&condition["status"]), text(&condition["message"]));
+            let names_data =
+                view.names_later_data() || !is_from_git && data_to_decline(view).is_some();
             let fits = if !risks.is_empty() {
                 status == "False" && risks.iter().all(|words| message.contains(words))
             } else if is_rehearsed {
-                status != "True" && view.names_later_data()
+                status != "True" && names_data
             } else {
-                status == "True" || has_rivals && view.names_later_data()
+                status == "True" || has_rivals && names_data
             };
             fits && condition["observedGeneration"] == view.cluster["metadata"]["generation"]
         };

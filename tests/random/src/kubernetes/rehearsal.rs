@@ -1,4 +1,5 @@
-//! The rebuild is rehearsed with the same manifest and buckets, while the cluster keeps running.
+//! The rebuild is rehearsed under the same name and with the same buckets, while the cluster keeps running. The
+//! rehearsal has `ifNoBackup`, and the running cluster may not.
 //!
 //! The rehearsal must keep the rules of `from_git.rs`. Both clusters then take a write, and the rehearsal is deleted. Its
 //! final backup is now the newest under the name, and has the highest revision. The ledger never learns of its write, so
@@ -6,7 +7,7 @@
 //!
 //! | Rule | What must hold |
 //! |---|---|
-//! | `LaterData` | The running cluster reports the rehearsal's data, and the command in that report ends it |
+//! | `LaterData` | The running cluster reports the rehearsal's data, and the command in that report ends it. Without `ifNoBackup`, the report is the condition `Rebuildable` |
 //!
 //! A user would rehearse in another Kubernetes, in a namespace of the same name. Here a second namespace stands for that,
 //! and an admission policy gives its sidecars the first one's folder in the stores.
@@ -21,6 +22,7 @@ use super::{
     from_git::Source,
     objects::{Objects, POD, text},
     plan::{Obstacle, Store},
+    rebuildable::{IF_NO_BACKUP, REBUILDABLE},
     settle::{LIMIT, POLL},
     site::Site,
     view::View,
@@ -39,6 +41,25 @@ impl World<'_> {
         {
             return Ok(false);
         }
+        self.rehearse_under_name().await
+    }
+
+    /// Is skipped while a fault remains, and unless the status promises a rebuild.
+    pub async fn rehearse_as_is(&mut self) -> Result<bool> {
+        if !self.prepare_rehearsal().await? {
+            return Ok(false);
+        }
+        self.rehearse_under_name().await
+    }
+
+    /// Ends all work. Returns whether no fault remains, and the status promises a rebuild.
+    pub async fn prepare_rehearsal(&mut self) -> Result<bool> {
+        Ok(self.faults.is_empty()
+            && self.await_health(Duration::ZERO).await?.is_some()
+            && self.await_promised().await?)
+    }
+
+    async fn rehearse_under_name(&mut self) -> Result<bool> {
         let stored = self.write_and_back_up(1).await?;
         if self.await_promise(!self.is_bucket(Store::First)).await?.is_none() {
             return Ok(false);
@@ -53,6 +74,7 @@ impl World<'_> {
             share_folder(sandbox, self.sandbox.namespace()).await?;
             site.install().await?;
             let mut rehearsal = self.fork(&site);
+            rehearsal.spec["restore"] = self.restore_from_git("StartEmpty");
             rehearsal.begin_work();
             rehearsal.work.is_check = true;
             rehearsal.work.may_serve.insert(stored);
@@ -76,18 +98,24 @@ impl World<'_> {
         if !self.is_rehearsed() {
             return Ok(false);
         }
+        // The promise must end while the cluster still runs, also in the plugin.
+        self.await_prospect().await?;
+        self.promised_command().await?;
         let start = Instant::now();
         let mut declined = None;
         while start.elapsed() < LIMIT {
             let view = self.look().await?;
+            let has_ended = !view.names_later_data()
+                && (self.has(IF_NO_BACKUP) || view.condition(REBUILDABLE)["status"] == "True");
             match data_to_decline(&view) {
                 // The first report may be from before the rehearsal's last write.
                 Some(data) if declined.as_ref() != Some(&data) => {
                     self.annotate(DECLINE_DATA, json!(data)).await?;
                     declined = Some(data);
                 }
-                None if declined.is_some() && !view.names_later_data() => {
+                None if declined.is_some() && has_ended => {
                     self.rehearsed = None;
+                    self.await_command().await?;
                     return Ok(true);
                 }
                 None if declined.is_none() && self.rivals > 1 && view.names_later_data() => {
@@ -97,7 +125,10 @@ impl World<'_> {
             }
             tokio::time::sleep(POLL).await;
         }
-        let details = format!("the report does not come or end; the tester declined {declined:?}");
+        let condition = self.look().await?.condition(REBUILDABLE).clone();
+        let details = format!(
+            "the report does not come or end; the tester declined {declined:?}; {condition}"
+        );
         self.fail(Rule::LaterData, "rehearsal", &details)
     }
 
@@ -121,10 +152,11 @@ impl World<'_> {
     }
 }
 
-/// The value of the annotation in the condition's command.
-fn data_to_decline(view: &View) -> Option<String> {
-    let message = text(&view.condition("LaterData")["message"]);
-    let (_, rest) = message.split_once(&format!("{DECLINE_DATA}="))?;
+/// The value of the annotation in the command that the status offers.
+pub fn data_to_decline(view: &View) -> Option<String> {
+    let messages = ["LaterData", REBUILDABLE].map(|name| text(&view.condition(name)["message"]));
+    let (_, rest) =
+        messages.into_iter().find_map(|it| it.split_once(&format!("{DECLINE_DATA}=")))?;
     rest.split(['`', ' ', ';']).next().map(str::to_owned)
 }
 

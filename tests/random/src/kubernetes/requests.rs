@@ -164,7 +164,11 @@ impl World<'_> {
         Ok(true)
     }
 
+    /// Is skipped until the data of a rehearsal is declined, because the manual lets the last cluster win.
     pub async fn recreate(&mut self, start: Start) -> Result<bool> {
+        if self.is_rehearsed() {
+            return Ok(false);
+        }
         let current = self.ledger.current();
         let has_final_backup = self.is_at_rest() && self.faults.is_empty();
         let mut restore = json!({"backupClusterName": NAME});

@@ -69,6 +69,7 @@ pub async fn run(
                 } else if std::mem::take(&mut is_held) && !world.is_at_rest() {
                     world.settle().await?;
                 }
+                Box::pin(world.judge_promise()).await?;
             }
         }
     }
@@ -150,7 +151,9 @@ async fn begin(world: &mut World<'_>, plan: &Plan, operation: Operation) -> Resu
         Operation::LoseNamespace { from, twist } => world.lose_namespace(from, twist).await,
         Operation::Commit => Box::pin(world.commit()).await,
         Operation::Rehearse => Box::pin(world.rehearse()).await,
-        Operation::Decline => world.decline().await,
+        Operation::RehearseAsIs => Box::pin(world.rehearse_as_is()).await,
+        Operation::RehearseInNamespace => Box::pin(world.rehearse_in_namespace()).await,
+        Operation::Decline => Box::pin(world.decline()).await,
         Operation::RebuildFromGit { obstacle, confirms } => {
             Box::pin(world.rebuild_from_git(obstacle, confirms)).await
         }
