@@ -171,6 +171,7 @@
     - operator/src/resources/sidecar
   features:
     export after the loss of a namespace: rebuild::the_noted_command_brings_back_the_data_and_the_credentials_of_clients
+    a rehearsal in a new namespace: rebuild::the_noted_command_brings_back_the_data_and_the_credentials_of_clients
     helm upgrade after a rebuild: rebuild::the_noted_command_brings_back_the_data_and_the_credentials_of_clients
 
 - area: changes of volumes and TLS

@@ -2,6 +2,7 @@
 
 mod applications;
 mod moving;
+mod rehearsal;
 mod release;
 mod site;
 
@@ -17,6 +18,7 @@ use tests::keys;
 use tests::scenario::protected::age;
 use tests::scenario::{Poll, Sandbox, TIMEOUT, TestCluster, production, until};
 
+use self::rehearsal::{exposed_service, rehearse};
 use self::release::{Release, annotated_service};
 use self::site::{APPLY, Clients, MANUAL, Site};
 use crate::data::all_keys;
@@ -46,6 +48,7 @@ async fn the_noted_command_brings_back_the_data_and_the_credentials_of_clients()
 async fn rebuilt(sandbox: &Sandbox) -> Result<Site<'_>> {
     let mut site = Site::small(sandbox).await?;
     site.change(&annotated_service());
+    site.change(&exposed_service());
     // The harder case, because the first store is lost too.
     production::use_volume_with_copy(&mut site.spec);
     let cluster = site.create().await?;
@@ -55,6 +58,12 @@ async fn rebuilt(sandbox: &Sandbox) -> Result<Site<'_>> {
     let clients = Clients::of(sandbox, &cluster).await?;
     let noted = site.noted_command().await?;
     site.refusal(&noted, RUNNING).await?;
+    forecasts(sandbox, "kv", &[("Kubernetes", "Rebuild")]).await?;
+    let rehearsal = rehearse(&site, &noted, &clients, 1);
+    let mut stored = sandbox.feature("a rehearsal in a new namespace", rehearsal).await?;
+    // Production keeps writing into its own archive.
+    stored.retain(|file| !file.contains(&cluster.uid));
+    ensure!(stored.is_empty(), "the rehearsal has stored {stored:?}");
     forecasts(sandbox, "kv", &[("Kubernetes", "Rebuild")]).await?;
 
     site.lose().await?;
@@ -87,6 +96,9 @@ async fn the_runbook_works_after_new_keys_and_passwords_and_an_empty_cluster_fro
         site.lose().await?;
         let seconds = seconds_to_wait(&site.refusal(&noted, RUNNING).await?)?;
         let silence = tokio::time::sleep(Duration::from_secs(seconds));
+        // Nothing else writes to the bucket now.
+        let stored = Box::pin(rehearse(&site, &noted, &clients, 3)).await?;
+        ensure!(stored.is_empty(), "the rehearsal has stored more than a pin: {stored:?}");
         site.run(&format!("kubectl create namespace {}", sandbox.namespace())).await?;
         let empty = site.create().await?;
         site.back_up(&empty, "empty").await?;

@@ -21,7 +21,7 @@ use crate::shell::{Shell, steps};
 
 pub(super) const MANUAL: &str = include_str!("../../../../docs/rebuild.md");
 /// How the rebuild command begins.
-const EXPORT: &str = "etcd-backup-sidecar export ";
+pub(super) const EXPORT: &str = "etcd-backup-sidecar export ";
 /// The rest of the rebuild command.
 pub(super) const APPLY: &str = "| kubectl apply --server-side -f -";
 /// Each takes at least a second, so they outlast the kubelet's longest delay of 90 seconds.

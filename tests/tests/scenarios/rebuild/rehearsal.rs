@@ -1,0 +1,82 @@
+//! The last step of the production checklist: a rehearsal of the rebuild in a new namespace.
+
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
+use tests::scenario::Sandbox;
+
+use super::site::{Clients, EXPORT, Site};
+use crate::data::all_keys;
+
+const CHECKLIST: &str = include_str!("../../../../docs/production.md");
+const FLAG: &str = "--rehearse-in";
+
+/// A part of the spec that gives production external addresses.
+pub(super) fn exposed_service() -> Value {
+    json!({"service": {"type": "NodePort", "names": ["etcd.example.com"]}})
+}
+
+/// Pastes the checklist's commands. Returns what the bucket has gained besides pins, as paths from `v1`.
+pub(super) async fn rehearse(
+    site: &Site<'_>,
+    noted: &str,
+    clients: &Clients,
+    size: usize,
+) -> Result<Vec<String>> {
+    let production = site.sandbox.namespace();
+    let name = format!("{production}-rehearsal");
+    let mut blocks = CHECKLIST.split("```").filter_map(|block| block.strip_prefix("sh\n"));
+    let block = blocks.find(|it| it.contains(FLAG)).context("the checklist has no rehearsal")?;
+    let block = block.replace("shop-rehearsal", &name).replace(&format!("{EXPORT}…"), noted);
+    let (steps, deletion) = block.trim().rsplit_once('\n').context("there is only one command")?;
+    let creation = steps.lines().next().context("there is no command")?;
+
+    let before = site.bucket.files("v1").await?;
+    let refused = format!("if {noted} {FLAG} {production} >out; then exit 1; fi; test ! -s out");
+    site.run(&refused).await.context("production's namespace must be refused")?;
+    let in_namespace = async |sandbox: &Sandbox| {
+        site.run(steps).await?;
+        let cluster = sandbox.existing_cluster("kv").await?;
+        Box::pin(clients.work_with(&cluster, size)).await?;
+        Box::pin(is_isolated(sandbox)).await?;
+
+        let client = Box::pin(cluster.client()).await?;
+        Box::pin(client.put(b"only in the rehearsal", b"ripe")).await?;
+        let keys = Box::pin(all_keys(&cluster)).await?;
+        let said = site.run(&format!("{creation} || true")).await?;
+        let has_created = said.lines().any(|line| line.ends_with(" created"));
+        ensure!(said.contains("(AlreadyExists)") && !has_created, "a second run said: {said}");
+        tests::keys::same(&keys, &Box::pin(all_keys(&cluster)).await?)?;
+
+        site.run(deletion).await?;
+        let left = sandbox.kubectl(&["get", "namespace", &name, "--ignore-not-found"], "").await?;
+        ensure!(left.trim().is_empty(), "`{deletion}` has left {left}");
+        Ok(())
+    };
+    Box::pin(site.sandbox.beside(&name, in_namespace)).await?;
+
+    let after = site.bucket.files("v1").await?;
+    let (pins, others): (Vec<_>, Vec<_>) =
+        after.difference(&before).cloned().partition(|file| file.contains("/wanted-"));
+    ensure!(!pins.is_empty(), "the restored backup is not pinned; the bucket gained {others:?}");
+    Ok(others)
+}
+
+/// Nothing outlives the namespace, and no client reaches it from outside.
+async fn is_isolated(sandbox: &Sandbox) -> Result<()> {
+    let cluster = sandbox.kubectl(&["get", "etcd", "kv", "-o=json"], "").await?;
+    let cluster: Value = serde_json::from_str(&cluster)?;
+    for field in [
+        "/spec/backup",
+        "/spec/storage/keep",
+        "/spec/service/names",
+        "/metadata/annotations/etcd.coreos.com~1deletion-protection",
+    ] {
+        let value = cluster.pointer(field).filter(|value| **value != false);
+        ensure!(value.is_none(), "the rehearsal has {field}: {value:?}");
+    }
+    let get = ["get", "service", "-o=jsonpath={.items[*].spec.type}"];
+    let types = sandbox.kubectl(&get, "").await?;
+    let are_internal = types.split_whitespace().all(|it| it == "ClusterIP");
+    ensure!(!types.is_empty() && are_internal, "its Services have the types {types:?}");
+    Ok(())
+}
