@@ -17,6 +17,7 @@ use api::later::{Comparison, LaterArchive, Origin};
 use api::v1beta1::RestorePolicy;
 use archive::inventory::{Obstacle, Usability};
 use archive::{Result, layout::ArchivePath, layout::BackupId};
+use archive_reader::internal::Judge;
 use archive_reader::{Backup, Held, Inventory, LaterKind, State};
 use jiff::Timestamp;
 
@@ -76,6 +77,11 @@ pub(crate) async fn compare(stores: Stores<'_>, origin: &Origin) -> Result<Compa
         of_source.retain(|candidate| origin.wants_latest && candidate.revision() > held.revision);
         candidates = others.into_iter().chain(of_source).collect();
     }
+    // This comes last, because even a declined cluster shows that `spec.restore` is a leftover.
+    let judge = judge_of_others(stores.first.path(), &overviews);
+    candidates.retain(|it| {
+        it.archive == held.archive || !judge.is_declined(it.archive.uid(), it.revision())
+    });
     for candidate in &candidates {
         Box::pin(candidate.pin()).await;
     }
@@ -85,6 +91,13 @@ pub(crate) async fn compare(stores: Stores<'_>, origin: &Origin) -> Result<Compa
     let uids: BTreeSet<_> = backups.map(|backup| backup.archive.uid().to_owned()).collect();
     comparison.backed_up = uids.into_iter().collect();
     Ok(comparison)
+}
+
+/// This cluster's own choices do not count, because they may come from the very `spec.restore` that is in doubt.
+fn judge_of_others(own: &ArchivePath, overviews: &[StoreOverview<'_>]) -> Judge {
+    let stores: Vec<_> = overviews.iter().map(|overview| &overview.inventory).collect();
+    let backups = stores.iter().flat_map(|store| &store.catalog.backups);
+    Judge::of(backups.filter(|backup| backup.archive != *own), &stores)
 }
 
 /// Describes the data with which this cluster has started: its archive, backup, time and revision. Without a source UID

@@ -13,12 +13,13 @@ use std::time::Duration;
 use api::internal::survey::{Holding, Survey, SurveyedCluster};
 use api::selection::{Purpose, Selection};
 use archive::{Error, Result, inventory, key::Key, layout::ArchivePath, store::Store};
+use archive_reader::internal::{Judge, Winner};
 use archive_reader::{Catalog, Inventory, Target};
 use futures::TryStreamExt;
 use jiff::Timestamp;
 
 use super::activity::{Activity, InStore, LastBackup};
-use super::{ClusterArchive, both::Stores, branches, stored_spec, with_timeout};
+use super::{ClusterArchive, both::Stores, stored_spec, with_timeout};
 use crate::clock;
 
 /// The operator waits 90 seconds for the answer, and should learn which store hangs.
@@ -91,7 +92,12 @@ pub(crate) async fn survey(
         copy.refresh(TIMEOUT).await?;
     }
     let catalog = stores.catalog().await?;
-    let mut selection = Box::pin(select(stores, listed, &catalog, target, uid)).await?;
+    let inventories: Vec<_> = listed.iter().map(|store| &store.inventory).collect();
+    let judge = Judge::of(&catalog.backups, &inventories);
+    let plan = |uid: String| async move { stores.plan(target, Some(&uid)).await };
+    let mut selection =
+        Box::pin(judge.select(&catalog, Winner::Complete, target, uid, Purpose::NewCluster, plan))
+            .await?;
     // Add the client settings from the spec that is stored with the backup, for comparison with the new cluster's.
     // A failure is only reported, because the operator can often decide without them.
     let spec_error = stored_spec::add_client_settings(stores, &mut selection).await.err();
@@ -118,39 +124,6 @@ pub(crate) async fn survey(
             .map(|files| files.names().map(str::to_owned).collect())
             .unwrap_or_default(),
     })
-}
-
-/// Selects the backup for a new cluster. If the user has chosen no UID and asks for the end of the change log (with or
-/// without naming a backup), the clusters whose data is superseded by another cluster's are ruled out first. If every
-/// cluster lacks some data of another, the selection is ambiguous.
-async fn select(
-    stores: Stores<'_>,
-    listed: &[StoreListing],
-    catalog: &Catalog,
-    target: Target,
-    uid: Option<&str>,
-) -> Result<Selection> {
-    let plan = |uid: String| async move { stores.plan(target, Some(&uid)).await };
-    let inventories: Vec<_> = listed.iter().map(|store| &store.inventory).collect();
-    // Only `latest` promises all data. A UID, a time, a revision or a backup without its log is the user's own choice.
-    let candidates = if uid.is_none() && target.is_latest() {
-        match branches::candidates(catalog, &inventories) {
-            Ok(candidates) => candidates,
-            Err(why) => return Ok(Selection::Ambiguous { why }),
-        }
-    } else {
-        catalog.clone()
-    };
-    let mut selection = Box::pin(candidates.select(target, uid, Purpose::NewCluster, plan)).await?;
-    if let Selection::Found(selected) = &mut selection {
-        // The restored revision must exceed all that clients have seen, so the clusters that were ruled out count here.
-        // The operator adds `REVISION_JUMP` (a billion), which covers the writes after the backups, logged or not.
-        let revisions = catalog.backups.iter().map(|backup| backup.stored.revision);
-        selected.highest_revision = revisions.max().unwrap_or_default();
-        let uids = catalog.archives().into_iter().map(|archive| archive.uid().to_owned());
-        selected.other_uids = uids.filter(|uid| *uid != selected.backup.cluster_uid).collect();
-    }
-    Ok(selection)
 }
 
 /// Tells whether one cluster of the name has stopped, and whether it has left data that cannot be restored.

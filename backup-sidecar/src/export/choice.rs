@@ -17,8 +17,10 @@ use api::selection::{Purpose, Selection};
 use archive::{
     inventory::Listing, layout::ArchivePath, location::StoreUrl, store::Store, timeline::Moment,
 };
-use archive_reader::internal::with_directions;
-use archive_reader::{ArchiveSource, Reader, RestorePlan, Scope, StoreSource, Target, Warning};
+use archive_reader::internal::{Judge, Winner, with_directions};
+use archive_reader::{
+    ArchiveSource, LaterKind, Reader, RestorePlan, Scope, StoreSource, Target, Warning,
+};
 use encryption::Keys;
 
 use super::args::ExportArgs;
@@ -102,7 +104,10 @@ pub(super) async fn choose(args: &ExportArgs, url: &StoreUrl) -> anyhow::Result<
         bail!("{problem}; it opens only that of an older backup");
     }
     let with_all_keys = name.keyed(ring.all()?);
-    let same_name = Box::pin(SameNameClusters::of(&archive, &*with_all_keys, &listing)).await;
+    let overview = Box::pin(reader.overview_of(listing.clone())).await?;
+    let judge = Judge::of(&overview.catalog.backups, &[&overview]);
+    let same_name =
+        Box::pin(SameNameClusters::of(&archive, &*with_all_keys, &listing, &judge)).await;
     if args.strict {
         enforce_strict(args, &plan, &same_name)?;
     }
@@ -155,6 +160,8 @@ fn warning_text(
     warning: &Warning,
 ) -> Option<String> {
     match warning.later.as_ref().filter(|later| later.archive != plan.archive) {
+        // The judge disagrees with the choice, which matters even if the other cluster is empty on purpose.
+        Some(other) if other.kind == LaterKind::OtherBranch => Some(warning.text.clone()),
         // That cluster never had data, or `SameNameClusters::notes` already reports it.
         Some(other) if other.revision == NEVER_WRITTEN || same_name.is_newer(&other.archive) => {
             None
@@ -207,12 +214,10 @@ impl NameInStore<'_> {
     ) -> anyhow::Result<ArchivePath> {
         let store = self.keyed(ring.all()?);
         let reader = Reader::new(self.source(store.clone(), None));
+        let overview = reader.overview_of(listing.clone()).await?;
         // For the latest data, the newest backup of each archive is enough.
-        let mut catalog = if target.is_latest() {
-            reader.overview_of(listing.clone()).await?.catalog
-        } else {
-            reader.catalog().await?
-        };
+        let mut catalog =
+            if target.is_latest() { overview.catalog.clone() } else { reader.catalog().await? };
         // `has_manifest` says that the manifest could be read. `ring.of` fails if an archive's keys were not recovered.
         let readable = catalog.backups.iter().filter(|backup| backup.has_manifest());
         let readable: Vec<_> =
@@ -240,9 +245,17 @@ impl NameInStore<'_> {
             async move { reader.plan(target).await.map_err(as_not_found) }
         };
         let any_uid = None;
-        let backup = match Box::pin(catalog.select(target, any_uid, Purpose::NewCluster, plan))
-            .await?
-        {
+        let judge = Judge::of(&catalog.backups, &[&overview]);
+        let selecting = Box::pin(judge.select(
+            &catalog,
+            Winner::Last,
+            target,
+            any_uid,
+            Purpose::NewCluster,
+            plan,
+        ));
+        // The plan repeats a warning of the selection.
+        let backup = match selecting.await? {
             Selection::Found(selected) => selected.backup,
             // Only the UID matters here. Planning in that archive will report the problem.
             Selection::Unusable { backup, .. } | Selection::TooEarly { oldest: backup } => *backup,

@@ -5,6 +5,7 @@
 //! An *archive* is the folder with the backups and the change log of one cluster UID.
 
 use archive::{catalogue, inventory::Listing, layout::ArchivePath, store::Store};
+use archive_reader::internal::Judge;
 
 /// The revision of an etcd that has no keys yet.
 pub(super) const NEVER_WRITTEN: u64 = 1;
@@ -13,7 +14,7 @@ pub(super) struct SameNameClusters {
     /// The chosen cluster and all that the user's encryption keys may open, such as one that was rebuilt from it.
     /// `export` checks whether one of them is still running.
     pub related: Vec<ArchivePath>,
-    /// The clusters with another key that took a backup after all related clusters, oldest first.
+    /// The undeclined clusters with another key that took a backup after all related clusters, oldest first.
     newer: Vec<NewerCluster>,
 }
 
@@ -24,7 +25,12 @@ struct NewerCluster {
 
 impl SameNameClusters {
     /// Sorts the archives in `listing`. `store` must have every key that the user has supplied or recovered.
-    pub(super) async fn of(chosen: &ArchivePath, store: &dyn Store, listing: &Listing) -> Self {
+    pub(super) async fn of(
+        chosen: &ArchivePath,
+        store: &dyn Store,
+        listing: &Listing,
+        judge: &Judge,
+    ) -> Self {
         let mut related = Vec::new();
         let mut with_other_key = Vec::new();
         for archive in listing.archives.keys() {
@@ -46,6 +52,7 @@ impl SameNameClusters {
             archive: archive.clone(),
             revision: last_revision(archive, listing),
         });
+        let newer = newer.filter(|it| !judge.is_declined(it.archive.uid(), it.revision));
         Self { related, newer: newer.collect() }
     }
 

@@ -10,7 +10,7 @@
 //! | What must be kept? | `retention`, `log_needs`, `superseded` |
 //! | Does a store hold later data than a restore would use? | `later_data` |
 //! | In which backup have most keys vanished? | `key_drops` |
-//! | Which Cluster of a name has all the data? | `ancestry` |
+//! | Which Cluster of a name has all the data? | `ancestry`, `other_data` |
 //! | Does an etcd have the data of the one backed up before it? | `succession`, `origin`, `unsettled` |
 
 pub(crate) mod ancestry;
@@ -24,6 +24,7 @@ pub(crate) mod key_drops;
 pub(crate) mod later_data;
 mod log_needs;
 pub(crate) mod origin;
+pub(crate) mod other_data;
 pub(crate) mod range;
 mod restorable;
 mod retention;

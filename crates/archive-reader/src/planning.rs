@@ -5,7 +5,7 @@ mod backup_alone;
 mod candidates;
 pub(crate) mod caveats;
 mod misleading_times;
-mod operator_selection;
+pub(crate) mod operator_selection;
 mod password_records;
 mod reachable_moment;
 pub(crate) mod restore_plan;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use api::corruption::{NamedMember, SuspectBackup};
 use api::drill::Verdict;
-use api::internal::provenance::Data;
+use api::internal::provenance::Rival;
 use api::internal::survey::Survey;
 use api::later::{Comparison, Origin};
 use api::selection::{Purpose, Selection};
@@ -100,11 +100,11 @@ impl SidecarClient {
         self.read(Method::POST, "/v1/later", Some(body), LOG).await
     }
 
-    /// The data of other clusters of the name that this one does not supersede. A sidecar of an earlier release names
+    /// The other clusters of the name that keep a rebuild from restoring this one. A sidecar without the route names
     /// none, and does not choose by ancestry either.
     #[doc(hidden)]
-    pub async fn other_data(&self) -> Result<Vec<Data>, SidecarError> {
-        match self.read(Method::GET, "/v1/other-data", None, LOG).await {
+    pub async fn other_data(&self) -> Result<Vec<Rival>, SidecarError> {
+        match self.read(Method::GET, "/v1/other-data?export=true", None, LOG).await {
             Err(SidecarError::Refused { reason, .. }) if reason == "NoRoute" => Ok(Vec::new()),
             answer => answer,
         }

@@ -1,8 +1,8 @@
 //! Looks for later data than a new cluster has started with: in its stores, and on volumes of an earlier cluster.
-//! Afterwards, a cluster with `ifNoBackup` keeps looking for data that others store under its name.
+//! Afterwards, a cluster that can be rebuilt keeps looking for data that others store under its name.
 
 use api::cluster::Cluster;
-use api::internal::provenance::Data;
+use api::internal::provenance::{Data, Rival};
 use api::later::{Comparison, Origin};
 
 use crate::clock::now;
@@ -11,8 +11,8 @@ use crate::observe::earlier_cluster::EarlierCluster;
 use crate::observe::state::ClusterState;
 use crate::sidecar::comparison::{Answer, Comparisons};
 use crate::sidecar::watch::SidecarWatches;
-use crate::spec::if_no_backup;
 use crate::spec::origin::{self, Start};
+use crate::spec::{if_no_backup, rebuild};
 
 /// What was found.
 #[derive(Debug, Default)]
@@ -24,8 +24,10 @@ pub struct LaterData {
     pub stores: Option<Answer>,
     /// The UID of the earlier cluster whose volumes were left beside a restored one, and their names.
     pub volumes: Option<(String, String)>,
-    /// What the backups of the running cluster do not supersede; `None` without an answer.
+    /// What keeps `ifNoBackup` from restoring the running cluster; `None` without an answer.
     pub other_data: Option<Vec<Data>>,
+    /// What keeps `export --strict` from choosing it, which includes `other_data`; `None` without an answer.
+    pub export_obstacles: Option<Vec<Data>>,
 }
 
 /// Compares the cluster's start while the condition `LaterData` is open, and otherwise its newest backup.
@@ -37,8 +39,7 @@ pub async fn find(
 ) -> LaterData {
     let cluster = &current.cluster;
     if origin::open_condition(cluster).is_none() {
-        let other_data = other_data(cluster, watches, comparisons).await;
-        return LaterData { other_data, ..LaterData::default() };
+        return of_running(cluster, rivals(cluster, watches, comparisons).await);
     }
     let origin = match origin::start(cluster) {
         Start::NotYet => return LaterData::default(),
@@ -61,17 +62,28 @@ pub async fn find(
         origin,
         stores,
         volumes: earlier.map(|it| (it.uid.clone(), it.names())),
-        other_data: None,
+        ..LaterData::default()
     }
 }
 
-async fn other_data(
+fn of_running(cluster: &Cluster, rivals: Option<Vec<Rival>>) -> LaterData {
+    let other_data = match if_no_backup::policy(cluster) {
+        Some(_) => rivals.as_ref().map(|all| {
+            all.iter().filter(|it| !it.only_for_export).map(|it| it.data.clone()).collect()
+        }),
+        None => Some(Vec::new()),
+    };
+    let export_obstacles = rivals.map(|all| all.into_iter().map(|it| it.data).collect());
+    LaterData { other_data, export_obstacles, ..LaterData::default() }
+}
+
+async fn rivals(
     cluster: &Cluster,
     watches: &SidecarWatches,
     comparisons: &mut Comparisons,
-) -> Option<Vec<Data>> {
-    if if_no_backup::policy(cluster).is_none() {
-        return Some(Vec::new());
+) -> Option<Vec<Rival>> {
+    if !rebuild::is_forecast(&cluster.spec) {
+        return None;
     }
     let uid = cluster.metadata.uid.as_deref()?;
     let report = watches.report(uid);

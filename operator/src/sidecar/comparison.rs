@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::internal::provenance::Data;
+use api::internal::provenance::Rival;
 use api::later::{Comparison, Origin};
 use jiff::{SignedDuration, Timestamp};
 use tokio::time::timeout;
@@ -28,9 +28,9 @@ pub type Answer<T = Comparison> = Result<T, String>;
 #[derive(Default)]
 pub struct Comparisons {
     later_data: Call<Origin, Comparison>,
-    other_data: Call<String, Vec<Data>>,
+    other_data: Call<String, Vec<Rival>>,
     /// Stands while the question about a new backup is under way, so that the conditions do not flap.
-    last_other_answer: Option<Answer<Vec<Data>>>,
+    last_other_answer: Option<Answer<Vec<Rival>>>,
 }
 
 /// A call that is repeated after an interval, and at once if its subject changes.
@@ -56,13 +56,13 @@ impl Comparisons {
         self.later_data.answer(subject, call, interval, now).await
     }
 
-    /// The last answer about what the cluster's newest backup does not supersede.
+    /// The last answer about what keeps a rebuild from restoring the cluster's newest backup.
     pub async fn other_data(
         &mut self,
         newest_backup: String,
         sidecar: Arc<SidecarClient>,
         now: Timestamp,
-    ) -> Option<Answer<Vec<Data>>> {
+    ) -> Option<Answer<Vec<Rival>>> {
         let call = Box::pin(async move { sidecar.other_data().await });
         let answer = self
             .other_data

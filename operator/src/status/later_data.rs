@@ -21,6 +21,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Resource, ResourceExt};
 use serde_json::json;
 
+pub use self::other_data::how_to_decline;
 use crate::k8s::events::ClusterEvent;
 use crate::observe::later_data::LaterData;
 use crate::spec::origin::uid_in;

@@ -32,8 +32,22 @@ fn store_with(keys: Keys) -> Arc<ClusterArchive> {
 }
 
 async fn back_up(store: &ClusterArchive, uid: &str, revision: u64, hour: i64, restore: &Value) {
+    back_up_declining(store, uid, revision, hour, restore, &Value::Null).await;
+}
+
+async fn back_up_declining(
+    store: &ClusterArchive,
+    uid: &str,
+    revision: u64,
+    hour: i64,
+    restore: &Value,
+    declined: &Value,
+) {
     let mut manifest = manifest(&path(uid), revision, at(hour), at(hour));
     manifest.spec = Some(json!({"restore": restore}));
+    if !declined.is_null() {
+        manifest.unknown.insert("ancestry".into(), json!({"declined": declined}));
+    }
     let attempt = Attempt::begin(store.store.clone(), path(uid), at(hour)).await.unwrap();
     let mut upload = attempt.upload(None).await.unwrap();
     upload.write(GZIPPED.into()).await.unwrap();
@@ -113,6 +127,20 @@ async fn a_chosen_moment_is_reported_only_when_it_is_restored_again() {
     back_up(&first, "old", 2_000_000_020, 4, &to(5)).await;
     let found = later(&first, restored("source", 5, 1, &to(5))).await;
     assert_eq!(found, ["old 2000000020 first", "other-try 1000000010 first"]);
+}
+
+#[tokio::test]
+async fn a_restore_that_was_left_in_git_is_reported_without_the_declined_data() {
+    let first = store();
+    let to = |revision: u64| json!({"backupClusterName": "kv", "target": {"revision": revision}});
+    back_up(&first, "source", 5, 1, &Value::Null).await;
+    back_up(&first, "same-spec", 1010, 2, &to(5)).await;
+    back_up_declining(&first, "rolled-back", 2020, 3, &to(1007), &json!({"same-spec": 1010})).await;
+    let again = restored("source", 5, 1, &to(5));
+    assert_eq!(later(&first, again.clone()).await, ["rolled-back 2020 first"]);
+    // The first backup of the new cluster declines the others in the name of that spec.
+    back_up_declining(&first, "new", 3000, 4, &to(5), &json!({"rolled-back": 2020})).await;
+    assert_eq!(later(&first, again).await, ["rolled-back 2020 first"]);
 }
 
 #[tokio::test]

@@ -23,6 +23,11 @@ pub(super) async fn other_data(
     State(api): State<Api>,
     RawQuery(query): RawQuery,
 ) -> Result<Response, Failure> {
-    let stores = api.stores(&Parameters::of(query.as_deref()))?;
-    json(StatusCode::OK, &Box::pin(branches::other_data(stores)).await?)
+    let parameters = Parameters::of(query.as_deref());
+    let includes_export = parameters.flag("export")?;
+    let stores = api.stores(&parameters)?;
+    let mut rivals = Box::pin(branches::other_data(stores)).await?;
+    // An operator of an earlier release would report every entry as later data.
+    rivals.retain(|rival| includes_export || !rival.only_for_export);
+    json(StatusCode::OK, &rivals)
 }

@@ -2,12 +2,13 @@
 
 use api::selection::Purpose;
 use archive_reader::input;
+use archive_reader::internal::{Judge, Winner};
 use axum::extract::{Path, RawQuery, State};
 use axum::http::StatusCode;
 use axum::response::Response;
 
 use super::{answers::json, failure::Failure, parameters::Parameters, state::Api};
-use crate::cluster_archive::stored_spec;
+use crate::cluster_archive::{branches, stored_spec};
 
 pub(super) async fn get(
     State(api): State<Api>,
@@ -22,8 +23,15 @@ pub(super) async fn get(
     let stores = api.stores(&parameters)?;
     let uid = parameters.text("uid");
     let catalog = stores.catalog().await?;
+    // The change logs cost another listing, and matter only for a choice between clusters.
+    let judge = if uid.is_none() && catalog.archives().len() > 1 {
+        Box::pin(branches::judge(stores, &catalog)).await?
+    } else {
+        Judge::of(&catalog.backups, &[])
+    };
     let plan = |uid: String| async move { stores.plan(target, Some(&uid)).await };
-    let mut selection = Box::pin(catalog.select(target, uid, purpose, plan)).await?;
+    let mut selection =
+        Box::pin(judge.select(&catalog, Winner::Last, target, uid, purpose, plan)).await?;
     // These restores only warn of a difference, so they go ahead without the spec.
     if let Err(error) = stored_spec::add_client_settings(stores, &mut selection).await {
         tracing::warn!("cannot read the spec in the selected backup: {error}");

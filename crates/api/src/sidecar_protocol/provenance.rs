@@ -41,6 +41,17 @@ pub struct Data {
     pub revision: u64,
 }
 
+/// An entry of `GET /v1/other-data`: another cluster's data that keeps a rebuild from restoring this cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Rival {
+    #[serde(flatten)]
+    pub data: Data,
+    /// It stops `export --strict`, but not `ifNoBackup`. Such entries are sent only for `?export=true`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub only_for_export: bool,
+}
+
 /// How a cluster got its first data.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "camelCase", rename_all_fields = "camelCase")]

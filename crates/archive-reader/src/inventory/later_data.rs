@@ -16,10 +16,13 @@ mod held;
 mod logs;
 mod lower_revisions;
 
+use std::slice;
+
 use self::compared_archive::ComparedArchive;
 pub use self::finding::{Later, LaterKind};
 pub use self::held::Held;
 use crate::base::cluster_name::has_same_name;
+use crate::inventory::ancestry::judge::{BranchChoice, Judge};
 use crate::inventory::items::Inventory;
 
 /// Finds the data in these stores that is, or may be, later than `held`. One finding may stand for several: a later
@@ -35,6 +38,36 @@ pub fn later(held: &Held, inventories: &[Inventory]) -> Vec<Later> {
         }
     }
     findings
+}
+
+impl Inventory {
+    /// Like [`later`], without the data that any cluster has declined. There is always a finding if the judge prefers
+    /// another cluster to the last one.
+    pub(crate) fn later_undeclined(&self, held: &Held, judge: &Judge) -> Vec<Later> {
+        let mut found = later(held, slice::from_ref(self));
+        found.retain(|data| {
+            // The revision of an unfinished backup is unknown, so it is not known to be declined.
+            data.archive == held.archive
+                || matches!(data.kind, LaterKind::Incomplete(_))
+                || !judge.is_declined(data.archive.uid(), data.revision)
+        });
+        // Without an ancestry, the held data cannot tell that another cluster has replaced it.
+        if held.ancestry.is_none()
+            && let BranchChoice::Complete(chosen) = judge.choice()
+            && let Some(archive) = self
+                .archives
+                .keys()
+                .find(|it| it.uid() == chosen.uid && has_same_name(it, &held.archive))
+            && *archive != held.archive
+            && found
+                .iter()
+                .all(|it| it.archive != *archive || matches!(it.kind, LaterKind::Concurrent(_)))
+        {
+            let compared = ComparedArchive { held, inventory: self, archive };
+            found.push(compared.finding(LaterKind::OtherBranch, chosen.revision));
+        }
+        found
+    }
 }
 
 /// The findings in one archive of one store.

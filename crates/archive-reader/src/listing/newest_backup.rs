@@ -1,12 +1,12 @@
 //! Finds the newest backup, and what is later than it, without reading every manifest.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::slice;
 use std::sync::Arc;
 
 use archive::{
     inventory::Listing,
     layout::{ArchivePath, BackupId},
+    timeline::Moment,
 };
 
 use crate::base::cluster_name::has_same_name;
@@ -14,14 +14,14 @@ use crate::base::cluster_name::one_cluster;
 use crate::base::error::{Error, Result};
 use crate::inventory::backup::{Backup, State};
 use crate::inventory::catalog::Catalog;
-use crate::inventory::later_data::{Held, Later, LaterKind, later};
+use crate::inventory::later_data::{Held, Later, LaterKind};
 use crate::inventory::{Inventory, last_unsigned_piece};
 use crate::listing::reader::Reader;
 use crate::sources::Row;
 
 /// The newest backup in a scope, and what surrounds it.
 pub(crate) struct Newest {
-    /// The newest that is not known to be damaged; if all are damaged, the newest.
+    /// The newest undeclined one that is not known to be damaged; if all are damaged, the newest.
     pub backup: Arc<Backup>,
     /// That backup, and the damaged ones that are newer.
     pub catalog: Catalog,
@@ -89,11 +89,10 @@ impl Reader {
     pub(crate) async fn newest(&self) -> Result<Newest> {
         let (rows, overview) = self.survey().await?;
         one_cluster(rows.iter().map(Row::archive))?;
+        let mut selected = overview.catalog.clone();
+        selected.backups.retain(|backup| self.source.selects(&backup.archive));
         let mut catalog = Catalog::default();
-        for backup in &overview.catalog.backups {
-            if !self.source.selects(&backup.archive) {
-                continue;
-            }
+        for backup in &overview.undeclined(&selected, Moment::Latest).backups {
             catalog.backups.push(backup.clone());
             if !matches!(backup.state(), State::Damaged(_)) {
                 break;
@@ -119,7 +118,7 @@ impl Reader {
         overview: &Inventory,
         mentioned: &Catalog,
     ) -> Vec<Later> {
-        let mut found = later(held, slice::from_ref(overview));
+        let mut found = overview.later_undeclined(held, &overview.judge(&held.archive));
         found.retain(|one| match one.kind {
             LaterKind::Backup(id) | LaterKind::Unordered(id) => {
                 !mentioned.backups.iter().any(|it| it.id == id && it.archive == one.archive)
@@ -223,10 +222,12 @@ impl Inventory {
         names.dedup_by(|one, other| has_same_name(one, other));
         let mut all = Vec::new();
         for name in names {
-            let backups = self.catalog.backups.iter().filter(|it| has_same_name(&it.archive, name));
+            let judge = self.judge(name);
+            let undeclined = judge.without_declined(&self.catalog, Moment::Latest);
+            let backups = undeclined.backups.iter().filter(|it| has_same_name(&it.archive, name));
             let newest = backups.min_by_key(|it| matches!(it.state(), State::Damaged(_)));
             let held = newest.map_or_else(|| Held::nothing(name), |it| Held::of_backup(it));
-            let found = later(&held, slice::from_ref(self)).into_iter();
+            let found = self.later_undeclined(&held, &judge).into_iter();
             let is_shown = |one: &Later| {
                 matches!(one.kind, LaterKind::Backup(_)) || one.is_log_of(&held.archive)
             };

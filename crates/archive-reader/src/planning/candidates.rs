@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use archive::layout::{ArchivePath, BackupId};
+use archive::timeline::Moment;
 
 use crate::base::cluster_name::{has_same_name, one_cluster};
 use crate::base::error::Result;
@@ -94,10 +95,18 @@ impl Reader {
         }
         if !target.is_latest() {
             let rows = self.rows().await?;
-            let archives = archives_of(&rows);
+            let mut archives = archives_of(&rows);
             // Fails if the archives belong to clusters of different names.
             one_cluster(&archives)?;
-            let catalog = self.describe_all(rows.clone()).await?;
+            let mut catalog = self.describe_all(rows.clone()).await?;
+            // The overview costs another listing, and nothing is declined without an ancestry.
+            if let Some(moment @ Moment::Time(_)) = target.moment
+                && archives.len() > 1
+                && catalog.backups.iter().any(|backup| backup.ancestry.is_some())
+            {
+                catalog = Box::pin(self.overview()).await?.undeclined(&catalog, moment);
+                archives = catalog.archives();
+            }
             return Ok(Candidates {
                 catalog,
                 archives,

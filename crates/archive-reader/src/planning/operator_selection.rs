@@ -1,9 +1,9 @@
 //! Selects the data for a restore that the operator performs.
 //!
-//! Several clusters, each with its own UID, may have stored backups under one name. [`Selector`] decides which of them
-//! is meant. This file gives it the backups, and resolves a revision or a time for it. `export` selects in the same
-//! way, because the operator restores what `export` chooses. Other commands call [`crate::Reader::plan`] and print a
-//! note about other clusters, because a person reads their output.
+//! Several clusters, each with its own UID, may have stored backups under one name. The [`Judge`] rules out those that
+//! it can, and [`Selector`] takes the last of the rest, or the one that had a revision or a time. `export` selects in
+//! the same way, because the operator restores what `export` chooses. Other commands call [`crate::Reader::plan`], which
+//! asks the same judge but only warns, because a person reads their output.
 
 #[cfg(test)]
 mod tests;
@@ -12,8 +12,93 @@ use api::selection::{Purpose, Selection, Selector, Wanted};
 use api::sidecar::RestorePoint;
 use archive::{Error, Result, inventory::Usability, timeline::Moment};
 
+use crate::inventory::ancestry::branch::Branch;
+use crate::inventory::ancestry::judge::{BranchChoice, Judge};
 use crate::inventory::catalog::Catalog;
 use crate::planning::restore_plan::{RestorePlan, Target};
+
+/// Keeps a message short if a name had many clusters.
+const MAX_CLUSTERS_IN_MESSAGE: usize = 5;
+
+/// Which cluster's latest data is restored if the user has chosen none.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Winner {
+    /// The one that has all the data, as with `ifNoBackup`. If there is none, the user must choose.
+    Complete,
+    /// The last undeclined one, with a warning unless it has all the data.
+    Last,
+}
+
+impl Judge {
+    /// Like [`Catalog::select`], but without a UID or a backup ID it first rules out clusters by their ancestry.
+    pub async fn select<F: Future<Output = Result<RestorePlan>>>(
+        &self,
+        catalog: &Catalog,
+        winner: Winner,
+        target: Target,
+        uid: Option<&str>,
+        purpose: Purpose,
+        plan: impl FnOnce(String) -> F,
+    ) -> Result<Selection> {
+        if uid.is_some() || target.backup.is_some() {
+            return catalog.select(target, uid, purpose, plan).await;
+        }
+        let mut candidates =
+            self.without_declined(catalog, target.moment.unwrap_or(Moment::Latest));
+        // Only `latest` promises all data.
+        let doubt = target.is_latest().then(|| self.narrow(&mut candidates, winner)).flatten();
+        if let Some(why) = doubt.clone().filter(|_| winner == Winner::Complete) {
+            return Ok(Selection::Ambiguous { why });
+        }
+        let mut selection = candidates.select(target, None, purpose, plan).await?;
+        if let Selection::Found(selected) = &mut selection {
+            // The restored revision must exceed all that clients have seen, so the clusters that were ruled out count.
+            let revisions = catalog.backups.iter().map(|backup| backup.stored.revision);
+            selected.highest_revision = revisions.max().unwrap_or_default();
+            let uids = catalog.archives().into_iter().map(|archive| archive.uid().to_owned());
+            selected.other_uids = uids.filter(|uid| *uid != selected.backup.cluster_uid).collect();
+            selected.warning = doubt;
+        }
+        Ok(selection)
+    }
+
+    /// Removes the clusters that the winner supersedes. If it does not have all the data, returns the reason instead.
+    fn narrow(&self, candidates: &mut Catalog, winner: Winner) -> Option<String> {
+        let (problem, named) = match self.choice() {
+            BranchChoice::Unrecorded => return None,
+            BranchChoice::Complete(chosen)
+                if winner == Winner::Complete || self.undeclined.first() == Some(chosen) =>
+            {
+                // A branch may supersede itself.
+                let others = self.undeclined.iter().filter(|other| other.uid != chosen.uid);
+                for other in others.filter(|other| chosen.supersedes(other)) {
+                    candidates.backups.retain(|backup| backup.archive.uid() != other.uid);
+                }
+                return None;
+            }
+            BranchChoice::Complete(chosen) => ("the last one lacks data of", vec![chosen]),
+            BranchChoice::Conflict(all) => ("none has all of the data:", all),
+        };
+        let named = named.iter().take(MAX_CLUSTERS_IN_MESSAGE);
+        let named: Vec<_> = named.map(|branch| describe(branch, candidates)).collect();
+        Some(format!(
+            "several clusters have written under this name, as in a rehearsed rebuild, and {problem} {}",
+            named.join(" and ")
+        ))
+    }
+}
+
+/// Describes a branch for the user who must choose.
+fn describe(branch: &Branch, catalog: &Catalog) -> String {
+    let mut facts = vec![format!("revision {}", branch.revision)];
+    let newest = catalog.backups.iter().find(|backup| backup.archive.uid() == branch.uid);
+    facts.extend(newest.map(|backup| format!("last backup at {}", backup.id.start())));
+    // Each restore raises the revision, so the direct parent is the ancestor with the highest one.
+    let ancestors = branch.ancestry.iter().flat_map(|ancestry| ancestry.ancestors.entries());
+    let parent = ancestors.max_by_key(|(_, revision)| *revision);
+    facts.extend(parent.map(|(uid, revision)| format!("began from revision {revision} of {uid}")));
+    format!("UID {} ({})", branch.uid, facts.join(", "))
+}
 
 impl Catalog {
     /// Selects the data for `target` from the backups of all clusters of one name, or only of the cluster `uid`.

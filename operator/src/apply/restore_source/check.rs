@@ -148,7 +148,8 @@ pub async fn check(
     let backup = reference(stored);
     pins::pin(&server, &backup).await.map_err(CheckError::Waiting)?;
     // Warn of differences between this cluster and the one that was backed up.
-    let warnings = differences::warnings(cluster, &selected, Intent::Restore);
+    let mut warnings = differences::warnings(cluster, &selected, Intent::Restore);
+    warnings.extend(selected.warning.clone());
     let message = differences::with_warnings(checked.message, &warnings);
     // Unlike `pins::pin`, `pinned` only converts the reference to the type that the status uses.
     let backup_for_status = pinned(&backup);

@@ -124,6 +124,7 @@ async fn select_first_data(
         message = selection::message(query, &selected);
         warnings = differences::warnings(cluster, &selected, Intent::Restore);
     }
+    warnings.extend(selected.warning.clone());
     // The revision at which the restore stops. With `None` it applies the whole change log.
     let last_revision = selection::last_revision(query, &selected);
     // A restore that stops at a revision leaves out later writes anyway, so it needs no warning about the old volumes.

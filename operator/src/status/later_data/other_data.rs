@@ -20,26 +20,30 @@ pub(super) fn message(cluster: &Cluster, found: Option<&[Data]>) -> Option<Strin
         return Some(last.message.clone());
     };
     let Data { uid, revision } = found.first()?;
-    let problem = format!(
+    Some(format!(
         "another cluster of this name, such as a rehearsal, has stored a later backup or data that this one lacks (UID \
-         {uid}, revision {revision}), so a rebuild would restore that cluster or wait for your choice"
-    );
+         {uid}, revision {revision}), so a rebuild would restore that cluster or wait for your choice; {}",
+        how_to_decline(cluster, found)
+    ))
+}
+
+/// The remedy for data that keeps a rebuild from restoring this cluster.
+pub fn how_to_decline(cluster: &Cluster, found: &[Data]) -> String {
     let declined = provenance::declined(cluster);
     if found.iter().all(|data| declined.contains(data)) {
-        return Some(format!(
-            "{problem}; you have declined it, and the next backup records that; take one if this lasts"
-        ));
+        return "you have declined it, and the next backup records that; take one if this lasts"
+            .into();
     }
     let entries: Vec<_> = found
         .iter()
         .take(MOST_NAMED)
         .map(|data| format!("{}:{}", data.uid, data.revision))
         .collect();
-    Some(format!(
-        "{problem}; if this cluster is the real one, stop the other, and decline its data: `kubectl -n {} annotate \
+    format!(
+        "if this cluster is the real one, stop the other, and decline its data: `kubectl -n {} annotate \
          --overwrite etcd/{} {DECLINE_DATA}={}`; see docs/rebuild.md#two-clusters-have-written-under-one-name",
         cluster.namespace().unwrap_or_default(),
         cluster.name_any(),
         entries.join(",")
-    ))
+    )
 }

@@ -1,6 +1,7 @@
 //! Which of several clusters with the same name a restore means.
 //!
-//! Deleting a Cluster and creating it again gives it another UID, and the store keeps the backups of each.
+//! Deleting a Cluster and creating it again gives it another UID, and the store keeps the backups of each. The list
+//! shows no ancestry, so a sidecar first removes the clusters that their ancestry rules out.
 
 use jiff::Timestamp;
 

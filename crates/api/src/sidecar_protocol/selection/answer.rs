@@ -56,6 +56,10 @@ pub struct Selected {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clients: Option<ClientSettings>,
+    /// Set if this cluster was selected as the last of its name, but does not have all the data.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
 }
 
 impl Selected {
@@ -69,6 +73,7 @@ impl Selected {
             highest_revision,
             other_uids: Vec::new(),
             clients: None,
+            warning: None,
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Compares the clusters that have had one name, to find the one from which a restore loses no wanted writes.
+//! Compares two clusters that have had one name: would a restore of one lose wanted writes of the other?
 //!
 //! Each cluster UID has an *archive* with its backups and its change log, which a [`Branch`] sums up. The backups
 //! record the cluster's ancestry.
@@ -26,18 +26,6 @@ pub struct Branch {
     pub auth_revision: u64,
     /// What the cluster began from. `None` if its backups do not record that, or cannot be read.
     pub ancestry: Option<Ancestry>,
-}
-
-/// The branch from which a lost cluster is restored.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum BranchChoice<'a> {
-    /// The newest branch records no ancestry, so no branch can be ruled out. A rebuild then takes the newest, but waits
-    /// for the user's choice if an older one has a higher revision.
-    Unrecorded,
-    /// This one lacks nothing.
-    Complete(&'a Branch),
-    /// Each of these lacks some data, so the user must choose.
-    Conflict(Vec<&'a Branch>),
 }
 
 impl Branch {
@@ -81,48 +69,6 @@ impl Branch {
         archives.filter(|archive| seen.insert(*archive)).map(branch_of).collect()
     }
 
-    /// Chooses the branch that lacks nothing of the others. `branches` is newest first. If several qualify, the newest
-    /// wins, because it has the latest etcd users and Cluster spec.
-    pub fn choose(branches: &[Self]) -> BranchChoice<'_> {
-        // A cluster of an earlier release records no ancestry. Its final backup can make it the newest branch after
-        // another one has replaced or declined it, and `Unrecorded` would then bring its data back.
-        let is_replaced = |branch: &&Self| {
-            branch.ancestry.is_none()
-                && branches.iter().any(|other| other.uid != branch.uid && other.supersedes(branch))
-        };
-        let newest = branches.iter().find(|branch| !is_replaced(branch));
-        if newest.is_none_or(|newest| newest.ancestry.is_none()) {
-            return BranchChoice::Unrecorded;
-        }
-        let mut recorded = branches.iter().filter(|branch| branch.ancestry.is_some());
-        if let Some(complete) =
-            recorded.find(|branch| !branches.iter().any(|other| branch.lacks(other)))
-        {
-            return BranchChoice::Complete(complete);
-        }
-        // The user need not consider a branch if another one is strictly better.
-        let is_outdated = |branch: &Self| {
-            branches.iter().any(|other| other.supersedes(branch) && !branch.supersedes(other))
-        };
-        BranchChoice::Conflict(branches.iter().filter(|branch| !is_outdated(branch)).collect())
-    }
-
-    /// The other branches that keep a rebuild from restoring this one: it would restore one of them, or wait for the
-    /// user's choice. `branches` is newest first.
-    pub fn rivals<'a>(&self, branches: &'a [Self]) -> Vec<&'a Self> {
-        let choice = Self::choose(branches);
-        let is_rival = |other: &&Self| {
-            // `other` can win without having more data: a rehearsed rebuild that no client wrote to lacks nothing
-            // either, and is newer. Restoring it would bring back its own etcd version and users.
-            let is_chosen = choice == BranchChoice::Complete(other);
-            // If both branches have an ancestry, `lacks` already covers this. Otherwise a rebuild restores `other` if
-            // it is the newest, and waits for the user's choice if it is older but has a higher revision.
-            let is_ahead = other.revision > self.revision && !self.supersedes(other);
-            other.uid != self.uid && (self.lacks(other) || is_chosen || is_ahead)
-        };
-        branches.iter().filter(is_rival).collect()
-    }
-
     /// Whether `other` is known to hold data that this branch neither has nor has declined. That is unknown, and so
     /// false, if this branch has no ancestry, or if `other` has none and is not named in this branch's.
     pub fn lacks(&self, other: &Self) -> bool {
@@ -153,9 +99,12 @@ impl Branch {
     }
 
     /// Whether this branch's user has given up all that `other` has stored.
-    fn declines(&self, other: &Self) -> bool {
-        let Some(ancestry) = &self.ancestry else { return false };
-        reaches(ancestry.declined.get(&other.uid), other.revision)
+    pub(super) fn declines(&self, other: &Self) -> bool {
+        self.declines_up_to(&other.uid, other.revision)
+    }
+
+    pub(super) fn declines_up_to(&self, uid: &str, revision: u64) -> bool {
+        self.ancestry.as_ref().is_some_and(|it| reaches(it.declined.get(uid), revision))
     }
 
     /// Whether this branch has data that the user of `other` has declined.

@@ -1,10 +1,13 @@
 //! Explores what can happen under one name, and keeps the truth beside it: each write is one bit.
 
+mod callers;
+
 use std::collections::HashSet;
 
 use api::internal::provenance::{Data, Others, Provenance, Start};
 
-use super::branch::{Branch, BranchChoice};
+use super::branch::Branch;
+use super::judge::{BranchChoice, Judge};
 use super::record::{AncestryWriter, is_recorded};
 
 const STEPS: usize = 8;
@@ -57,7 +60,7 @@ impl World {
 
     /// `None` if a rebuild waits.
     fn choice(&self) -> Option<&Stored> {
-        match Branch::choose(&self.branches()) {
+        match Judge::new(self.branches()).choice() {
             BranchChoice::Complete(branch) => self.store.iter().find(|it| it.branch == *branch),
             BranchChoice::Conflict(_) => None,
             BranchChoice::Unrecorded => self.store.first().filter(|newest| {
@@ -130,7 +133,7 @@ impl World {
         let Some(running) = &self.sites[PRODUCTION] else { return Vec::new() };
         let branches = self.branches();
         let own = branches.iter().find(|it| it.uid == running.uid).unwrap();
-        own.rivals(&branches).iter().map(|it| data(&it.uid, it.revision)).collect()
+        judge(&branches).rivals(own).iter().map(|it| data(&it.uid, it.revision)).collect()
     }
 
     /// Sets the annotation `decline-data` as the warning says, which causes a backup.
@@ -185,9 +188,20 @@ impl World {
         let Some(chosen) = self.choice() else {
             return (!self.may_wait).then_some("waits after plain losses");
         };
-        let lost = self.stored_writes() & !chosen.writes & !chosen.given_up;
+        let missing = self.stored_writes() & !chosen.writes & !chosen.given_up;
+        if missing == 0 {
+            return None;
+        }
+        // The choices of another cluster count too, unless that cluster was declined itself.
+        let judge = Judge::new(self.branches());
+        let standing = self.store.iter().filter(|it| judge.undeclined.contains(&it.branch));
+        let lost = standing.fold(missing, |lost, stored| lost & !stored.given_up);
         (lost != 0).then_some("loses a stored write")
     }
+}
+
+fn judge(branches: &[Branch]) -> Judge {
+    Judge::new(branches.to_vec())
 }
 
 fn data(uid: &str, revision: u64) -> Data {
@@ -237,10 +251,10 @@ fn a_move_and_a_rollback_outlast_the_final_backup_of_the_old_cluster() {
     for (start, stored) in [(Start::Moved { revision: 9 }, 7), (rollback(), 9)] {
         let new = begin("new", 1000, start, Others::Undecided, &[original("old", stored)]);
         assert_eq!(
-            Branch::choose(&[original("old", 9), new.clone()]),
+            judge(&[original("old", 9), new.clone()]).choice(),
             BranchChoice::Complete(&new)
         );
-        assert!(matches!(Branch::choose(&[original("old", 10), new]), BranchChoice::Conflict(_)));
+        assert!(matches!(judge(&[original("old", 10), new]).choice(), BranchChoice::Conflict(_)));
     }
 }
 
@@ -275,7 +289,7 @@ fn a_choice_of_a_running_cluster_covers_only_what_was_stored_then() {
 fn an_archive_of_an_earlier_release_counts_only_if_a_record_names_it() {
     let old = Branch { ancestry: None, ..original("old", 9) };
     assert!(!original("new", 3).lacks(&old));
-    assert_eq!(Branch::choose(&[old.clone(), original("new", 3)]), BranchChoice::Unrecorded);
+    assert_eq!(judge(&[old.clone(), original("new", 3)]).choice(), BranchChoice::Unrecorded);
     let start =
         Start::Restored { source: data("old", 5), first_revision: 1000, is_rollback: false };
     assert!(begin("new", 1000, start, Others::Undecided, &[]).lacks(&old));
@@ -292,7 +306,7 @@ fn an_idle_rehearsal_does_not_undo_a_change_of_users() {
     let rehearsal = rebuilt_from(&[original("old", 9)]);
     let production = Branch { auth_revision: 4, ..original("old", 9) };
     assert_eq!(
-        Branch::choose(&[rehearsal, production.clone()]),
+        judge(&[rehearsal, production.clone()]).choice(),
         BranchChoice::Complete(&production)
     );
 }
@@ -315,7 +329,7 @@ fn production_is_warned_of_an_idle_rehearsal_and_of_one_by_an_earlier_release() 
         ([production.clone(), unrecorded], true),
         ([production.clone(), Branch::new("older", 8, None)], false),
     ] {
-        assert_eq!(!production.rivals(&branches).is_empty(), is_warned, "{branches:?}");
+        assert_eq!(!judge(&branches).rivals(&production).is_empty(), is_warned, "{branches:?}");
     }
 }
 
@@ -326,7 +340,7 @@ fn the_final_backup_of_a_declined_rehearsal_does_not_bring_it_back() {
     production.ancestry.as_mut().unwrap().declined.raise("new", 5001);
     for rehearsal in [rehearsal, Branch::new("new", 5001, None)] {
         assert_eq!(
-            Branch::choose(&[rehearsal, production.clone()]),
+            judge(&[rehearsal, production.clone()]).choice(),
             BranchChoice::Complete(&production)
         );
     }
@@ -337,7 +351,7 @@ fn the_choice_of_an_ancestor_is_inherited_through_a_downgrade_and_a_restore_in_p
     let old = original("old", 9);
     let rolled_back = begin("back", 1005, rollback(), Others::Undecided, &[original("old", 9)]);
     let stored = [Branch::new("downgraded", 2005, None), rolled_back.clone(), old.clone()];
-    assert!(rebuilt_from(&stored).rivals(&stored).is_empty());
+    assert!(judge(&stored).rivals(&rebuilt_from(&stored)).is_empty());
 
     let rebuilt = rebuilt_from(&stored[1..]);
     let stored = &[rebuilt, rolled_back, old.clone()];
@@ -346,4 +360,17 @@ fn the_choice_of_an_ancestor_is_inherited_through_a_downgrade_and_a_restore_in_p
     let writer = AncestryWriter { uid: "old", revision: 6000, provenance, stored };
     let restored = Branch::new("old", 6000, Some(writer.record(old.ancestry)));
     assert!(stored.iter().all(|it| !restored.lacks(it)));
+}
+
+#[test]
+fn the_choices_of_a_declined_cluster_do_not_count() {
+    let declining = |uid: &str, other: &str| {
+        let mut branch = original(uid, 9);
+        branch.ancestry.as_mut().unwrap().declined.raise(other, 9);
+        branch
+    };
+    let chain = judge(&[original("a", 9), declining("b", "a"), declining("c", "b")]);
+    assert_eq!(["a", "b", "c"].map(|uid| chain.is_declined(uid, 9)), [false, true, false]);
+    let mutual = judge(&[declining("a", "b"), declining("b", "a")]);
+    assert_eq!(["a", "b"].map(|uid| mutual.is_declined(uid, 9)), [false, true]);
 }
