@@ -18,6 +18,7 @@ mod brought_files;
 mod bumping;
 mod copies;
 mod damage;
+mod declined;
 mod eb67677e;
 mod emptied;
 mod encrypted;

@@ -16,8 +16,9 @@ use crate::resources::rules;
 #[non_exhaustive]
 pub struct RestorePolicy {
     /// The cluster whose newest backup is restored. A recreated cluster can use its own name. If several clusters had
-    /// the name in this namespace, the one that existed at the target is used, or else the last one. If the last one
-    /// has less history than an earlier one, the restore waits until you choose one with location.uid.
+    /// the name in this namespace, the one that existed at the target is used, or else the last one that was not
+    /// declined. If that may have less history than an earlier one, the restore waits until you choose one with
+    /// location.uid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
