@@ -211,8 +211,12 @@ async fn raises_no_condition<T>(
         let mut clusters = Box::pin(clusters.applied_objects());
         while let Some(cluster) = clusters.try_next().await? {
             let status = cluster.status.unwrap_or_default();
-            let is_raised =
-                |it: &&Condition| !healthy.contains(&(it.type_.clone(), it.status.clone()));
+            let is_raised = |it: &&Condition| {
+                // The previous release sets this condition only with `ifNoBackup`.
+                let is_new_forecast =
+                    it.type_ == api::condition::REBUILDABLE && it.status != "False";
+                !is_new_forecast && !healthy.contains(&(it.type_.clone(), it.status.clone()))
+            };
             let raised: Vec<_> = status.conditions.iter().filter(is_raised).collect();
             ensure!(raised.is_empty(), "the upgrade has raised {raised:?}");
         }

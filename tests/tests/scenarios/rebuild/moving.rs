@@ -98,8 +98,8 @@ async fn without_a_network_path_a_hibernated_cluster_moves_through_its_bucket() 
         let source = site.create().await?;
         keys::fill(&source.client().await?, "fill/").await?;
         let old = Clients::of(sandbox, &source).await?;
-        let screen = sandbox.plugin(&["status", "kv"]).await?;
-        ensure!(screen.contains("no backup includes the CA"), "{screen}");
+        let promise = source.condition(api::condition::REBUILDABLE).await?;
+        ensure!(promise.message.contains("no backup includes the CA"), "{promise:?}");
         let noted = site.noted_command().await?;
 
         let steps = site.steps(PAGE, "Without a network path")?.replace("--context old ", "");

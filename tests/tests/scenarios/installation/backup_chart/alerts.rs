@@ -115,6 +115,32 @@ async fn an_alert_fires_before_a_member_reaches_its_quota() -> Result<()> {
     evaluate(at(&manifest, "/spec"), &tests).await
 }
 
+#[tokio::test]
+async fn a_failing_forecast_alerts_only_those_who_rely_on_a_rebuild() -> Result<()> {
+    let manifest: Value = serde_saphyr::from_str(CLUSTER_ALERTS)?;
+    let cluster = r#"namespace="shop",name="kv""#;
+    let firing = r#"count by (alertname, severity) (ALERTS{namespace="shop",alertstate="firing"})"#;
+    let alert = json!({"labels": r#"{alertname="EtcdRebuildAtRisk",severity="warning"}"#, "value": 1});
+    let tests = [
+        ("False", "1x20", vec![alert]),
+        ("False", "0x20", vec![]),
+        ("Unknown", "1x20", vec![]),
+        ("True", "1x20", vec![]),
+    ];
+    let tests = tests.map(|(status, is_expected, expected)| {
+        let condition = format!(r#"{cluster},condition="Rebuildable",status="{status}""#);
+        json!({
+            "interval": "1m",
+            "input_series": [
+                {"series": format!("etcd_operator_cluster_condition{{{condition}}}"), "values": "1x20"},
+                {"series": format!("etcd_operator_cluster_rebuild_expected{{{cluster}}}"), "values": is_expected},
+            ],
+            "promql_expr_test": [{"expr": firing, "eval_time": "20m", "exp_samples": expected}],
+        })
+    });
+    evaluate(at(&manifest, "/spec"), &tests).await
+}
+
 async fn evaluate(rules: &Value, tests: &[Value]) -> Result<()> {
     let folder = tempfile::tempdir()?;
     let tests = json!({"rule_files": ["rules.json"], "tests": tests});
