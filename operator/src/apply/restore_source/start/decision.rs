@@ -140,7 +140,10 @@ impl<'a> StartFacts<'a> {
             return self.start_empty(&why);
         }
         StartDecision::Blocked(format!(
-            "{why}, and spec.restore.ifNoBackup is Wait: check the namespace, the bucket and its prefix; {}",
+            "{why}, and spec.restore.ifNoBackup is Wait: check the namespace, the bucket and its prefix; if these \
+             files are from another namespace, their backups belong to that one, so rehearse a rebuild with \
+             `etcd-backup-sidecar export --rehearse-in` instead (docs/rebuild.md#rehearse-a-rebuild), or name that \
+             namespace in spec.restore.location; {}",
             self.how_to_start_empty()
         ))
     }

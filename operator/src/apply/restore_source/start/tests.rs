@@ -178,6 +178,7 @@ fn nothing_starts_empty_unless_every_store_holds_nothing_or_the_user_says_so() {
     check(vec![
         (empty(), "empty", "shop/kv in s3://near or s3://far"),
         (empty().waiting(), "blocked", "start-empty=new"),
+        (empty().waiting(), "blocked", "export --rehearse-in"),
         (empty().waiting().annotated(START_EMPTY, "new"), "empty", "annotation"),
         (empty().waiting().annotated(START_EMPTY, "old"), "blocked", "is Wait"),
         (empty().status(json!({"served": true})), "blocked", "already"),
