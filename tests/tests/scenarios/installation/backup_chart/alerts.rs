@@ -120,7 +120,8 @@ async fn a_failing_forecast_alerts_only_those_who_rely_on_a_rebuild() -> Result<
     let manifest: Value = serde_saphyr::from_str(CLUSTER_ALERTS)?;
     let cluster = r#"namespace="shop",name="kv""#;
     let firing = r#"count by (alertname, severity) (ALERTS{namespace="shop",alertstate="firing"})"#;
-    let alert = json!({"labels": r#"{alertname="EtcdRebuildAtRisk",severity="warning"}"#, "value": 1});
+    let alert =
+        json!({"labels": r#"{alertname="EtcdRebuildAtRisk",severity="warning"}"#, "value": 1});
     let tests = [
         ("False", "1x20", vec![alert]),
         ("False", "0x20", vec![]),
