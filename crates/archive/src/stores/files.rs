@@ -315,7 +315,8 @@ impl Drop for FileUpload {
 
 #[cfg(test)]
 mod tests {
-    use tokio::{process::Command, runtime::Builder, time::timeout};
+    use rustix::fs::{CWD, Mode, mkfifoat};
+    use tokio::{runtime::Builder, time::timeout};
 
     use super::*;
 
@@ -329,7 +330,7 @@ mod tests {
         let runtime = runtime.unwrap();
         let (listed, written) = runtime.block_on(async {
             // Opening a named pipe blocks until its other end is open.
-            assert!(Command::new("mkfifo").arg(&pipe).status().await.unwrap().success());
+            mkfifoat(CWD, &pipe, Mode::RWXU).unwrap();
             let store = Files::open(root.path(), Timeouts::default()).await.unwrap();
             let put = |key| store.put_idempotent(key, Bytes::from_static(b"plums"), None);
             for _ in 0..WRITERS * 4 {
