@@ -2594,7 +2594,7 @@ spec:
                     self.matches('^([A-Za-z0-9.-]+(:[0-9]+)?/)?[a-z0-9]+([._-]+[a-z0-9]+)*(/[a-z0-9]+([._-]+[a-z0-9]+)*)*((:[A-Za-z0-9_][A-Za-z0-9_.-]*)?@sha256:[0-9a-f]{64})?$')
               restore:
                 description: |-
-                  Create the cluster from a backup. Needs spec.backup too. Keep this field until the cluster has its own backup: if all members are lost before then, the same backup is restored again.
+                  Create the cluster from a backup. Needs spec.backup too, unless you set location. Keep this field until the cluster has its own backup: if all members are lost before then, the same backup is restored again.
 
                   You can change the field until clients can reach the cluster, and the restore then starts again. Later changes only cause the condition IgnoredField. The Deployment CLUSTER-restore-reader reads the backups. For a volume, it runs on the node of the old cluster's sidecar; if the volume is ReadWriteOncePod, delete the old cluster first. Read-only credentials cannot protect the chosen backup from retention, so stop pruning until the restore has finished.
                 properties:
@@ -2606,8 +2606,9 @@ spec:
                     description: >-
                       The cluster whose newest backup is restored. A recreated cluster can use its
                       own name. If several clusters had the name in this namespace, the one that existed
-                      at the target is used, or else the last one. If the last one has less history
-                      than an earlier one, the restore waits until you choose one with location.uid.
+                      at the target is used, or else the last one that was not declined. If that may
+                      have less history than an earlier one, the restore waits until you choose one with
+                      location.uid.
                     maxLength: 48
                     type: string
                     x-kubernetes-validations:
@@ -3088,7 +3089,7 @@ spec:
             - message: "etcd.quotaBackendBytes must be smaller than the volumes of storage, because a full disk stops a member: set it to half of their size or less"
               rule: "!has(self.etcd) || !has(self.etcd.quotaBackendBytes) || !isQuantity(string(self.etcd.quotaBackendBytes)) || !has(self.storage) || !has(self.storage.volumeClaimTemplate) || !has(self.storage.volumeClaimTemplate.spec.resources) || !has(self.storage.volumeClaimTemplate.spec.resources.requests) || !('storage' in self.storage.volumeClaimTemplate.spec.resources.requests) || quantity(string(self.etcd.quotaBackendBytes)).isLessThan(quantity(string(self.storage.volumeClaimTemplate.spec.resources.requests['storage'])))"
             - message: "backup policy must be set if restore policy is set: add spec.backup with the storage that holds the backups"
-              rule: "!has(self.restore) || has(self.backup)"
+              rule: "!has(self.restore) || has(self.backup) || has(self.restore.location)"
             - message: "restore.storageType and backup.storageType must be the same: set both to PersistentVolume, S3, GCS or Azure"
               rule: "!has(self.restore) || !has(self.backup) || !has(self.restore.backupClusterName) || self.restore.storageType == self.backup.storageType || self.restore.storageType in ['', 'PersistentVolume'] && self.backup.storageType in ['', 'PersistentVolume']"
           status:
