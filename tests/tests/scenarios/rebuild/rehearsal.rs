@@ -20,7 +20,7 @@ pub(super) async fn rehearse(
     site: &Site<'_>,
     noted: &str,
     clients: &Clients,
-    size: usize,
+    members: usize,
 ) -> Result<Vec<String>> {
     let production = site.sandbox.namespace();
     let name = format!("{production}-rehearsal");
@@ -36,7 +36,7 @@ pub(super) async fn rehearse(
     let in_namespace = async |sandbox: &Sandbox| {
         site.run(steps).await?;
         let cluster = sandbox.existing_cluster("kv").await?;
-        Box::pin(clients.work_with(&cluster, size)).await?;
+        Box::pin(clients.work_with(&cluster, members)).await?;
         Box::pin(is_isolated(sandbox)).await?;
 
         let client = Box::pin(cluster.client()).await?;
