@@ -104,16 +104,20 @@ spec:
             description: "A restore drill has failed, was too slow, is overdue, or has an invalid schedule. The condition RestoreProven says which."
             runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdrestoreunproven{{ end }}"
         - alert: EtcdRebuildAtRisk
-          # While the condition is Unknown, other alerts report the usual causes.
+          # Unknown counts too, unless another alert reports its cause.
           expr: >-
-            max by (namespace, name) (etcd_operator_cluster_condition{condition="Rebuildable",status="False"}) == 1
+            (max by (namespace, name) (etcd_operator_cluster_condition{condition="Rebuildable",status="False"}) == 1
+            or max by (namespace, name) (etcd_operator_cluster_condition{condition="Rebuildable",status="Unknown"}) == 1
+            unless on (namespace, name) (etcd_operator_cluster_condition{condition="BackupHealthy",status!="True"} == 1
+            or etcd_operator_cluster_condition{condition="RestoreProven",status="False"} == 1
+            or etcd_operator_cluster_condition{condition="LaterData",status="True"} == 1))
             and on (namespace, name) etcd_operator_cluster_rebuild_expected == 1
           for: 15m
           labels:
             severity: warning
           annotations:
-            summary: "After the loss of its namespace or Kubernetes, {{ $labels.namespace }}/{{ $labels.name }} would not come back as it is."
-            description: "The cluster has ifNoBackup or includeSecrets, but a rebuild would fail or differ. The condition Rebuildable says why and what to do."
+            summary: "After the loss of its namespace or Kubernetes, {{ $labels.namespace }}/{{ $labels.name }} may not come back as it is."
+            description: "The cluster has ifNoBackup or includeSecrets, but a rebuild would fail or differ, or is not proven. The condition Rebuildable says why and what to do."
             runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdrebuildatrisk{{ end }}"
         - alert: EtcdLaterData
           expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="LaterData",status="True"}) == 1

@@ -1,6 +1,8 @@
 //! Looks for later data than a new cluster has started with: in its stores, and on volumes of an earlier cluster.
 //! Afterwards, a cluster that can be rebuilt keeps looking for data that others store under its name.
 
+use std::sync::Arc;
+
 use api::cluster::Cluster;
 use api::internal::provenance::{Data, Rival};
 use api::later::{Comparison, Origin};
@@ -9,6 +11,7 @@ use crate::clock::now;
 use crate::k8s::watches::Caches;
 use crate::observe::earlier_cluster::EarlierCluster;
 use crate::observe::state::ClusterState;
+use crate::sidecar::client::SidecarClient;
 use crate::sidecar::comparison::{Answer, Comparisons};
 use crate::sidecar::watch::SidecarWatches;
 use crate::spec::origin::{self, Start};
@@ -28,6 +31,8 @@ pub struct LaterData {
     pub other_data: Option<Vec<Data>>,
     /// What keeps `export --strict` from choosing it, which includes `other_data`; `None` without an answer.
     pub export_obstacles: Option<Vec<Data>>,
+    /// The sidecar has been asked for those two, and this process still awaits its first answer.
+    pub is_pending: bool,
 }
 
 /// Compares the cluster's start while the condition `LaterData` is open, and otherwise its newest backup.
@@ -39,7 +44,12 @@ pub async fn find(
 ) -> LaterData {
     let cluster = &current.cluster;
     if origin::open_condition(cluster).is_none() {
-        return of_running(cluster, rivals(cluster, watches, comparisons).await);
+        let Some((newest, sidecar)) = whom_to_ask(cluster, watches) else {
+            return of_running(cluster, None);
+        };
+        let answer = comparisons.other_data(newest, sidecar, now()).await;
+        let is_pending = answer.is_none();
+        return LaterData { is_pending, ..of_running(cluster, answer.and_then(Result::ok)) };
     }
     let origin = match origin::start(cluster) {
         Start::NotYet => return LaterData::default(),
@@ -77,11 +87,11 @@ fn of_running(cluster: &Cluster, rivals: Option<Vec<Rival>>) -> LaterData {
     LaterData { other_data, export_obstacles, ..LaterData::default() }
 }
 
-async fn rivals(
+/// The newest backup and the sidecar, if the cluster needs a forecast and has both.
+fn whom_to_ask(
     cluster: &Cluster,
     watches: &SidecarWatches,
-    comparisons: &mut Comparisons,
-) -> Option<Vec<Rival>> {
+) -> Option<(String, Arc<SidecarClient>)> {
     if !rebuild::is_forecast(&cluster.spec) {
         return None;
     }
@@ -89,5 +99,5 @@ async fn rivals(
     let report = watches.report(uid);
     let status = report.status.filter(|_| report.unreachable.is_none())?;
     let newest = status.recent_backup.as_ref()?.id.clone();
-    comparisons.other_data(newest, watches.client(uid)?, now()).await?.ok()
+    Some((newest, watches.client(uid)?))
 }

@@ -20,6 +20,8 @@ const AGAIN: SignedDuration = SignedDuration::from_hours(1);
 const AGAIN_AFTER_FAILURE: SignedDuration = SignedDuration::from_secs(30);
 /// How often a running cluster looks for the data of others.
 const OTHER_DATA_INTERVAL: SignedDuration = SignedDuration::from_mins(2);
+/// How long that search may fail before its last answer ends. It is retried meanwhile.
+const FAILURE_GRACE: SignedDuration = SignedDuration::from_secs(90);
 
 /// An answer of the sidecar, or why there is none.
 pub type Answer<T = Comparison> = Result<T, String>;
@@ -31,6 +33,7 @@ pub struct Comparisons {
     other_data: Call<String, Vec<Rival>>,
     /// Stands while the question about a new backup is under way, so that the conditions do not flap.
     last_other_answer: Option<Answer<Vec<Rival>>>,
+    failing_since: Option<Timestamp>,
 }
 
 /// A call that is repeated after an interval, and at once if its subject changes.
@@ -56,7 +59,7 @@ impl Comparisons {
         self.later_data.answer(subject, call, interval, now).await
     }
 
-    /// The last answer about what keeps a rebuild from restoring the cluster's newest backup.
+    /// The last answer about what keeps a rebuild from restoring the cluster's newest backup. `None` until the first.
     pub async fn other_data(
         &mut self,
         newest_backup: String,
@@ -68,7 +71,27 @@ impl Comparisons {
             .other_data
             .answer(newest_backup, call, |_| Pace::now().stretch(OTHER_DATA_INTERVAL), now)
             .await;
-        self.last_other_answer = answer.or(self.last_other_answer.take());
+        self.steady(answer, now)
+    }
+
+    fn steady(
+        &mut self,
+        answer: Option<Answer<Vec<Rival>>>,
+        now: Timestamp,
+    ) -> Option<Answer<Vec<Rival>>> {
+        let counts = match &answer {
+            None => false,
+            Some(Ok(_)) => {
+                self.failing_since = None;
+                true
+            }
+            Some(Err(_)) => {
+                now.duration_since(*self.failing_since.get_or_insert(now)) >= FAILURE_GRACE
+            }
+        };
+        if counts {
+            self.last_other_answer = answer;
+        }
         self.last_other_answer.clone()
     }
 }
@@ -100,5 +123,30 @@ impl<Subject: PartialEq, T: Clone + Send + 'static> Call<Subject, T> {
             self.running = None;
         }
         self.last.as_ref().map(|(_, answer)| answer.clone())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_lasting_failure_ends_the_last_answer() {
+        let good: Option<Answer<Vec<Rival>>> = Some(Ok(Vec::new()));
+        let failed: Option<Answer<Vec<Rival>>> = Some(Err("timed out".to_owned()));
+        let mut comparisons = Comparisons::default();
+        for (second, answer, expected) in [
+            (0, &failed, &None),
+            (30, &good, &good),
+            (150, &None, &good),
+            (165, &failed, &good),
+            (254, &failed, &good),
+            (255, &failed, &failed),
+            (270, &None, &failed),
+            (285, &good, &good),
+        ] {
+            let now = Timestamp::from_second(second).unwrap();
+            assert_eq!(&comparisons.steady(answer.clone(), now), expected, "{second}");
+        }
     }
 }

@@ -50,8 +50,8 @@ pub fn with_rebuildable(
     let reads_copy = reads_copy(&cluster.spec, sites.unwrap_or_default());
     let why_unproven = doubt_in_status(&after, reads_copy);
     // A restart of the operator must not change the status.
-    if let Some(known) = known.filter(|_| listed.is_none() && (why_unproven.is_none() || !was_true))
-    {
+    let is_starting = listed.is_none() || later.is_pending;
+    if let Some(known) = known.filter(|_| is_starting && (why_unproven.is_none() || !was_true)) {
         after.conditions.push(known.clone());
         return after;
     }

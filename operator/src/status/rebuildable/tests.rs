@@ -158,6 +158,20 @@ fn nothing_is_promised_without_a_healthy_backup_and_a_restart_changes_nothing() 
 }
 
 #[test]
+fn a_restart_changes_nothing_while_the_search_for_other_clusters_is_under_way() {
+    for rivals in [Vec::new(), vec![Data { uid: "u-2".into(), revision: 12 }]] {
+        let mut found = Inputs::healthy();
+        found.later.export_obstacles = Some(rivals);
+        let before = found.condition(&state(&with_secrets(), &json!({})));
+        let current = state(&with_secrets(), &json!({"conditions": [before]}));
+        found.later = LaterData { is_pending: true, ..LaterData::default() };
+        assert_eq!(found.condition(&current), before);
+        found.later.is_pending = false;
+        found.says_of(&current, "Unknown", "under this name");
+    }
+}
+
+#[test]
 fn each_doubt_alone_withholds_the_promise() {
     let is_withheld = |words: &str, change: fn(&mut Inputs)| {
         let mut found = Inputs::healthy();

@@ -119,21 +119,26 @@ async fn an_alert_fires_before_a_member_reaches_its_quota() -> Result<()> {
 async fn a_failing_forecast_alerts_only_those_who_rely_on_a_rebuild() -> Result<()> {
     let manifest: Value = serde_saphyr::from_str(CLUSTER_ALERTS)?;
     let cluster = r#"namespace="shop",name="kv""#;
-    let firing = r#"count by (alertname, severity) (ALERTS{namespace="shop",alertstate="firing"})"#;
-    let alert =
-        json!({"labels": r#"{alertname="EtcdRebuildAtRisk",severity="warning"}"#, "value": 1});
+    let firing =
+        r#"count by (alertname) (ALERTS{namespace="shop",alertstate="firing",severity="warning"})"#;
     let tests = [
-        ("False", "1x20", vec![alert]),
-        ("False", "0x20", vec![]),
-        ("Unknown", "1x20", vec![]),
-        ("True", "1x20", vec![]),
+        ("False", "True", "1x20", Some("EtcdRebuildAtRisk")),
+        ("False", "True", "0x20", None),
+        ("Unknown", "True", "1x20", Some("EtcdRebuildAtRisk")),
+        ("Unknown", "True", "0x20", None),
+        ("Unknown", "False", "1x20", Some("EtcdBackupOverdue")),
+        ("True", "True", "1x20", None),
     ];
-    let tests = tests.map(|(status, is_expected, expected)| {
+    let tests = tests.map(|(status, health, is_expected, alert)| {
         let condition = format!(r#"{cluster},condition="Rebuildable",status="{status}""#);
+        let health = format!(r#"{cluster},condition="BackupHealthy",status="{health}""#);
+        let labels = alert.map(|name| format!(r#"{{alertname="{name}"}}"#));
+        let expected = Vec::from_iter(labels.map(|labels| json!({"labels": labels, "value": 1})));
         json!({
             "interval": "1m",
             "input_series": [
                 {"series": format!("etcd_operator_cluster_condition{{{condition}}}"), "values": "1x20"},
+                {"series": format!("etcd_operator_cluster_condition{{{health}}}"), "values": "1x20"},
                 {"series": format!("etcd_operator_cluster_rebuild_expected{{{cluster}}}"), "values": is_expected},
             ],
             "promql_expr_test": [{"expr": firing, "eval_time": "20m", "exp_samples": expected}],
