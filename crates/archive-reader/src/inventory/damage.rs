@@ -20,11 +20,10 @@ impl Inventory {
         }
         for (archive, contents) in &self.archives {
             // Signatures cover the path, so those of a copied change log fail although it may be intact.
-            let is_copied = self.catalog.backups.iter().any(|backup| {
-                backup.archive == *archive
-                    && backup.usability() == Usability::Unreadable(Obstacle::OtherName)
-            });
-            if is_copied {
+            let other_name = Usability::Unreadable(Obstacle::OtherName);
+            let is_copied = self.backups_of(archive).any(|backup| backup.usability() == other_name);
+            // Outside Kubernetes the UID comes from etcd, so backups under the new name continue in the same folder.
+            if is_copied && !self.backups_of(archive).any(|backup| backup.is_good()) {
                 continue;
             }
             let log = format!("the change log of {archive} in {store}");

@@ -10,7 +10,8 @@ mod tests;
 
 use api::selection::{Purpose, Selection, Selector, Wanted};
 use api::sidecar::RestorePoint;
-use archive::{Error, Result, inventory::Usability, timeline::Moment};
+use archive::inventory::{Obstacle, Usability};
+use archive::{Error, Result, timeline::Moment};
 
 use crate::inventory::ancestry::branch::Branch;
 use crate::inventory::ancestry::judge::{BranchChoice, Judge};
@@ -130,13 +131,14 @@ impl Catalog {
     }
 
     /// Builds a selector for these backups, and tells it which are *unsigned*: not encrypted although keys are in use,
-    /// so that anybody could have written them. The selector does not let such a backup block a restore.
+    /// so that anybody could have written them. The selector does not let such a backup block a restore. Those in a copied
+    /// folder are treated alike, because they hold no data of this name.
     fn selector(&self) -> Selector<'_> {
         // All these backups have the same cluster name.
         let cluster = self.backups.first().map_or("", |backup| backup.archive.cluster());
         let mut selector = Selector::new(cluster, self.backups.iter().map(|backup| &backup.stored));
-        let unsigned =
-            self.backups.iter().filter(|backup| backup.usability() == Usability::Unsigned);
+        let ignored = [Usability::Unsigned, Usability::Unreadable(Obstacle::OtherName)];
+        let unsigned = self.backups.iter().filter(|backup| ignored.contains(&backup.usability()));
         selector.unsigned = unsigned.map(|backup| &backup.stored).collect();
         selector
     }

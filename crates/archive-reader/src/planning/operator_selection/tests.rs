@@ -252,3 +252,43 @@ async fn an_id_that_two_clusters_have_needs_its_archive() {
         assert_eq!(in_words(selection.await), expected);
     }
 }
+
+/// The folder `copied`, with a backup of revision 900 that was taken in another namespace.
+async fn with_a_copied_folder() -> Site {
+    let site = Site::new(Keys::default());
+    let start: Timestamp = "2020-01-01T03:05:00Z".parse().unwrap();
+    let mut manifest = Manifest::from_bytes("golden", MANIFEST).unwrap();
+    manifest.id = BackupId::new(900, start);
+    manifest.cluster.namespace = "prod".into();
+    manifest.cluster.uid = "copied".into();
+    manifest.revision = 900;
+    manifest.started = start;
+    manifest.finished = start;
+    let key = ArchivePath::new("shop", "kv", "copied").unwrap().manifest(manifest.id).unwrap();
+    site.store.put_if_absent(&key, manifest.to_bytes().unwrap(), None).await.unwrap();
+    site
+}
+
+#[tokio::test]
+async fn a_copied_folder_does_not_block_the_restore_of_a_later_cluster() {
+    let site = with_a_copied_folder().await;
+    site.back_up("own", 5, 15).await;
+    for (moment, uid, expected) in
+        [("latest", None, "own 5"), ("7", None, "own 5"), ("latest", Some("copied"), "unreadable")]
+    {
+        let selection = site.select(moment, uid, Purpose::NewCluster).await;
+        assert_eq!(in_words(selection), expected, "{moment} of {uid:?}");
+    }
+}
+
+#[tokio::test]
+async fn damage_to_a_log_is_reported_once_backups_continue_in_a_copied_folder() {
+    let site = with_a_copied_folder().await;
+    let key: archive::key::Key =
+        "v1/shop/kv/copied/log/20200101T030500Z-d9deecef/run.json".parse().unwrap();
+    site.store.put_if_absent(&key, "plums".into(), None).await.unwrap();
+    let damage = async || Box::pin(site.reader(None).inventory()).await.unwrap().damage(|_| true);
+    assert_eq!(damage().await, Vec::<String>::new());
+    site.back_up("copied", 950, 15).await;
+    assert!(damage().await.concat().contains("damaged run.json"));
+}
