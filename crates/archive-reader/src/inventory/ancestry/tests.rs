@@ -188,14 +188,12 @@ impl World {
         let Some(chosen) = self.choice() else {
             return (!self.may_wait).then_some("waits after plain losses");
         };
-        let missing = self.stored_writes() & !chosen.writes & !chosen.given_up;
-        if missing == 0 {
-            return None;
-        }
-        // The choices of another cluster count too, unless that cluster was declined itself.
-        let judge = Judge::new(self.branches());
-        let standing = self.store.iter().filter(|it| judge.undeclined.contains(&it.branch));
-        let lost = standing.fold(missing, |lost, stored| lost & !stored.given_up);
+        // Another cluster's user counts too, if the rebuild has all of that cluster's writes and has not declined it.
+        let is_continued =
+            |it: &&Stored| it.writes & !chosen.writes == 0 && !chosen.branch.declines(&it.branch);
+        let continued = self.store.iter().filter(is_continued);
+        let given_up = continued.fold(chosen.given_up, |all, it| all | it.given_up);
+        let lost = self.stored_writes() & !chosen.writes & !given_up;
         (lost != 0).then_some("loses a stored write")
     }
 }
