@@ -75,3 +75,58 @@ async fn the_rebuild_command_refuses_if_the_rehearsal_has_written_since() {
         assert!(run.fails(1).contains("--uid"), "{run:?}");
     }
 }
+
+const SAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden");
+/// Samples with the UID `0e1f-77`, and the folder and manifest of their first backup.
+const PLAIN: [&str; 3] = ["archive", "20261226T182128Z", "0000000000000004"];
+const ENCRYPTED: [&str; 3] = ["encrypted", "20261227T060050Z", "0000000000000002"];
+
+/// Adds an earlier cluster to the sample `production`, which declines it up to `declined`. That cluster's only backup is
+/// an edited copy of the given one.
+fn declined_by_other(
+    production: &str,
+    [sample, time, revision]: [&str; 3],
+    declined: u64,
+) -> Archive {
+    let archive = Archive::in_a_folder();
+    let stored = format!("{SAMPLES}/{production}/v1");
+    output("cp", &["-r", &stored, archive.scratch("").to_str().unwrap()]);
+    let original = format!("{SAMPLES}/{sample}/v1/shop/kv/0e1f-77/snapshots/{time}");
+    let folder = archive.scratch("v1/shop/kv/other/snapshots/20261201T000000Z");
+    fs::create_dir_all(folder.parent().unwrap()).unwrap();
+    output("cp", &["-r", &original, folder.to_str().unwrap()]);
+
+    let file = folder.join(format!("manifest-{revision}.json"));
+    let mut manifest: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+    manifest["id"] = json!(format!("{revision}-20261201T000000Z"));
+    manifest["cluster"]["uid"] = json!("other");
+    manifest["started"] = json!("2026-12-01T00:00:00Z");
+    manifest["finished"] = manifest["started"].clone();
+    manifest["ancestry"] = json!({"declined": {"0e1f-77": declined}, "firstRevision": 1});
+    fs::write(&file, manifest.to_string()).unwrap();
+    archive
+}
+
+#[tokio::test]
+async fn a_change_log_counts_only_beyond_the_declined_revision() {
+    // The sample's last backup has revision 7, and its log goes on to 10.
+    for (declined, uid, revision) in [(7, "0e1f-77", 10), (10, "other", 4)] {
+        let archive = declined_by_other("archive", PLAIN, declined);
+        let run = export(&archive, &["--check", "--secrets-only"]).await;
+        assert!(run.stderr.contains(&format!("passed: the backups of UID {uid} ")), "{run:?}");
+        let (fetched, _) = fetch(&archive, &["latest", "--strict", "--namespace=shop"]).await;
+        assert_eq!(fetched["revision"], revision, "{fetched}");
+    }
+}
+
+#[tokio::test]
+async fn a_manifest_that_is_not_authentic_declines_nothing() {
+    let key = format!("--key-file={SAMPLES}/encrypted/key.txt");
+    for forged in [PLAIN, ENCRYPTED] {
+        let archive = declined_by_other("encrypted", forged, 99);
+        let run = export(&archive, &["--check", "--secrets-only", &key]).await;
+        assert!(run.stderr.contains("passed: the backups of UID 0e1f-77 "), "{run:?}");
+        let (fetched, _) = fetch(&archive, &["latest", "--strict", "--namespace=shop", &key]).await;
+        assert_eq!(fetched["time"], "2026-12-27T06:00:56Z", "{fetched}");
+    }
+}

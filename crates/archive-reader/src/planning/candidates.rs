@@ -117,8 +117,11 @@ impl Reader {
         }
         let Newest { backup, catalog, rows, overview } = self.newest().await?;
         let committed = self.source.manifest(&backup.archive, backup.id).await?;
+        // The log of a declined cluster must not make the plan inexact.
+        let judge = overview.judge(&backup.archive);
+        let mut archives = archives_of(&rows);
+        archives.retain(|it| *it == backup.archive || !judge.is_declined(it.uid(), 0));
         let start = Start::Newest(StartingBackup { backup, committed });
-        let archives = archives_of(&rows);
         Ok(Candidates { catalog, archives, start, rows, overview: Some(overview) })
     }
 
