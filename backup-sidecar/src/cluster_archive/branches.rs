@@ -14,9 +14,10 @@ pub(crate) fn of_stores(first: &Inventory, copy: &Inventory) -> Vec<Branch> {
     Branch::all(first.catalog.backups.iter().chain(&copy.catalog.backups), &[first, copy])
 }
 
-/// Judges the backups in `catalog`. As in [`Stores::catalog`], a copy that fails is left out.
+/// Judges the backups in `catalog`. As in [`Stores::log`], a copy that fails is left out, and not awaited again.
 pub(crate) async fn judge(stores: Stores<'_>, catalog: &Catalog) -> Result<Judge> {
-    let (first, copy) = overviews(stores).await;
+    let copy = stores.copy.filter(|copy| !copy.has_failed());
+    let (first, copy) = overviews(Stores { copy, ..stores }).await;
     Ok(Judge::of(&catalog.backups, &[&first?, &copy.unwrap_or_default()]))
 }
 

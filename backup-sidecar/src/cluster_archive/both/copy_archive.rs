@@ -115,7 +115,7 @@ impl CopyArchive {
     }
 
     /// Whether the most recent listing has failed.
-    pub(super) fn has_failed(&self) -> bool {
+    pub(crate) fn has_failed(&self) -> bool {
         self.last().failure.is_some()
     }
 
