@@ -21,12 +21,14 @@ use crate::{arm64_image, first_release, previous_release};
 const THOROUGH: &str = "THOROUGH_TESTS";
 /// Overrides the fixed seed of the properties in `.cargo/config.toml`.
 const SEED: &str = "PROPTEST_RNG_SEED";
-const FIXED_PLANS: [&str; 5] = [
+const FIXED_PLANS: [&str; 7] = [
     "broken-members",
     "volumes-and-git",
     "tls-on-and-off",
     "copy-becomes-first-store",
     "rehearsal",
+    "declined-rehearsal",
+    "rehearsal-without-git",
 ];
 const CLEAN_LIMIT: Duration = Duration::from_mins(10);
 

@@ -122,7 +122,8 @@ pub struct ClusterSpec {
     pub backup: Option<BackupPolicy>,
 
     /// Create the cluster from a backup. Needs spec.backup too, unless you set location. Keep this field until the
-    /// cluster has its own backup: if all members are lost before then, the same backup is restored again.
+    /// cluster has its own backup: if all members are lost before then, the same backup is restored again. Without
+    /// spec.backup, that loss is final.
     ///
     /// You can change the field until clients can reach the cluster, and the restore then starts again. Later changes
     /// only cause the condition IgnoredField. The Deployment CLUSTER-restore-reader reads the backups. For a volume,
