@@ -19,7 +19,7 @@ use archive::{
 };
 use archive_reader::internal::{Judge, Winner, with_directions};
 use archive_reader::{
-    ArchiveSource, LaterKind, Reader, RestorePlan, Scope, StoreSource, Target, Warning,
+    ArchiveSource, LaterKind, Reader, RestorePlan, Scope, State, StoreSource, Target, Warning,
 };
 use encryption::Keys;
 
@@ -105,6 +105,17 @@ pub(super) async fn choose(args: &ExportArgs, url: &StoreUrl) -> anyhow::Result<
     }
     let with_all_keys = name.keyed(ring.all()?);
     let overview = Box::pin(reader.overview_of(listing.clone())).await?;
+    // A plan starts from a damaged backup if there is no other, or if the user has named it.
+    let planned = overview.backups_of(&archive).find(|backup| backup.id == plan.manifest.id);
+    let damage = match planned.map(|backup| backup.state()) {
+        Some(State::Damaged(why)) if args.wants_cluster() => {
+            Some(format!("backup {} is damaged: {why}", plan.manifest.id))
+        }
+        _ => None,
+    };
+    if let Some(damage) = damage.as_ref().filter(|_| args.check) {
+        bail!("{damage}; take a new backup, or use the other store");
+    }
     let judge = Judge::of(&overview.catalog.backups, &[&overview]);
     let same_name =
         Box::pin(SameNameClusters::of(&archive, &*with_all_keys, &listing, &judge)).await;
@@ -114,7 +125,7 @@ pub(super) async fn choose(args: &ExportArgs, url: &StoreUrl) -> anyhow::Result<
     let warnings =
         plan.coded_warnings.iter().filter_map(|warning| warning_text(&plan, &same_name, warning));
     // `inexact` says why the plan is not exactly what was asked for. It is not among the `coded_warnings`.
-    let warnings = warnings.chain(plan.inexact.clone()).chain(problem).collect();
+    let warnings = warnings.chain(plan.inexact.clone()).chain(problem).chain(damage).collect();
     // For the latest data or a bare revision, the plan already has the backup that the operator will choose.
     let is_revision_only =
         target.backup.is_none() && matches!(target.moment, Some(Moment::Revision(_)));

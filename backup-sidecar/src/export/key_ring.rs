@@ -217,8 +217,8 @@ async fn recover_first(
     Ok(Err(match problem {
         Some(problem) => format!("{problem}; pass another --escrow-key, or --key-file"),
         None => format!(
-            "UID {} has no encrypted backup; if you trust the store, leave out the key and pass --trust-store \
-             --output FILE",
+            "UID {} has no encrypted backup; run `list` to see whether its data is missing. If the backups are \
+             unencrypted and you trust the store, leave out the key and pass --trust-store --output FILE",
             archive.uid()
         ),
     }))

@@ -36,8 +36,8 @@ pub(super) fn check_flags(args: &ExportArgs) -> Result<(), Usage> {
         "needs the backups of a Cluster; test those from outside Kubernetes with `etcd-restore-init`"
     } else if namespace == args.namespace {
         "must not be production's namespace; name a new one, such as rehearsal"
-    } else if namespace == "default" || namespace.starts_with("kube-") {
-        "must not be a namespace of Kubernetes itself; name a new one, such as rehearsal"
+    } else if matches!(namespace, "default" | "etcd-operator") || namespace.starts_with("kube-") {
+        "must not be the operator's namespace, or one of Kubernetes itself; name a new one, such as rehearsal"
     } else if !is_dns_label(namespace) {
         "needs a valid namespace: at most 63 lower-case letters, digits and dashes, with no dash at either end"
     } else {

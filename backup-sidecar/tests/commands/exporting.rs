@@ -471,3 +471,14 @@ async fn strict_refuses_to_pass_over_later_data_until_the_uid_is_named() {
     assert_refused(&run(&["--strict"]).await, 1, "pass --uid 0e1f-77");
     assert_eq!(objects(&run(&["--strict", "--uid=0e1f-77"]).await), expected);
 }
+
+#[tokio::test]
+async fn the_check_fails_if_the_only_backup_is_known_to_be_damaged() {
+    let archive = Archive::in_a_folder();
+    output("cp", &["-r", &format!("{GOLDEN}/v1"), archive.scratch(".").to_str().unwrap()]);
+    let data = archive.scratch("v1/shop/kv/0e1f-77/snapshots/20261230T043845Z/data.db.gz.age");
+    fs::write(data, "cut off").unwrap();
+    let key = format!("--escrow-key={GOLDEN}/escrow.txt");
+    let checked = export(&archive, &[&key, "--key-id=66bb6ebfa706aca5", "--check"]).await;
+    assert_refused(&checked, 1, "is damaged");
+}

@@ -96,6 +96,7 @@ async fn a_rehearsal_needs_a_namespace_of_its_own_and_a_cluster() {
         ("shop", "production's namespace"),
         ("default", "Kubernetes itself"),
         ("kube-system", "Kubernetes itself"),
+        ("etcd-operator", "the operator's namespace"),
         ("Shop", "valid namespace"),
         ("shop.test", "valid namespace"),
         ("shop-", "valid namespace"),
