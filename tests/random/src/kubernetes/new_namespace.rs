@@ -19,7 +19,7 @@ use tests::scenario::{Sandbox, bucket::files_of};
 use super::{
     client,
     faults::ROOT_SECRET,
-    objects::{CLUSTER, NAME, Objects, PROTECTION, SECRET, text},
+    objects::{CLUSTER, NAME, Objects, PROTECTION, SECRET, set, text},
     rebuild::{LACKS_SECRET, announced_revision, message},
     rebuildable::INCLUDES_SECRETS,
     settle::{LIMIT, POLL},
@@ -128,6 +128,10 @@ impl World<'_> {
         let cluster = rehearsal.objects.get(CLUSTER, NAME).await?;
         text(&cluster["metadata"]["uid"]).clone_into(&mut rehearsal.uid);
         rehearsal.spec = cluster["spec"].clone();
+        // The API server has filled in this default, but the tester takes any value for a pause.
+        if rehearsal.spec["paused"] == false {
+            set(&mut rehearsal.spec, "paused", Value::Null);
+        }
         rehearsal.settled_policy = Value::Null;
         let is_protected = cluster["metadata"]["annotations"][PROTECTION] == "true";
         if rehearsal.has("/backup") || rehearsal.spec["storage"]["keep"] == true || is_protected {

@@ -54,9 +54,14 @@ impl World<'_> {
 
     /// Ends all work. Returns whether no fault remains, and the status promises a rebuild.
     pub async fn prepare_rehearsal(&mut self) -> Result<bool> {
-        Ok(self.faults.is_empty()
-            && self.await_health(Duration::ZERO).await?.is_some()
-            && self.await_promised().await?)
+        if !self.faults.is_empty() || self.await_health(Duration::ZERO).await?.is_none() {
+            return Ok(false);
+        }
+        // The first backup may be from before authentication was on. The manual then says to take another.
+        if self.has("/auth") && !self.buckets().is_empty() {
+            self.write_and_back_up(1).await?;
+        }
+        self.await_promised().await
     }
 
     async fn rehearse_under_name(&mut self) -> Result<bool> {

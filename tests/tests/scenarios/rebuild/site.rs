@@ -139,12 +139,13 @@ impl<'a> Site<'a> {
     /// Deletes the namespace with all that it holds. Nothing gets the time to take a final backup.
     pub(super) async fn lose(&self) -> Result<()> {
         let name = self.sandbox.namespace();
-        // The pods go first, because Kubernetes would wait for them.
+        // The pods go first, because Kubernetes would wait for them. After a forced deletion, they could still run for
+        // long enough to take a final backup.
         self.run(&format!(
             r#"kubectl patch etcd kv --type=merge -p '{{"spec":{{"paused":true}}}}'
             kubectl wait etcd/kv --for=jsonpath='{{.status.phase}}'=Paused --timeout=3m
             kubectl delete deployment,replicaset --all
-            kubectl delete pod --all --grace-period=0 --force
+            kubectl delete pod --all --grace-period=1
             kubectl delete namespace {name} --wait=false
             kubectl delete etcd kv --wait=false --ignore-not-found
             kubectl patch etcd kv --type=merge -p '{{"metadata":{{"finalizers":null}}}}' || true"#
