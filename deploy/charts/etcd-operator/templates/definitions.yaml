@@ -2582,7 +2582,7 @@ spec:
                     self.matches('^([A-Za-z0-9.-]+(:[0-9]+)?/)?[a-z0-9]+([._-]+[a-z0-9]+)*(/[a-z0-9]+([._-]+[a-z0-9]+)*)*((:[A-Za-z0-9_][A-Za-z0-9_.-]*)?@sha256:[0-9a-f]{64})?$')
               restore:
                 description: |-
-                  Create the cluster from a backup. Needs spec.backup too, unless you set location. Keep this field until the cluster has its own backup: if all members are lost before then, the same backup is restored again.
+                  Create the cluster from a backup. Needs spec.backup too, unless you set location. Keep this field until the cluster has its own backup: if all members are lost before then, the same backup is restored again. Without spec.backup, that loss is final.
 
                   You can change the field until clients can reach the cluster, and the restore then starts again. Later changes only cause the condition IgnoredField. The Deployment CLUSTER-restore-reader reads the backups. For a volume, it runs on the node of the old cluster's sidecar; if the volume is ReadWriteOncePod, delete the old cluster first. Read-only credentials cannot protect the chosen backup from retention, so stop pruning until the restore has finished.
                 properties:
