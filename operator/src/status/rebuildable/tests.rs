@@ -270,7 +270,7 @@ fn a_rehearsal_that_makes_the_command_refuse_is_reported_with_its_remedy() {
     let none = json!({});
     let mut found = Inputs::healthy();
     found.later.export_obstacles = Some(vec![Data { uid: "u-2".into(), revision: 12 }]);
-    let with_command = [state(&with_secrets(), &none), from_git(with_secrets(), &none)];
+    let with_command = vec![state(&with_secrets(), &none), from_git(with_secrets(), &none)];
     for current in &with_command {
         found.says_of(current, "False", "decline-data=u-2:12");
     }
