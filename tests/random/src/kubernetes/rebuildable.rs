@@ -13,7 +13,6 @@ use super::{
     faults::ROOT_SECRET,
     objects::{NAME, set, text},
     plan::{Feature, Policy},
-    rehearsal::data_to_decline,
     requests::KEY_SECRET,
     settle::LIMIT,
     view::View,
@@ -111,7 +110,7 @@ impl World<'_> {
             let condition = view.condition(REBUILDABLE);
             let (status, message) = (text(&condition["status"]), text(&condition["message"]));
             let names_data =
-                view.names_later_data() || !is_from_git && data_to_decline(view).is_some();
+                view.names_later_data() || !is_from_git && view.data_to_decline().is_some();
             let fits = if !risks.is_empty() {
                 status == "False" && risks.iter().all(|words| message.contains(words))
             } else if is_rehearsed {

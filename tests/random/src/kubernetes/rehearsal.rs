@@ -25,12 +25,10 @@ use super::{
     rebuildable::{IF_NO_BACKUP, REBUILDABLE},
     settle::{LIMIT, POLL},
     site::Site,
-    view::View,
+    view::DECLINE_DATA,
     world::World,
 };
 use crate::rules::Rule;
-
-const DECLINE_DATA: &str = "etcd.coreos.com/decline-data";
 
 impl World<'_> {
     /// Is skipped while a fault remains, and without a bucket.
@@ -112,7 +110,7 @@ impl World<'_> {
             let view = self.look().await?;
             let has_ended = !view.names_later_data()
                 && (self.has(IF_NO_BACKUP) || view.condition(REBUILDABLE)["status"] == "True");
-            match data_to_decline(&view) {
+            match view.data_to_decline() {
                 // The first report may be from before the rehearsal's last write.
                 Some(data) if declined.as_ref() != Some(&data) => {
                     self.annotate(DECLINE_DATA, json!(data)).await?;
@@ -155,14 +153,6 @@ impl World<'_> {
         })
         .await
     }
-}
-
-/// The value of the annotation in the command that the status offers.
-pub fn data_to_decline(view: &View) -> Option<String> {
-    let messages = ["LaterData", REBUILDABLE].map(|name| text(&view.condition(name)["message"]));
-    let (_, rest) =
-        messages.into_iter().find_map(|it| it.split_once(&format!("{DECLINE_DATA}=")))?;
-    rest.split(['`', ' ', ';']).next().map(str::to_owned)
 }
 
 /// Replaces the namespace in the configuration of this sandbox's sidecars. The policy is deleted with the sandbox.

@@ -9,6 +9,7 @@ use tests::scenario::is_ready;
 
 use super::objects::{items, text};
 
+pub const DECLINE_DATA: &str = "etcd.coreos.com/decline-data";
 const BAD_IF_TRUE: [&str; 6] = [
     "Unrecoverable",
     "Degraded",
@@ -115,6 +116,15 @@ impl View {
 
     pub fn names_later_data(&self) -> bool {
         LATER_DATA.iter().any(|it| self.condition(it)["status"] == "True")
+    }
+
+    /// The value of the annotation in the command that the status offers.
+    pub fn data_to_decline(&self) -> Option<String> {
+        let messages =
+            ["LaterData", "Rebuildable"].map(|name| text(&self.condition(name)["message"]));
+        let (_, rest) =
+            messages.into_iter().find_map(|it| it.split_once(&format!("{DECLINE_DATA}=")))?;
+        rest.split(['`', ' ', ';']).next().map(str::to_owned)
     }
 
     /// The revision of the newest backup, or zero.
