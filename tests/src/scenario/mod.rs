@@ -25,6 +25,7 @@ pub mod fault_points;
 mod feature;
 mod http;
 pub mod in_place;
+pub mod messages;
 mod names;
 pub mod namespaced_operator;
 mod old_etcd;

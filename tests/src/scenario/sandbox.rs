@@ -15,7 +15,7 @@ use super::{
     cluster::TestCluster,
     dump,
     feature::Features,
-    operator,
+    messages, operator,
     pod::node_of,
     stalls,
     wait::{Poll, TIMEOUT, request, until},
@@ -116,7 +116,8 @@ impl Sandbox {
         &self,
         scenario: impl AsyncFnOnce(&Sandbox) -> Result<()>,
     ) -> Result<()> {
-        let outcome = Box::pin(scenario(self)).await;
+        let steps = Box::pin(scenario(self));
+        let outcome = Box::pin(messages::record(&self.client, &self.namespace, steps)).await;
         let outcome = outcome.map_err(|error| self.features.blame(error));
         if let Err(error) = &outcome {
             eprintln!("failed after {:?}: {error:#}", self.began.elapsed());

@@ -6,7 +6,7 @@ use ::tests::command;
 use ::tests::localkube::programs::Kubernetes;
 use ::tests::localkube::{self, LocalKube, SpareCpu};
 use ::tests::progress::Progress;
-use anyhow::Result;
+use anyhow::{Context, Result};
 use tokio::process::Command;
 use xtask_start::machine::{Machine, Need};
 
@@ -195,6 +195,10 @@ impl Run {
         self.stages.work("images", "cargo xtask images --dev", images::make(Profile::Dev)).await?;
         let starting = Box::pin(kubernetes::start(version, progress));
         self.stages.work("local Kubernetes", "cargo xtask kube up", starting).await?;
+        let messages = ::tests::scenario::messages::report_file();
+        if messages.exists() {
+            std::fs::remove_file(&messages).context("removing the last report of messages")?;
+        }
         let name = format!("scenarios on Kubernetes {}", version.programs(progress).await?.version);
         Ok((name, Nextest::on_kubernetes(filter).await?))
     }
