@@ -31,6 +31,7 @@ pub mod current {
     pub use crate::resources::status::ClusterStatus;
     pub use crate::resources::status::legacy;
     pub use crate::resources::status::modes::{MemberModes, TlsMode};
+    pub use crate::resources::status::question::{Choice, Question};
     pub use crate::resources::status::records::{
         BackupFailure, CredentialsRecord, DroppedChanges, FailedJoin, LaterRecord, LostChanges,
         Records, RestoredInPlace, SeenRevision, StartRecord,

@@ -8,6 +8,7 @@ pub(crate) mod members;
 pub(crate) mod modes;
 pub(crate) mod phase;
 pub(crate) mod protection;
+pub(crate) mod question;
 pub(crate) mod records;
 pub(crate) mod restore;
 pub(crate) mod upgrade;

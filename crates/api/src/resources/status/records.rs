@@ -4,6 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::{Deserialize, Serialize};
 
 use super::modes::MemberModes;
+use super::question::Question;
 
 /// What the operator remembers for its own decisions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -72,6 +73,9 @@ pub struct Records {
     /// spec changes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub failed_joins: Vec<FailedJoin>,
+    /// The decisions that the operator is waiting for, the most urgent first. kubectl etcd resolve shows and answers them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub questions: Vec<Question>,
 }
 
 /// A new member that was given up before it voted.
