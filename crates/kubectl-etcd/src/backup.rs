@@ -31,13 +31,24 @@ pub(crate) async fn run(kubernetes: &Kubernetes, args: &BackupArgs) -> Result<()
     }
     let (name, status) = (backup.name_any(), backup.status.unwrap_or_default());
     if status.phase == Some(BackupPhase::Failed) {
-        bail!("Backup {name} failed: {}", status.message.unwrap_or_default());
+        bail!(
+            "Backup {name} failed: {}; see `{} status {}`",
+            status.message.unwrap_or_default(),
+            kubernetes.command(),
+            args.cluster
+        );
     }
     if args.following.output.is_some() {
         return Ok(());
     }
     let (revision, size) = (status.revision.unwrap_or_default(), status.size.unwrap_or_default());
-    output::line(&format!("Backup {name} is stored: revision {revision}, {size}"))
+    output::line(&format!("Backup {name} is stored: revision {revision}, {size}"))?;
+    output::note(&format!(
+        "To restore it: {} restore {} --backup {name}",
+        kubernetes.command(),
+        args.cluster
+    ));
+    Ok(())
 }
 
 fn progress(backup: &Backup) -> Progress {

@@ -34,10 +34,19 @@ pub(crate) async fn run(kubernetes: &Kubernetes, args: &DrillArgs) -> Result<()>
             )))
         })?,
     }
-    match rows.iter().find(|row| row.result != DrillResult::Proven.as_str()) {
-        Some(row) => bail!("the drill of the {} store ended as {}", row.store, row.result),
-        None => Ok(()),
+    if let Some(row) = rows.iter().find(|row| row.result != DrillResult::Proven.as_str()) {
+        bail!(
+            "the drill of the {} store ended as {}; fix what it reports, then run `{} drill {}`",
+            row.store,
+            row.result,
+            kubernetes.command(),
+            args.cluster
+        );
     }
+    if args.following.output.is_none() {
+        output::note("The drill passed: the newest backup can be restored. There is nothing to do.");
+    }
+    Ok(())
 }
 
 async fn of_cluster(
@@ -50,7 +59,7 @@ async fn of_cluster(
         bail!("Cluster {name} has no drills; set spec.backup.drill: {{}}");
     }
     if cluster.spec.paused || cluster.spec.hibernated {
-        bail!("Cluster {name} is paused or hibernated, so no drill would run");
+        bail!("Cluster {name} is paused or hibernated, so no drill would run; resume it first");
     }
     let request = output::now().to_string();
     let change = Patch::Merge(json!({"metadata": {"annotations": {annotations::DRILL: request}}}));

@@ -21,6 +21,8 @@ use crate::output;
 use crate::restore::source::{Data, Source};
 use crate::target::Target;
 
+const DRY_RUN: &str = "Nothing was changed. To go ahead, run it again without --dry-run.";
+
 pub(crate) async fn run(kubernetes: &Kubernetes, args: &RestoreArgs) -> Result<()> {
     if let Some(name) = &args.as_name {
         output::warn(&format!(
@@ -68,6 +70,7 @@ async fn in_place(
             );
         }
         if args.dry_run.is_some() {
+            output::note(DRY_RUN);
             return Ok(());
         }
         output::confirm(&format!("Restore {name}?"))?;
@@ -84,6 +87,13 @@ async fn in_place(
     }
     if let Some(format) = args.following.output {
         output::object(format, &request)?;
+    }
+    if args.no_wait && args.following.output.is_none() {
+        output::note(&format!(
+            "The restore is not finished yet. To follow it: {} get etcdrestores.etcd.coreos.com {} --watch",
+            kubernetes.kubectl(),
+            request.name_any()
+        ));
     }
     let status = request.status.unwrap_or_default();
     let message = status.message.unwrap_or_default();
@@ -105,7 +115,10 @@ async fn in_place(
                 kubernetes.command()
             ))
         }
-        _ => bail!("{message}"),
+        _ => bail!(
+            "the restore did not succeed: {message}; see `{} status {name}`",
+            kubernetes.command()
+        ),
     }
 }
 
@@ -162,13 +175,13 @@ async fn as_new(
 ) -> Result<()> {
     let name = new.name_any();
     if args.dry_run.is_some() {
-        return match args.following.output {
-            Some(format) => output::object(format, &new),
-            None => output::line(&output::plain(&format!(
-                "Cluster {name} would be created from {}",
-                source.description
-            ))),
-        };
+        if let Some(format) = args.following.output {
+            return output::object(format, &new);
+        }
+        let text = format!("Cluster {name} would be created from {}", source.description);
+        output::line(&output::plain(&text))?;
+        output::note(DRY_RUN);
+        return Ok(());
     }
     let mut new = kubernetes.create(&new).await?;
     output::note(&format!("created Cluster {name} from {}", source.description));
@@ -179,11 +192,15 @@ async fn as_new(
     if let Some(format) = args.following.output {
         output::object(format, &new)?;
     }
+    let see = format!("see `{} status {name}`", kubernetes.command());
+    if args.no_wait && args.following.output.is_none() {
+        output::note(&format!("The restore is not finished yet; {see}"));
+    }
     let status = new.status.unwrap_or_default();
     match (status.phase, status.last_restore) {
         _ if args.no_wait => Ok(()),
         (Some(Phase::Failed), _) | (_, None) => {
-            bail!("Cluster {name} does not start: {}", status.message.unwrap_or_default())
+            bail!("Cluster {name} does not start: {}; {see}", status.message.unwrap_or_default())
         }
         _ if args.following.output.is_some() => Ok(()),
         (_, Some(last)) => {

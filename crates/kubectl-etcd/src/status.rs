@@ -1,134 +1,132 @@
 //! `status`: the state of a cluster on one screen. It needs only the right to read the Cluster.
 
+mod causes;
+mod conditions;
 mod deletion;
 mod external;
+mod findings;
 mod freshness;
 mod outlook;
 mod placement;
 mod rebuild;
+mod state;
 #[cfg(test)]
 mod tests;
 mod text;
+mod verdict;
 
 use anyhow::Result;
 use api::cluster::Cluster;
-use api::condition::{self, reason};
-use api::current::{ClusterStatus, DroppedChanges, LostChanges};
+use api::condition::{AVAILABLE, reason};
+use api::current::ClusterStatus;
 use api::v1beta1::{BackupServiceStatus, Health, MemberStatus, Phase};
 use console::style;
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 
 use self::deletion::Protection;
-use self::freshness::overdue;
 use self::placement::Placement;
+use self::state::State;
 use crate::args::{Format, StatusArgs};
 use crate::kubernetes::Kubernetes;
 use crate::output::{self, plain, span};
 use crate::sidecar::Exited;
 use crate::target::Target;
 
-/// Conditions that report a problem when they are True.
-const BAD_IF_TRUE: [&str; 9] = [
-    condition::UNRECOVERABLE,
-    condition::DEGRADED,
-    condition::STALLED,
-    condition::UNSUPPORTED_VERSION,
-    condition::UNSUPPORTED_FIELD,
-    condition::IGNORED_FIELD,
-    condition::STARTED_EMPTY,
-    condition::LATER_DATA,
-    condition::MEMBERS_TOGETHER,
-];
-/// While these are Unknown, nobody can say that the data is safe.
-const BAD_IF_UNKNOWN: [&str; 2] = [condition::BACKUP_HEALTHY, condition::LATER_DATA];
-const BAD_IF_FALSE: [&str; 6] = [
-    condition::AVAILABLE,
-    condition::BACKUP_HEALTHY,
-    condition::RESTORE_PROVEN,
-    condition::TLS_READY,
-    condition::AUTH_READY,
-    condition::STORAGE_READY,
-];
-
 pub(crate) async fn run(kubernetes: &Kubernetes, args: &StatusArgs) -> Result<()> {
-    let needs_attention = match Box::pin(Target::find(kubernetes, &args.cluster)).await? {
+    let has_entries = match Box::pin(Target::find(kubernetes, &args.cluster)).await? {
         Target::Cluster(mut cluster) => {
             cluster.metadata.managed_fields = None;
-            let now = output::now();
             let placement = Box::pin(Placement::read(kubernetes, &cluster)).await;
             let protection = Box::pin(Protection::read(kubernetes, &cluster)).await;
-            print(&cluster, &placement, &protection, args.output, now)?;
-            !attention(&cluster, &protection, now).is_empty()
+            let state = State::of(&cluster, output::now());
+            match args.output {
+                Some(format) => print(&state, &placement, &protection, format)?,
+                None => {
+                    output::line(&screen(&state, &placement, &protection, &kubernetes.command()))?;
+                }
+            }
+            !causes::findings(&state, &protection).attention.is_empty()
         }
         Target::External(installation) => {
             Box::pin(external::run(kubernetes, &installation, args.output)).await?
         }
     };
-    if args.strict && needs_attention { Err(Exited(1).into()) } else { Ok(()) }
+    if args.strict && has_entries { Err(Exited(1).into()) } else { Ok(()) }
 }
 
 fn print(
-    cluster: &Cluster,
+    state: &State<'_>,
     placement: &Placement,
     protection: &Protection,
-    format: Option<Format>,
-    now: Timestamp,
+    format: Format,
 ) -> Result<()> {
-    let Some(format) = format else {
-        return output::line(&screen(cluster, placement, protection, now));
-    };
-    let mut object = serde_json::to_value(cluster)?;
+    let mut object = serde_json::to_value(state.cluster)?;
     if let Some(fields) = object.as_object_mut() {
-        fields.insert("attention".into(), attention(cluster, protection, now).into());
+        fields.insert("attention".into(), causes::findings(state, protection).attention.into());
         fields.insert("deletionProtection".into(), protection.name().into());
-        let answers = outlook::answers(cluster, placement, now);
+        let answers = outlook::answers(state.cluster, placement, state.now);
         fields.insert("ifYouLose".into(), serde_json::to_value(answers)?);
-        let command = rebuild::command(cluster, placement);
+        let command = rebuild::command(state.cluster, placement);
         fields.extend(command.map(|command| ("rebuild".into(), command.into())));
     }
     output::object(format, &object)
 }
 
-fn screen(
-    cluster: &Cluster,
-    placement: &Placement,
-    protection: &Protection,
-    now: Timestamp,
-) -> String {
-    let status = cluster.status.clone().unwrap_or_default();
+/// `plugin` is the start of a command of this plugin.
+fn screen(state: &State<'_>, placement: &Placement, protection: &Protection, plugin: &str) -> String {
+    let (cluster, status, now) = (state.cluster, &state.status, state.now);
+    let findings = causes::findings(state, protection);
     let phase = style(status.phase.map_or("Unknown", Phase::as_str)).bold();
-    let phase = if status.phase == Some(Phase::Running) { phase.green() } else { phase.yellow() };
+    let is_green = status.phase == Some(Phase::Running) && findings.attention.is_empty();
+    let phase = if is_green { phase.green() } else { phase.yellow() };
     let text = |it: &Option<String>| plain(it.as_deref().unwrap_or("unknown"));
-    let mut lines = vec![
-        format!(
-            "{}/{}: {phase}, {} ready, etcd {}",
-            cluster.namespace().unwrap_or_default(),
-            cluster.name_any(),
-            text(&status.ready),
-            text(&status.current_version)
-        ),
-        plain(status.message.as_deref().unwrap_or("the operator has not reported yet")),
-        String::new(),
-    ];
-    if !status.member_statuses.is_empty() {
-        lines.extend(table(&status.member_statuses));
-        lines.push(String::new());
-    }
-    let mut facts = facts(cluster, &status, now);
+    let title = format!(
+        "{}/{}: {phase}, {} ready, etcd {}",
+        cluster.namespace().unwrap_or_default(),
+        cluster.name_any(),
+        text(&status.ready),
+        text(&status.current_version)
+    );
+    let mut details = members(state);
+    let mut facts =
+        if state.has_started() { facts(cluster, status, now) } else { source(status) };
     facts.extend(rebuild::facts(cluster, placement));
     facts.extend(protection.fact());
-    lines.extend(text::facts(&facts));
-    lines.extend(text::facts(&outlook::table(&outlook::answers(cluster, placement, now))));
-    lines.extend(text::verdict(&attention(cluster, protection, now)));
-    lines.join("\n")
+    if !facts.is_empty() {
+        details.extend(text::facts(&facts));
+    }
+    if state.has_started() {
+        let mut answers = outlook::answers(cluster, placement, now);
+        if state.is_hibernated() {
+            answers.retain(outlook::concerns_stopped_cluster);
+        }
+        details.extend(text::facts(&outlook::table(&answers)));
+    }
+    state.verdict(plugin).screen(title, &findings, details)
 }
 
-fn table(members: &[MemberStatus]) -> Vec<String> {
+/// The table of members. Without a quorum, each member may be down for a reason of its own.
+fn members(state: &State<'_>) -> Vec<String> {
+    if state.status.member_statuses.is_empty() {
+        return Vec::new();
+    }
+    let mut lines = table(&state.status.member_statuses, state.is_hibernated());
+    if state.reason(AVAILABLE) == reason::NO_QUORUM {
+        lines.extend(causes::ailing(state).into_iter().map(|row| plain(&causes::describe(row))));
+    }
+    lines.push(String::new());
+    lines
+}
+
+fn table(members: &[MemberStatus], is_hibernated: bool) -> Vec<String> {
     let row = |it: &MemberStatus| {
         let size = |bytes: Option<i64>| bytes.map(output::bytes).unwrap_or_default();
-        let (role, health) = (format!("{:?}", it.role), format!("{:?}", it.health));
+        let (role, health) = if is_hibernated && it.health != Health::Healthy {
+            ("-".to_owned(), "Stopped".to_owned())
+        } else {
+            (format!("{:?}", it.role), format!("{:?}", it.health))
+        };
         let (version, node) =
             (it.version.clone().unwrap_or_default(), it.node.clone().unwrap_or_default());
         [
@@ -154,6 +152,13 @@ fn table(members: &[MemberStatus]) -> Vec<String> {
         cells.collect::<Vec<_>>().join("   ").trim_end().to_owned()
     };
     rows.iter().map(line).collect()
+}
+
+/// The backup that a cluster will start from.
+fn source(status: &ClusterStatus) -> Vec<text::Fact> {
+    let chosen = status.restore.as_ref().and_then(|it| it.backup.as_ref()).map(|it| it.id.clone());
+    let found = chosen.or_else(|| status.records().start?.found_backup);
+    found.map(|id| ("Found", format!("backup {id}"))).into_iter().collect()
 }
 
 fn facts(cluster: &Cluster, status: &ClusterStatus, now: Timestamp) -> Vec<text::Fact> {
@@ -225,85 +230,4 @@ fn restorable(service: &BackupServiceStatus, end: &str, now: Timestamp) -> Strin
     };
     let until = log.until.as_ref().map_or_else(|| end.into(), |until| until.0.to_string());
     text::range(since.0, &until, log.holes.iter().map(|hole| (hole.from.0, hole.to.0)), now)
-}
-
-/// A recovery that has lost changes needs attention for a day.
-fn within_a_day(time: Option<&Time>, now: Timestamp) -> Option<Timestamp> {
-    time.map(|time| time.0).filter(|time| now.duration_since(*time).as_hours() < 24)
-}
-
-fn lost_changes(lost: &LostChanges, now: Timestamp) -> Option<String> {
-    let time = within_a_day(lost.time.as_ref(), now)?;
-    Some(format!(
-        "the recovery at {time} lost the changes after revision {}, up to at least {}; check what your applications \
-         have lost",
-        lost.restored, lost.seen
-    ))
-}
-
-fn dropped_changes(dropped: &DroppedChanges, now: Timestamp) -> Option<String> {
-    let time = within_a_day(dropped.time.as_ref(), now)?;
-    let stored = dropped
-        .stored
-        .map(|it| format!(", and at least revision {it} was stored"))
-        .unwrap_or_default();
-    Some(format!(
-        "the recovery at {time} dropped stored changes: it ended at revision {}{stored}; check what your applications \
-         have lost",
-        dropped.restored
-    ))
-}
-
-/// What the user should look at, each problem once.
-fn attention(cluster: &Cluster, protection: &Protection, now: Timestamp) -> Vec<String> {
-    let status = cluster.status.clone().unwrap_or_default();
-    let mut all = Vec::new();
-    if status.observed_generation != cluster.metadata.generation {
-        all.push(
-            "the operator has not seen the last change of the spec; check that it is running"
-                .to_owned(),
-        );
-    }
-    if cluster.spec.paused {
-        all.push("spec.paused is true, so no member is replaced".to_owned());
-    }
-    let records = status.records();
-    all.extend(records.dropped_changes.as_ref().and_then(|it| dropped_changes(it, now)));
-    all.extend(records.lost_changes.as_ref().and_then(|it| lost_changes(it, now)));
-    let mut said: Vec<&str> = Vec::new();
-    for it in &status.conditions {
-        let is_bad = match it.status.as_str() {
-            "True" => {
-                BAD_IF_TRUE.contains(&it.type_.as_str())
-                    || it.reason == reason::CERTIFICATE_ENDING
-                    || it.type_ == condition::BACKUP_HEALTHY && records.backups_lost.is_some()
-            }
-            "False" => BAD_IF_FALSE.contains(&it.type_.as_str()) && it.reason != reason::HIBERNATED,
-            _ => BAD_IF_UNKNOWN.contains(&it.type_.as_str()),
-        };
-        if is_bad && !said.contains(&it.message.as_str()) {
-            said.push(&it.message);
-            all.push(format!("{} is {} ({}): {}", it.type_, it.status, it.reason, it.message));
-        }
-    }
-    let ailing = status
-        .member_statuses
-        .iter()
-        .filter(|it| it.health != Health::Healthy && !cluster.spec.hibernated);
-    all.extend(ailing.map(|it| {
-        format!("{}: {}", it.name, it.message.as_deref().unwrap_or("it is not healthy"))
-    }));
-    if cluster.spec.backup.is_none() {
-        all.push("there are no backups; set spec.backup".to_owned());
-    } else if status.conditions.iter().all(|it| it.type_ != condition::BACKUP_HEALTHY) {
-        all.push("the operator has not reported on the backups yet".to_owned());
-    }
-    if let Some(late) = overdue(&status, now) {
-        all.push(format!(
-            "the next backup was due {} ago; check that the operator is running",
-            span(late)
-        ));
-    }
-    all.extend(protection.problem());
-    all
 }

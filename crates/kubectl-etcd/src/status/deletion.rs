@@ -70,7 +70,7 @@ impl Protection {
         let text = match self {
             Self::Off => return None,
             Self::On => "protected".to_owned(),
-            Self::PolicyMissing => "NOT PROTECTED; see below".to_owned(),
+            Self::PolicyMissing => "NOT PROTECTED; see above".to_owned(),
             Self::Unknown(why) => format!("unknown; cannot check the policy {POLICY}: {why}"),
         };
         Some(("Deletion", text))

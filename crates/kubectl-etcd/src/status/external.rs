@@ -3,6 +3,7 @@
 //! Whatever cannot be read needs attention, because nobody can then say that the data is safe.
 
 use anyhow::Result;
+use api::condition::reason;
 use api::drill::DrillResult;
 use api::sidecar::{ChangeLogReport, CopyReport};
 use api::standalone::StandaloneStatus;
@@ -13,7 +14,9 @@ use kube::ResourceExt;
 use serde::Serialize;
 use serde_json::json;
 
+use super::findings::{Findings, Kind, Rank};
 use super::text::{self, Fact};
+use super::verdict::{self, Verdict};
 use crate::args::Format;
 use crate::installation::{self, Installation, drills, obstacle};
 use crate::kubernetes::Kubernetes;
@@ -21,6 +24,7 @@ use crate::output::{self, plain, span};
 use crate::sidecar::Sidecar;
 
 const UNKNOWN: &str = "unknown";
+const ETCD_UNREACHABLE: &str = "EtcdUnreachable";
 const SQLITE: &str = "k3s has no etcd unless it was started with --cluster-init; it uses SQLite";
 
 #[derive(Default, Serialize)]
@@ -36,10 +40,10 @@ struct Status {
     #[serde(skip)]
     suspended: Vec<String>,
     #[serde(skip)]
-    attention: Vec<String>,
+    findings: Findings,
 }
 
-/// Returns whether anything needs attention.
+/// Returns whether `attention` has entries.
 pub(super) async fn run(
     kubernetes: &Kubernetes,
     installation: &Installation,
@@ -47,23 +51,30 @@ pub(super) async fn run(
 ) -> Result<bool> {
     let mut status = Status::default();
     if let Err(error) = Box::pin(status.add_pod(kubernetes, installation)).await {
-        status.attention.push(format!("the state of the backups is unknown: {error:#}"));
+        let text = format!("the state of the backups is unknown: {error:#}");
+        status.findings.add(Kind::Cause(Rank::Stale), text);
     }
     if let Err(error) = Box::pin(status.add_drills(kubernetes, installation)).await {
-        status.attention.push(format!("the result of the last drill is unknown: {error:#}"));
+        let text = format!("the result of the last drill is unknown: {error:#}");
+        status.findings.add(Kind::Cause(Rank::Other), text);
     }
-    let needs_attention = !status.attention.is_empty();
+    let attention = &status.findings.attention;
     let (namespace, name) = (&kubernetes.namespace, &installation.name);
     if let Some(format) = format {
         let metadata = json!({"name": name, "namespace": namespace});
-        let object = json!({"metadata": metadata, "status": status, "attention": status.attention});
-        return output::object(format, &object).map(|()| needs_attention);
+        let object = json!({"metadata": metadata, "status": status, "attention": attention});
+        return output::object(format, &object).map(|()| !attention.is_empty());
     }
     let etcd = status.report.as_ref().and_then(|report| report.etcd.as_ref());
     let version = etcd.map(|etcd| format!(" {}", plain(&etcd.version))).unwrap_or_default();
-    output::line(&format!("{namespace}/{name}: backups of an external etcd{version}\n"))?;
-    output::line(&text::summary(&status.facts(output::now()), &status.attention).join("\n"))?;
-    Ok(needs_attention)
+    let title = format!("{namespace}/{name}: backups of an external etcd{version}");
+    let details = text::facts(&status.facts(output::now()));
+    output::line(&status.verdict().screen(title, &status.findings, details))?;
+    Ok(!attention.is_empty())
+}
+
+fn cannot_reach_etcd(report: &StandaloneStatus) -> bool {
+    report.problems.iter().any(|it| it.reason == ETCD_UNREACHABLE)
 }
 
 impl Status {
@@ -74,18 +85,29 @@ impl Status {
     ) -> Result<()> {
         let pods = installation.pods(kubernetes).await?;
         let Some(sidecar) = Sidecar::among(kubernetes, &pods, installation::BACKUP) else {
-            self.attention.extend(Box::pin(why_not_running(kubernetes, installation, &pods)).await);
+            let mut why = Box::pin(why_not_running(kubernetes, installation, &pods)).await.into_iter();
+            self.findings.add(Kind::Cause(Rank::Outage), why.next().unwrap_or_default());
+            for advice in why {
+                self.findings.advise(advice);
+            }
             return Ok(());
         };
         let report = installation.report(&sidecar).await?;
-        let problems = report.problems.iter();
-        self.attention.extend(problems.map(|it| format!("{}: {}", it.reason, it.message)));
-        if report.problems.is_empty() && !report.ready {
-            self.attention.push("the pod is not ready: the first backup has not finished".into());
+        let is_unreachable = cannot_reach_etcd(&report);
+        for problem in &report.problems {
+            let kind = match problem.reason.as_str() {
+                ETCD_UNREACHABLE => Kind::Cause(Rank::Outage),
+                reason::LOG_BEHIND | reason::BACKUP_TOO_OLD if is_unreachable => Kind::Consequence,
+                _ => Kind::Cause(Rank::Data),
+            };
+            self.findings.add(kind, format!("{}: {}", problem.reason, problem.message));
         }
-        let is_unreachable = report.problems.iter().any(|it| it.reason == "EtcdUnreachable");
+        if report.problems.is_empty() && !report.ready {
+            let text = "the pod is not ready: the first backup has not finished";
+            self.findings.add(Kind::Progress, text);
+        }
         if is_unreachable && report.etcd.is_none() && installation.preset() == Some("k3s") {
-            self.attention.push(SQLITE.into());
+            self.findings.add(Kind::Cause(Rank::Outage), SQLITE);
         }
         self.report = Some(report);
         Ok(())
@@ -107,22 +129,42 @@ impl Status {
             if let Some(job) = own().rfind(|job| drills::has_ended(job)) {
                 let row = Box::pin(drills::result(kubernetes, job)).await?;
                 if row.result != DrillResult::Proven.as_str() {
-                    self.attention.push(format!(
+                    let text = format!(
                         "the last drill of the {store} store ended as {}: {}",
                         row.result, row.message
-                    ));
+                    );
+                    self.findings.add(Kind::Cause(Rank::Data), text);
                 }
                 self.drills.push(row);
             }
             if let Some(job) = own().rfind(|job| !drills::has_ended(job))
                 && let Some(why) = Box::pin(drills::delay(kubernetes, job)).await
             {
-                self.attention.push(format!("the drill of the {store} store does not run: {why}"));
+                let text = format!("the drill of the {store} store does not run: {why}");
+                self.findings.add(Kind::Cause(Rank::Other), text);
             }
         }
         let disabled = "none; set the chart's value drill.enabled";
         self.no_drill = Some(if schedules.is_empty() { disabled } else { "none yet" });
         Ok(())
+    }
+
+    fn verdict(&self) -> Verdict {
+        let clients = if self.report.as_ref().is_some_and(cannot_reach_etcd) {
+            "unknown, because the backup pod cannot reach etcd"
+        } else {
+            "not checked; this installation only takes backups"
+        };
+        let has_failed = |row: &DrillStatus| row.result != DrillResult::Proven.as_str();
+        let data = match &self.report {
+            None => "unknown, because the backup pod does not answer",
+            Some(report) if !report.problems.is_empty() => verdict::UNHEALTHY_BACKUPS,
+            Some(report) if report.sidecar.recent_backup.is_none() => verdict::NO_BACKUP_YET,
+            Some(report) if !report.ready => "unknown until the backup pod is ready",
+            Some(_) if self.drills.iter().any(has_failed) => verdict::FAILED_DRILL,
+            Some(_) => verdict::PROTECTED,
+        };
+        Verdict { clients, data, next: None }
     }
 
     fn facts(&self, now: Timestamp) -> Vec<Fact> {

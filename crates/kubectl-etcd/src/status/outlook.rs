@@ -31,6 +31,11 @@ pub(super) fn answers(cluster: &Cluster, placement: &Placement, now: Timestamp) 
     forecasts.into_iter().map(|(loss, forecast)| Answer { loss, forecast }).collect()
 }
 
+/// Members that do not run have no downtime to forecast.
+pub(super) fn concerns_stopped_cluster(answer: &Answer) -> bool {
+    matches!(answer.loss, Loss::AllMembers | Loss::Kubernetes)
+}
+
 /// The rows for the screen.
 pub(super) fn table(answers: &[Answer]) -> Vec<Fact> {
     let mut rows = vec![("If you lose", "You get".to_owned())];

@@ -1,3 +1,6 @@
+mod verdicts;
+
+use api::condition;
 use serde_json::{Value, json};
 
 use super::*;
@@ -32,11 +35,11 @@ fn cluster(conditions: &Value) -> Cluster {
 
 fn screen(cluster: &Cluster, now: Timestamp) -> String {
     let placement = Placement { zones: Err("forbidden".into()), first_bucket: None, copy: None };
-    super::screen(cluster, &placement, &Protection::Off, now)
+    super::screen(&State::of(cluster, now), &placement, &Protection::Off, "kubectl etcd -n shop")
 }
 
 fn attention(cluster: &Cluster, now: Timestamp) -> Vec<String> {
-    super::attention(cluster, &Protection::Off, now)
+    causes::findings(&State::of(cluster, now), &Protection::Off).attention
 }
 
 fn now() -> Timestamp {
@@ -53,7 +56,9 @@ fn a_healthy_cluster_fits_on_one_screen() {
         json!([condition("Available", "True", "fine"), condition("Degraded", "False", "fine")]);
     let expected = "\
 shop/kv: Running, 2/2 ready, etcd 3.6.16
-all 2 members are healthy
+Clients      served
+Data         protected by backups
+Next         nothing to do
 
 MEMBER    ROLE       HEALTH    VERSION   SIZE       IN USE     NODE
 kv-0000   Leader     Healthy   3.6.16    2.00 MiB   1.00 MiB   n1
@@ -88,8 +93,8 @@ fn each_problem_is_listed_once_and_cannot_control_the_terminal() {
     ]);
     console::set_colors_enabled(false);
     let screen = screen(&cluster(&bad), now());
-    let expected = "Needs attention:\n- Degraded is True (Why): full\\u{1b}[2J\n- BackupHealthy is False (Why): denied";
-    assert!(screen.ends_with(expected), "{screen}");
+    let expected = "Needs attention:\n- Why: denied\n- Why: full\\u{1b}[2J\n\n";
+    assert!(screen.contains(expected), "{screen}");
 }
 
 #[test]
@@ -210,7 +215,7 @@ fn without_a_proof_no_range_is_offered_and_a_suspension_is_shown() {
     gap["reason"] = json!(reason::NOT_RECOVERABLE);
     let mut cluster = cluster(&json!([gap]));
     cluster.spec.backup.as_mut().unwrap().suspend = true;
-    assert!(screen(&cluster, now()).contains("Restorable   not proven; see below\nSuspended "));
+    assert!(screen(&cluster, now()).contains("Restorable   not proven; see above\nSuspended "));
     cluster.status.as_mut().unwrap().conditions.clear();
     assert_eq!(attention(&cluster, now()), ["the operator has not reported on the backups yet"]);
 }

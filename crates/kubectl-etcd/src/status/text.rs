@@ -3,14 +3,13 @@
 use api::condition::reason;
 use api::standalone::UNRELATED_ETCD;
 use api::v1beta1::DrillStatus;
-use console::style;
 use jiff::Timestamp;
 
 use crate::output::{plain, span};
 
 pub(super) const LOG_NOT_STARTED: &str = "only the backups, until the change log has started";
 
-pub(super) const NOT_PROVEN: &str = "not proven; see below";
+pub(super) const NOT_PROVEN: &str = "not proven; see above";
 
 /// Whether a problem with this reason puts the restorable range in doubt.
 pub(super) fn refutes_range(reason: &str) -> bool {
@@ -27,25 +26,10 @@ pub(super) fn refutes_range(reason: &str) -> bool {
 /// A name and a value.
 pub(super) type Fact = (&'static str, String);
 
-/// The last lines of an installation's screen.
-pub(super) fn summary(rows: &[Fact], attention: &[String]) -> Vec<String> {
-    [facts(rows), verdict(attention)].concat()
-}
-
 /// Two columns, and an empty line.
 pub(super) fn facts(rows: &[Fact]) -> Vec<String> {
     let lines = rows.iter().map(|(name, fact)| format!("{name:<13}{}", plain(fact)));
     lines.chain([String::new()]).collect()
-}
-
-/// What needs attention.
-pub(super) fn verdict(attention: &[String]) -> Vec<String> {
-    let heading = match attention.len() {
-        0 => style("Nothing needs attention.").green().to_string(),
-        _ => style("Needs attention:").red().bold().to_string(),
-    };
-    let problems = attention.iter().map(|problem| format!("- {}", plain(problem)));
-    std::iter::once(heading).chain(problems).collect()
 }
 
 /// The age of the newest backup, from its time in RFC 3339.

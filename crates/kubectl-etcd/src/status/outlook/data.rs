@@ -1,7 +1,7 @@
 //! What the backups bring back once no member is left.
 
 use api::cluster::Cluster;
-use api::condition::{AVAILABLE, REBUILDABLE, status};
+use api::condition::{REBUILDABLE, status};
 use api::current::ClusterStatus;
 use api::internal::rebuild::{
     Site, lost_with_kubernetes, needs_command, needs_copy, why_restore_is_unproven,
@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 
 use super::answer::{Forecast, Outcome, listed};
-use crate::status::freshness::overdue;
+use crate::status::freshness::is_outdated;
 use crate::status::placement::Placement;
 use crate::status::text;
 
@@ -108,14 +108,8 @@ impl Backups<'_> {
         }
     }
 
-    /// An operator that cannot read the cluster reports `Stalled` for a new spec, and leaves the other conditions as they are.
     fn outdated(&self) -> Option<&'static str> {
-        let generation = self.cluster.metadata.generation;
-        let available = self.status.conditions.iter().find(|it| it.type_ == AVAILABLE);
-        let observed = available.and_then(|it| it.observed_generation);
-        let is_outdated = observed.or(self.status.observed_generation) != generation
-            || overdue(self.status, self.now).is_some();
-        is_outdated.then_some("the status is out of date")
+        is_outdated(self.cluster, self.status, self.now).then_some("the status is out of date")
     }
 
     /// The writes that a store lacks if it is `delay` seconds behind the first one.

@@ -1,0 +1,184 @@
+//! The findings for a Cluster.
+
+use api::condition::status::TRUE;
+use api::condition::{AVAILABLE, BACKUP_HEALTHY, DEGRADED, RECONCILING, STALLED, reason};
+use api::current::{DroppedChanges, LostChanges};
+use api::v1beta1::{Health, MemberStatus, Role};
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+
+use super::conditions::{classify, has_stopped, is_bad, is_step};
+use super::deletion::Protection;
+use super::findings::{Findings, Kind, Rank};
+use super::freshness::overdue;
+use super::state::State;
+use crate::output::span;
+
+const UNSEEN: &str =
+    "the operator has not seen the last change of the spec; check that it is running";
+/// After this many seconds, a pod without a node is no longer just waiting for the scheduler.
+const SCHEDULING_SECONDS: i64 = 60;
+
+pub(super) fn findings(state: &State<'_>, protection: &Protection) -> Findings {
+    let (cluster, status, now) = (state.cluster, &state.status, state.now);
+    let mut all = Findings::default();
+    let is_unseen = status.observed_generation != cluster.metadata.generation;
+    if is_unseen {
+        all.add(Kind::Cause(Rank::Stale), UNSEEN);
+    }
+    if cluster.spec.paused {
+        all.add(Kind::Cause(Rank::Members), "spec.paused is true, so no member is replaced");
+    }
+    let records = status.records();
+    let dropped = records.dropped_changes.as_ref().and_then(|it| dropped_changes(it, now));
+    let lost = records.lost_changes.as_ref().and_then(|it| lost_changes(it, now));
+    // One recovery may do both, and the lost changes include the dropped ones.
+    let is_one = lost.is_some()
+        && records.dropped_changes.as_ref().map(|it| it.restored)
+            == records.lost_changes.as_ref().map(|it| it.restored);
+    if let Some(text) = dropped {
+        all.add(if is_one { Kind::Consequence } else { Kind::Cause(Rank::Data) }, text);
+    }
+    if let Some(text) = lost {
+        all.add(Kind::Cause(Rank::Data), text);
+    }
+    let shown = add_conditions(state, &mut all);
+    let is_stuck = add_members(state, &shown, &mut all);
+    add_backups(state, &mut all);
+    if let Some(late) = overdue(status, now) {
+        all.add(
+            if is_unseen { Kind::Consequence } else { Kind::Cause(Rank::Stale) },
+            format!("the next backup was due {} ago; check that the operator is running", span(late)),
+        );
+    }
+    if let Some(text) = protection.problem() {
+        all.add(Kind::Cause(Rank::Other), text);
+    }
+    for question in &records.questions {
+        if shown.iter().all(|it| it.reason != question.reason && !(is_step(it) && state.is_down())) {
+            all.add(Kind::Cause(Rank::Data), format!("{}: {}", question.reason, question.problem));
+        }
+    }
+    if state.is_outdated() && all.causes().is_empty() {
+        all.add(Kind::Cause(Rank::Stale), UNSEEN);
+    }
+    let is_held_up = |it: &&Condition| is_step(it) || [STALLED, DEGRADED].contains(&&*it.type_);
+    if !is_stuck && !state.is_outdated() && !shown.iter().any(is_held_up) {
+        let waiting = state.condition(RECONCILING, TRUE).filter(|_| all.causes().is_empty());
+        all.progress = state.work().or(waiting).map(|it| it.message.clone());
+    }
+    all
+}
+
+/// Returns those that are causes.
+fn add_conditions<'a>(state: &'a State<'_>, all: &mut Findings) -> Vec<&'a Condition> {
+    let (mut said, mut shown) = (Vec::<&str>::new(), Vec::<&Condition>::new());
+    let mut classified = classify(state);
+    // A stopped change must not displace the entry that has the same message.
+    classified.sort_by_key(|(it, _)| has_stopped(it));
+    for (it, kind) in classified {
+        let is_cause = matches!(kind, Kind::Cause(_));
+        if (is_cause || is_bad(state, it)) && !said.contains(&&*it.message) {
+            said.push(&it.message);
+            all.attention.push(format!("{} is {} ({}): {}", it.type_, it.status, it.reason, it.message));
+        }
+        if is_cause && shown.iter().any(|other| other.message == it.message) {
+            continue;
+        }
+        if is_cause {
+            shown.push(it);
+        }
+        let text = match kind {
+            Kind::Progress => it.message.clone(),
+            _ => format!("{}: {}", it.reason, it.message),
+        };
+        // A stopped change that is no entry must not be shown in place of an unknown cause.
+        if is_cause || is_bad(state, it) {
+            all.show(kind, text);
+        }
+    }
+    shown
+}
+
+/// Returns whether a member holds up the change. `shown` are the conditions that are causes.
+fn add_members(state: &State<'_>, shown: &[&Condition], all: &mut Findings) -> bool {
+    let is_change_explained = shown.iter().any(|it| {
+        is_step(it) || [reason::UPGRADE_STOPPED, reason::FAILED_CREATE].contains(&&*it.reason)
+    });
+    let is_stopped_on_purpose = state.status.hibernation.is_some();
+    let mut is_stuck = false;
+    for row in ailing(state) {
+        let is_joining = matches!(row.role, Role::Learner | Role::Unstarted);
+        let is_expected = state.work().is_some() && (is_joining || !state.is_repairing());
+        let is_part_of_outage = state.is_down()
+            && (is_change_explained
+                || ![reason::CREATING, reason::RESTORING].contains(&state.reason(AVAILABLE)));
+        let kind = if is_part_of_outage || is_joining && is_change_explained {
+            Kind::Consequence
+        } else if !is_expected {
+            Kind::Cause(Rank::Members)
+        } else if lacks_node(row, state.now) && !is_stopped_on_purpose {
+            is_stuck = true;
+            Kind::Cause(Rank::Members)
+        } else {
+            Kind::Progress
+        };
+        all.add(kind, describe(row));
+    }
+    is_stuck
+}
+
+/// The members that should be healthy, and are not.
+pub(super) fn ailing<'a>(state: &'a State<'_>) -> Vec<&'a MemberStatus> {
+    let rows = state.status.member_statuses.iter();
+    rows.filter(|it| it.health != Health::Healthy && !state.cluster.spec.hibernated).collect()
+}
+
+pub(super) fn describe(row: &MemberStatus) -> String {
+    format!("{}: {}", row.name, row.message.as_deref().unwrap_or("it is not healthy"))
+}
+
+fn lacks_node(row: &MemberStatus, now: Timestamp) -> bool {
+    let is_long = |since: &Time| now.duration_since(since.0).as_secs() >= SCHEDULING_SECONDS;
+    row.node.is_none() && row.since.as_ref().is_some_and(is_long)
+}
+
+fn add_backups(state: &State<'_>, all: &mut Findings) {
+    let status = &state.status;
+    let is_empty = status.backup_service_status.as_ref().is_none_or(|it| it.recent_backup.is_none());
+    if state.cluster.spec.backup.is_none() {
+        all.add(Kind::Cause(Rank::Data), "there are no backups; set spec.backup");
+    } else if status.conditions.iter().all(|it| it.type_ != BACKUP_HEALTHY) {
+        let kind = if state.work().is_some() { Kind::Progress } else { Kind::Consequence };
+        all.add(kind, "the operator has not reported on the backups yet");
+    } else if is_empty && state.has_started() && state.condition(BACKUP_HEALTHY, TRUE).is_some() {
+        all.add(Kind::Cause(Rank::Data), "no backup is stored yet; take one");
+    }
+}
+
+/// A recovery that has lost changes needs attention for a day.
+fn within_a_day(time: Option<&Time>, now: Timestamp) -> Option<Timestamp> {
+    time.map(|time| time.0).filter(|time| now.duration_since(*time).as_hours() < 24)
+}
+
+fn lost_changes(lost: &LostChanges, now: Timestamp) -> Option<String> {
+    let time = within_a_day(lost.time.as_ref(), now)?;
+    Some(format!(
+        "the recovery at {time} lost the changes after revision {}, up to at least {}; check what your applications \
+         have lost",
+        lost.restored, lost.seen
+    ))
+}
+
+fn dropped_changes(dropped: &DroppedChanges, now: Timestamp) -> Option<String> {
+    let time = within_a_day(dropped.time.as_ref(), now)?;
+    let stored = dropped
+        .stored
+        .map(|it| format!(", and at least revision {it} was stored"))
+        .unwrap_or_default();
+    Some(format!(
+        "the recovery at {time} dropped stored changes: it ended at revision {}{stored}; check what your applications \
+         have lost",
+        dropped.restored
+    ))
+}
