@@ -95,7 +95,9 @@ pub(crate) async fn run(args: ExportArgs) -> anyhow::Result<()> {
         notes.push(NEXT_STEPS.to_owned());
     }
     // The sink decides when the notes are printed: after it has written a file, or before it writes to a pipe.
-    sink.write(&manifests.to_yaml()?, || print(&notes))
+    sink.write(&manifests.to_yaml()?, || print(&notes))?;
+    sink.next_step(is_rehearsal).iter().for_each(output::hint);
+    Ok(())
 }
 
 /// Replaces the usual advice to create a missing bucket, which is meant for commands that write.
@@ -199,7 +201,10 @@ fn build(
 /// The error for a backup without a spec. `by_hand` says how to restore it with a manifest of the user's.
 fn without_spec(args: &ExportArgs, plan: &RestorePlan, by_hand: &str) -> String {
     let advice = if args.rehearse_in.is_some() {
-        "take a new backup with `kubectl etcd backup`, and rehearse again".to_owned()
+        format!(
+            "take a new backup with `kubectl etcd backup {} -n {}`, and rehearse again",
+            args.cluster, args.namespace
+        )
     } else {
         format!(
             "run this command with --secrets-only to get the Secret of the backup key, and {by_hand}"
@@ -250,7 +255,7 @@ fn check_passed_note(chosen: &ChosenData, objects: &[String]) -> String {
 /// Tells the user to remove the printed `spec.restore`, which would otherwise name this old revision for ever.
 fn how_to_remove_restore(args: &ExportArgs) -> String {
     format!(
-        "once the new cluster has its own backup, remove spec.restore: kubectl -n {} patch etcd {} --type merge -p \
+        "once the new cluster has its own backup, remove spec.restore: kubectl -n {} patch clusters.etcd/{} --type merge -p \
          '{{\"spec\":{{\"restore\":null}}}}'",
         args.namespace, args.cluster
     )
@@ -261,7 +266,7 @@ fn how_to_remove_restore(args: &ExportArgs) -> String {
 fn how_to_reset_restore(restore: &Value, args: &ExportArgs) -> String {
     let patch = json!([{"op": "replace", "path": "/spec/restore", "value": restore}]);
     format!(
-        "once the new cluster has its own backup, set spec.restore.ifNoBackup again: kubectl -n {} patch etcd {} \
+        "once the new cluster has its own backup, set spec.restore.ifNoBackup again: kubectl -n {} patch clusters.etcd/{} \
          --type json -p '{}'",
         args.namespace,
         args.cluster,

@@ -307,16 +307,8 @@ impl Trial<'_> {
         let (compare::Counts { keys, compared }, is_independent) =
             Box::pin(reference.compare(client, first, report)).await?;
         (report.keys, report.compared) = (Some(keys), Some(compared));
-        let matching = if keys == 0 {
-            self.describe_empty(revision)
-        } else if compared == keys {
-            format!("{keys} of {keys} keys match the running etcd")
-        } else {
-            format!(
-                "{compared} of {keys} keys match the running etcd; the others have changed since, and it has compacted \
-                 revision {revision}"
-            )
-        };
+        let matching =
+            if keys == 0 { self.describe_empty(revision) } else { describe_match(keys, compared) };
         Ok(if is_independent { matching } else { format!("{matching}; {NO_WITNESS}") })
     }
 
@@ -328,6 +320,21 @@ impl Trial<'_> {
         let age = SignedDuration::from_secs(Timestamp::now().duration_since(time).as_secs().max(0));
         format!(
             "the restored state is empty: it is revision {revision} as of {time:.0}, {age:#} before this drill"
+        )
+    }
+}
+
+/// The result of a comparison without a difference. A key that etcd has changed and compacted cannot be compared.
+fn describe_match(keys: u64, compared: u64) -> String {
+    let matching = format!("{compared} of {compared} keys match the running etcd");
+    let others = keys.saturating_sub(compared);
+    if others == 0 {
+        matching
+    } else if compared == 0 {
+        "no key could be compared, because clients have changed all of them since the backup".to_owned()
+    } else {
+        format!(
+            "no key differs: {matching}, not counting {others} that clients have changed since the backup"
         )
     }
 }
@@ -345,4 +352,18 @@ async fn check_authentication(client: &MemberClient, manifest: &Manifest) -> Res
         Blame::Backup,
         format!("authentication is {is} in the restored etcd, but was {was}"),
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_that_a_busy_etcd_has_changed_do_not_read_as_differences() {
+        assert_eq!(describe_match(2, 2), "2 of 2 keys match the running etcd");
+        let busy = describe_match(165, 51);
+        assert!(busy.starts_with("no key differs: 51 of 51 keys match"), "{busy}");
+        assert!(busy.contains("not counting 114 "), "{busy}");
+        assert!(describe_match(165, 0).starts_with("no key could be compared"));
+    }
 }

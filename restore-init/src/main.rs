@@ -12,6 +12,7 @@ mod drill;
 mod guard;
 mod hooks;
 mod http;
+mod next_step;
 mod output;
 mod problem;
 mod progress;
@@ -96,10 +97,17 @@ fn restore(args: RunArgs) -> ExitCode {
         Ok(runtime) => runtime,
         Err(error) => return termination::report_error(Err(error.into())),
     };
+    let data_dir = args.data_dir.clone();
+    let has_others = args.member.initial_cluster.as_ref().is_some_and(|all| all.contains(','));
     let outcome = runtime.block_on(restore::run(args));
     // A running decompression or call must not delay the exit.
     runtime.shutdown_background();
-    termination::report_restore(&outcome, &termination_log, json)
+    let exit = termination::report_restore(&outcome, &termination_log, json);
+    if outcome.exit == 0 {
+        let is_repeated = outcome.report.already_restored;
+        output::hint(next_step::after_restore(&data_dir, has_others, is_repeated));
+    }
+    exit
 }
 
 fn drill(args: DrillArgs) -> ExitCode {
@@ -109,7 +117,11 @@ fn drill(args: DrillArgs) -> ExitCode {
         output::reserve_stdout_for_json();
     }
     match block_on(async { Ok(Box::pin(drill::run(args)).await) }) {
-        Ok((report, exit)) => termination::report_drill(&report, exit, &termination_log, json),
+        Ok((report, exit)) => {
+            let exit = termination::report_drill(&report, exit, &termination_log, json);
+            output::hint(next_step::after_drill(&report));
+            exit
+        }
         Err(error) => termination::report_error(Err(error)),
     }
 }

@@ -30,7 +30,14 @@ pub(crate) fn print(line: impl Display) {
     }
     if !IS_JSON.load(Ordering::Relaxed) {
         drop(writeln!(stdout(), "{line}"));
-    } else if stderr().is_terminal() {
+    } else {
+        hint(line);
+    }
+}
+
+/// Prints a line for a person: on standard error, and only if that is a terminal.
+pub(crate) fn hint(line: impl Display) {
+    if stderr().is_terminal() {
         drop(writeln!(stderr(), "{line}"));
     }
 }

@@ -41,7 +41,7 @@ const CHUNKS_WAITING: usize = 2;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum StreamError {
-    #[error("the snapshot is incomplete: {0}")]
+    #[error("{}", describe(.0))]
     Etcd(#[from] etcd::Error),
     #[error("the snapshot that etcd sent is damaged: {0}; check the member's disk")]
     Damaged(#[from] snapshot::Error),
@@ -53,6 +53,15 @@ pub(crate) enum StreamError {
     /// A bug: a thread ended too early.
     #[error("the snapshot check stopped unexpectedly ({0}); please report this as a bug")]
     Thread(String),
+}
+
+fn describe(error: &etcd::Error) -> String {
+    match error {
+        etcd::Error::AuthRequired(why) => format!(
+            "etcd refuses to send a snapshot ({why}); use a user that has permission, which only the role root gives"
+        ),
+        other => format!("the snapshot is incomplete: {other}"),
+    }
 }
 
 impl StreamError {

@@ -12,6 +12,7 @@ use archive::{
 };
 use async_trait::async_trait;
 use etcd::{ClusterId, MemberClient};
+use jiff::Timestamp;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -163,7 +164,7 @@ impl Opener {
     /// The changes up to `revision` may be as old as the end of the stored log.
     fn note_backlog(&self, revision: u64) {
         let state = &self.output.state;
-        let until = state.status().until.or_else(|| self.memory.newest_stored.as_ref()?.until);
+        let until = self.stored_until();
         let age: Duration =
             until.and_then(|it| now().duration_since(it).try_into().ok()).unwrap_or_default();
         let mut lag = state.lag();
@@ -201,18 +202,18 @@ impl Opener {
         }
         let is_restored = destination.as_ref().is_some_and(|it| it.is_other_history(&present));
         let is_other_history = is_restored || why.is_other_history();
-        if let Some(destination) = destination
-            && let Some(end) = self.memory.uncompared_end(why)
-            && !is_other_history
-            && !destination.has_backup_of(end)
-        {
-            warn_unchecked(&*self.store, &self.archive, why, end);
-        }
+        let unchecked = self.memory.uncompared_end(why).filter(|end| {
+            !is_other_history && destination.as_ref().is_some_and(|it| !it.has_backup_of(*end))
+        });
 
         let run = new_id(now(), self.memory.newest_run());
         let at = Position::begin(run, present.revision);
         let written = begin_at(at, present.cluster, present.raft_index);
         let follower = Follower::begin(client.clone(), written).await?;
+        self.warn_of_restart(why, is_other_history);
+        if let Some(end) = unchecked {
+            warn_unchecked(&*self.store, &self.archive, why, end);
+        }
         let mut info = self.run_info(run, &written);
         if is_other_history {
             info.set_other_history();
@@ -231,6 +232,26 @@ impl Opener {
         Ok(follower)
     }
 
+    fn warn_of_restart(&self, why: RestartReason, is_other_history: bool) {
+        if let Some(from) = self.stored_until()
+            && why.prevents_comparison()
+            && !is_other_history
+        {
+            tracing::warn!(
+                "the change log has a gap from {from:.0} to {:.0}, because {why}; a backup is being taken, and the log \
+                 continues from it",
+                now()
+            );
+        } else if why != RestartReason::First {
+            tracing::warn!("the change log restarts, and a backup is being taken: {why}");
+        }
+    }
+
+    /// The last time that the stored log covers.
+    fn stored_until(&self) -> Option<Timestamp> {
+        self.output.state.status().until.or_else(|| self.memory.newest_stored.as_ref()?.until)
+    }
+
     fn note_restart(&mut self, run: RunId, why: RestartReason) {
         if why.is_overload() {
             self.overloads.record();
@@ -238,7 +259,6 @@ impl Opener {
         self.output.leases.forget();
         self.output.state.restart(run);
         if why != RestartReason::First {
-            tracing::warn!("the change log restarts, and a backup is taken: {why}");
             self.output.state.broke(why.reason());
         }
     }

@@ -69,7 +69,10 @@ impl KeySource {
             return Err(Usage(problem.to_owned()).into());
         }
         match mismatch(&keys, &args.key_id) {
-            Some(problem) => Err(anyhow!("the key file {problem}")),
+            Some(noted) => {
+                let held: Vec<_> = keys.ids().map(String::from).collect();
+                Err(anyhow!("the key file holds the key {}, not {noted}", held.join(" and ")))
+            }
             None => Ok(Self::KeyFile(keys)),
         }
     }
@@ -97,8 +100,9 @@ impl KeyRing {
             let recovered = recover_first(escrow, store, archive, ids.collect()).await?;
             let checked = recovered.and_then(|file| match mismatch(&file.keys, noted) {
                 None => Ok(file),
-                Some(problem) => Err(format!(
-                    "the stored key file of UID {} {problem}, so it may be forged; pass the ID that you have noted \
+                // Passing the stored key's ID would defeat the check, so the message does not name it.
+                Some(wanted) => Err(format!(
+                    "the stored key file of UID {} lacks the key {wanted}, so it may be forged; pass the ID that you have noted \
                      since the last key rotation, or choose another cluster of this name with --uid",
                     archive.uid()
                 )),
@@ -224,14 +228,13 @@ async fn recover_first(
     }))
 }
 
-/// Returns the end of an error message if `keys` has none of the noted keys. Without noted keys, nothing is checked.
+/// Returns the noted keys for an error message if `keys` has none of them. Without noted keys, nothing is checked.
 fn mismatch(keys: &Keys, noted: &[KeyId]) -> Option<String> {
     if noted.is_empty() || noted.iter().any(|id| keys.contains(*id)) {
         return None;
     }
-    let held: Vec<_> = keys.ids().map(String::from).collect();
     let noted: Vec<_> = noted.iter().map(KeyId::to_string).collect();
-    Some(format!("holds the key {}, not {}", held.join(" and "), noted.join(" or ")))
+    Some(noted.join(" or "))
 }
 
 /// Concatenates key files. The order matters, because the last key of a file encrypts new backups.

@@ -120,10 +120,10 @@ pub(super) fn next_steps(namespace: &str, cluster: &str) -> [String; 4] {
              new, so delete the objects that it lists as created, and use another name"
         ),
         format!(
-            "to wait for the rehearsal: kubectl -n {namespace} wait etcd/{cluster} --for=condition=Ready --timeout=10m"
+            "to wait for the rehearsal: kubectl -n {namespace} wait clusters.etcd/{cluster} --for=condition=Ready --timeout=10m"
         ),
         format!(
-            "to see what it has restored: kubectl -n {namespace} get etcd {cluster} -o \
+            "to see what it has restored: kubectl -n {namespace} get clusters.etcd/{cluster} -o \
              jsonpath='{{.status.lastRestore.message}}{{\"\\n\"}}'"
         ),
         // A namespace that existed before does not get the label, so this never deletes other people's objects.

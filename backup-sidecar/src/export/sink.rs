@@ -10,6 +10,7 @@ use anyhow::Context;
 
 use super::args::ExportArgs;
 use crate::error::Usage;
+use crate::shell::quoted;
 
 pub(super) enum Sink {
     /// `--check` prints no manifests, and cannot be combined with `--output`.
@@ -41,6 +42,16 @@ impl Sink {
             None => return Ok(Self::StandardOutput),
         };
         Err(Usage(problem.to_owned()))
+    }
+
+    /// What to do with the written file. A pipe already leads to the next step.
+    pub(super) fn next_step(&self, is_rehearsal: bool) -> Option<String> {
+        let Self::File(path) = self else { return None };
+        let verb = if is_rehearsal { "create" } else { "apply --server-side" };
+        let file = quoted(&path.to_string_lossy());
+        Some(format!(
+            "wrote {file}; review it, run `kubectl {verb} -f {file}`, and delete it, because it holds Secrets"
+        ))
     }
 
     /// Writes `text`, and calls `print_notes` to show the notes for the user. They come after a file is written, so

@@ -25,8 +25,8 @@ pub(crate) mod last_changes;
 pub(crate) mod last_writes;
 pub(crate) mod resend;
 
-/// The start of the warnings about a comparison that is not possible. They go on with "in STORE holds".
-const UNCHECKED: &str = "cannot check whether etcd still has the writes that only the change log";
+/// The start of the warnings about a comparison that is not possible.
+const UNCHECKED: &str = "cannot check whether etcd still has the writes";
 
 /// How etcd has left the change log.
 pub(super) enum Departure {
@@ -64,7 +64,7 @@ pub(super) async fn departure(
         }
         Compared::Unreadable(error) => {
             if end_without_backup(store, archive, runs).await?.is_some() {
-                tracing::warn!("{UNCHECKED} in {} holds: {error}", store.name());
+                tracing::warn!("{UNCHECKED} at the end of the change log in {}: {error}", store.name());
             }
         }
     }
@@ -80,8 +80,8 @@ pub(crate) fn warn_unchecked(
 ) {
     let (store, uid) = (store.name(), archive.uid());
     tracing::warn!(
-        "{UNCHECKED} in {store} holds, because {obstacle}; if etcd was emptied or restored, they can be read with \
-         --uid {uid} --at {revision}"
+        "{UNCHECKED} up to revision {revision}, because {obstacle}. This matters only if etcd was emptied or \
+         restored: they are then in {store}, and can be read with --uid {uid} --at {revision}"
     );
 }
 

@@ -43,7 +43,7 @@ pub(crate) enum SourceError {
     Unreachable(Vec<Error>),
     /// No member answered, and one has refused the user.
     #[error(
-        "etcd refuses the login ({0}); check the user name and password, and that the user may read all keys"
+        "etcd refuses the login ({0}); check the user name and password, and that the user has the role root, which snapshots need"
     )]
     LoginRefused(String),
     /// The endpoints are of several clusters.

@@ -66,6 +66,17 @@ impl StoreFlags {
         Self(format!("--store {}{}", quoted(url), key_flag.unwrap_or_default()))
     }
 
+    /// The command that verifies one backup.
+    pub(crate) fn verify_command(&self, manifest: &Manifest) -> String {
+        let cluster = &manifest.cluster;
+        let [namespace, name, uid] =
+            [&cluster.namespace, &cluster.name, &cluster.uid].map(|word| quoted(word));
+        format!(
+            "etcd-backup-sidecar verify {} {} --namespace {namespace} --cluster {name} --uid {uid}",
+            manifest.id, self.0
+        )
+    }
+
     /// The warning about a new backup, with the commands that keep the earlier one and show what is missing.
     pub(crate) fn warning(&self, KeyDrop { earlier, later, .. }: &KeyDrop) -> String {
         let archive = &earlier.archive;

@@ -37,6 +37,7 @@ async fn with_a_password_only_root_takes_backups(version: Version) {
             sentence.contains(words) && remedies.iter().any(|it| sentence.contains(it)),
             "{sentence}"
         );
+        assert!(sentence.contains("the role root"), "{sentence}");
         assert!(!sentence.contains("guessed") && !sentence.contains("plums"), "{sentence}");
     }
     assert_eq!(archive.ids().await.len(), 1);

@@ -11,6 +11,7 @@ async fn what_cannot_be_used_is_reported_with_code_2() {
         (&["list", "--store", "ftp://x"][..], "s3://BUCKET"),
         (&["put-back", "--deleted", "/skydns/x"], "`history KEY`"),
         (&["put-back", "--deleted", "service/pg/leader"], "`history KEY`"),
+        (&["list", "--store", "Cargo.toml"], "is a file, not a store"),
         (&["show", "12"], "run `list` to see the IDs"),
         (&["once", "--cluster", "kv", "--endpoints", "https://kv:2379"], "pass --cacert FILE"),
         (&["once", "--cluster", "../kv"], "cluster"),

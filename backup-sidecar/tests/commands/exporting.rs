@@ -214,7 +214,9 @@ async fn a_wrong_key_or_an_altered_attachment_is_refused() {
     assert!(objects(&checked).is_empty() && checked.stderr.contains("check passed"), "{checked:?}");
     assert_eq!(archive.files_with_unfinished(), stored);
 
-    assert_refused(&site.export("0123456789abcdef", &[]).await, 1, &format!("holds the key {id}"));
+    let run = site.export("0123456789abcdef", &[]).await;
+    assert_refused(&run, 1, "lacks the key 0123456789abcdef");
+    assert!(!run.stderr.contains(&id), "a forger's ID must not be offered: {run:?}");
     let other = archive.scratch("other.txt");
     add_key(&other);
     let other = other.to_str().unwrap();
@@ -294,7 +296,7 @@ async fn passwords_are_from_the_restored_backup_and_keys_from_the_newest() {
     site.take("u-1").await;
     let new = site.key_id();
 
-    assert_refused(&site.export(&old, &[]).await, 1, "holds the key");
+    assert_refused(&site.export(&old, &[]).await, 1, &format!("lacks the key {old}"));
     let all = objects(&site.export(&new, &[]).await);
     assert_eq!(key_ids(&all), [new.as_str()]);
     assert_eq!(entry(&all, "kv-root", "password"), "second");

@@ -22,6 +22,7 @@ mod declined;
 mod eb67677e;
 mod emptied;
 mod encrypted;
+mod endings;
 mod errors;
 mod exact;
 mod exporting;

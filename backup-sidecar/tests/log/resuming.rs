@@ -366,9 +366,12 @@ async fn a_writer_names_the_end_of_a_log_that_it_cannot_compare_unless_a_backup_
         scene.client.compact(last.cast_signed(), TIMEOUT).await.unwrap();
 
         let follow = scene.follow(&[]).await;
+        follow.says("the change log has a gap from ").await;
         let said = follow.said();
         follow.stop().await;
         assert_eq!(said.contains("cannot check whether etcd still"), !is_backed_up, "{said}");
+        let (before_gap, _) = said.split_once("the change log has a gap from ").expect(&said);
+        assert!(!before_gap.contains("cannot check"), "{said}");
         if let Some((_, advice)) = said.split_once("can be read with ") {
             let flags = advice.split_whitespace().take(4);
             let get: Vec<_> = ["get", "/fig"].into_iter().chain(flags).collect();

@@ -96,6 +96,11 @@ pub fn store(text: &str) -> Result<StoreUrl> {
     // Anything else may be a mistyped URL or a bucket's name.
     let is_path = text.starts_with(['/', '.']) || (!text.contains(':') && Path::new(text).is_dir());
     let Some(path) = home.or_else(|| is_path.then(|| PathBuf::from(text))) else {
+        if !text.contains(':') && Path::new(text).is_file() {
+            return Err(Error::BadInput(format!(
+                "{text:?} is a file, not a store; to read a snapshot, pass it as --file, and to store it, use `import`"
+            )));
+        }
         return text.parse();
     };
     let absolute = std::path::absolute(&path);

@@ -11,5 +11,6 @@ pub use crate::inventory::other_data::rivals;
 pub use crate::inventory::succession::{Likeness, Thresholds};
 pub use crate::inventory::unsettled::awaits_choice;
 pub use crate::planning::operator_selection::Winner;
+pub use crate::planning::unlogged::{UnloggedPeriod, unlogged_periods};
 pub use crate::queries::value_hasher::ValueHasher;
 pub use crate::sources::store::{directions, with_directions};

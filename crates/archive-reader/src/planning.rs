@@ -13,4 +13,5 @@ mod starting_backup;
 mod state_time;
 mod strict;
 mod target_to_plan;
+pub(crate) mod unlogged;
 pub(crate) mod warning;

@@ -220,7 +220,13 @@ fn from(args: &CommonArgs) -> Result<From, RestoreError> {
     if args.cluster.is_none() && !path.is_dir() && (path.exists() || !args.from.contains(':')) {
         return Ok(From::File(path.to_owned()));
     }
-    let location = input::store(&args.from).map_err(usage)?;
+    let location = input::store(&args.from).map_err(|error| {
+        if path.is_file() {
+            usage(format!("{:?} is a file, not a store; if it is a snapshot, omit --cluster", args.from))
+        } else {
+            usage(error)
+        }
+    })?;
     let Some(cluster) = args.cluster.clone() else { return without_cluster(&location) };
     ArchivePath::folder_of_name(&args.namespace, &cluster).map_err(usage)?;
     Ok(From::Store { location, namespace: args.namespace.clone(), cluster })
@@ -335,6 +341,7 @@ mod tests {
         for (flags, words) in [
             (&["--from=https://kv.shop.svc:19999"][..], "pass --tls-dir"),
             (&["--from=file:///backups"], "pass --cluster"),
+            (&["--from=Cargo.toml", "--cluster=prod"], "if it is a snapshot, omit --cluster"),
             (&["--from=file:///backups", "--cluster=../x"], "cannot be part of a path"),
             (&[SIDECAR[0], SIDECAR[1], "--backup=7"], "invalid backup ID"),
             (&[SIDECAR[0], SIDECAR[1], "--name="], "--name is empty"),

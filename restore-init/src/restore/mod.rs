@@ -26,6 +26,7 @@ mod compatibility;
 pub(crate) mod config;
 mod earlier;
 mod jump;
+mod namesakes;
 mod other_members;
 mod refused;
 mod report;

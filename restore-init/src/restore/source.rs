@@ -12,8 +12,8 @@ use sidecar_client::{SidecarClient, SidecarError};
 use url::Url;
 
 use super::config::{Config, From};
-use super::variables;
-use crate::{certificates, output::print, problem::RestoreError, progress};
+use super::{namesakes, variables};
+use crate::{certificates, problem::RestoreError};
 
 /// Fails if the plan is not exactly what was asked for, unless the user allows that.
 pub(super) async fn select(config: &Config) -> Result<(Reader, RestorePlan), RestoreError> {
@@ -63,7 +63,7 @@ fn accept(config: &Config, reader: &Reader, plan: &RestorePlan) -> Result<(), Re
         return Err(RestoreError::Strict(objection));
     }
     variables::warn_of_uid(&config.from, &plan.manifest.cluster.uid);
-    print_namesakes(plan);
+    namesakes::announce(plan);
     Ok(())
 }
 
@@ -131,27 +131,4 @@ pub(crate) fn sidecar(url: &Url, tls_dir: &Path) -> Result<SidecarClient, Restor
 fn keys(config: &Config) -> Result<Keys, RestoreError> {
     let keys = config.key_file.as_deref().map(Keys::read).transpose();
     Ok(keys.map_err(|error| RestoreError::Usage(error.to_string()))?.unwrap_or_default())
-}
-
-/// Prints other clusters with the same name and the sizes of their newest backups, so that users notice if they restore
-/// the wrong one.
-fn print_namesakes(plan: &RestorePlan) {
-    if plan.namesakes.is_empty() {
-        return;
-    }
-    let describe = |(id, size): &(archive::layout::BackupId, u64)| {
-        format!(
-            "revision {}, {} compressed, from {}",
-            id.revision(),
-            progress::size(*size),
-            id.start()
-        )
-    };
-    print(format_args!(
-        "other clusters of this name also have backups, which you can select with --uid; this one is {}:",
-        describe(&(plan.manifest.id, plan.manifest.stored.size))
-    ));
-    for (uid, newest) in &plan.namesakes {
-        print(format_args!("  {uid}: {}", describe(newest)));
-    }
 }

@@ -126,7 +126,10 @@ pub(crate) async fn run(args: FollowArgs) -> anyhow::Result<()> {
         match Box::pin(writing).await? {
             Ending::Stopped => match guard.join_next().await {
                 Some(Ok(Some(refusal))) => bail!(refusal),
-                _ => return Ok(()),
+                _ => {
+                    output::hint("stopped; to continue the change log, run this again");
+                    return Ok(());
+                }
             },
             Ending::Crashed => bail!("the change log ended unexpectedly"),
             Ending::Failed(problem) => bail!(problem),

@@ -2,7 +2,7 @@
 
 use api::internal::CountedBackup;
 use api::sidecar::StoredBackup;
-use archive_reader::internal::{KeyDrop, directions, key_drops};
+use archive_reader::internal::{KeyDrop, directions, key_drops, unlogged_periods};
 use archive_reader::{Backup, Range};
 use serde::Serialize;
 
@@ -74,7 +74,14 @@ pub(super) async fn run(args: ListArgs) -> anyhow::Result<()> {
     output::table(
         ["ID", "CLUSTER", "STARTED", "REVISION", "DATABASE", "STORED", "ETCD", "REASON", "STATE"],
         &rows,
-    )
+    )?;
+    // Scripts do not get the hint, so they need not wait for its downloads.
+    if output::is_terminal() {
+        for (archive, period) in Box::pin(unlogged_periods(&opened.reader, &inventory)).await {
+            output::hint(format!("note: {archive}: {period}"));
+        }
+    }
+    Ok(())
 }
 
 /// Prints the ranges in which every revision is restorable.

@@ -134,35 +134,44 @@ pub(super) async fn run(args: OnceArgs) -> anyhow::Result<()> {
             finish_interrupted(work).await?
         }
     };
-    let problem = match outcome {
+    let problem = match &outcome {
         BackupOutcome::Unchanged => {
             print_unchanged(args.store.json)?;
             backup.attachments.read().await.problem()
         }
         BackupOutcome::Stored { manifest, key_drop, .. } => {
             warn_of_drop(&opened, &args.store, key_drop.as_deref());
-            let extensions = Extensions::of(&manifest);
-            print_result(&opened, &manifest, &extensions, args.store.json)?;
+            let extensions = Extensions::of(manifest);
+            print_result(&opened, manifest, &extensions, args.store.json)?;
             if args.reason == ReasonArg::Scheduled {
-                warn_if_first(&opened, &manifest, &extensions);
+                warn_if_first(&opened, manifest, &extensions);
             }
             if args.keep {
                 let kept = keep::begin(&*opened.store, &manifest.archive()?, manifest.id).await;
                 kept.context("the backup is stored, but not protected from retention")?;
             }
-            remove_abandoned(&opened, &manifest).await;
-            if needs_review(&manifest) {
-                Box::pin(review(&opened, &backup, &manifest, &extensions, accepted.as_deref()))
+            remove_abandoned(&opened, manifest).await;
+            if needs_review(manifest) {
+                Box::pin(review(&opened, &backup, manifest, &extensions, accepted.as_deref()))
                     .await?;
             }
             extensions.attachments.valid().and_then(Attached::problem)
         }
     };
     backup.members.warn_of_v2_keys().await;
-    match problem {
-        Some(problem) => bail!("the backup is stored, but without some files: {problem}"),
-        None => Ok(()),
+    if let Some(problem) = problem {
+        bail!("the backup is stored, but without some files: {problem}");
     }
+    if let BackupOutcome::Stored { manifest, .. } = &outcome {
+        print_next_step(&opened, &args.store, manifest);
+    }
+    Ok(())
+}
+
+pub(super) fn print_next_step(opened: &OpenStore, args: &StoreArgs, manifest: &Manifest) {
+    let flags = StoreFlags::new(&opened.location.to_string(), args.key.key_file.as_deref());
+    let command = flags.verify_command(manifest);
+    output::hint(format!("the backup is stored; to check it, run `{command}`"));
 }
 
 pub(super) fn warn_of_drop(opened: &OpenStore, args: &StoreArgs, key_drop: Option<&KeyDrop>) {

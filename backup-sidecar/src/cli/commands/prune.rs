@@ -72,6 +72,7 @@ pub(super) async fn run(args: PruneArgs) -> anyhow::Result<()> {
     explain_imports(&opened, &inventory)?;
     if args.dry_run {
         warn_of_planned_deletions(&decision);
+        output::hint("nothing was deleted; to apply this plan, run it again without --dry-run");
         return Ok(());
     }
     let bar = Bar::new("deleting", opened.is_quiet);
@@ -179,11 +180,16 @@ fn print_verdicts(
 
 fn print_summary(pruned: &Pruned, removed: usize) -> anyhow::Result<()> {
     let Pruned { deleted, later, failed } = pruned;
+    let leftovers = (removed > 0)
+        .then(|| format!(" and {} from abandoned uploads", output::counted(removed, "object")));
+    let locked = (!later.is_empty()).then(|| {
+        format!("; {} cannot be deleted yet, so run this again later", output::counted(later.len(), "locked backup"))
+    });
     output::hint(format!(
-        "deleted {} and {}; the store still locks {}",
+        "deleted {}{}{}",
         output::counted(deleted.len(), "backup"),
-        output::counted(removed, "leftover"),
-        later.len()
+        leftovers.unwrap_or_default(),
+        locked.unwrap_or_default()
     ));
     match failed.first() {
         Some((id, error)) => bail!("{} could not be deleted, such as {id}: {error}", failed.len()),

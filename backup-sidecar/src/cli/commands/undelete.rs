@@ -40,13 +40,20 @@ pub(super) async fn run(args: UndeleteArgs) -> anyhow::Result<()> {
     } else {
         print_text(&report, args.dry_run, &store.name())?;
     }
-    match report.lost.first() {
-        Some((_, id)) => bail!(
+    if let Some((_, id)) = report.lost.first() {
+        bail!(
             "{} cannot be brought back because the data was deleted permanently, such as {id}",
             counted(report.lost.len(), "backup")
-        ),
-        None => Ok(()),
+        );
     }
+    if report.objects > 0 {
+        output::hint(if args.dry_run {
+            "nothing was changed; to bring these back, run it again without --dry-run"
+        } else {
+            "all of these are back; next, check them with `verify --all`"
+        });
+    }
+    Ok(())
 }
 
 fn print_json(report: &Report, is_dry_run: bool) -> anyhow::Result<()> {

@@ -1,6 +1,7 @@
 //! `verify`: reads backups and the change log after them, checks every byte and stores the results.
 
 mod log;
+mod summary;
 mod unrecorded;
 
 use std::collections::BTreeMap;
@@ -17,6 +18,7 @@ use crate::retention::how_to_retire;
 use crate::terminal::output;
 use crate::terminal::progress::Bar;
 use log::{Extent, LogState, log_of, replaced_at, warn_of_unknown_runs};
+use summary::Summary;
 use unrecorded::warn_of_unrecorded;
 
 #[derive(Debug, clap::Args)]
@@ -42,7 +44,9 @@ pub(crate) struct VerifyArgs {
 
 pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
     if args.store.file.is_some() {
-        return verify_file(&args).await;
+        verify_file(&args).await?;
+        output::hint("verification passed: the file can be restored or imported");
+        return Ok(());
     }
     let opened = OpenStore::new(&args.store.of_store(), &args.scope).await?;
     let backups = match &args.id {
@@ -54,6 +58,7 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
     }
     let (mut results, mut bad, mut logs, mut timelines) =
         (Vec::new(), 0, Vec::new(), BTreeMap::new());
+    let mut summary = Summary::default();
     for backup in &backups {
         let finding = verify(&opened, backup, &args).await?;
         // Retention may delete a backup while `--all` reads for hours.
@@ -90,6 +95,7 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
                 line = format!("{line}\n  {}", after.message);
                 result = output::merged(result, json!({"logAfter": after}));
             }
+            summary.add(before.as_ref(), after.as_ref());
             logs.extend(before.into_iter().chain(after).map(|it| it.found));
         }
         bad += usize::from(is_bad);
@@ -115,6 +121,12 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
     {
         bail!("the folder {folder} cannot be read, so it was not verified");
     }
+    check_logs(&logs, args.change_log)?;
+    output::hint(summary.to_string());
+    Ok(())
+}
+
+fn check_logs(logs: &[LogState], is_log_required: bool) -> anyhow::Result<()> {
     ensure!(
         !logs.contains(&LogState::Failed),
         "the change log failed verification, or contradicts a backup; take a new backup, and run `list` to see what \
@@ -125,7 +137,7 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
         "the change log was not checked; fix the store or TMPDIR"
     );
     ensure!(
-        !args.change_log || logs.contains(&LogState::Good),
+        !is_log_required || logs.contains(&LogState::Good),
         "no change log is connected to a backup, so none was verified"
     );
     Ok(())

@@ -7,9 +7,11 @@ use archive::timeline::{Choice, Moment, Refusal, Timeline};
 
 use crate::base::error::{Error, Result};
 use crate::base::time::{now, seconds};
+use crate::inventory::catalog::Catalog;
 use crate::listing::reader::Reader;
 use crate::planning::caveats::inexact;
 use crate::planning::restore_plan::{Target, missing_after};
+use crate::planning::unlogged::period_at;
 
 /// Revisions in this range are probably Unix times: they span the years 2020 to 2033.
 const UNIX_TIMES: std::ops::Range<u64> = 1_577_836_800..2_000_000_000;
@@ -65,8 +67,21 @@ pub(super) fn reach(
 
 impl Reader {
     /// Turns a refusal into the error for users. Adds a hint if the revision is beyond all stored data and looks like a
-    /// Unix time.
-    pub(super) fn refusal_error(&self, refusal: &Refusal) -> Error {
+    /// Unix time, and names the revisions of a time at which the log was not running.
+    pub(super) async fn refusal_error(
+        &self,
+        refusal: &Refusal,
+        timeline: &Timeline,
+        catalog: &Catalog,
+    ) -> Error {
+        if let Refusal::NoMark { wanted, .. } = refusal {
+            for archive in catalog.archives() {
+                if let Some(period) = period_at(self, &archive, timeline, *wanted).await {
+                    let (name, time) = (self.source.name(), seconds(*wanted));
+                    return Error::NoBackup(format!("{name}: no change log covers {time}: {period}"));
+                }
+            }
+        }
         let hint = match refusal {
             // `after` is the nearest later revision that can be restored.
             Refusal::Revision { wanted, after: None, .. } if UNIX_TIMES.contains(wanted) => {

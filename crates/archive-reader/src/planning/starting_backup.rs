@@ -75,7 +75,10 @@ impl Reader {
                 let committed = self.source.manifest(&backup.archive, backup.id).await?;
                 Ok(StartingBackup { backup: backup.clone(), committed })
             }
-            None => Err(self.refusal_error(&choice.err().unwrap_or(Refusal::Nothing))),
+            None => {
+                let refusal = choice.err().unwrap_or(Refusal::Nothing);
+                Err(Box::pin(self.refusal_error(&refusal, timeline, catalog)).await)
+            }
         }
     }
 }

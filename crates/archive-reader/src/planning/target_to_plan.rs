@@ -24,6 +24,7 @@ use crate::planning::password_records::pieces_with_auth_state;
 use crate::planning::reachable_moment::{Fit, Reached, reach};
 use crate::planning::restore_plan::{RestorePlan, Target, missing_after};
 use crate::planning::starting_backup::StartingBackup;
+use crate::planning::unlogged;
 use crate::planning::warning::Code;
 
 impl Reader {
@@ -108,8 +109,13 @@ impl Reader {
         }
         // The starting backup is decided, so choose the changes in a timeline that has no other backup.
         let from_start = Timeline { snapshots: vec![from_manifest], logs: timeline.logs.clone() };
-        let Reached { choice, moment: reached, fit } =
-            reach(&from_start, target, moment).map_err(|refusal| self.refusal_error(&refusal))?;
+        let Reached { choice, moment: reached, fit } = match reach(&from_start, target, moment) {
+            Ok(reached) => reached,
+            Err(refusal) => {
+                let explaining = self.refusal_error(&refusal, &timeline, &candidates.catalog);
+                return Err(Box::pin(explaining).await);
+            }
+        };
         let mut plan = RestorePlan::alone(target, backup.archive.clone(), committed);
         plan.revision = choice.revision;
         // The joint is a revision and a hash by which the restore checks that the pieces continue this backup.
@@ -140,6 +146,7 @@ impl Reader {
             (Fit::AsRequested, Some(damage)) => Some(missing_after(plan.revision, &damage)),
             (Fit::AsRequested, None) => why_inexact,
         };
+        Box::pin(unlogged::note(self, &mut plan, &timeline)).await;
         // A run is what the log's writer stored after one start. Folders that could not be listed may hide data.
         let runs = log.map_or(&[][..], |log| &log.runs);
         unreadable_folders::note(&mut plan, reached, runs, &self.source.skipped_folders());
