@@ -319,7 +319,8 @@ impl Trial<'_> {
         let time = logged.unwrap_or(self.plan.manifest.started);
         let age = SignedDuration::from_secs(Timestamp::now().duration_since(time).as_secs().max(0));
         format!(
-            "the restored state is empty: it is revision {revision} as of {time:.0}, {age:#} before this drill"
+            "the restore worked; etcd had no keys then, so the restored state is empty: it is revision {revision} as of \
+             {time:.0}, {age:#} before this drill"
         )
     }
 }
