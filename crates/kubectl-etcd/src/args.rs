@@ -42,6 +42,10 @@ pub(crate) struct Connection {
 pub(crate) enum Command {
     /// Show members, backups, the restorable range, the last drill and what needs attention
     Status(StatusArgs),
+    /// Show the question that the operator is waiting on, and record your answer
+    Resolve(ResolveArgs),
+    /// Run etcdctl as root against the cluster or one member
+    Ctl(CtlArgs),
     /// Take a backup now, and wait until it is stored
     Backup(BackupArgs),
     /// Restore the newest backup on trial now, and wait for the result
@@ -87,6 +91,33 @@ pub(crate) struct StatusArgs {
     /// Exit with 1 if anything needs attention
     #[arg(long)]
     pub strict: bool,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct ResolveArgs {
+    /// The name of the Cluster
+    pub cluster: String,
+
+    /// The name of a choice, to record it without being asked
+    pub choice: Option<String>,
+
+    /// Print the questions and the recorded choice in this format
+    #[arg(short, long, value_name = "FORMAT")]
+    pub output: Option<Format>,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct CtlArgs {
+    /// The name of the Cluster
+    pub cluster: String,
+
+    /// Talk only to the member in this pod
+    #[arg(long, value_name = "POD")]
+    pub member: Option<String>,
+
+    /// The arguments of etcdctl
+    #[arg(last = true, required = true)]
+    pub args: Vec<String>,
 }
 
 /// For commands that start something and follow it.
@@ -273,6 +304,18 @@ mod tests {
         };
         assert_eq!(connection.namespace, None);
         assert_eq!(args.args, ["secret/db", "-n", "shop"]);
+    }
+
+    #[test]
+    fn etcdctl_gets_everything_after_two_dashes() {
+        let Args { command: Command::Ctl(args), connection } =
+            parsed("e ctl kv -n shop --member kv-0001 -- put -n --context=x --member -h -- -1")
+        else {
+            unreachable!()
+        };
+        assert_eq!((connection.namespace.as_deref(), connection.context), (Some("shop"), None));
+        assert_eq!(args.member.as_deref(), Some("kv-0001"));
+        assert_eq!(args.args, ["put", "-n", "--context=x", "--member", "-h", "--", "-1"]);
     }
 
     #[test]

@@ -13,7 +13,7 @@ use kube::api::ListParams;
 use crate::args::{Args, Connection};
 use crate::installation::{self, Installation};
 use crate::kubernetes::Kubernetes;
-use crate::output;
+use crate::{output, resolve};
 
 /// Cobra's directive that no file names are offered.
 const NO_FILES: &str = ":4";
@@ -35,6 +35,10 @@ pub(crate) fn script(shell: clap_complete::Shell) -> Result<()> {
 
 pub(crate) async fn run(mut words: Vec<String>) -> Result<()> {
     let last = words.pop().unwrap_or_default();
+    // What follows belongs to another program, which may take files.
+    if words.iter().any(|word| word == "--") {
+        return output::line(":0");
+    }
     let mut root = Args::command();
     root.build();
     let verb = words.iter().find_map(|word| root.find_subcommand(word));
@@ -51,11 +55,13 @@ pub(crate) async fn run(mut words: Vec<String>) -> Result<()> {
     };
     let is_value =
         |index: usize| index.checked_sub(1).and_then(|it| words.get(it)).and_then(takes_value);
-    let positional = words
+    let positional: Vec<_> = words
         .iter()
         .enumerate()
-        .filter(|(index, word)| !word.starts_with('-') && is_value(*index).is_none());
-    let candidates: Vec<String> = match (is_value(words.len()), positional.count()) {
+        .filter(|(index, word)| !word.starts_with('-') && is_value(*index).is_none())
+        .map(|(_, word)| word.as_str())
+        .collect();
+    let candidates: Vec<String> = match (is_value(words.len()), positional.as_slice()) {
         (Some(flag), _) if FILES.contains(&flag.get_id().as_str()) => {
             return output::line(":0");
         }
@@ -67,21 +73,22 @@ pub(crate) async fn run(mut words: Vec<String>) -> Result<()> {
             .filter_map(clap::Arg::get_long)
             .map(|long| format!("--{long}"))
             .collect(),
-        (None, 0) => root.get_subcommands().map(|it| it.get_name().to_owned()).collect(),
-        (None, 1) => {
-            let listed =
-                tokio::time::timeout(Duration::from_secs(3), Box::pin(targets(&words, &last)))
-                    .await;
-            listed.ok().and_then(Result::ok).unwrap_or_default()
-        }
+        (None, []) => root.get_subcommands().map(|it| it.get_name().to_owned()).collect(),
+        (None, [_]) => promptly(Box::pin(targets(&words, &last))).await,
+        (None, ["resolve", cluster]) => promptly(Box::pin(choices(&words, cluster))).await,
         (None, _) => Vec::new(),
     };
     candidates.iter().filter(|it| it.starts_with(&last)).try_for_each(|it| output::line(it))?;
     output::line(NO_FILES)
 }
 
-/// The user may have the right to list only one of the two kinds.
-async fn targets(words: &[String], typed: &str) -> Result<Vec<String>> {
+/// Offers nothing if Kubernetes fails or is slow.
+async fn promptly(listing: impl Future<Output = Result<Vec<String>>>) -> Vec<String> {
+    let listed = tokio::time::timeout(Duration::from_secs(3), listing).await;
+    listed.ok().and_then(Result::ok).unwrap_or_default()
+}
+
+async fn connect(words: &[String]) -> Result<Kubernetes> {
     let value = |flags: &[&str]| {
         let mut split = words.iter().flat_map(|word| word.splitn(2, '='));
         split.find(|word| flags.contains(word)).and_then(|_| split.next()).map(str::to_owned)
@@ -89,7 +96,16 @@ async fn targets(words: &[String], typed: &str) -> Result<Vec<String>> {
     let (namespace, context) = (value(&["-n", "--namespace"]), value(&["--context"]));
     let connection =
         Connection { namespace, context, kubeconfig: value(&["--kubeconfig"]).map(Into::into) };
-    let kubernetes = Kubernetes::connect(&connection).await?;
+    Kubernetes::connect(&connection).await
+}
+
+async fn choices(words: &[String], cluster: &str) -> Result<Vec<String>> {
+    resolve::choices(&connect(words).await?, cluster).await
+}
+
+/// The user may have the right to list only one of the two kinds.
+async fn targets(words: &[String], typed: &str) -> Result<Vec<String>> {
+    let kubernetes = connect(words).await?;
     let (clusters, installations) =
         tokio::join!(Box::pin(clusters(&kubernetes)), Box::pin(Installation::all(&kubernetes)));
     let mut names = clusters.unwrap_or_default();

@@ -2,12 +2,14 @@
 //!
 //! It opens no store and no connection to etcd. It reads and creates our custom resources, and runs the commands about
 //! stored data in the cluster's backup sidecar, which has the credentials. For an installation of the chart
-//! `etcd-backup`, its pod takes the sidecar's place, and no custom resource is needed.
+//! `etcd-backup`, its pod takes the sidecar's place, and no custom resource is needed. `ctl` leaves the connection to
+//! etcd to etcdctl.
 
 mod args;
 mod backup;
 mod complete;
 mod connection;
+mod ctl;
 mod deltas;
 mod drill;
 mod encryption_config;
@@ -15,6 +17,7 @@ mod in_sidecar;
 mod installation;
 mod kubernetes;
 mod output;
+mod resolve;
 mod restore;
 mod sidecar;
 mod status;
@@ -54,6 +57,8 @@ async fn run(args: Args) -> Result<()> {
     let in_sidecar = async |verb, it| Box::pin(in_sidecar::run(&connect().await?, verb, it)).await;
     match &args.command {
         Command::Status(it) => Box::pin(status::run(&connect().await?, it)).await,
+        Command::Resolve(it) => Box::pin(resolve::run(&connect().await?, it)).await,
+        Command::Ctl(it) => Box::pin(ctl::run(&connect().await?, it)).await,
         Command::Backup(it) => Box::pin(backup::run(&connect().await?, it)).await,
         Command::Drill(it) => Box::pin(drill::run(&connect().await?, it)).await,
         Command::History(it) => in_sidecar("history", it).await,

@@ -6,6 +6,8 @@
 mod deletion;
 #[path = "mock_server/installation.rs"]
 mod installation;
+#[path = "mock_server/resolve.rs"]
+mod resolve;
 
 use std::process::Stdio;
 use std::sync::{Arc, Mutex};
@@ -193,6 +195,8 @@ struct Prepared {
     /// An HTTP status or an exit code.
     code: u16,
     body: String,
+    /// It is forgotten after its first use.
+    is_once: bool,
 }
 
 impl Mock {
@@ -239,7 +243,13 @@ impl Mock {
 
     fn prepare(&self, parts: &str, code: u16, body: &Value) {
         let body = body.as_str().map_or_else(|| body.to_string(), str::to_owned);
-        self.server.prepared.lock().unwrap().push(Prepared { parts: parts.into(), code, body });
+        let answer = Prepared { parts: parts.into(), code, body, is_once: false };
+        self.server.prepared.lock().unwrap().push(answer);
+    }
+
+    fn prepare_once(&self, parts: &str, code: u16, body: &Value) {
+        let answer = Prepared { parts: parts.into(), code, body: body.to_string(), is_once: true };
+        self.server.prepared.lock().unwrap().push(answer);
     }
 
     fn seen(&self) -> String {
@@ -253,8 +263,10 @@ impl Server {
     }
 
     fn prepared(&self, request: &str) -> Option<Prepared> {
-        let matches = |it: &&Prepared| it.parts.split(' ').all(|part| request.contains(part));
-        self.prepared.lock().unwrap().iter().rfind(matches).cloned()
+        let matches = |it: &Prepared| it.parts.split(' ').all(|part| request.contains(part));
+        let mut all = self.prepared.lock().unwrap();
+        let index = all.iter().rposition(matches)?;
+        Some(if all[index].is_once { all.remove(index) } else { all[index].clone() })
     }
 
     /// Returns `None` if the client leaves early.

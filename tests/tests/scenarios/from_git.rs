@@ -5,7 +5,7 @@ mod same_cluster;
 mod site;
 
 use anyhow::{Context, Result, ensure};
-use api::annotations::{SOURCE_STOPPED, START_EMPTY, TAKE_OVER};
+use api::annotations::SOURCE_STOPPED;
 use api::condition::STORAGE_READY;
 use api::v1beta1::Phase;
 use serde_json::{Value, json};
@@ -42,14 +42,16 @@ async fn one_manifest_starts_empty_and_then_survives_three_losses() -> Result<()
         let keys = site.write(&second).await?;
         site.lose(&second).await?;
         let third = site.apply("kv", &encrypted).await?;
-        site.follow_advice(&third, SOURCE_STOPPED).await?;
+        sandbox.resolve(&third, "source-stopped").await?;
         has(&third, &keys).await?;
 
         sandbox.say("lost again");
         let keys = site.write(&third).await?;
         site.lose(&third).await?;
         let fourth = site.apply("kv", &encrypted).await?;
-        site.follow_advice(&fourth, SOURCE_STOPPED).await?;
+        sandbox.offers(&fourth, "source-stopped").await?;
+        // Without the plugin.
+        site.kubectl(&format!("annotate clusters.etcd/kv {SOURCE_STOPPED}={}", fourth.uid)).await?;
         has(&fourth, &keys).await
     })
     .await
@@ -81,7 +83,9 @@ async fn nothing_starts_or_is_generated_unless_every_store_is_known_to_be_empty(
         for (cluster, words) in &waiting {
             site.waits(cluster, words).await?;
         }
-        Ok(())
+        let (remains, _) = waiting.last().context("no cluster")?;
+        sandbox.resolve(remains, "start-empty").await?;
+        wait_for_event(sandbox, "StartingEmpty", "remains").await
     })
     .await
 }
@@ -97,7 +101,7 @@ async fn a_store_that_is_down_is_waited_for_and_wait_needs_consent_to_start_empt
         cluster.change(json!({"restore": {"ifNoBackup": "Wait"}})).await?;
         site.bucket.server().restart().await;
         site.waits(&cluster, "ifNoBackup is Wait").await?;
-        site.follow_advice(&cluster, START_EMPTY).await?;
+        sandbox.resolve(&cluster, "start-empty").await?;
         cluster.ready(1).await.map(drop)
     })
     .await
@@ -172,7 +176,7 @@ async fn still_writing(site: &Site<'_>) -> Result<()> {
     })
     .await?;
     site.waits(&new, &old.uid).await?;
-    site.follow_advice(&new, SOURCE_STOPPED).await?;
+    site.sandbox.resolve(&new, "source-stopped").await?;
     has(&new, &keys).await
 }
 
@@ -185,7 +189,7 @@ async fn with_kept_volumes(site: &Site<'_>) -> Result<()> {
     site.lose(&old).await?;
     let new = site.apply("kept", &changes).await?;
     site.waits(&new, "newer data than any backup").await?;
-    site.follow_advice(&new, TAKE_OVER).await?;
+    site.sandbox.resolve(&new, "take-over").await?;
     has(&new, &keys).await?;
     let restored = Box::pin(new.status()).await?.last_restore;
     ensure!(restored.is_none(), "the volume was not used: {restored:?}");

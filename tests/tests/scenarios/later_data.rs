@@ -84,8 +84,7 @@ async fn old_volumes_are_reported_and_a_recreated_backup_keeps_its_data() -> Res
         sandbox.say(&message);
         ensure!(message.contains("took over volumes at revision 3"), "{message}");
         has_value(&new, "night").await?;
-        let command = message.split('`').nth(3).context("no second command")?;
-        sandbox.kubectl(&command.split_whitespace().skip(1).collect::<Vec<_>>(), "").await?;
+        sandbox.resolve(&new, "ignore-later-data").await?;
         new.until("the condition ends", TIMEOUT, has_no_condition).await?;
 
         until("all backups are found, and the final one is listed", TIMEOUT, async || {

@@ -12,8 +12,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use api::v1beta1::{BackupStatus, ClusterStatus, Phase, RestoreCause};
 use k8s_openapi::api::core::v1::{Pod, Service};
-use kube::api::{Patch, PatchParams};
-use kube::{Api, ResourceExt};
+use kube::ResourceExt;
 use serde_json::json;
 use tests::keys::{same, until_revision};
 use tests::scenario::{
@@ -30,8 +29,6 @@ use crate::watches::Watches;
 
 /// Revisions after a restore are higher than this.
 const LEAP: i64 = 1_000_000_000;
-/// The annotation with which a user approves a recovery, as the documentation has it.
-const APPROVAL: &str = "etcd.coreos.com/recover";
 
 /// Waits until a recovery is finished and all members are ready, and returns the status.
 pub async fn recovered(
@@ -255,8 +252,7 @@ async fn all_damaged(sandbox: &Sandbox, store: &BackupStore, cluster: &TestClust
     Ok(())
 }
 
-/// With `quorumLoss: Manual` the status has the plan of the recovery, and a user approves it with the value
-/// that the message names.
+/// With `quorumLoss: Manual` the status has the plan of the recovery, and a user approves it.
 async fn manual(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()> {
     cluster.change(json!({"recovery": {"quorumLoss": "Manual"}})).await?;
     cluster.client().await?.put(b"fill/for-approval", b"1").await?;
@@ -264,34 +260,22 @@ async fn manual(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()> {
     let before = keys(cluster).await?;
     let ready = cluster.ready(1).await?;
     kill_all(cluster, &ready.pods).await?;
-    let value = wait_for_plan(sandbox, cluster).await?;
+    wait_for_plan(sandbox, cluster).await?;
     holds_for("no pod is created", Duration::from_secs(8), async || {
         ensure!(cluster.pods().await?.is_empty(), "a pod was created");
         Ok(())
     })
     .await?;
-    approve(sandbox, cluster, &value).await?;
+    sandbox.resolve(cluster, "recover").await?;
     recovered_since(sandbox, cluster, &ready).await?;
     same_keys(cluster, &before).await
 }
 
-/// Waits until the status has the plan, and returns the value that approves it.
-async fn wait_for_plan(sandbox: &Sandbox, cluster: &TestCluster) -> Result<String> {
-    let status = cluster
-        .until("the plan", TIMEOUT, |status| {
-            let message = status.message.as_deref().unwrap_or_default();
-            status.phase == Some(Phase::QuorumLost) && message.contains(APPROVAL)
-        })
-        .await?;
-    let message = status.message.unwrap_or_default();
+/// Waits until the recovery asks for approval.
+async fn wait_for_plan(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()> {
+    sandbox.offers(cluster, "recover").await?;
+    let message = cluster.phase(Phase::QuorumLost).await?.message.unwrap_or_default();
     sandbox.say(&message);
-    let wanted = message.split(&format!("{APPROVAL}=")).nth(1).context("no value")?;
-    Ok(wanted.split('`').next().context("no end")?.to_owned())
-}
-
-async fn approve(sandbox: &Sandbox, cluster: &TestCluster, value: &str) -> Result<()> {
-    let clusters: Api<api::v1beta1::Cluster> = sandbox.api();
-    let patch = json!({"metadata": {"annotations": {APPROVAL: value}}});
-    let patch = Patch::Merge(patch);
-    request(clusters.patch(&cluster.name, &PatchParams::default(), &patch)).await.map(drop)
+    ensure!(message.contains("kubectl etcd resolve"), "{message}");
+    Ok(())
 }

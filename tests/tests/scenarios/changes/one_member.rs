@@ -86,14 +86,13 @@ async fn turn_tls_on(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()> {
 }
 
 async fn turn_tls_off(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()> {
-    let approval = format!("{ALLOW_PLAIN_CLIENTS}={}", cluster.uid);
     cluster.change(json!({"TLS": auto_tls("Allow")})).await?;
-    reports(cluster, TLS_READY, reason::APPROVAL_REQUIRED, &approval).await?;
+    reports(cluster, TLS_READY, reason::APPROVAL_REQUIRED, "kubectl etcd resolve").await?;
     refuses(cluster, json!({"TLS": null}), "TLS cannot be turned off until").await?;
     cluster.ready(1).await?;
     serves_only_tls(cluster).await?;
 
-    sandbox.kubectl(&["annotate", "etcd/kv", &approval], "").await?;
+    sandbox.resolve(cluster, "allow-plain-clients").await?;
     settled(sandbox, cluster, TlsMode::Both, Some(STORAGE_CLASS)).await?;
     let is_approved = cluster.get().await?.annotations().contains_key(ALLOW_PLAIN_CLIENTS);
     ensure!(!is_approved, "the approval could open the cluster a second time");

@@ -1,7 +1,7 @@
 //! Release 28d06b8e knows none of these changes. With its operator or its CRD, the new fields must do no harm.
 
 use anyhow::{Context, Result, ensure};
-use api::annotations::{ALLOW_PLAIN_CLIENTS, REQUESTED_VOLUME, TLS_MODE};
+use api::annotations::{REQUESTED_VOLUME, TLS_MODE};
 use api::cluster::Cluster;
 use api::condition::{TLS_READY, reason};
 use api::current::TlsMode::Plain;
@@ -44,7 +44,8 @@ async fn its_operator_allows_no_change_and_the_upgrade_restarts_no_member() -> R
         for key in [TLS_MODE, REQUESTED_VOLUME] {
             ensure!(claim.annotations().contains_key(key), "the PVC lacks {key}");
         }
-        reports(&secure, TLS_READY, reason::APPROVAL_REQUIRED, ALLOW_PLAIN_CLIENTS).await?;
+        reports(&secure, TLS_READY, reason::APPROVAL_REQUIRED, "kubectl etcd resolve").await?;
+        sandbox.offers(&secure, "allow-plain-clients").await?;
         let writer = plain.writer();
         writer.wait_for_puts(200).await?;
         let (was, is) = (fingerprints(&plain_pods), fingerprints(&plain.ready(1).await?.pods));

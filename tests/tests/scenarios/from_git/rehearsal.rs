@@ -5,7 +5,6 @@
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use api::annotations::{DECLINE_DATA, RESTORE_FROM};
 use api::condition::{LATER_DATA, REBUILDABLE, reason};
 use etcd::KeyValue;
 use serde_json::{Value, json};
@@ -30,8 +29,8 @@ async fn a_rebuild_after_a_rehearsal_waits_for_one_choice() -> Result<()> {
 
         let chosen = site.apply("kv", &[]).await?;
         site.waits(&chosen, "several clusters have written").await?;
-        let choice = format!("{RESTORE_FROM}={}/{}", chosen.uid, production.uid);
-        site.kubectl(&format!("annotate etcd kv {choice}")).await?;
+        let source = production.uid.get(..8).context("the UID is too short")?;
+        sandbox.resolve(&chosen, &format!("restore-from-{source}")).await?;
         has(&chosen, &keys).await?;
         Box::pin(returns_unaided(&site, &chosen, &keys, &[])).await
     })
@@ -55,8 +54,7 @@ async fn production_is_warned_of_a_rehearsal_and_can_decline_it() -> Result<()> 
         site.apply("kv", &encrypted).await?;
         let warning = production.condition(LATER_DATA).await?;
         ensure!(warning.reason == reason::OTHER_DATA, "{warning:?}");
-        let command = warning.message.split('`').find(|it| it.contains(DECLINE_DATA));
-        site.kubectl(command.unwrap_or_default().trim_start_matches("kubectl")).await?;
+        sandbox.resolve(&production, "decline-data").await?;
         Box::pin(printed_command_passes(sandbox, &production, folder.path())).await?;
         Box::pin(returns_unaided(&site, &production, &keys, &encrypted)).await
     })
@@ -74,12 +72,13 @@ async fn is_reported_without_if_no_backup(
         let conditions = production.status().await?.conditions;
         let is_reported = conditions.iter().any(|it| {
             let is_current = it.type_ == REBUILDABLE && it.observed_generation == generation;
-            is_current && it.status != "True" && it.message.contains(DECLINE_DATA)
+            is_current && it.status != "True" && it.message.contains("kubectl etcd resolve")
         });
         let has_later_data = conditions.iter().any(|it| it.type_ == LATER_DATA);
         Ok(Poll::ready_if(is_reported && !has_later_data, || format!("{conditions:?}")))
     })
     .await?;
+    sandbox.offers(production, "decline-data").await?;
     Box::pin(forecasts(sandbox, "kv", &[("Kubernetes", "Unproven")])).await.map(drop)
 }
 

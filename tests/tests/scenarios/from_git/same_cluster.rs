@@ -1,7 +1,6 @@
 //! A rebuild brings back the same cluster, or says what differs.
 
 use anyhow::{Context, Result, ensure};
-use api::annotations::ALLOW_PLAIN_CLIENTS;
 use api::condition::{AUTH_READY, READY, REBUILDABLE, STALLED, STORAGE_READY, reason};
 use api::labels;
 use etcd::User;
@@ -31,7 +30,7 @@ async fn a_manifest_without_version_and_tls_gets_the_old_version_and_needs_appro
         let new = site.apply("kv", &in_git).await?;
         new.condition(STALLED).await?;
         ensure!(new.pods().await?.is_empty(), "a member has started without TLS");
-        site.follow_advice(&new, ALLOW_PLAIN_CLIENTS).await?;
+        sandbox.resolve(&new, "allow-plain-clients").await?;
         has(&new, &keys).await?;
         let version = new.status().await?.current_version;
         ensure!(version.as_deref() == Some("3.7.3"), "{version:?}");

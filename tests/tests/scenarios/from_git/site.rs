@@ -83,22 +83,6 @@ impl<'a> Site<'a> {
         self.kubectl(&delete).await.map(drop)
     }
 
-    /// Runs the command for this annotation that the cluster's message offers.
-    pub(super) async fn follow_advice(
-        &self,
-        cluster: &TestCluster,
-        annotation: &str,
-    ) -> Result<()> {
-        let command = until(&format!("advice to set {annotation}"), TIMEOUT, async || {
-            let message = cluster.status().await?.message.unwrap_or_default();
-            let mut commands = message.split('`').filter_map(|it| it.strip_prefix("kubectl "));
-            let command = commands.find(|it| it.contains(annotation)).map(str::to_owned);
-            Ok(command.map_or_else(|| Poll::Pending(message.clone()), Poll::Ready))
-        })
-        .await?;
-        self.kubectl(&command).await.map(drop)
-    }
-
     /// Waits for these words in the message. Checks that there is no member, and no generated key, CA or password.
     pub(super) async fn waits(&self, cluster: &TestCluster, words: &str) -> Result<()> {
         Box::pin(reported(cluster, words)).await?;

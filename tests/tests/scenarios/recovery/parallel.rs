@@ -6,7 +6,7 @@ use etcd::KeyValue;
 use serde_json::json;
 use tests::scenario::{BackupStore, Sandbox, TIMEOUT, TestCluster};
 
-use super::{approve, recovered, wait_for_plan};
+use super::{recovered, wait_for_plan};
 use crate::data::{backup_of, filled_in, keys, kill_all, same_keys};
 
 /// One cluster recovers by itself, one after an approval, and one has a store that does not answer.
@@ -29,8 +29,8 @@ async fn while_one_store_does_not_answer_the_others_that_lost_everything_are_bac
             kill_all(cluster, &cluster.pods().await?).await?;
         }
         is_back(sandbox, &plain).await?;
-        let value = wait_for_plan(sandbox, &manual.0).await?;
-        approve(sandbox, &manual.0, &value).await?;
+        wait_for_plan(sandbox, &manual.0).await?;
+        sandbox.resolve(&manual.0, "recover").await?;
         is_back(sandbox, &manual).await?;
 
         let waits = |status: &ClusterStatus| {

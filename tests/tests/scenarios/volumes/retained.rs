@@ -79,11 +79,8 @@ async fn a_restored_namespace_gets_its_data_back_by_the_command_in_the_message()
         sandbox.say("the objects are restored");
 
         let new = sandbox.cluster("kv", spec).await?;
-        let status = not_started(&new).await?;
-        let message = status.message.context("no message")?;
-        let mut command = message.split('`').nth(1).context("no command")?.split_whitespace();
-        ensure!(command.next() == Some("kubectl"), "{message}");
-        sandbox.kubectl(&command.collect::<Vec<_>>(), "").await?;
+        not_started(&new).await?;
+        sandbox.resolve(&new, "take-over").await?;
         let after = new.ready(3).await?;
         ensure!(after.list.cluster_id == before.list.cluster_id, "it is another etcd cluster");
         ensure!(after.names() == before.names(), "{:?}", after.names());

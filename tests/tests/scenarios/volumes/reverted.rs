@@ -3,10 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
-use api::annotations::RECOVER_FROM;
 use api::condition::{BACKUP_HEALTHY, reason};
 use api::objects::data_claim;
-use api::v1beta1::{Backup, ClusterStatus, Phase};
+use api::v1beta1::{Backup, Phase};
 use kube::ResourceExt;
 use serde_json::json;
 use tests::scenario::{
@@ -27,11 +26,11 @@ async fn a_revert_is_reported_and_the_recovery_waits_for_a_choice() -> Result<()
             backup_now(sandbox, "present").await?.status.and_then(|it| it.id).context("no ID")?;
 
         sandbox.kubectl(&["delete", "pvc,pod", "--now", "--wait=false", "-l", MEMBERS], "").await?;
-        let asks =
-            |it: &ClusterStatus| it.message.as_ref().is_some_and(|it| it.contains(RECOVER_FROM));
-        let waiting = cluster.until("the recovery waits", TIMEOUT, asks).await?;
+        let choice = format!("recover-from-{id}");
+        sandbox.offers(&cluster, &choice).await?;
+        let waiting = cluster.status().await?;
         ensure!(waiting.recoveries == 0, "{waiting:?}");
-        sandbox.kubectl(&["annotate", "etcd/kv", &format!("{RECOVER_FROM}={id}")], "").await?;
+        sandbox.resolve(&cluster, &choice).await?;
         recovered(sandbox, &cluster, 1).await?;
         Box::pin(is_healthy_with(&cluster, b"newest")).await
     })
