@@ -215,12 +215,8 @@ fn runs(pod: &Pod, container: &str) -> bool {
 }
 
 fn outcome(status: Status) -> Result<()> {
-    if status.status.as_deref() == Some("Success") {
-        return Ok(());
-    }
-    let causes = status.details.and_then(|details| details.causes).unwrap_or_default();
-    let code = causes.iter().find(|cause| cause.reason.as_deref() == Some("ExitCode"));
-    match code.and_then(|cause| cause.message.as_ref()?.parse::<u8>().ok()) {
+    match streams::exit_code(&status) {
+        Some(0) => Ok(()),
         Some(code @ (1 | 2)) => Err(Exited(code).into()),
         Some(code) => bail!(
             "the command was killed in the sidecar (exit code {code}), so its output is incomplete; try again, and \

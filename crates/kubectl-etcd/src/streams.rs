@@ -21,7 +21,7 @@ const PING: Duration = Duration::from_secs(5);
 /// Five minutes. A server does not answer while the command leaves its input unread.
 const MAX_UNANSWERED_PINGS: u32 = 60;
 const BUFFER: usize = 64 << 10;
-const BROKEN: &str = "the connection to the sidecar broke, so the output is incomplete; try again";
+const BROKEN: &str = "the connection to the pod broke, so the output is incomplete; try again";
 
 const STDIN: u8 = 0;
 const STDOUT: u8 = 1;
@@ -75,6 +75,16 @@ pub(crate) async fn exec(
     }
 }
 
+/// The exit code in the result of [`exec`], if the command has run.
+pub(crate) fn exit_code(status: &Status) -> Option<u8> {
+    if status.status.as_deref() == Some("Success") {
+        return Some(0);
+    }
+    let causes = status.details.as_ref()?.causes.as_ref()?;
+    let cause = causes.iter().find(|cause| cause.reason.as_deref() == Some("ExitCode"))?;
+    cause.message.as_ref()?.parse().ok().filter(|code| *code != 0)
+}
+
 /// Relays a local connection to the one port of a port forwarding, until either side closes.
 pub(crate) async fn forward(
     connection: Connection,
@@ -106,8 +116,8 @@ async fn feed(input: Input, sender: &mpsc::Sender<Vec<u8>>, can_close: bool) -> 
         Input::Terminal => Box::pin(tokio::io::stdin()),
         Input::File(reader) if can_close => reader,
         Input::File(_) => bail!(
-            "cannot send a file to the sidecar, because the API server or a proxy before it does not support \
-             v5.channel.k8s.io; connect without that proxy, or run etcd-backup-sidecar on this machine"
+            "cannot send the input to the pod, because the API server or a proxy before it does not support \
+             v5.channel.k8s.io; connect without that proxy, or run the program on this machine"
         ),
     };
     send_all(&mut reader, STDIN, sender).await.context("cannot read the input")?;

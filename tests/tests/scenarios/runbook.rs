@@ -8,6 +8,7 @@ mod page;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use api::v1beta1::Phase;
 use serde_json::{Value, json};
 use testbed::s3::{ACCESS_KEY, SECRET_KEY};
 use tests::localkube::workspace;
@@ -44,7 +45,7 @@ macro_rules! scenarios {
     };
 }
 
-scenarios!(backups, members, quorum, space);
+scenarios!(backups, crash, members, quorum, space);
 
 #[test]
 fn every_block_of_commands_has_a_scenario() -> Result<()> {
@@ -52,8 +53,7 @@ fn every_block_of_commands_has_a_scenario() -> Result<()> {
     ensure!(outages.scenarios.keys().eq(SCENARIOS), "outages.yaml has other scenarios");
     let steps = outages.scenarios.values().flat_map(|outage| &outage.steps);
     let pasted = steps.filter_map(|step| step.paste.as_ref());
-    let places = pasted.chain(&outages.functions).chain(&outages.untested);
-    let covered: Vec<_> = places.map(|place| page.find(place)).collect::<Result<_>>()?;
+    let covered: Vec<_> = pasted.map(|place| page.find(place)).collect::<Result<_>>()?;
     for (heading, file) in &outages.elsewhere {
         let code = read(&format!("tests/tests/scenarios/{file}"))?;
         ensure!(code.contains(&format!("steps(RUNBOOK, {heading:?})")), "{file} lacks {heading}");
@@ -92,14 +92,11 @@ async fn rehearse(name: &str, example: Example) -> Result<()> {
     Sandbox::run(&format!("{name}-{example:?}").to_lowercase(), async |sandbox| {
         let mut bucket = Box::pin(create(sandbox, example, &outage.spec)).await?;
         let endpoint = bucket.as_mut().map(|it| format!("endpoint={}", it.server().endpoint()));
-        let mut profile = vec![
+        let profile = [
             format!("namespace={} {}", sandbox.namespace(), endpoint.unwrap_or_default()),
             format!("export AWS_ACCESS_KEY_ID={ACCESS_KEY} AWS_SECRET_ACCESS_KEY={SECRET_KEY}"),
             read("tests/tests/scenarios/runbook/checks.sh")?,
         ];
-        for place in &outages.functions {
-            profile.push(page.find(place)?.text.clone());
-        }
         let folder = tempfile::tempdir()?;
         std::fs::write(folder.path().join("profile"), profile.join("\n"))?;
         let start = format!("cd '{}'; . ./profile", folder.path().display());
@@ -142,11 +139,16 @@ async fn create(sandbox: &Sandbox, example: Example, patch: &Value) -> Result<Op
         }
     };
     production::merge(&mut spec, patch);
+    let has_backups = spec.get("backup").is_some();
     let cluster = sandbox.cluster("kv", spec).await?;
     if example == Example::Checklist {
         switch_on(&cluster).await?;
     }
-    cluster.until("any revision can be restored", TIMEOUT, is_logged).await?;
+    if has_backups {
+        cluster.until("any revision can be restored", TIMEOUT, is_logged).await?;
+    } else {
+        cluster.phase(Phase::Running).await?;
+    }
     Ok(bucket)
 }
 

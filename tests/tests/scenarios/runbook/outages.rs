@@ -11,12 +11,8 @@ use super::page::{Page, Place};
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Outages {
-    /// Blocks that define shell functions. Every step has them.
-    pub(super) functions: Vec<Place>,
     /// Headings whose commands another scenario runs, with its file.
     pub(super) elsewhere: BTreeMap<String, String>,
-    /// Blocks that cannot run on the local Kubernetes.
-    pub(super) untested: Vec<Place>,
     pub(super) scenarios: BTreeMap<String, Outage>,
 }
 

@@ -1,16 +1,8 @@
 # How the runbook's commands are tested. outages.rs describes the fields, and checks.sh has the functions.
-functions:
-  - [Run etcdctl, etcdctl_in()]
-  - [Without a quorum, etcdctl_via()]
-
 elsewhere:
   If the zone had a majority: nodes/zone_loss.rs
   When the zone returns: nodes/zone_loss.rs
   The old members were deleted: adoption/manual.rs
-
-untested:
-  # The nodes have no image with a shell. The page says that this is not tested.
-  - [A surviving member does not answer, busybox]
 
 scenarios:
   backups:
@@ -20,7 +12,9 @@ scenarios:
         until: phase_is Running; copy_certificates; client put greeting hello
       - paste: [Runbook, set-context]
         fill: {NAMESPACE: $namespace}
-      - paste: [Runbook, get etcd -o wide]
+      - paste: [Runbook, etcd status]
+        prints: [kv-0000]
+      - paste: [Runbook, get clusters.etcd -o wide]
         prints: [MESSAGE, 3/3]
       - paste: [Runbook, describe]
         prints: ["Conditions:", "[pod/etcd-operator-"]
@@ -71,16 +65,34 @@ scenarios:
       - paste: [etcd has gone back, --name present]
         fill: {--backup present: --backup present --yes}
         until: equal "$(field .status.recoveries)" 1; has_greeting
-      - run: kubectl get etcdbackup present -o jsonpath='{.status.id}' > id
-        paste: [etcd has gone back, recover-from]
-        fill: {BACKUP_ID: $(cat id)}
-        prints: [annotated]
 
       - run: |
           kubectl patch etcd kv --type=merge -p '{"metadata":{"finalizers":["example.com/never"]}}'
           kubectl delete etcd kv --wait=false
         paste: [A deletion hangs, finalizers]
         until: equal "$(kubectl get etcd -o name)" ''
+
+  crash:
+    spec: {size: 1, backup: null}
+    steps:
+      - *start
+      # One byte of the write-ahead log changes, in a record that is not the last.
+      - run: |
+          client put farewell goodbye
+          volume=$(kubectl get pvc data-kv-0000 -o jsonpath='{.spec.volumeName}')
+          wal=$(ls "$(kubectl get pv "$volume" -o jsonpath='{.spec.local.path}')"/data/member/wal/*.wal)
+          printf X | dd of="$wal" bs=1 conv=notrunc seek="$(grep -abo greeting "$wal" | head -1 | cut -d: -f1)"
+          kubectl delete --now pod kv-0000
+        until: test "$(kubectl get pod kv-0000 -o jsonpath='{.status.containerStatuses[0].restartCount}')" -ge 2
+      - paste: [The only member crashes, debug]
+      - paste: [The only member crashes, fetch]
+      - run: |
+          root=$(! has_tls || echo ',"auth":{"rootSecret":"kv-root"}')
+          echo "{\"apiVersion\":\"etcd.coreos.com/v1beta1\",\"kind\":\"Cluster\",\"metadata\":{\"name\":\"kv-new\"},\"spec\":$(field .spec)}" > copy.yaml
+          kubectl patch --local -f copy.yaml --type=merge -o yaml -p "{\"spec\":{\"backup\":{\"pv\":{\"volumeSizeInMB\":64}}$root}}" > kv-new.yaml
+        paste: [The only member crashes, --from-file]
+        fill: {snapshot.db: snapshot.db --yes}
+        until: equal "$(kubectl etcd ctl kv-new -- get farewell h --print-value-only | xargs)" 'goodbye hello'
 
   members:
     spec: {}
@@ -113,10 +125,10 @@ scenarios:
         run: echo plum | client user passwd root --interactive=false
       - paste: [The operator is locked out, rootSecret]
         fill: {PASSWORD: plum}
-        until: reason_is Degraded MembersHealthy; etcdctl_in kv-0000 user list
+        until: reason_is Degraded MembersHealthy; kubectl etcd ctl kv -- user list
       - only: Readme
         paste: [The operator is locked out, auth disable]
-        fill: {PASSWORD: plum}
+        fill: {--user=root: "--user=root:plum"}
         until: has_greeting
 
   quorum:
@@ -139,8 +151,8 @@ scenarios:
         fill: {INDEX: "3"}
         until: members_are kv-0000 kv-0001 kv-0002
       - run: change '{"paused":false}'
-        until: field .status.message | grep recover=kv-0001,kv-0002
-      - paste: [Approve a recovery, annotate]
+        until: field '.status.records.questions[*].choices[*].annotations' | grep kv-0001,kv-0002
+      - paste: [Approve a recovery, resolve]
       - paste: [Most nodes are dead, condition=Available]
         until: equal "$(field .status.recoveries)" 1; has_greeting
 
