@@ -24,7 +24,7 @@ spec:
       messageExpression: >-
         'this Cluster is protected from deletion. If you forced an apply or a sync, retry without force to see why the
         change is refused. To delete the Cluster on purpose, first run `kubectl -n ' + oldObject.metadata.namespace +
-        ' annotate etcd/' + oldObject.metadata.name + ' etcd.coreos.com/deletion-protection-`'
+        ' annotate clusters.etcd/' + oldObject.metadata.name + ' etcd.coreos.com/deletion-protection-`'
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

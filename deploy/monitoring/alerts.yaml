@@ -15,7 +15,7 @@ spec:
             severity: critical
           annotations:
             summary: "{{ $labels.namespace }}/{{ $labels.name }} does not serve its clients."
-            description: "`kubectl -n {{ $labels.namespace }} get etcd {{ $labels.name }} -o wide` shows the cause, and whether you must act."
+            description: "`kubectl -n {{ $labels.namespace }} get clusters.etcd/{{ $labels.name }} -o wide` shows the cause, and whether you must act."
             runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdclusterdown{{ end }}"
         - alert: EtcdClusterUnrecoverable
           expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="Unrecoverable",status="True"}) == 1

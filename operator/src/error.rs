@@ -20,7 +20,7 @@ pub enum Error {
         limit: Duration,
     },
     /// The object has changed since it was read, so the decision is out of date.
-    #[error("the object was changed in the meantime ({what}); the operator will read it again")]
+    #[error("retrying after a harmless update conflict ({what})")]
     Conflict {
         /// The purpose of the call.
         what: &'static str,

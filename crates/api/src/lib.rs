@@ -27,7 +27,7 @@
 //! | field of the spec | `ClusterSpec` in `resources/spec.rs`. A type for it gets a file in `resources/spec/` |
 //! | field of the status | `ClusterStatus` in `resources/status.rs`, or `resources/status/records.rs` if only the operator reads it |
 //! | admission rule | `resources/rules/`, and an attribute of the field that it checks |
-//! | column of `kubectl get etcd` | `resources/cluster_definition.rs` |
+//! | column of `kubectl get clusters.etcd` | `resources/cluster_definition.rs` |
 //! | route of the sidecar | a file in `sidecar_protocol/` for its request and answer. `backup-sidecar/src/server/api.rs` serves the route, and the crate `sidecar-client` calls it |
 //! | label, annotation or condition | the file of that name in `names/` |
 //!

@@ -13,6 +13,8 @@ const RETRIEVING: &str = "retrieving ";
 const IDENTIFYING: &str = "identifying ";
 /// A kind of `Error::Denied`.
 const LISTING_FOLDER: &str = "listing the folder ";
+/// A kind of `Error::Unavailable`.
+pub(crate) const READING_THROUGH: &str = "the backups are read through ";
 
 pub(crate) const NO_HARD_LINKS: &str = "the file system does not support hard links";
 pub(crate) const HARD_LINK_ADVICE: &str =
@@ -31,7 +33,7 @@ pub enum Error {
     )]
     AlreadyExists(String),
     /// The bucket, container or folder does not exist.
-    #[error("{0} does not exist; create it, or correct its name")]
+    #[error("{0} does not exist; {advice}", advice = bucket_advice(.0))]
     NoBucket(String),
     /// The credentials are missing, wrong or expired.
     #[error(
@@ -66,9 +68,7 @@ pub enum Error {
     #[error("{0}")]
     Untrusted(String),
     /// The store cannot be reached, reports an internal error, or the connection broke.
-    #[error(
-        "the store is failing or cannot be reached ({0}); check that it is running and that its address is correct"
-    )]
+    #[error("{}", unavailable(.0))]
     Unavailable(String),
     /// No answer or no progress within a timeout.
     #[error("timed out {0}; check the connection to the store")]
@@ -154,8 +154,8 @@ impl Error {
     /// The object needs a key that is not there. Its [reason](Self::reason) is `KeyMissing`.
     pub fn key_missing(what: impl std::fmt::Display, id: encryption::KeyId) -> Self {
         let detail = format!(
-            "it needs the key {id}; add that key to the key file (--key-file, or key.txt in the cluster's Secret). \
-             With escrow, `age -d -i ESCROW_KEY key.age` recovers it from the backup's folder"
+            "it needs the key {id}; add that key to the key file (--key-file, or key.txt in the cluster's Secret), \
+             or name its Secret in the restore's keySecret. With escrow, `age -d -i ESCROW_KEY key.age` recovers it from the backup's folder"
         );
         Self::Other { what: format!("{DECRYPTING}{what}"), detail }
     }
@@ -168,7 +168,7 @@ impl Error {
     /// Keys are in use, but the object is not encrypted. Its [reason](Self::reason) is `NotEncrypted`.
     pub(crate) fn not_encrypted(what: &str) -> Self {
         let detail = "it is not encrypted, so anybody with access to the store could have written it; if you trust \
-                      it, restore it without a key"
+                      it, restore it without a key (in Kubernetes, with keySecret: \"\")"
             .to_owned();
         Self::Other { what: format!("{AUTHENTICATING}{what}"), detail }
     }
@@ -177,9 +177,8 @@ impl Error {
     /// [reason](Self::reason) is `OtherName`.
     pub(crate) fn other_name(what: &str, namespace: &str, name: &str) -> Self {
         let detail = format!(
-            "it was taken of {namespace}/{name}, and is valid only under that name; move its cluster's folder back to \
-             v1/{namespace}/{name}, or delete it if it is a spare copy. To restore it elsewhere, name {namespace}/{name} \
-             in spec.restore.location, or rehearse with `export --rehearse-in`"
+            "it is valid only as a backup of {namespace}/{name}; restore it from v1/{namespace}/{name}, and move its \
+             folder back there unless it is a spare copy"
         );
         Self::Other { what: format!("{IDENTIFYING}{what}"), detail }
     }
@@ -260,6 +259,31 @@ fn credentials_advice(detail: &str) -> &'static str {
     }
 }
 
+/// In `s3://s3://backups`, the second scheme passes for the name.
+fn bucket_advice(bucket: &str) -> &'static str {
+    let name = bucket.rsplit(' ').next().unwrap_or_default().trim_end_matches(':');
+    if ["s3", "s3a", "gs", "az", "http", "https"].contains(&name) {
+        "give only the name, without a scheme such as s3://"
+    } else {
+        "create it, or correct its name"
+    }
+}
+
+fn unavailable(detail: &str) -> String {
+    if detail.starts_with(READING_THROUGH) {
+        return format!("{detail}; check that the pod or process at that address is running");
+    }
+    // The second phrase is hyper's, for a refused tunnel.
+    let advice = if detail.contains("status 407") || detail.contains("proxy authorization required") {
+        "set a valid user and password in the proxy's URL"
+    } else if detail.contains("the proxy ") {
+        "check that the proxy is running, and that it allows and can reach the store"
+    } else {
+        "check that it is running and that its address is correct"
+    };
+    format!("the store is failing or cannot be reached ({detail}); {advice}")
+}
+
 fn denial_advice(detail: &str) -> &'static str {
     if is_about_clock(detail) {
         CLOCK_ADVICE
@@ -297,4 +321,18 @@ pub(crate) fn chain(error: &(dyn std::error::Error + 'static)) -> String {
         cause = inner.source();
     }
     text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_scheme_in_place_of_a_name_is_not_a_bucket_to_create() {
+        let text = |bucket: &str| Error::NoBucket(bucket.into()).to_string();
+        for bucket in ["the bucket s3", "the bucket gs", "the container https:"] {
+            assert!(text(bucket).contains("give only the name"), "{bucket}");
+        }
+        assert!(text("the bucket backups").ends_with("create it, or correct its name"));
+    }
 }

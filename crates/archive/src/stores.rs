@@ -20,8 +20,10 @@ mod paging;
 mod parts;
 mod proxy;
 mod reading;
+pub(crate) mod retried;
 pub mod s3;
 mod scattered;
+pub(crate) mod server;
 pub(crate) mod whole_bucket;
 
 pub use interface::{

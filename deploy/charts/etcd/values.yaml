@@ -117,6 +117,6 @@ metrics:
     # Has the Prometheus Operator scrape this cluster. Not needed where the operator's chart does.
     enabled: false
 
-# Any other field of the Cluster's spec, as `kubectl explain etcd.spec` lists them, such as
+# Any other field of the Cluster's spec, as `kubectl explain clusters.etcd.coreos.com.spec` lists them, such as
 # {recovery: {replaceAfter: 2m}}. It wins over the values above.
 spec: {}

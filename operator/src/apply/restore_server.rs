@@ -341,6 +341,8 @@ fn volume(pod: &Pod) -> Option<String> {
     let (node, claim) = (spec.node_name.as_ref()?, claims(spec.volumes.iter().flatten()).next()?);
     Some(format!(
         " on node {node}, for the volume of PersistentVolumeClaim {claim}: if the volume is attached to another node, \
-         the pod starts once it is released (see `kubectl describe pod`)"
+         the pod starts once it is released (see `kubectl -n {} describe pod {}`)",
+        pod.namespace().unwrap_or_default(),
+        pod.name_any()
     ))
 }

@@ -154,10 +154,10 @@ pub fn unbound(claim: &PersistentVolumeClaim, now: Timestamp) -> Option<String> 
     let class = claim.spec.as_ref()?.storage_class_name.as_deref().filter(|name| !name.is_empty());
     let class =
         class.map_or_else(|| "a default StorageClass".into(), |it| format!("a StorageClass {it}"));
-    let name = claim.name_any();
+    let (name, namespace) = (claim.name_any(), claim.namespace().unwrap_or_default());
     Some(format!(
-        "PersistentVolumeClaim {name} has no volume: check that there is {class}, and see `kubectl describe pvc \
-         {name}`"
+        "PersistentVolumeClaim {name} has no volume: check that there is {class}, and see `kubectl -n {namespace} \
+         describe pvc {name}`"
     ))
 }
 
@@ -261,9 +261,10 @@ fn going(cluster: &ValidatedCluster, current: &ClusterState) -> Option<String> {
     let (&number, claim) = claims.find(|(_, it)| it.metadata.deletion_timestamp.is_some())?;
     let member = cluster.name.member(number);
     Some(format!(
-        "{} is being deleted, and its data will be lost with pod {member}: delete that pod while all other members \
-         are healthy, and a new member will take its place",
-        claim.name_any()
+        "PersistentVolumeClaim {} is being deleted, and its data will be lost with pod {member}: keep that pod until \
+         all other members are healthy, then have it replaced with `kubectl -n {} delete pod {member}`",
+        claim.name_any(),
+        cluster.name.namespace
     ))
 }
 

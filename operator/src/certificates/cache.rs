@@ -402,7 +402,7 @@ mod tests {
         let notice = notice(16).unwrap();
         assert!(
             notice
-                .contains("since 2026-11-24 at 10:00 UTC: the object was changed in the meantime"),
+                .contains("since 2026-11-24 at 10:00 UTC: retrying after a harmless update conflict"),
             "{notice}"
         );
     }

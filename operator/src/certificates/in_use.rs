@@ -103,8 +103,8 @@ fn message(first: &OutdatedMember, outdated: &[OutdatedMember]) -> String {
     );
     if first.is_on_its_way {
         return format!(
-            "the renewed certificate in Secret {secret} has not reached {names} yet. The previous certificate {expiry}. \
-             The kubelet needs about two minutes, so do not delete any pod"
+            "the certificate in use {expiry}, and the renewed one in Secret {secret} has not reached {names} yet; \
+             wait about two minutes for the kubelet, and do not delete any pod"
         );
     }
     let remedy = if first.has_expired {

@@ -212,7 +212,8 @@ impl<'a> SidecarSecrets<'a> {
             }
             None => {
                 let remedy = format!(
-                    "kubectl create secret generic {} --from-file={}",
+                    "kubectl -n {} create secret generic {} --from-file={}",
+                    self.cluster.name.namespace,
                     key.name,
                     objects::KEY_FILE
                 );

@@ -12,7 +12,7 @@ use schedule::Schedule;
 
 use crate::spec::backup_defaults::{BackupDefaults, DefaultBucket, VolumeProvisioner};
 use crate::spec::store_access::{CaSource, CredentialsFormat, StoreAccess};
-use crate::spec::store_url;
+use crate::spec::{store_names, store_url};
 
 /// A backup policy with its store.
 #[derive(Clone, Debug, PartialEq)]
@@ -146,6 +146,9 @@ pub fn place(
     defaults: &BackupDefaults,
 ) -> Option<Result<ValidatedBackup, String>> {
     let policy = cluster.spec.backup.as_ref()?;
+    if let Err(why) = check_names(policy, defaults) {
+        return Some(Err(why));
+    }
     let place = match policy.storage_type {
         StorageType::PersistentVolume => on_volume(policy, defaults),
         StorageType::S3 => in_s3(policy.s3.as_ref(), defaults),
@@ -164,6 +167,21 @@ pub fn place(
         access: StoreAccess::default(),
         volume,
     }))
+}
+
+/// Checks only the store that `storageType` selects, because the others are ignored.
+fn check_names(policy: &BackupPolicy, defaults: &BackupDefaults) -> Result<(), String> {
+    let check = |s3, gcs, azure| store_names::check("spec.backup", s3, gcs, azure);
+    let has_own_bucket = policy.s3.as_ref().and_then(S3Source::bucket).is_some();
+    match (policy.storage_type, &defaults.bucket) {
+        (StorageType::PersistentVolume, _) => Ok(()),
+        (StorageType::S3, Some(bucket)) if !has_own_bucket => {
+            store_names::check_name("the operator's --backup-s3-bucket", &bucket.name)
+        }
+        (StorageType::S3, _) => check(policy.s3.as_ref(), None, None),
+        (StorageType::Gcs, _) => check(None, policy.gcs.as_ref(), None),
+        (StorageType::Azure, _) => check(None, None, policy.azure.as_ref()),
+    }
 }
 
 fn ca(source: &S3Source) -> Option<CaSource> {
@@ -202,8 +220,8 @@ fn in_s3(source: Option<&S3Source>, defaults: &BackupDefaults) -> Result<StorePl
         return Ok((store_url::s3(bucket, source), credentials, None));
     }
     let Some(bucket) = &defaults.bucket else {
-        return Err("the operator was started without a bucket: set s3: {bucket: NAME, credentialsSecret: NAME}, or \
-                    start it with --backup-s3-bucket, --backup-aws-secret and --backup-aws-config"
+        return Err("no bucket is set: set spec.backup.s3 to {bucket: NAME, credentialsSecret: NAME}, or give the \
+                    operator a default with --backup-s3-bucket, --backup-aws-secret and --backup-aws-config"
             .into());
     };
     Ok((store_url::s3(&bucket.name, source), Credentials::Operators(bucket.clone()), None))
@@ -332,6 +350,25 @@ mod tests {
             "pv": {"volumeSizeInMB": 512},
         });
         assert_eq!(good(&backup, &defaults()).policy.schedule.as_deref(), Some("@daily"));
+    }
+
+    #[test]
+    fn a_url_in_place_of_a_name_is_refused_with_its_field() {
+        for (storage_type, store, value, field) in [
+            ("S3", "s3", json!({"bucket": "s3://backups/"}), "bucket"),
+            ("S3", "s3", json!({"s3Bucket": "s3://backups"}), "s3Bucket"),
+            ("GCS", "gcs", json!({"bucket": "gs://backups"}), "bucket"),
+            ("Azure", "azure", json!({"account": "acc", "container": "az://con"}), "container"),
+            ("Azure", "azure", json!({"account": "acc/", "container": "con"}), "account"),
+        ] {
+            let mut backup = json!({"storageType": storage_type, "pv": {"volumeSizeInMB": 512}});
+            backup[store] = value;
+            let why = read(&backup, &defaults()).unwrap().unwrap_err();
+            assert!(why.starts_with(&format!("spec.backup.{store}.{field} ")), "{why}");
+            assert!(why.contains("give only the name"), "{why}");
+            backup["storageType"] = json!("PersistentVolume");
+            assert!(good(&backup, &defaults()).volume.is_some(), "an unused store does not count");
+        }
     }
 
     #[test]

@@ -22,6 +22,7 @@ pub mod provenance;
 pub mod rebuild;
 pub mod restore;
 pub mod store_access;
+pub mod store_names;
 pub mod store_proxy;
 pub mod store_url;
 pub mod stored_backup;

@@ -71,7 +71,7 @@ fn missing_policy(cluster: &Cluster, status: &ClusterStatus) -> Option<SpecProbl
     let backup = hibernated.or(recovery.and_then(|it| it.backup.as_ref()));
     let backup = backup.filter(|_| cluster.spec.backup.is_none())?;
     let message = format!(
-        "the data is only in backup {} at {}, which cannot be read without spec.backup: set spec.backup as it was",
+        "spec.backup was removed, but the data is only in backup {} at {}: set spec.backup as it was",
         backup.id, backup.location
     );
     Some(warning(condition::DEGRADED, reason::NO_BACKUP_POLICY, message))
@@ -92,8 +92,8 @@ fn ignored_source(cluster: &Cluster, status: &ClusterStatus) -> Option<SpecProbl
     let field = field.filter(|_| !is_carried_out && if_no_backup::policy(cluster).is_none())?;
     let message = format!(
         "spec.{field} is ignored, because it only applies to a new cluster and this one already has data: remove \
-         spec.{field}. To get that data, create a Cluster with another name, or replace the present data with \
-         `kubectl etcd restore`"
+         spec.{field}. To get that data, create a Cluster with another name, or replace the present data with an \
+         EtcdRestore (docs/restore.md)"
     );
     Some(warning(condition::IGNORED_FIELD, reason::CLUSTER_HAS_DATA, message))
 }
@@ -120,7 +120,8 @@ fn started_empty(cluster: &Cluster, status: &ClusterStatus, now: Timestamp) -> O
     let name = cluster.name_any();
     // Only that condition knows whether a restore can read the data.
     let advice = if origin::open_condition(cluster).is_some() {
-        format!("run `kubectl etcd status {name}` and follow the condition LaterData")
+        let namespace = cluster.namespace().unwrap_or_default();
+        format!("run `kubectl etcd status {name} -n {namespace}` and follow the condition LaterData")
     } else {
         "create a cluster with spec.restore (docs/restore.md#several-clusters-had-the-name)".into()
     };
@@ -236,6 +237,7 @@ mod tests {
         let status = json!({"served": true, "conditions": [later], "backupServiceStatus": service});
         let found = find(&cluster(json!({}), &status), CREATED.parse().unwrap());
         let message = &found[0].message;
+        assert!(message.contains("`kubectl etcd status kv -n shop`"), "{message}");
         assert!(message.contains("LaterData") && !message.contains("spec.restore"), "{message}");
     }
 

@@ -13,6 +13,7 @@ use crate::spec::backup_defaults::BackupDefaults;
 use crate::spec::if_no_backup;
 use crate::spec::pod_template::hash;
 use crate::spec::store_access::StoreAccess;
+use crate::spec::store_names;
 use crate::spec::store_url::volume as volume_store;
 use crate::spec::stored_backup::{self, StoredAs};
 use crate::spec::tls::TlsSettings;
@@ -116,7 +117,8 @@ fn query<'a>(
         let found = backup(name);
         let found = found.ok_or_else(|| {
             format!(
-                "there is no Backup {name} in this namespace: `kubectl get etcdbackup` lists them"
+                "there is no Backup {name} in this namespace: `kubectl -n {} get etcdbackup` lists them",
+                cluster.namespace().unwrap_or_default()
             )
         })?;
         return of_backup(cluster, defaults, found);
@@ -325,6 +327,11 @@ fn in_store(
     defaults: &BackupDefaults,
     location: &RestoreLocation,
 ) -> Result<ValidatedBackup, String> {
+    let RestoreLocation { s3, gcs, azure, .. } = location;
+    store_names::check("spec.restore.location", s3.as_ref(), gcs.as_ref(), azure.as_ref())?;
+    if s3.as_ref().is_some_and(|it| it.bucket().is_none()) && defaults.bucket.is_none() {
+        return Err("spec.restore.location.s3 names no bucket: add bucket: NAME".into());
+    }
     let storage_type = if location.s3.is_some() {
         StorageType::S3
     } else if location.gcs.is_some() {

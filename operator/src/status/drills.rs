@@ -232,7 +232,7 @@ fn worst_finding(
         let row = after.drills.iter().find(|row| row.store == *store).cloned().unwrap_or_default();
         let mut found = finding(drills, &row, is_overdue(drills, &row, old, resumed, now));
         if *store != FIRST {
-            found.message.insert_str(0, "from the copy: ");
+            found.message.insert_str(0, "for the second store (spec.backup.copy): ");
         }
         found
     });
@@ -322,7 +322,7 @@ pub fn event(row: &DrillStatus) -> ClusterEvent {
         _ => (true, "DrillUndecided"),
     };
     let backup = row.backup.as_ref().map(|id| format!(" of backup {id}")).unwrap_or_default();
-    let store = if row.store == FIRST { "" } else { " from the copy" };
+    let store = if row.store == FIRST { "" } else { " from the second store (spec.backup.copy)" };
     ClusterEvent {
         warning,
         reason,

@@ -45,7 +45,7 @@ pub fn refusal(current: &ClusterState) -> Option<String> {
 fn refused(current: &ClusterState, secret: &str) -> String {
     format!(
         "etcd refuses the user and password in Secret {secret}, so the operator cannot heal or back up the cluster: \
-         put the password that etcd has for root into the Secret, or change etcd's with `etcdctl user passwd root`{}",
+         put the password that etcd has for root into the Secret{}",
         line_break(current, secret)
     )
 }

@@ -68,7 +68,7 @@ pub(crate) const SPEC: [Rule; 5] = [
     Rule {
         rule: "!has(self.restore) || has(self.backup) || has(self.restore.location)",
         message: "backup policy must be set if restore policy is set: add spec.backup with the storage that holds the \
-                  backups",
+                  backups, or name that storage in restore.location",
     },
     Rule {
         rule: "!has(self.restore) || !has(self.backup) || \

@@ -26,6 +26,7 @@ use super::{
     interface::{PART, Timeouts, http_date},
     limits::ThrottleBackoff,
     objects::{Commit, LastDate, Objects, error::translate},
+    retried::note_status,
 };
 use crate::{
     base::key::Key,
@@ -270,6 +271,7 @@ impl HttpService for RetryThrottled {
                 let date = answer.headers().get("date").and_then(|date| date.to_str().ok());
                 self.date.set(date.and_then(http_date));
             }
+            note_status(answer.status().as_u16());
             let is_busy = matches!(answer.status().as_u16(), 429 | 503);
             if !is_busy || !backoff.wait().await {
                 return super::paging::check_response(&request, answer).await;

@@ -80,11 +80,10 @@ impl Proxy {
             || ["xml", "json"].into_iter().any(|format| content_type.contains(format));
         let problem = match status {
             _ if self.is_tunnel => return None,
-            407 => "answers with status 407; set a valid user and password in its URL".to_owned(),
-            403 | 502..=504 if !is_from_store => format!(
-                "or a server behind it answers with status {status}; check that the proxy allows and can reach the \
-                 store"
-            ),
+            407 => "answers with status 407".to_owned(),
+            403 | 502..=504 if !is_from_store => {
+                format!("or a server behind it answers with status {status}")
+            }
             _ => return None,
         };
         Some(ProxyError(format!("the proxy {} {problem}", self.host)))

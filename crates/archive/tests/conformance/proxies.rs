@@ -25,6 +25,7 @@ async fn fails(value: &str) {
     let text = format!("{}: {error}", error.reason());
     assert!(expected.split('*').all(|part| text.contains(part)), "{url}: {text}");
     assert!(!text.contains(PASSWORD), "{text}");
+    assert!(!(text.contains("user and password") && text.contains("is running")), "{text}");
 }
 
 /// A port that refuses connections as long as the socket exists, and its address.
@@ -110,7 +111,7 @@ async fn an_error_of_the_proxy_names_it_without_its_password() {
     let (plain, secure) = (format!("http://{closed}"), format!("https://{closed}"));
     let cases = [
         (&wants_login.endpoint, &plain, "Unavailable*the proxy 127.0.0.1*user and password"),
-        (&wants_login.endpoint, &secure, "Unavailable*the proxy 127.0.0.1*authorization required"),
+        (&wants_login.endpoint, &secure, "Unavailable*the proxy 127.0.0.1*authorization required*user and password"),
         (&forbids.endpoint, &plain, "Unavailable*the proxy 127.0.0.1*status 403"),
         (&plain, &secure, "Unavailable*the proxy 127.0.0.1*refused"),
     ];

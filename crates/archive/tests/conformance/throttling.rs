@@ -3,9 +3,11 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use archive::internal::with_last_failure;
 use archive::store::{PART, Span, Store, Timeouts};
 use bytes::Bytes;
 use futures::TryStreamExt;
+use tokio::sync::watch;
 
 use crate::{
     canned::{Answer, Server, answer, refusal},
@@ -98,4 +100,19 @@ async fn a_store_that_stays_busy_is_given_up_after_the_stated_time() {
     let sentence = refused.to_string();
     assert!(sentence.contains("throttling requests (SlowDown: said by a test, for "), "{sentence}");
     assert!(!sentence.contains("will be retried"), "{sentence}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_caller_learns_the_answer_while_its_call_is_still_retried() {
+    if !is_inside("throttling::a_caller_learns_the_answer_while_its_call_is_still_retried") {
+        return;
+    }
+    let (_server, store) = busy(Duration::MAX, 4).await;
+    let (name, (sender, mut last)) = (key("v1/x"), watch::channel(None));
+    let put = store.put_idempotent(&name, Bytes::from_static(b"mine"), None);
+    tokio::select! {
+        done = with_last_failure(sender, put) => panic!("the call has ended: {done:?}"),
+        changed = last.changed() => changed.unwrap(),
+    }
+    assert_eq!(last.borrow().as_deref(), Some("HTTP status 503"));
 }

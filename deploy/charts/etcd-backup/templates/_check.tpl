@@ -27,6 +27,9 @@
 {{- if regexMatch "://[^?]*:[^?]*@" $url }}
 {{- fail (printf "%s contains credentials; remove them, and put them into the Secret that the value secret names" $value) }}
 {{- end }}
+{{- if regexMatch "^(s3|gs|az)://[^?]*://" $url }}
+{{- fail (printf "%s has a second URL after its scheme; give only the name of the bucket there, as in s3://BUCKET/PREFIX?endpoint=URL" $value) }}
+{{- end }}
 {{- if regexMatch "[?&]env=" $url }}
 {{- fail (printf "%s has the option env, which the chart sets itself; remove it" $value) }}
 {{- end }}

@@ -28,7 +28,10 @@ pub async fn pending(
     };
     let user = objects::client_user(&current.name.name);
     is_awaited(current, state).then(|| {
-        format!("etcd's authentication is on; waiting for a backup that has the user {user}{cause}")
+        format!(
+            "etcd's authentication is on, and the operator is taking a backup so that a restore includes the new user \
+             {user}{cause}"
+        )
     })
 }
 

@@ -55,6 +55,13 @@ impl From<SidecarError> for CheckError {
             SidecarError::Refused { reason, message, .. } if reason == "WithoutPasswords" => {
                 Self::Refused(format!("{message}, {NO_PASSWORDS_ADVICE}"))
             }
+            SidecarError::Refused { status, reason, message }
+                if reason == "Damaged" && status != hyper::StatusCode::SERVICE_UNAVAILABLE =>
+            {
+                Self::Refused(format!(
+                    "{message}; create another EtcdRestore for another backup or an earlier time"
+                ))
+            }
             // Other HTTP errors are final, with two exceptions: 503 is temporary, and `NoRoute` comes from a sidecar
             // of an earlier release, which is being replaced.
             SidecarError::Refused { status, reason, message }

@@ -117,14 +117,15 @@ async fn select_first_data(
         selected = Box::pin(start::select(cluster, query, &survey, ctx, check)).await?;
         message = selection::message_with_source(query, &selected);
         warnings = differences::warnings(cluster, &selected, Intent::Rebuild);
+        warnings.extend(selected.warning.clone());
     } else {
         // For `Purpose::NewCluster`, the server selects earlier data if the change log lacks the requested revision.
         let answer = selection::select(server, query, Purpose::NewCluster).await;
         selected = answer.map_err(|error| no_data(error, ctx))?;
         message = selection::message(query, &selected);
         warnings = differences::warnings(cluster, &selected, Intent::Restore);
+        warnings.extend(selection::warning(&selected));
     }
-    warnings.extend(selected.warning.clone());
     // The revision at which the restore stops. With `None` it applies the whole change log.
     let last_revision = selection::last_revision(query, &selected);
     // A restore that stops at a revision leaves out later writes anyway, so it needs no warning about the old volumes.

@@ -132,10 +132,8 @@ fn unusable_message(source: &str, backup: &StoredBackup, previous: Option<&str>)
     let selected = format!("the selected backup {} of {source}", backup_label(backup));
     let why = backup.damaged.as_deref().unwrap_or_default();
     if backup.is_unread {
-        return format!(
-            "{selected} may be intact, but cannot be read: {why}; spec.restore.keySecret names the Secret with its \
-             key, and is \"\" for backups that are not encrypted"
-        );
+        // Only the sidecar knows the obstacle, so its words include the remedy.
+        return format!("{selected} may be intact, but cannot be read: {why}");
     }
     let advice = previous.map_or_else(String::new, |previous| {
         format!(
@@ -154,7 +152,7 @@ fn how_to_choose(query: &BackupQuery) -> String {
     );
     let name = &query.cluster;
     format!(
-        "choose one by setting spec.restore.location to {{clusterName: {name}, uid: UID, {store}}} instead"
+        "choose one by its UID: set spec.restore.location to {{clusterName: {name}, uid: UID, {store}}} instead"
     )
 }
 
@@ -175,11 +173,24 @@ pub fn message(query: &BackupQuery, selected: &Selected) -> String {
     if selected.other_uids.is_empty() || query.uid.is_some() || query.id.is_some() {
         return describe_data(query, selected);
     }
+    let data = message_with_source(query, selected);
+    if selected.warning.is_some() {
+        // The warning follows, and names the others.
+        return data;
+    }
     format!(
-        "{}: for another cluster of this name, set its uid in spec.restore.location ({})",
-        message_with_source(query, selected),
+        "{data}; to restore another cluster of this name ({}), set its UID in spec.restore.location",
         selected.other_uids.join(", ")
     )
+}
+
+/// The sidecar's doubt about which cluster of the name is meant, with its remedy for a new cluster.
+pub fn warning(selected: &Selected) -> Option<String> {
+    let (doubt, uid) = (selected.warning.as_ref()?, &selected.backup.cluster_uid);
+    Some(format!(
+        "{doubt}. Only the writes of UID {uid} are restored; for those of another, create a Cluster with its UID in \
+         spec.restore.location"
+    ))
 }
 
 /// Describes the selected data, and names the UID of the cluster that it comes from.
@@ -202,10 +213,10 @@ fn describe_point(query: &BackupQuery, point: &RestorePoint) -> String {
         (BackupTarget::Revision(wanted), _) if wanted != point.revision => {
             revisions_before(point.revision, wanted)
         }
-        (BackupTarget::Time(wanted), Some(time)) => {
-            format!(", the last one at {time}, for {wanted}")
+        (BackupTarget::Time(wanted), Some(time)) if time != wanted => {
+            format!(" as of {time} (requested: {wanted})")
         }
-        (BackupTarget::Time(wanted), None) => format!(", the last one at {wanted}"),
+        (BackupTarget::Time(wanted), _) => format!(" as of {wanted}"),
         (BackupTarget::Revision(_) | BackupTarget::Latest, _) => String::new(),
     };
     let source = describe_source(query);
@@ -235,7 +246,7 @@ fn revisions_before(revision: i64, wanted: i64) -> String {
 }
 
 fn backup_label(backup: &StoredBackup) -> String {
-    format!("{} (revision {}, finished at {})", backup.id, backup.revision, backup.finish_time)
+    format!("{} (revision {}, finished at {:.0})", backup.id, backup.revision, backup.finish_time)
 }
 
 /// Names the cluster that was backed up and its store, such as `shop/orders in s3://backups`.

@@ -109,7 +109,8 @@ impl<'a> DeadNode<'a> {
             format!("{problem}, and its new pod is not running yet")
         } else if self.is_overdue(now) {
             format!(
-                "{problem}; move it with `kubectl delete pod {} --wait=false`",
+                "{problem}; move it with `kubectl -n {} delete pod {} --wait=false`",
+                self.pod.namespace().unwrap_or_default(),
                 self.pod.name_any()
             )
         } else {
@@ -124,10 +125,11 @@ impl<'a> DeadNode<'a> {
         if !self.is_overdue(now) {
             return problem;
         }
+        let namespace = self.pod.namespace().unwrap_or_default();
         format!(
             "{problem}; if that machine is off, release a network volume with `kubectl taint nodes {node} \
-             node.kubernetes.io/out-of-service=nodeshutdown:NoExecute`, or with `kubectl delete pod {pod} --force`, \
-             which takes a few minutes"
+             node.kubernetes.io/out-of-service=nodeshutdown:NoExecute`, or with `kubectl -n {namespace} delete pod {pod} \
+             --force`, which takes a few minutes"
         )
     }
 }
@@ -154,7 +156,7 @@ mod tests {
     }
 
     fn on(node: &str) -> Value {
-        json!({"metadata": {"name": "p"}, "spec": {"containers": [], "nodeName": node}, "status": {"phase": "Running"}})
+        json!({"metadata": {"name": "p", "namespace": "shop"}, "spec": {"containers": [], "nodeName": node}, "status": {"phase": "Running"}})
     }
 
     fn pending(why: &str) -> Value {
@@ -167,7 +169,7 @@ mod tests {
     #[test]
     fn a_dead_node_is_named_at_once_and_its_remedy_after_an_unusual_wait() {
         for (stores, remedy) in
-            [(BUCKET, "kubectl delete pod p --wait=false"), (VOLUME, "kubectl taint nodes dead")]
+            [(BUCKET, "kubectl -n shop delete pod p --wait=false"), (VOLUME, "kubectl taint nodes dead")]
         {
             let early = said(&[on("dead")], stores, 5).unwrap();
             assert!(early.contains("node dead is unreachable") && !early.contains("kubectl"));

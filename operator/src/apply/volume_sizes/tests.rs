@@ -201,7 +201,7 @@ fn a_volume_that_may_be_lost_is_reported_while_the_user_can_save_it() {
         volume_sizes::problems(&cluster("2Gi", false), &current, &RefusedSizes::default()).unwrap();
     assert_eq!(problem.reason, reason::VOLUME_GOING);
     assert!(
-        problem.message.contains("delete that pod while all other members"),
+        problem.message.contains("keep that pod until all other members are healthy"),
         "{}",
         problem.message
     );
@@ -266,6 +266,7 @@ fn a_claim_that_gets_no_volume_is_named_with_its_class_and_what_can_be_done() {
     let made: Timestamp = "2026-11-24T10:00:00Z".parse().unwrap();
     let pending = |class: Option<&str>, seconds| {
         let mut claim = claim();
+        claim.metadata.namespace = Some("shop".into());
         claim.metadata.creation_timestamp = Some(Time(made));
         claim.spec.as_mut().unwrap().storage_class_name = class.map(str::to_owned);
         claim.status.as_mut().unwrap().phase = Some("Pending".into());
@@ -273,7 +274,7 @@ fn a_claim_that_gets_no_volume_is_named_with_its_class_and_what_can_be_done() {
     };
     let sentence = pending(Some("fsat"), 16).unwrap();
     for words in
-        ["PersistentVolumeClaim data-orders-0003", "StorageClass fsat", "kubectl describe pvc"]
+        ["PersistentVolumeClaim data-orders-0003", "StorageClass fsat", "`kubectl -n shop describe pvc data-orders-0003`"]
     {
         assert!(sentence.contains(words), "{sentence}");
     }

@@ -11,6 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use super::change_log::has_just_returned;
 use super::{failure, proof};
 use crate::sidecar::state::{BackupState, DesiredBackup};
+use crate::spec::store_names;
 
 /// A restarted sidecar is unreachable for seconds, which is not reported.
 const SILENCE: SignedDuration = SignedDuration::from_secs(60);
@@ -32,6 +33,11 @@ pub(super) fn verdict(
     let members = members(after, old, now);
     let mut facts = proof::facts(after, policy.suspend);
     facts.known = obstacles(state, members, now);
+    if let Some(why) = policy.copy.as_ref().and_then(|copy| store_names::check_copy(copy).err()) {
+        let mut gap = Gap::new(Rule::Stores, reason::INVALID_POLICY, why);
+        gap.is_reported = true;
+        facts.known.push(gap);
+    }
     let last_success = known.and_then(|known| known.last_success.as_ref()).map(|time| time.0);
     let is_due = !policy.suspend && !matches!(members, Members::Hibernated { .. });
     let since = last_success.max(old.and_then(|old| awaited_since(old, now))).filter(|_| is_due);

@@ -70,6 +70,6 @@ pub(super) fn across_restarts(
 pub fn unrefuted(status: &ClusterStatus) -> Option<Failing> {
     let BackupFailure { reason, since, .. } =
         status.records().backup_failure.filter(needs_backup)?;
-    let message = "the sidecar has restarted, and no backup has succeeded since; `kubectl etcd backup` tries one";
+    let message = "the sidecar has restarted, and no backup has succeeded since; create a Backup object to try one now";
     Some(Failing { since: since?.0, attempts: ATTEMPTS, reason, message: message.to_owned() })
 }

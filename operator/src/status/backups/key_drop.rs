@@ -63,7 +63,8 @@ fn advice(
         let record = record.unwrap_or_else(|| objects::backup_record(name, &kept.id));
         let patch = r#"--type=merge -p '{"spec":{"keep":true}}'"#;
         let keep = format!(
-            "To protect it from retention, run `kubectl patch -n {namespace} etcdbackup {record} {patch}`"
+            "To keep retention from deleting the backup with the keys, mark its Backup object: `kubectl patch -n \
+             {namespace} etcdbackup {record} {patch}`"
         );
         (keep, String::new())
     } else {

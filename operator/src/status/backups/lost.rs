@@ -12,8 +12,8 @@ pub(super) fn note(lost: &LostBackups) -> String {
         count => format!("{count} backups"),
     };
     format!(
-        "{backups} {BACKUPS_DISAPPEARED}{}: find out what deletes them, such as a lifecycle rule. In a bucket with \
-         versioning, `etcd-backup-sidecar undelete` brings them back",
+        "{backups} {BACKUPS_DISAPPEARED}{}: find out what deletes them, such as a lifecycle rule. To undelete \
+         them in a bucket with versioning, see docs/runbook.md#the-backups-were-deleted",
         seconds(lost.noticed).0
     )
 }

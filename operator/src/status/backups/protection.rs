@@ -51,6 +51,6 @@ pub fn key_event(before: &ClusterStatus, after: &ClusterStatus) -> Option<Cluste
     };
     let id = current(after).filter(|id| Some(id) != current(before).as_ref())?;
     let note =
-        format!("new backups are encrypted with key {id}; keep this ID with your offline key");
+        format!("new backups are encrypted with key {id}; note this ID outside Kubernetes, to verify the key after a disaster");
     Some(ClusterEvent { warning: false, reason: "BackupKeyCreated", note, pod: None })
 }

@@ -144,6 +144,18 @@ fn one_failed_attempt_is_nothing_and_two_are_reported() {
 }
 
 #[test]
+fn a_url_as_the_bucket_of_the_copy_is_reported_beside_the_last_backup() {
+    let mut wanted = backup();
+    let copy = json!({"s3": {"bucket": "s3://far/"}});
+    wanted.policy.copy = Some(serde_json::from_value(copy).unwrap());
+    let wanted = DesiredBackup::Valid(Box::new(wanted));
+    let found = first(&BackupState { wanted, ..state(Some(good("2026-11-24T09:30:00Z"))) });
+    assert_eq!((found.status.as_str(), found.reason.as_str()), ("False", "InvalidPolicy"));
+    assert!(found.message.starts_with("spec.backup.copy.s3.bucket is a URL: give only the name"));
+    assert!(found.message.ends_with("2026-11-24T09:30:00Z"), "{found:?}");
+}
+
+#[test]
 fn a_short_silence_is_nothing_and_a_long_one_is_not_known() {
     let silent = |since| {
         let mut seen = state(Some(good("2026-11-24T09:30:00Z")));

@@ -90,7 +90,7 @@ pub(super) fn lost(case: &Case<'_>, now: Timestamp) -> Option<Gap> {
         }
         _ if lost.is_replaced => return None,
         _ if case.is_hibernated() => "put it back, or wake the cluster if its members have volumes",
-        _ if case.policy.suspend => "backups are suspended, so take one with `kubectl etcd backup`",
+        _ if case.policy.suspend => "backups are suspended, so create a Backup object to take one",
         Writer::Sidecar(_) => "the sidecar is taking another",
     };
     Some(Gap::new(

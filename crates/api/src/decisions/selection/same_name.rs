@@ -133,7 +133,8 @@ impl<'a> SameNameClusters<'a> {
 
     fn started_empty(&self, newest: &StoredBackup, earlier: &StoredBackup) -> String {
         format!(
-            "the last cluster named {} ({}) may have started empty, and may have less history than an earlier one ({})",
+            "several clusters named {} have backups: the newest ({}) may have started empty, so your data is probably \
+             in an earlier one ({})",
             self.cluster,
             describe(newest),
             describe(earlier)

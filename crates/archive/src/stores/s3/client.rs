@@ -32,6 +32,7 @@ use crate::{
         ca_bundle::CaBundle,
         environment::{Environment, Profile},
         interface::Timeouts,
+        retried::NoteFailures,
     },
 };
 
@@ -85,6 +86,7 @@ pub(super) async fn connect(
     };
     let mut config = aws_sdk_s3::config::Builder::from(&shared)
         .credentials_provider(provider)
+        .interceptor(NoteFailures)
         // Several compatible stores refuse the SDK's checksums; the requests have our own.
         .request_checksum_calculation(RequestChecksumCalculation::WhenRequired)
         .response_checksum_validation(ResponseChecksumValidation::WhenRequired)

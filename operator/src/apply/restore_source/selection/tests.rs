@@ -68,7 +68,7 @@ fn an_older_backup_is_suggested_only_for_damage() {
         "{damaged}"
     );
     let unread = why(json!({"damaged": "it needs the key 7", "isUnread": true}));
-    assert!(unread.contains("it needs the key 7") && unread.contains("keySecret"), "{unread}");
+    assert!(unread.ends_with("cannot be read: it needs the key 7"), "{unread}");
     assert!(!unread.contains("damaged") && !unread.contains("before it"), "{unread}");
 }
 
@@ -106,4 +106,8 @@ fn other_clusters_of_the_name_are_named_unless_one_was_chosen() {
     assert!(words.contains("UID new") && words.contains("(old)"), "{words}");
     let chosen = BackupQuery { uid: Some("new".into()), ..latest };
     assert!(!message(&chosen, &selected).contains("another cluster"));
+    assert_eq!(warning(&selected), None);
+    let mut doubted = selected;
+    doubted.warning = Some("none has all of the data".into());
+    assert!(warning(&doubted).unwrap().contains("data. Only the writes of UID new are restored"));
 }
