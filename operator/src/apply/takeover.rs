@@ -2,7 +2,7 @@
 //! that was restored by Velero or from exported manifests, or `spec.storage.keep` kept them.
 //!
 //! They have the UID of their cluster in a label, and no owner. A new cluster does not start beside
-//! them. Its status names them, and the annotation `etcd.coreos.com/take-over` by which the user
+//! them. Its status names them, and asks for the annotation `etcd.coreos.com/take-over`, by which the user
 //! approves that the cluster takes them over. Nothing is deleted here. Objects without data
 //! (Services, Secrets and so on) are taken over without approval, where they are needed.
 

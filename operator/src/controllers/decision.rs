@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use api::cluster::Cluster;
 use api::condition::{TLS_READY, reason};
+use api::current::Question;
 use jiff::Timestamp;
 use kube::runtime::reflector::ObjectRef;
 use planner::internal::Prospect;
-use planner::{Circumstances, Plan, UnusableCertificates};
+use planner::{Circumstances, Phase, Plan, Requeue, UnusableCertificates};
 
 use crate::apply::modes::obstacles;
 use crate::apply::modes::wanted::with_modes;
@@ -17,6 +18,7 @@ use crate::apply::{needed_backup, restore_source, volume_sizes};
 use crate::certificates::cache::Certificates;
 use crate::clock::now;
 use crate::controllers::context::Context;
+use crate::controllers::questions::{self, Questions};
 use crate::controllers::{evidence, freeze, healing};
 use crate::error::Error;
 use crate::k8s::watches::{GuardedCluster, ReadFrom};
@@ -30,7 +32,7 @@ use crate::observe::{
     adoption, divergence, earlier_cluster, in_place, name_clash, replaced_stateful_set,
 };
 use crate::spec::pod_template::PodTemplate;
-use crate::spec::{SpecProblem, ValidatedCluster, pitfalls, validate};
+use crate::spec::{SpecProblem, ValidatedCluster, pitfalls, question, validate};
 use crate::status::root_user;
 
 /// What a decision depends on, and the decision.
@@ -47,6 +49,8 @@ pub struct Decision {
     pub must_choose_history: bool,
     /// What keeps the cluster from taking over the etcd of `spec.adopt`.
     pub adoption_obstacle: Option<Obstacle>,
+    /// What the user has to decide.
+    pub questions: Questions,
 }
 
 impl Decision {
@@ -87,6 +91,9 @@ pub async fn decide(
     let mut cluster = validated(&current, ctx, history);
     let of_tls = Box::pin(obstacles::of_tls(&cluster, &current, &mut history.known_user)).await;
     cluster.modes.wanted_tls.take_if(|_| of_tls.is_some());
+    let about_tls = of_tls.as_ref().and_then(|problem| obstacles::tls_question(problem, &cluster));
+    let take_over = earlier_cluster::take_over_question(caches, &current.cluster);
+    let of_problems = take_over.into_iter().chain(about_tls).collect();
     let replaced = Box::pin(replaced_stateful_set::problem(client, &current, &cluster)).await?;
     cluster.problems.extend([old_etcd, shared, of_tls, replaced].into_iter().flatten());
     let backups = backup_context(&cluster, ctx);
@@ -103,7 +110,8 @@ pub async fn decide(
     let report = ctx.backup.watches.report(&cluster.uid);
     let narrowed = divergence::narrow(current.observed.archive.clone(), &current, &report);
     let open_choice = narrowed.as_ref().err().cloned();
-    current.observed.archive = narrowed.unwrap_or_else(planner::Archive::Unknown);
+    current.observed.archive =
+        narrowed.unwrap_or_else(|asked| planner::Archive::Unknown(asked.problem));
 
     Box::pin(healing::observe(&mut current, &mut cluster, ctx, history)).await?;
     let may_run = Box::pin(evidence::collect(&current, &cluster, ctx, history)).await?;
@@ -125,11 +133,51 @@ pub async fn decide(
     current.way = Box::pin(check.run(&report, &mut history.no_room, now())).await;
     let (mut plan, prospects) = plan(&cluster, &current, now());
     let must_choose_history = open_choice.is_some();
-    if let Some(choice) = open_choice.filter(|_| plan.phase == planner::Phase::QuorumLost) {
-        // The planner waits as it does for any unknown archive, and would blame the sidecar.
-        plan.message = choice;
+    let of_plan = match open_choice.filter(|_| awaits_archive(&plan)) {
+        Some(asked) => {
+            // The planner waits as it does for any unknown archive, and would blame the sidecar.
+            plan.message = format!("{}: run {}", asked.problem, question::command(&current.cluster));
+            Some(asked)
+        }
+        None => question_of(&plan, &cluster, &current, history.start.question.take()),
+    };
+    Ok(Some(Decision {
+        current,
+        cluster,
+        plan,
+        prospects,
+        must_choose_history,
+        adoption_obstacle,
+        questions: Questions { of_plan, of_problems },
+    }))
+}
+
+/// Whether a recovery stands still until the archive is known. Waits for its pods are short, and need no archive.
+fn awaits_archive(plan: &Plan) -> bool {
+    matches!(plan.phase, Phase::QuorumLost | Phase::Recovering)
+        && plan.step.is_none()
+        && plan.requeue == Requeue::Later
+}
+
+/// The question that the plan waits on. `of_start` is that of `spec.restore.ifNoBackup`, which a pause or a blocking
+/// problem overrules.
+fn question_of(
+    plan: &Plan,
+    cluster: &ValidatedCluster,
+    current: &ClusterState,
+    of_start: Option<Question>,
+) -> Option<Question> {
+    if matches!(plan.phase, Phase::Creating | Phase::Failed) {
+        let mut asked = of_start.filter(|_| plan.step.is_none() && cluster.blocked().is_none())?;
+        if plan.phase == Phase::Creating {
+            asked.reason = reason::CREATING.into();
+        }
+        return Some(asked);
     }
-    Ok(Some(Decision { current, cluster, plan, prospects, must_choose_history, adoption_obstacle }))
+    let circumstances = circumstances(cluster, current, now());
+    let (desired, observed) = (&cluster.desired, &current.observed);
+    let asked = planner::internal::recovery_question(desired, observed, &circumstances, plan, now())?;
+    Some(questions::of_recovery(asked, plan.phase))
 }
 
 /// The spec as far as it can be followed now, and what is wrong with it.

@@ -4,6 +4,7 @@ use crate::clock::now;
 use crate::controllers::context::Context;
 use crate::controllers::decision::Decision;
 use crate::controllers::deletion::namespace;
+use crate::controllers::questions;
 use crate::error::Error;
 use crate::k8s::events::ClusterEvent;
 use crate::k8s::watches::GuardedCluster;
@@ -28,6 +29,8 @@ use crate::status::ready::{with_only_cause, with_ready};
 use crate::status::rebuildable::with_rebuildable;
 use crate::status::sidecar_wait::with_sidecar_cause;
 use crate::status::{backups, events, recovery};
+use api::cluster::Cluster;
+use api::current::ClusterStatus;
 use api::labels::CLUSTER_UID;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
@@ -53,7 +56,8 @@ pub async fn report(
     let plan = with_failure(with_ending_quorum(plan, current), attempt);
     let plan = with_plain_clients(plan, cluster);
     let plan = with_sidecar_cause(plan, &current.observed, backups);
-    let plan = &Box::pin(namespace::as_reported(plan, current, &ctx.client)).await;
+    let reported = Box::pin(namespace::as_reported(plan.clone(), current, &ctx.client)).await;
+    let (asked, plan) = (decided.questions.list(reported == plan), &reported);
     let missing_service =
         Box::pin(client_service::missing(&ctx.client, &ctx.caches.services, current)).await;
     let creates = plan.step.as_ref().is_some_and(Step::creates_member);
@@ -61,6 +65,7 @@ pub async fn report(
     count(current, ctx);
     let before = current.cluster.status.clone().unwrap_or_default();
     let mut after = status::status(cluster, current, plan, is_refused, now());
+    after.records_mut().questions = asked;
     let answers = current.etcd.statuses().map(|member| (member.cluster_id, member.revision));
     after.records_mut().seen_revision = history.highest_seen.update(&before, answers, now());
     let after = with_backups(after, &before, backups, now());
@@ -85,7 +90,8 @@ pub async fn report(
     let after = with_later_data(after, &current.cluster, has_served, agreed, later, now());
     let sites =
         Box::pin(history.bucket_sites.find(&ctx.client, &current.cluster, &after, now())).await;
-    let after = with_rebuildable(after, current, backups, sites, later, now());
+    let mut after = with_rebuildable(after, current, backups, sites, later, now());
+    cluster_status::remove_closed_questions(&mut after, &current.cluster);
     let (namespace, name) = (&current.name.namespace, &current.name.name);
     ctx.metrics.drills.set(namespace, name, &after.drills);
     let ended: Vec<_> = drills::new_rows(&before, &after).cloned().collect();
@@ -113,13 +119,10 @@ pub async fn report(
     {
         new_events.extend(current.pods.get(number).and_then(|pod| recovery::log_refused(pod)));
     }
-    let has_changed = cluster_status::has_changed(&before, &after, history.drops_records);
+    let known = questions::as_written(&before, &history.dropped_questions);
+    let has_changed = cluster_status::has_changed(&known, &after, history.drops_records);
     let cluster = if has_changed || key_drop.is_some() {
-        fault::point("before-report");
-        let written = cluster_status::write(&ctx.client, &current.cluster, after).await?;
-        fault::point("after-report");
-        history.drops_records = written.status.as_ref().is_some_and(|it| it.records.is_none());
-        written
+        Box::pin(write(after, current, ctx, history)).await?
     } else {
         Arc::clone(&current.cluster)
     };
@@ -130,6 +133,22 @@ pub async fn report(
     history.name_clash = error.and_then(events::clashing_object);
     history.key_drop = key_drop.or(history.key_drop.take());
     Ok(())
+}
+
+/// Writes the status, and remembers what an earlier CRD has dropped.
+async fn write(
+    status: ClusterStatus,
+    current: &ClusterState,
+    ctx: &Context,
+    history: &mut History,
+) -> Result<Arc<Cluster>, Error> {
+    let asked = status.records().questions;
+    fault::point("before-report");
+    let written = cluster_status::write(&ctx.client, &current.cluster, status).await?;
+    fault::point("after-report");
+    history.drops_records = written.status.as_ref().is_some_and(|it| it.records.is_none());
+    history.dropped_questions = questions::dropped(asked, written.status.as_ref());
+    Ok(written)
 }
 
 fn key_drop_event(
@@ -158,7 +177,9 @@ pub async fn report_undecided(
     let generation = cluster.metadata.generation;
     let cause = Cause::of_undecided(&problem, is_ruled_out(error));
     let after = status::conditions::with_problem(before.clone(), problem, generation, now());
-    let after = with_only_cause(after, &cause, generation, &mut history.progress, now());
+    let mut after = with_only_cause(after, &cause, generation, &mut history.progress, now());
+    questions::forget_those_of_plan(&mut after);
+    cluster_status::remove_closed_questions(&mut after, cluster);
     let (namespace, name) = (key.namespace.as_deref().unwrap_or_default(), &key.name);
     ctx.metrics.rebuild_expected(namespace, name, rebuild::is_expected(&cluster.spec));
     ctx.metrics.conditions(namespace, name, &after.conditions);

@@ -2,24 +2,33 @@
 //!
 //! The planner prefers the highest revision, which may belong to the abandoned history. So it sees only what was chosen.
 
+use std::cmp::Reverse;
+
 use api::annotations::RECOVER_FROM;
 use api::condition::reason;
+use api::current::{Choice, Question};
 use kube::ResourceExt;
 use planner::{Archive, BackupRef, OrderState};
 
 use crate::observe::restore_kind::RestoreKind;
 use crate::observe::state::ClusterState;
 use crate::sidecar::watch::SidecarReport;
+use crate::spec::question;
 
 /// Where the manual explains the choice.
 pub const RUNBOOK: &str = "docs/runbook.md#etcd-has-gone-back";
 
-/// The archive for the planner, or what the user has to do before a recovery may begin.
+/// Keeps the status small if the sidecar does not say which backups end the histories.
+const MOST_OFFERED: usize = 8;
+const PROBLEM: &str = "etcd's data went back without a restore, as when a volume is reverted, so the recovery \
+                       waits for you to choose a history";
+
+/// The archive for the planner, or what the user has to answer before a recovery may begin.
 pub fn narrow(
     archive: Archive,
     current: &ClusterState,
     seen: &SidecarReport,
-) -> Result<Archive, String> {
+) -> Result<Archive, Question> {
     let record = &current.observed.record;
     let is_down = current.members().is_none() || record.restore.is_some();
     let (Archive::Known { backups, order, .. }, true) = (&archive, is_down) else {
@@ -39,14 +48,16 @@ pub fn narrow(
     if seen.status.as_ref().is_some_and(|it| it.unlisted && it.failing.is_none()) {
         return Ok(Archive::Unknown("the sidecar has not listed the store yet".into()));
     }
-    let Some(why) = divergence(current, seen) else { return Ok(archive) };
+    if !has_diverged(current, seen) {
+        return Ok(archive);
+    }
     let Some(chosen) = saved.or_else(|| named(current, backups)) else {
-        let name = &current.name;
-        return Err(format!(
-            "the recovery waits for you to choose a history: {why}; name the last backup of one with `kubectl -n {} \
-             annotate --overwrite etcd/{} {RECOVER_FROM}=BACKUP_ID`",
-            name.namespace, name.name
-        ));
+        let offered = offered(current, backups, seen);
+        if offered.is_empty() {
+            return Ok(archive);
+        }
+        let choices = offered.iter().map(|backup| recover_from(backup, &offered)).collect();
+        return Err(question::question(reason::QUORUM_LOST, PROBLEM.into(), choices));
     };
     // A survivor is deleted only while its backup is listed.
     let of_survivor = match order {
@@ -66,20 +77,61 @@ pub fn narrow(
 }
 
 /// Until the sidecar has listed the store, the condition counts.
-fn divergence<'a>(current: &'a ClusterState, seen: &'a SidecarReport) -> Option<&'a str> {
+fn has_diverged(current: &ClusterState, seen: &SidecarReport) -> bool {
     if let Some(report) = seen.status.as_ref().filter(|it| !it.unlisted) {
-        return Some(&report.diverged.as_ref()?.message);
+        return report.diverged.is_some();
     }
-    let mut conditions = current.cluster.status.as_ref()?.conditions.iter();
-    Some(&conditions.find(|it| it.reason == reason::HISTORY_DIVERGED)?.message)
+    let mut conditions = current.cluster.status.iter().flat_map(|status| &status.conditions);
+    conditions.any(|it| it.reason == reason::HISTORY_DIVERGED)
+}
+
+/// The backups of the present etcd cluster, or all if it has none.
+fn eligible<'a>(current: &ClusterState, backups: &'a [BackupRef]) -> Vec<&'a BackupRef> {
+    let is_current = |backup: &BackupRef| backup.cluster_id == current.observed.record.cluster_id;
+    let has_current = backups.iter().any(is_current);
+    backups.iter().filter(|backup| !has_current || is_current(backup)).collect()
 }
 
 /// An annotation that is left from an earlier recovery names a backup of an earlier etcd cluster, and chooses nothing.
 fn named<'a>(current: &ClusterState, backups: &'a [BackupRef]) -> Option<&'a BackupRef> {
     let id = current.cluster.annotations().get(RECOVER_FROM)?;
-    let is_current = |backup: &BackupRef| backup.cluster_id == current.observed.record.cluster_id;
-    let backup = backups.iter().find(|backup| backup.id == *id)?;
-    (is_current(backup) || !backups.iter().any(is_current)).then_some(backup)
+    eligible(current, backups).into_iter().find(|backup| backup.id == *id)
+}
+
+/// The last backup of each history, oldest first. If the sidecar does not name two usable ones, the backup with the
+/// highest revision and the latest ones.
+fn offered<'a>(
+    current: &ClusterState,
+    backups: &'a [BackupRef],
+    seen: &SidecarReport,
+) -> Vec<&'a BackupRef> {
+    let mut all = eligible(current, backups);
+    let ends = seen.status.as_ref().map_or(&[][..], |report| report.histories.as_slice());
+    if all.iter().filter(|backup| ends.contains(&backup.id)).count() > 1 {
+        all.retain(|backup| ends.contains(&backup.id));
+    }
+    let highest = all.iter().map(|backup| backup.revision).max();
+    all.sort_by_key(|backup| Reverse((Some(backup.revision) == highest, backup.finished)));
+    all.truncate(MOST_OFFERED);
+    all.sort_by_key(|backup| (backup.finished, backup.revision));
+    all
+}
+
+fn recover_from(backup: &BackupRef, offered: &[&BackupRef]) -> Choice {
+    let describe = |it: &BackupRef| {
+        format!("backup {} (revision {}, taken {:.0})", it.id, it.revision, it.finished)
+    };
+    let others: Vec<_> = offered.iter().copied().filter(|it| it.id != backup.id).collect();
+    let gives_up = match others.as_slice() {
+        [other] => format!("the writes that only {} and its change log have", describe(other)),
+        _ => "the writes that only other backups and their change logs have".to_owned(),
+    };
+    let effect = format!(
+        "the cluster is restored from {} and its change log, unless a surviving member has a higher revision",
+        describe(backup)
+    );
+    let choice = question::choice(RECOVER_FROM, backup.id.clone(), effect, gives_up);
+    question::with_suffix(choice, &backup.id)
 }
 
 #[cfg(test)]
@@ -128,5 +180,32 @@ mod tests {
                 .map(|it| it.backups().iter().map(|it| &*it.id).collect::<Vec<_>>().join(" "));
             assert_eq!(ids.as_deref(), expected, "{report} {choice}");
         }
+    }
+
+    #[test]
+    fn the_question_offers_the_last_backup_of_each_history() {
+        let backups = [("first", 5), ("abandoned", 30), ("present", 12)].map(|(id, revision)| {
+            BackupRef { revision, ..backup(&from_value(pinned("u-1", id)).unwrap()) }
+        });
+        let archive = Archive::Known {
+            backups: backups.into(),
+            unusable: Vec::new(),
+            order: OrderState::None,
+        };
+        let current = state(&json!({"size": 1}), &json!({"served": true, "clusterId": "c2"}));
+        let asked = |histories: &[&str]| {
+            let report = json!({"protection": {
+                "diverged": {"reason": "HistoryDiverged", "message": "why"},
+                "evidence": {"histories": histories},
+            }});
+            let status = Some(Arc::new(from_value(report).unwrap()));
+            let seen = SidecarReport { status, ..SidecarReport::default() };
+            narrow(archive.clone(), &current, &seen).unwrap_err().choices
+        };
+        let [present, abandoned]: [Choice; 2] = asked(&["abandoned", "present"]).try_into().unwrap();
+        assert_eq!(abandoned.name, "recover-from-abandoned");
+        assert_eq!(json!(present.annotations), json!({RECOVER_FROM: "present"}));
+        assert!(present.gives_up.contains("backup abandoned (revision 30,"), "{present:?}");
+        assert_eq!(asked(&[]).len(), 3, "an earlier sidecar does not name the histories");
     }
 }

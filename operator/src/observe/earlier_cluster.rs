@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use api::cluster::Cluster;
 use api::condition::reason;
+use api::current::{Choice, Question};
 use api::objects::data_claim;
 use api::{annotations, condition, labels};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
@@ -16,7 +17,7 @@ use crate::k8s::cache::Head;
 use crate::k8s::owner::is_orphan;
 use crate::k8s::watches::Caches;
 use crate::observe::pods::state::pod_state;
-use crate::spec::SpecProblem;
+use crate::spec::{SpecProblem, question};
 
 /// The volumes and pods of an earlier cluster of this name that may hold its data.
 #[derive(Debug, Default)]
@@ -95,25 +96,66 @@ impl EarlierCluster {
         all.into_iter().flatten().collect::<Vec<_>>().join(" and ")
     }
 
-    fn message(&self, caches: &Caches, cluster: &Cluster) -> String {
+    fn obstacle(&self, cluster: &Cluster) -> String {
         let (names, name, uid) = (self.names(), cluster.name_any(), &self.uid);
-        let there = format!("{names} may hold data of an earlier cluster {name} ({uid})");
+        format!("{names} may hold data of an earlier cluster {name} ({uid})")
+    }
+
+    /// The namespace in which the members belong, if it is not the cluster's.
+    fn other_namespace(&self, caches: &Caches, cluster: &Cluster) -> Option<String> {
         let clusters = caches.clusters.state();
-        let original = clusters.iter().find(|it| it.uid().as_ref() == Some(uid));
-        let elsewhere = original.and_then(|it| it.namespace());
-        if let Some(home) = elsewhere.as_ref().or_else(|| self.home(cluster)) {
+        let original = clusters.iter().find(|it| it.uid().as_ref() == Some(&self.uid));
+        original.and_then(|it| it.namespace()).or_else(|| self.home(cluster).cloned())
+    }
+
+    fn message(&self, caches: &Caches, cluster: &Cluster) -> String {
+        let there = self.obstacle(cluster);
+        if let Some(home) = self.other_namespace(caches, cluster) {
             return format!(
                 "{there}, whose peer URLs are in the namespace {home}, so its members cannot run here: start this \
                  cluster from a backup (spec.restore), or under another name"
             );
         }
-        let namespace = cluster.namespace().unwrap_or_default();
-        let key = annotations::TAKE_OVER;
         format!(
-            "{there}, so this cluster is not started; to continue with that data: `kubectl -n {namespace} annotate \
-             etcd/{name} {key}={uid}`; to start without it, use another name or a backup (spec.restore)"
+            "{there}: to continue with that data, run {}; to start without it, use another name or a backup \
+             (spec.restore)",
+            question::command(cluster)
         )
     }
+}
+
+/// The choice to continue with the objects `names` of the earlier cluster `uid`.
+pub fn take_over(uid: &str, names: &str) -> Choice {
+    question::choice(
+        annotations::TAKE_OVER,
+        uid.into(),
+        format!("this cluster continues with the data in {names} of the earlier cluster {uid}"),
+        "writes that are missing there, as on volumes from an old snapshot; the backups are kept".into(),
+    )
+}
+
+/// The earlier cluster that keeps this one from starting, unless `spec.restore` decides about its data.
+fn in_the_way(caches: &Caches, cluster: &Cluster) -> Option<EarlierCluster> {
+    if cluster.status.as_ref().is_some_and(|status| status.served) {
+        return None;
+    }
+    let mut earlier =
+        EarlierCluster::find(caches, cluster).filter(|_| cluster.spec.restore.is_none())?;
+    if cluster.spec.storage.is_none() {
+        // No member of this cluster gets a volume.
+        earlier.claims.clear();
+    }
+    let is_empty = earlier.claims.is_empty() && earlier.pods.is_empty();
+    let takes_over = earlier.is_approved(cluster) && earlier.home(cluster).is_none();
+    (!is_empty && !takes_over).then_some(earlier)
+}
+
+/// The question that goes with [`problem`], if an approval ends it.
+pub fn take_over_question(caches: &Caches, cluster: &Cluster) -> Option<Question> {
+    let earlier =
+        in_the_way(caches, cluster).filter(|it| it.other_namespace(caches, cluster).is_none())?;
+    let choices = vec![take_over(&earlier.uid, &earlier.names())];
+    Some(question::question(reason::NAME_CLASH, earlier.obstacle(cluster), choices))
 }
 
 /// Why this cluster is not started beside an earlier one's data, or does not take that over.
@@ -132,15 +174,7 @@ pub fn problem(caches: &Caches, cluster: &Cluster) -> Option<SpecProblem> {
         );
         return if refused.fits(cluster) { None } else { problem(message, false) };
     }
-    let mut earlier =
-        EarlierCluster::find(caches, cluster).filter(|_| cluster.spec.restore.is_none())?;
-    if cluster.spec.storage.is_none() {
-        // No member of this cluster gets a volume.
-        earlier.claims.clear();
-    }
-    let is_empty = earlier.claims.is_empty() && earlier.pods.is_empty();
-    let takes_over = is_approved(&earlier) && earlier.home(cluster).is_none();
-    if is_empty || takes_over { None } else { problem(earlier.message(caches, cluster), true) }
+    problem(in_the_way(caches, cluster)?.message(caches, cluster), true)
 }
 
 /// Whether this cluster is not started until the user decides about an earlier one's data.

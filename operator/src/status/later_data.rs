@@ -11,7 +11,7 @@ mod tests;
 
 use api::cluster::Cluster;
 use api::condition::{LATER_DATA, reason, status};
-use api::current::{ClusterStatus, LaterRecord, legacy};
+use api::current::{ClusterStatus, LaterRecord, Question, legacy};
 use api::export_command::{NOTED_KEY_ID, export_command};
 use api::later::{Comparison, LaterArchive};
 use api::v1beta1::{ClaimSource, EtcdRestore, RestoreLocation, StorageType};
@@ -21,15 +21,17 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Resource, ResourceExt};
 use serde_json::json;
 
-pub use self::other_data::how_to_decline;
+pub use self::other_data::{
+    ask_to_decline, decline_question, is_just_declined, last_question, other_data_message,
+};
 use crate::k8s::events::ClusterEvent;
 use crate::observe::later_data::LaterData;
 use crate::spec::origin::uid_in;
-use crate::spec::{if_no_backup, in_place, origin};
+use crate::spec::{if_no_backup, in_place, origin, question};
 use crate::status::conditions::since;
 
 const NOT_COMPARED: &str =
-    "it is not known yet whether an earlier cluster of this name has left later data";
+    "whether the backups hold newer data from a deleted Cluster of this name";
 /// Keeps the message short if a name had many clusters.
 const MOST_NAMED: usize = 3;
 const RUNBOOK: &str = "docs/runbook.md#if-git-has-created-an-empty-cluster";
@@ -46,7 +48,7 @@ pub fn of_new_cluster(cluster: &Cluster, now: Timestamp) -> Option<Condition> {
     is_wanted.then(|| condition(cluster, not_compared(None), now))
 }
 
-/// This status with the condition. `revision` is that of the members, if they have a quorum.
+/// This status with the condition, and with its question added. `revision` is that of the members, if they have a quorum.
 #[must_use]
 pub fn with_later_data(
     mut after: ClusterStatus,
@@ -60,7 +62,10 @@ pub fn with_later_data(
     let Some(open) = origin::open_condition(cluster) else {
         if !has_served && !after.served {
             after.conditions.extend(of_new_cluster(cluster, now));
-        } else if let Some(message) = other_data::message(cluster, found.other_data.as_deref()) {
+        } else if let Some((message, asked)) =
+            other_data::report(cluster, found.other_data.as_deref())
+        {
+            ask_to_decline(&mut after, asked);
             after.conditions.push(condition(
                 cluster,
                 (status::TRUE, reason::OTHER_DATA, message),
@@ -78,21 +83,31 @@ pub fn with_later_data(
     }
     let unchanged = Condition { observed_generation: cluster.metadata.generation, ..open.clone() };
     let is_reported = open.status == status::TRUE;
+    let mut asked = None;
     let new = match &found.stores {
         None => Some(unchanged),
         Some(_) if is_reported && found.origin.is_none() => Some(unchanged),
         Some(stores) => match finding(cluster, found, stores.as_ref()) {
             Some(finding) if finding.0 == status::TRUE => {
-                named = stores
-                    .as_ref()
-                    .ok()
-                    .and_then(|stores| undeclined(cluster, stores).first().map(record));
+                let later = stores.as_ref().map(|it| undeclined(cluster, it)).unwrap_or_default();
+                named = later.first().map(record);
+                let records: Vec<_> = later.iter().take(MOST_NAMED).map(record).collect();
+                let volumes = found.volumes.as_ref().filter(|(uid, _)| {
+                    later.is_empty() || later.iter().any(|it| it.cluster_uid == *uid)
+                });
+                asked = Some(ignore_question(cluster, finding.1, &records, volumes));
                 Some(condition(cluster, finding, now))
             }
             _ if is_reported => Some(unchanged),
             finding => finding.map(|finding| condition(cluster, finding, now)),
         },
     };
+    if let Some(reported) = new.as_ref().filter(|it| it.status == status::TRUE) {
+        let last = || question::published(cluster, annotations::IGNORE_LATER_DATA).cloned();
+        // An earlier release has reported the data without a question.
+        let from_record = || ignore_question(cluster, &reported.reason, named.as_slice(), None);
+        after.records_mut().questions.push(asked.or_else(last).unwrap_or_else(from_record));
+    }
     after.conditions.extend(new);
     after.records_mut().later_data = named;
     after
@@ -176,12 +191,12 @@ fn in_stores(cluster: &Cluster, found: &LaterData, later: &[LaterArchive]) -> Op
     };
     let name = cluster.name_any();
     let mut parts = vec![format!(
-        "{start}, but an earlier cluster {name} has left later data {}",
+        "{start}, but the backups hold newer data from a previous Cluster {name} {}",
         describe(newest)
     )];
     parts.extend(advice(cluster, found, newest));
     let others = later.iter().take(MOST_NAMED).skip(1);
-    parts.extend(others.map(|it| format!("so has another cluster {}", describe(it))));
+    parts.extend(others.map(|it| format!("there is also newer data from another one {}", describe(it))));
     let volumes = found.volumes.iter();
     let volumes = volumes.filter(|(uid, _)| later.iter().any(|it| it.cluster_uid == *uid));
     parts.extend(volumes.map(|(_, names)| format!("{names} may hold even later data")));
@@ -198,7 +213,7 @@ fn advice(cluster: &Cluster, found: &LaterData, later: &LaterArchive) -> Vec<Str
     }
     let command = restore_command(cluster, later);
     let mut parts =
-        vec![format!("to replace the present data with it: `{command}`"), how_to_ignore(cluster)];
+        vec![format!("to restore it, after a backup of the present data: `{command}`"), how_to_ignore(cluster)];
     parts.extend(later.obstacle.iter().map(|why| format!("it cannot be read as it is: {why}")));
     parts.extend(
         rebuild.map(|how| format!("if that cluster's Secrets are lost, rebuild it instead: {how}")),
@@ -260,17 +275,44 @@ fn how_to_rebuild(cluster: &Cluster, found: &LaterData, later: &LaterArchive) ->
 }
 
 fn how_to_ignore(cluster: &Cluster) -> String {
-    format!(
-        "to keep the present data: `kubectl -n {} annotate --overwrite etcd/{} {}={}`",
-        cluster.namespace().unwrap_or_default(),
-        cluster.name_any(),
+    format!("to keep the present data, run {}", question::command(cluster))
+}
+
+/// Asks whether the cluster does without the `stored` data, and without that on the `volumes` of an earlier cluster.
+fn ignore_question(
+    cluster: &Cluster,
+    reason: &str,
+    stored: &[LaterRecord],
+    volumes: Option<&(String, String)>,
+) -> Question {
+    let in_stores = stored.iter().map(|it| {
+        format!("the stored writes of the cluster with UID {} up to revision {}", it.cluster_uid, it.revision)
+    });
+    let on_volumes =
+        volumes.map(|(uid, names)| format!("any later writes of the cluster with UID {uid} in {names}"));
+    let mut lost: Vec<_> = in_stores.chain(on_volumes).collect();
+    if lost.is_empty() {
+        lost.push("the later data that the condition LaterData names".into());
+    }
+    let ignore = question::choice(
         annotations::IGNORE_LATER_DATA,
-        cluster.uid().unwrap_or_default()
-    )
+        cluster.uid().unwrap_or_default(),
+        "this cluster keeps its present data, and the warning ends".into(),
+        lost.join("; "),
+    );
+    let problem = format!(
+        "a previous Cluster {} may have left newer data than this one has; the condition LaterData says how to get \
+         it back",
+        cluster.name_any()
+    );
+    question::question(reason, problem, vec![ignore])
 }
 
 fn not_compared(why: Option<&str>) -> Finding {
-    let message = why.map_or_else(|| NOT_COMPARED.into(), |why| format!("{NOT_COMPARED}: {why}"));
+    let message = why.map_or_else(
+        || format!("checking {NOT_COMPARED}"),
+        |why| format!("cannot check {NOT_COMPARED}: {why}"),
+    );
     (status::UNKNOWN, reason::NOT_COMPARED, message)
 }
 

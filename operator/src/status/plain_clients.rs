@@ -19,7 +19,7 @@ pub fn notice(cluster: &ValidatedCluster) -> Option<String> {
             Some("plain clients are allowed until all members have been replaced".into())
         }
         (TlsMode::Both, TlsMode::Both) if progress.modes.most_secure == TlsMode::Secure => {
-            Some("only some members allow plain clients yet".into())
+            Some("clients without TLS are still refused by the members that have not been replaced".into())
         }
         (TlsMode::Both, TlsMode::Both) => Some(format!(
             "plain clients are still allowed: move them to TLS with Secret {}, and then set spec.TLS.plainClients to \
@@ -29,10 +29,11 @@ pub fn notice(cluster: &ValidatedCluster) -> Option<String> {
     }
 }
 
-/// Adds the notice. Between two passes the planner has nothing to do, but the cluster does not match its spec yet.
+/// Adds the notice if the planner has nothing to do. Between two passes, the cluster does not match its spec yet. During
+/// one, only `TLSReady` has the notice.
 #[must_use]
 pub fn with_plain_clients(mut plan: Plan, cluster: &ValidatedCluster) -> Plan {
-    if !matches!(plan.phase, Phase::Running | Phase::Upgrading) {
+    if plan.phase != Phase::Running {
         return plan;
     }
     let progress = cluster.tls_progress;

@@ -4,10 +4,9 @@
 #[cfg(test)]
 mod tests;
 
-use api::cluster::{Cluster, ClusterSpec, IfNoBackup, PlainClients};
+use api::cluster::{ClusterSpec, IfNoBackup, PlainClients};
 use api::condition::{LATER_DATA, REBUILDABLE, reason, status};
 use api::current::ClusterStatus;
-use api::internal::provenance::Data;
 use api::internal::rebuild::{
     BackupFacts, Finding, SecretSource, Site, compare, is_copied, lost_with_kubernetes, needs_copy,
     why_restore_is_unproven,
@@ -25,9 +24,11 @@ use crate::sidecar::state::BackupState;
 use crate::spec::modes::TlsProgress;
 use crate::spec::{if_no_backup, rebuild};
 use crate::status::conditions::since;
-use crate::status::later_data::how_to_decline;
+use crate::status::later_data::{
+    ask_to_decline, decline_question, is_just_declined, last_question, other_data_message,
+};
 
-/// This status with the condition.
+/// This status with the condition, and with its question added.
 #[must_use]
 pub fn with_rebuildable(
     mut after: ClusterStatus,
@@ -50,9 +51,11 @@ pub fn with_rebuildable(
     let reads_copy = reads_copy(&cluster.spec, sites.unwrap_or_default());
     let why_unproven = doubt_in_status(&after, reads_copy);
     // A restart of the operator must not change the status.
-    let is_starting = listed.is_none() || later.is_pending;
+    let is_starting = (listed.is_none() || later.is_pending) && !is_just_declined(cluster);
     if let Some(known) = known.filter(|_| is_starting && (why_unproven.is_none() || !was_true)) {
         after.conditions.push(known.clone());
+        let asked = last_question(cluster, &known.reason).filter(|_| known.status == status::FALSE);
+        ask_to_decline(&mut after, asked);
         return after;
     }
     let is_own =
@@ -62,7 +65,7 @@ pub fn with_rebuildable(
         why_unproven.or(sites.is_none().then_some("it is not known yet where the bucket is"));
     let why_unproven =
         why_unproven.or_else(|| missing_evidence(backups, newest, reads_copy, was_true));
-    let uncompared = "the sidecar has not said whether another cluster has written under this name";
+    let uncompared = "the store is still being checked for backups of other clusters under this name";
     let policy = if_no_backup::policy(cluster);
     let is_only_from_git = policy.is_some() && !has_command(&cluster.spec);
     let others = if is_only_from_git { &later.other_data } else { &later.export_obstacles };
@@ -70,7 +73,9 @@ pub fn with_rebuildable(
     let findings = findings(current, newest, policy.is_some());
     let mut faults: Vec<_> = findings.iter().filter(|it| it.is_fault()).map(with_remedy).collect();
     faults.extend(sites.and_then(lost_with_kubernetes).map(str::to_owned));
-    faults.extend(others.as_deref().and_then(|others| other_cluster(cluster, others)));
+    let others = others.as_deref().unwrap_or_default();
+    faults.extend(other_data_message(cluster, others));
+    ask_to_decline(&mut after, decline_question(cluster, others, reason::REBUILD_AT_RISK));
     faults.extend(export_fault(backups));
     let (status, reason, message) = if !faults.is_empty() {
         let message = format!("a rebuild would fail or differ: {}", faults.join("; "));
@@ -86,7 +91,8 @@ pub fn with_rebuildable(
         parts.extend(caveats(&cluster.spec, policy, sites.unwrap_or_default()));
         (status::TRUE, reason::SPEC_FITS_BACKUP, parts.join("; "))
     };
-    let scope = policy.map_or("", |_| "; this checks the live spec, not the one in Git");
+    // Only a promise can mislead about Git.
+    let scope = policy.filter(|_| status == status::TRUE).map_or("", |_| "; this checks the live spec, not the one in Git");
     after.conditions.push(Condition {
         type_: REBUILDABLE.into(),
         status: status.into(),
@@ -112,17 +118,8 @@ fn doubt_in_status(after: &ClusterStatus, reads_copy: bool) -> Option<&'static s
     let has_later_data =
         after.conditions.iter().any(|it| it.type_ == LATER_DATA && it.status == status::TRUE);
     why_restore_is_unproven(after)
-        .or((reads_copy && !is_copied(after)).then_some("the copy is not up to date"))
-        .or(has_later_data.then_some("another cluster of this name has left data (see LaterData)"))
-}
-
-fn other_cluster(cluster: &Cluster, others: &[Data]) -> Option<String> {
-    let Data { uid, revision } = others.first()?;
-    Some(format!(
-        "another cluster of this name has stored data (UID {uid}, revision {revision}), so a rebuild would restore \
-         it or stop for your choice; {}",
-        how_to_decline(cluster, others)
-    ))
+        .or((reads_copy && !is_copied(after)).then_some("the second store (spec.backup.copy) is not up to date"))
+        .or(has_later_data.then_some("the backups may hold newer data than this cluster: follow the condition LaterData"))
 }
 
 fn export_fault(backups: &BackupState) -> Option<String> {
@@ -152,7 +149,7 @@ fn missing_evidence(
         (report.files_changed.is_some(), "no backup has the present Secrets yet"),
         // Checks and copies follow every backup. Only the first for a spec is waited for, or the condition would flap.
         (!was_true && is_checking(report), "the sidecar has not checked the backups yet"),
-        (!was_true && reads_copy && !is_copied, "the copy lacks the newest backup"),
+        (!was_true && reads_copy && !is_copied, "the newest backup has not reached the second store (spec.backup.copy) yet"),
     ];
     reasons.into_iter().find_map(|(applies, why)| applies.then_some(why))
 }
@@ -174,9 +171,7 @@ fn findings(
         // The rebuild command sets both.
         (spec.restore, spec.version) = (None, None);
     }
-    let mut findings = compare(&current.name.name, &spec, &facts(current, newest));
-    findings.retain(|it| is_from_git || !matches!(it, Finding::VersionFromBackup(_)));
-    findings
+    compare(&current.name.name, &spec, &facts(current, newest))
 }
 
 /// The list does not show a backup's key and Secrets. Unless the rebuild is unproven, they follow the spec.
@@ -208,9 +203,9 @@ fn steps(findings: &[Finding], is_from_git: bool) -> Vec<String> {
     let (saved, own): (Vec<_>, Vec<_>) = secrets
         .partition(|it| if is_from_git { it.source == SecretSource::Backup } else { it.is_saved });
     let by_command = if is_from_git {
-        "you must bring back these Secrets with the rebuild command"
+        "you must first run etcd-backup-sidecar export --secrets-only for these Secrets"
     } else {
-        "the rebuild command brings back these Secrets"
+        "etcd-backup-sidecar export brings back these Secrets"
     };
     let mut parts = vec!["the newest backup would rebuild this cluster".to_owned()];
     for (secrets, step) in [(own, "you must supply these Secrets again"), (saved, by_command)] {
@@ -219,7 +214,9 @@ fn steps(findings: &[Finding], is_from_git: bool) -> Vec<String> {
             parts.push(format!("{step}: {}", names.join(", ")));
         }
     }
-    parts.extend(findings.iter().filter(|it| it.secret().is_none()).map(ToString::to_string));
+    // The version of the newest backup is the one that runs, so it is no step.
+    let is_step = |it: &&Finding| !matches!(it, Finding::Secret(_) | Finding::VersionFromBackup(_));
+    parts.extend(findings.iter().filter(is_step).map(ToString::to_string));
     parts
 }
 
@@ -239,7 +236,7 @@ fn caveats(spec: &ClusterSpec, policy: Option<IfNoBackup>, sites: Sites) -> Vec<
         ),
         (
             policy == Some(IfNoBackup::StartEmpty),
-            "ifNoBackup is still StartEmpty, so a wrong prefix would start an empty cluster: set Wait",
+            "spec.restore.ifNoBackup is still StartEmpty, so a mistyped bucket path would start an empty cluster: set it to Wait",
         ),
         (
             spec.tls.as_ref().and_then(|tls| tls.plain_clients) == Some(PlainClients::Allow),

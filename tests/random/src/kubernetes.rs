@@ -22,6 +22,8 @@
 //! | `Available` | In a run without faults, a backup and its restore succeed |
 //! | `Recovers` | Once the faults are repaired, all work ends and the status becomes healthy. The tester may request a drill, or revert `spec.backup` |
 //!
+//! `kubernetes/questions.rs` has the rule for the operator's questions.
+//!
 //! `modes.rs`, `edits.rs` and `from_git.rs` in `kubernetes/` have the rules for changes of storage and TLS, and for the
 //! rebuild from Git. Two fixed plans reach all of those operations:
 //!
@@ -80,6 +82,7 @@ mod plan;
 mod promise;
 mod promotion;
 mod protection;
+mod questions;
 mod rebuild;
 mod rebuildable;
 mod rehearsal;

@@ -44,6 +44,7 @@ pub enum Rule {
     Bounded,
     Spread,
     Reachable,
+    Asked,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

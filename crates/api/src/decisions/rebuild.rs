@@ -4,6 +4,7 @@
 
 mod backup;
 mod finding;
+mod secrets_command;
 mod site;
 #[cfg(test)]
 mod tests;
@@ -13,6 +14,7 @@ use etcd_version::Version;
 
 pub use self::backup::BackupFacts;
 pub use self::finding::{Finding, NeededSecret, SecretSource};
+pub use self::secrets_command::secrets_command;
 pub use self::site::{Address, Site, lost_with_kubernetes};
 pub use self::unproven::{is_copied, needs_copy, why_restore_is_unproven};
 use crate::decisions::restored_spec::key_secret;

@@ -2,12 +2,13 @@
 //!
 //! The operator sees no pod of theirs. So it cannot tell whether they are gone or how much data they have, and they may
 //! even hold the quorum and serve. Each counts as *left*, with its vote and its data, until a person declares it lost
-//! in the Cluster's annotation [`APPROVAL`]. etcd uses no member ID twice, so that declaration cannot apply to a later
+//! in the Cluster's annotation [`crate::APPROVAL`]. etcd uses no member ID twice, so that declaration cannot apply to a later
 //! member.
 
 use std::collections::BTreeSet;
 
-use crate::values::desired::{APPROVAL, Desired};
+use crate::values::desired::Desired;
+use crate::values::question::resolve_command;
 use crate::values::record::Record;
 
 /// An unmanaged member is named by this prefix and its etcd member ID in hexadecimal.
@@ -67,23 +68,28 @@ impl UnmanagedMembers {
         self.0.iter().filter(|member| !member.is_lost)
     }
 
-    /// Tells the user how to end the wait for unmanaged members, or returns `None` if none is left. The suggested
-    /// annotation also names the managed voters that are `gone`, so that it approves the recovery too.
-    pub(crate) fn advice(&self, desired: &Desired, gone: &[u32]) -> Option<String> {
-        let first = self.left().next()?;
-        let name = &desired.cluster.name;
-        let namespace = &desired.cluster.namespace;
-        let gone = gone.iter().map(|number| desired.cluster.member(*number));
-        // The command overwrites the annotation, so it must repeat the members that are already declared lost.
-        let value: Vec<String> = gone.chain(self.0.iter().map(UnmanagedMember::name)).collect();
-        Some(format!(
-            "{} was not added by the operator, which cannot check its data: bring it back, or, if etcd still has a \
-             quorum, remove it with `etcdctl member remove {:x}`; to declare it lost, with any data that only it \
-             holds: `kubectl -n {namespace} annotate --overwrite etcd {name} {APPROVAL}={}`",
-            self.names().join(", "),
-            first.id,
-            value.join(",")
-        ))
+    /// The names of all members, whether or not they are declared lost.
+    pub(crate) fn all_names(&self) -> impl Iterator<Item = String> {
+        self.0.iter().map(UnmanagedMember::name)
+    }
+
+    /// The names of the members that are declared lost, including learners.
+    pub(crate) fn declared_names(&self) -> impl Iterator<Item = String> {
+        self.0.iter().filter(|member| member.is_lost).map(UnmanagedMember::name)
+    }
+
+    /// Why the operator waits for the members that are left, or `None` if there is none.
+    pub(crate) fn problem(&self) -> Option<String> {
+        let names = self.are_left().then(|| self.names().join(", "))?;
+        Some(format!("the operator did not add {names}, and cannot check the data there"))
+    }
+
+    /// Tells the user how to end the wait for unmanaged members, or returns `None` if none is left.
+    pub(crate) fn advice(&self, desired: &Desired) -> Option<String> {
+        let problem = self.problem()?;
+        let them = if self.left().count() == 1 { "it" } else { "them" };
+        let command = resolve_command(&desired.cluster);
+        Some(format!("{problem}: bring {them} back, or declare {them} lost with {command}"))
     }
 }
 
@@ -93,7 +99,7 @@ impl UnmanagedMember {
     }
 }
 
-/// The parsed annotation [`APPROVAL`], a list of lost members such as `kv-0001,kv-0002,foreign-8e9e05c5`.
+/// The parsed annotation [`crate::APPROVAL`], a list of lost members such as `kv-0001,kv-0002,foreign-8e9e05c5`.
 pub(crate) struct Approval {
     /// The names of the managed members in it, joined by commas, or `None` without the annotation. Unlike `None`, an
     /// empty string approves a recovery in which only unmanaged voters are lost.

@@ -24,15 +24,22 @@ use crate::members::quorum_loss::{NO_RESTORE, QuorumLoss};
 use crate::members::unmanaged::Approval;
 use crate::recovering::unusable_backups;
 use crate::values::backups::{Archive, BackupRef, RestoreSource};
-use crate::values::desired::{APPROVAL, Desired, QuorumLossPolicy};
+use crate::values::circumstances::Circumstances;
+use crate::values::desired::{Desired, QuorumLossPolicy};
 use crate::values::inputs::Inputs;
 use crate::values::observed::{MemberPod, Observed};
 use crate::values::plan::{Phase, Plan, RecordChange, Requeue, Step};
+use crate::values::question::{RecoveryQuestion, resolve_command};
 use crate::values::record::{Restore, RestoreCause, RestoreStage};
 
 /// Records a recovery, or says what it waits for. A recovery whose plan no longer works also starts over here. That is
 /// safe, because whatever it has deleted is in a backup.
 pub(crate) fn begin(inputs: Inputs<'_>, loss: &QuorumLoss) -> Plan {
+    begin_or_ask(inputs, loss).0
+}
+
+/// The plan of [`begin`], and the question if that plan waits for an answer.
+fn begin_or_ask(inputs: Inputs<'_>, loss: &QuorumLoss) -> (Plan, Option<RecoveryQuestion>) {
     let Inputs { desired, observed, .. } = inputs;
     let message = loss.message(desired);
     let wait =
@@ -40,12 +47,16 @@ pub(crate) fn begin(inputs: Inputs<'_>, loss: &QuorumLoss) -> Plan {
     // `loss` is inferred from the status, the pods and the volumes. A quorum that answers overrules it, if it is
     // known to be this cluster's: another cluster's pod may have taken over a member's IP address.
     if observed.trusted_membership().is_ok() {
-        return wait("but a quorum still answers, so nothing is done".into());
+        return (wait("but a quorum still answers, so nothing is done".into()), None);
     }
     match &observed.archive {
-        Archive::NoPolicy => return without_policy(desired, loss),
+        Archive::NoPolicy => {
+            let question = unmanaged_question(inputs, loss).filter(|_| loss.survivors.is_empty());
+            return (without_policy(desired, loss), question);
+        }
         Archive::Unknown(why) => {
-            return wait(format!("nothing is done until the backup sidecar answers: {why}"));
+            let when = "the recovery starts once the backup sidecar answers";
+            return (wait(format!("{when}, so check its pod if this lasts: {why}")), None);
         }
         Archive::Known { .. } => {}
     }
@@ -56,26 +67,110 @@ pub(crate) fn begin(inputs: Inputs<'_>, loss: &QuorumLoss) -> Plan {
         None => !loss.unmanaged.are_left(),
     };
     if !can_begin {
-        return wait(no_answer_message(inputs, loss));
+        return (wait(no_answer_message(inputs, loss)), unmanaged_question(inputs, loss));
     }
     let Some((stage, how)) = first_stage(desired, observed, loss) else {
-        return without_backup(observed, &message);
+        return (without_backup(observed, &message), None);
     };
     if let Some(why) = why_stage_must_wait(observed, &stage) {
-        return wait(why);
+        return (wait(why), None);
     }
-    if let Some(missing) = approval_request(desired, loss) {
-        return wait(format!("{missing}; then {how}"));
+    if let Some(why) = why_approval_is_needed(desired, loss) {
+        let request = format!("the recovery needs your approval, because {why}");
+        // The answer overwrites the annotation, so it must repeat the members that are already declared lost.
+        let lost: Vec<_> = gone_names(desired, loss).chain(loss.unmanaged.declared_names()).collect();
+        let question = RecoveryQuestion {
+            problem: format!("{message}; {request}"),
+            effect: how,
+            gives_up: lost_writes(loss, &stage),
+            approval: lost.join(","),
+        };
+        let plan = wait(format!("{request}: run {}", resolve_command(&desired.cluster)));
+        return (plan, Some(question));
     }
     let Some((step, first)) = record_recovery(observed, stage) else {
-        return wait("all member numbers are used up".into());
+        return (wait("all member numbers are used up".into()), None);
     };
     let first_member = desired.cluster.member(first);
-    Plan::act(
-        Phase::Recovering,
-        step,
-        format!("{message}; starting the recovery: {how}, as {first_member}"),
-    )
+    let message = format!("{message}; starting the recovery: {how}, as {first_member}");
+    (Plan::act(Phase::Recovering, step, message), None)
+}
+
+/// The question that `plan` waits on, if any. The other arguments must be those from which it was made. [`Plan`] is a
+/// released type, and so cannot carry the question itself.
+pub fn recovery_question(
+    desired: &Desired,
+    observed: &Observed,
+    circumstances: &Circumstances,
+    plan: &Plan,
+    now: Timestamp,
+) -> Option<RecoveryQuestion> {
+    // No recovery begins while certificates are unusable, whatever is approved.
+    if plan.step.is_some() || circumstances.certificates.is_some() {
+        return None;
+    }
+    let inputs = Inputs::new(desired, observed, circumstances, now);
+    let restore = observed.record.restore.as_ref();
+    let first = restore.map_or(NO_RESTORE, |restore| restore.first);
+    let loss = QuorumLoss::of(desired, observed, first);
+    match (plan.phase, restore.map(|restore| &restore.stage)) {
+        // Only `begin` waits in this phase.
+        (Phase::QuorumLost, _) => begin_or_ask(inputs, &loss).1,
+        (Phase::NoQuorum, _) if loss.knows_voters() => unmanaged_question(inputs, &loss),
+        // The survivors are stored, and are deleted before the restored member is created.
+        (Phase::Recovering, Some(RestoreStage::Restoring { .. }))
+            if observed.pods.range(first..).all(|(_, pod)| pod.is_about_to_end()) =>
+        {
+            unmanaged_question(inputs, &loss)
+        }
+        _ => None,
+    }
+}
+
+/// Asks whether the unmanaged members that are left are lost. The answer also names the managed voters that are gone,
+/// so that it approves the recovery too.
+fn unmanaged_question(inputs: Inputs<'_>, loss: &QuorumLoss) -> Option<RecoveryQuestion> {
+    let problem = format!("no quorum answers; {}", loss.unmanaged.problem()?);
+    let names = loss.unmanaged.names().join(", ");
+    let of_survivors = loss.survivors.iter().filter_map(|survivor| Some(survivor.position?.revision));
+    let stored = inputs.observed.archive.newest(&refused_ids(inputs.observed));
+    let kept = match of_survivors.chain(stored.map(|backup| backup.revision)).max() {
+        Some(revision) => format!("the other members and the backups reach at least revision {revision}"),
+        None => "no other copy of the data is known now".to_owned(),
+    };
+    let lost: Vec<_> = gone_names(inputs.desired, loss).chain(loss.unmanaged.all_names()).collect();
+    Some(RecoveryQuestion {
+        problem,
+        effect: format!(
+            "the operator stops waiting for {names}; if no majority is left then, it recovers the cluster from the \
+             member with the most data, or else from the newest backup"
+        ),
+        gives_up: format!("all writes that exist only on {names}; {kept}"),
+        approval: lost.join(","),
+    })
+}
+
+fn gone_names(desired: &Desired, loss: &QuorumLoss) -> impl Iterator<Item = String> {
+    loss.gone.iter().map(|number| desired.cluster.member(*number))
+}
+
+/// What a recovery that begins with this stage gives up.
+fn lost_writes(loss: &QuorumLoss, stage: &RestoreStage) -> String {
+    let writes = match stage {
+        RestoreStage::Saving { .. } => {
+            let position = loss.with_most_data().and_then(|survivor| survivor.position);
+            let revision = position.unwrap_or_default().revision;
+            format!("any writes after revision {revision} that only the lost members had")
+        }
+        RestoreStage::Restoring { backup, .. } => format!(
+            "all writes after revision {} ({:.0}) that are not in a change log",
+            backup.revision, backup.finished
+        ),
+    };
+    if loss.is_presumed {
+        return format!("{writes}; if the deleted pods still run, two clusters will accept writes");
+    }
+    writes
 }
 
 /// The message while members may hold data, but none of them answers.
@@ -99,13 +194,12 @@ pub(crate) fn describe_awaited_members(
         let states = describe_members(desired, observed, unreachable.iter().copied());
         let managed = format!("these members report their revision: {states}");
         if unreachable.iter().all(|number| is_ending_normally(observed, *number, now)) {
-            return managed;
+            return format!("{managed}; this wait ends by itself");
         }
         format!("{managed}; {}", authentication::advice(desired, observed, unreachable))
     });
-    let names = loss.unmanaged.names().join(", ");
-    let advice = loss.unmanaged.advice(desired, &loss.gone);
-    let unmanaged = advice.map(|advice| format!("{names} is back or declared lost: {advice}"));
+    let advice = loss.unmanaged.advice(desired);
+    let unmanaged = advice.map(|advice| format!("all members are back or declared lost; {advice}"));
     managed.into_iter().chain(unmanaged).collect::<Vec<_>>().join("; and until ")
 }
 
@@ -145,7 +239,7 @@ fn first_stage(
         ),
     };
     let how = format!(
-        "no member is left, so the cluster is restored from {which} {} (finished {}) and the change log, if there is \
+        "no member has survived, so the cluster is restored from {which} {} (finished {:.0}) and the change log, if there is \
          one{}",
         backup.id,
         backup.finished,
@@ -232,29 +326,24 @@ fn refused_ids(observed: &Observed) -> BTreeSet<String> {
 pub fn recovery_needs_approval(desired: &Desired, observed: &Observed) -> bool {
     // `NO_RESTORE` says that no member belongs to a restore under way, so none is left out.
     let loss = QuorumLoss::of(desired, observed, NO_RESTORE);
-    loss.is_lost() && approval_request(desired, &loss).is_some()
+    loss.is_lost() && why_approval_is_needed(desired, &loss).is_some()
 }
 
-/// Returns the message that asks the user to approve the recovery. `None` if it is approved, or needs no approval.
-fn approval_request(desired: &Desired, loss: &QuorumLoss) -> Option<String> {
+/// `None` if the recovery is approved, or needs no approval.
+fn why_approval_is_needed(desired: &Desired, loss: &QuorumLoss) -> Option<&'static str> {
     // The annotation must name exactly the lost managed voters. Names are never reused, so it approves no later loss.
-    // Unmanaged members in it are ignored here, and the suggested command does not repeat them.
+    // Unmanaged members in it are ignored here.
     let wanted = loss.approval_value(desired);
     if Approval::of(desired).managed.is_some_and(|approved| approved == wanted) {
         return None;
     }
-    let why = match desired.quorum_loss {
-        QuorumLossPolicy::Manual => "spec.recovery.quorumLoss is Manual",
+    match desired.quorum_loss {
+        QuorumLossPolicy::Manual => Some("spec.recovery.quorumLoss is Manual"),
         QuorumLossPolicy::Automatic if loss.is_presumed => {
-            "the operator cannot read nodes, so the deleted pods may still be running"
+            Some("the operator cannot read nodes, so the deleted pods may still be running")
         }
-        QuorumLossPolicy::Automatic => return None,
-    };
-    let name = &desired.cluster.name;
-    Some(format!(
-        "the recovery needs your approval, because {why}: `kubectl annotate --overwrite etcd {name} \
-         {APPROVAL}={wanted}`"
-    ))
+        QuorumLossPolicy::Automatic => None,
+    }
 }
 
 /// Tells the user what to do in a cluster without `spec.backup`. Nothing can be stored, so the survivors hold the only
@@ -262,7 +351,7 @@ fn approval_request(desired: &Desired, loss: &QuorumLoss) -> Option<String> {
 fn without_policy(desired: &Desired, loss: &QuorumLoss) -> Plan {
     let message = loss.message(desired);
     let Some(survivor) = loss.with_most_data() else {
-        if let Some(advice) = loss.unmanaged.advice(desired, &loss.gone) {
+        if let Some(advice) = loss.unmanaged.advice(desired) {
             let message =
                 format!("{message}; there is no backup policy, so nothing is deleted; {advice}");
             return Plan::wait(Phase::QuorumLost, Requeue::Later, message);
@@ -284,8 +373,8 @@ fn without_policy(desired: &Desired, loss: &QuorumLoss) -> Plan {
 /// There is nothing to restore. Nothing is deleted, and no empty cluster is started.
 pub(crate) fn unrecoverable(why: &str) -> Plan {
     let message = format!(
-        "{why}; everything is kept and nothing starts empty; you must act: copy a backup into the archive, or restore \
-         one from elsewhere into a new cluster"
+        "{why}; everything is kept and nothing starts empty: copy a good backup into the store of spec.backup, or \
+         create a new Cluster with spec.restore"
     );
     Plan::wait(Phase::Unrecoverable, Requeue::Later, message)
 }

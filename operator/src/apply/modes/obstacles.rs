@@ -1,6 +1,7 @@
 //! What keeps the members from the storage or the TLS mode of the spec.
 
 use api::condition::{STORAGE_READY, TLS_READY, reason};
+use api::current::Question;
 use api::quantity::bytes;
 use api::{annotations, objects};
 use planner::internal::TlsMode;
@@ -10,9 +11,11 @@ use crate::observe::known_user::KnownUser;
 use crate::observe::state::ClusterState;
 use crate::resources::pod_settings::etcd_settings;
 use crate::spec::confirmation::is_confirmed;
-use crate::spec::{self, SpecProblem, ValidatedCluster};
+use crate::spec::{self, SpecProblem, ValidatedCluster, question};
 
 const MIB: u64 = 1024 * 1024;
+const NEEDS_APPROVAL: &str =
+    "spec.TLS.plainClients: Allow needs your approval, because clients could then connect without a certificate";
 
 /// One member whose database exceeds its quota or its volume stops all writes. A tenth stays free for those during the
 /// change.
@@ -48,6 +51,19 @@ pub fn may_open(current: &ClusterState) -> bool {
     is_confirmed(&current.cluster, annotations::ALLOW_PLAIN_CLIENTS)
 }
 
+/// The question that goes with a problem from [`of_tls`].
+pub fn tls_question(problem: &SpecProblem, cluster: &ValidatedCluster) -> Option<Question> {
+    (problem.reason == reason::APPROVAL_REQUIRED).then(|| {
+        let allow = question::choice(
+            annotations::ALLOW_PLAIN_CLIENTS,
+            cluster.uid.clone(),
+            "the members are changed one at a time, and then serve clients with and without TLS".into(),
+            "access control by certificates: anyone who reaches port 2379 can connect, without encryption".into(),
+        );
+        question::question(problem.reason, NEEDS_APPROVAL.into(), vec![allow])
+    })
+}
+
 /// Why members must not serve both schemes. A cluster that has served is healed and backed up meanwhile.
 pub async fn of_tls(
     cluster: &ValidatedCluster,
@@ -68,12 +84,8 @@ pub async fn of_tls(
     }
     if progress.needs_approval() && !may_open(current) {
         let message = format!(
-            "plain clients stay refused, because they would need no certificate: set spec.TLS.plainClients to Refuse, \
-             or confirm with `kubectl -n {} annotate --overwrite etcd/{} {}={}`",
-            cluster.name.namespace,
-            cluster.name.name,
-            annotations::ALLOW_PLAIN_CLIENTS,
-            cluster.uid
+            "{NEEDS_APPROVAL}: run {}, or set it to Refuse",
+            question::command(&current.cluster)
         );
         return problem(reason::APPROVAL_REQUIRED, message);
     }

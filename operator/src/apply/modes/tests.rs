@@ -395,7 +395,7 @@ fn the_status_names_the_next_step_and_says_running_only_after_a_pass() {
         (Both, [Both; 3], Phase::Running, "set spec.TLS.plainClients to Refuse"),
         (Secure, [Both; 3], Phase::Upgrading, "until all members have been replaced"),
         (Secure, [Secure; 3], Phase::Running, "healthy"),
-        (Both, [Both, Secure, Both], Phase::Upgrading, "only some members allow plain clients yet"),
+        (Both, [Both, Secure, Both], Phase::Upgrading, "members that have not been replaced"),
         (Plain, [Both; 3], Phase::Upgrading, "healthy"),
     ] {
         let cluster = validated(&serving(&tls_spec(wanted), Some(recorded), &[]));

@@ -80,7 +80,7 @@ fn survey_error(error: SidecarError) -> SelectionError {
 }
 
 /// Returns the backup to restore now, or why there is none. This writes nothing itself: `check` receives the changes
-/// of the status, the Event and the time of the next check, and the reconcile applies them.
+/// of the status, the question, the Event and the time of the next check, and the reconcile applies them.
 pub(super) async fn select(
     cluster: &Cluster,
     query: &BackupQuery,
@@ -99,7 +99,7 @@ pub(super) async fn select(
         names: earlier.names(),
         // `home` is set if the volumes come from another namespace. Their members cannot run here, because their peer
         // URLs still name that namespace.
-        can_be_taken_over: earlier.home(cluster).is_none(),
+        can_be_taken_over: earlier.home(cluster).is_none() && earlier.fits(cluster),
         has_pods: !earlier.pods.is_empty(),
         uid: earlier.uid,
     });
@@ -114,7 +114,10 @@ pub(super) async fn select(
     };
     let selected = match facts.decide() {
         StartDecision::Restore(selected) => Ok(selected.clone()),
-        StartDecision::Blocked(why) => Err(NoData::NeedsUser(why)),
+        StartDecision::Blocked(why) => {
+            check.question = why.question;
+            Err(NoData::NeedsUser(why.message))
+        }
         // A cluster without `spec.version` runs the version in its status, so that must be the backup's before the
         // first member starts.
         StartDecision::RecordVersion(version) => {
@@ -131,11 +134,15 @@ pub(super) async fn select(
             });
             Err(NoData::Waiting(why))
         }
-        StartDecision::AwaitStore(why) => Err(NoData::Waiting(why)),
+        StartDecision::AwaitStore(why) => {
+            check.question = why.question;
+            Err(NoData::Waiting(why.message))
+        }
         // The earlier cluster may still run. It counts as stopped if it stores nothing for the time `left`.
         StartDecision::AwaitSilence { left, why } => {
             check.due_in = Some(left);
-            Err(NoData::Waiting(why))
+            check.question = why.question;
+            Err(NoData::Waiting(why.message))
         }
         StartDecision::StartEmpty(note) => {
             // Once the status has this field, a later reconcile starts the cluster empty. The decision holds only for

@@ -129,7 +129,13 @@ async fn record(
     ctx: &Context,
 ) -> Result<Action, Error> {
     let mut status = cluster.status.clone().unwrap_or_default();
-    status.message = Some("the cluster is being deleted; its backups are handled first".into());
+    let policy = cluster.spec.backup.as_ref();
+    let first = if policy.is_some_and(|it| it.cleanup_backups_on_cluster_delete) {
+        "its backups are deleted first, because cleanupBackupsOnClusterDelete is set"
+    } else {
+        "a final backup is taken first"
+    };
+    status.message = Some(format!("the cluster is being deleted; {first}"));
     let again = if progress.failures > 0 { AGAIN } else { AT_ONCE };
     status.backup_service_status.get_or_insert_default().final_backup = Some(progress);
     cluster_status::write(&ctx.client, cluster, status).await?;

@@ -24,6 +24,7 @@ fn reconcile_at(cluster: &mut Cluster, revision: Option<i64>, found: &LaterData)
     let before = cluster.status.clone().unwrap();
     let mut after = before.clone();
     after.conditions.clear();
+    after.records_mut().questions.clear();
     let now = TIME.parse().unwrap();
     let after = with_later_data(after, cluster, before.served, revision, found, now);
     let has_event = event(&before, &after).is_some();
@@ -74,6 +75,13 @@ fn reason_of(cluster: &Cluster) -> Option<&str> {
     cluster.status.as_ref()?.conditions.first().map(|it| it.reason.as_str())
 }
 
+/// The annotations and the loss of each choice.
+fn choices_of(cluster: &Cluster) -> Vec<(Value, String)> {
+    let questions = cluster.status.as_ref().unwrap().records().questions;
+    let choices = questions.into_iter().flat_map(|question| question.choices);
+    choices.map(|choice| (json!(choice.annotations), choice.gives_up)).collect()
+}
+
 fn message_of(cluster: &Cluster) -> &str {
     &cluster.status.as_ref().unwrap().conditions[0].message
 }
@@ -118,15 +126,23 @@ fn an_empty_cluster_names_the_copy_until_its_own_uid_acknowledges_that() {
     assert_eq!(location.s3.unwrap().bucket.as_deref(), Some("far"));
 
     let key = annotations::IGNORE_LATER_DATA;
+    assert!(message.contains("`kubectl etcd resolve kv -n shop`"), "{message}");
+    let lost = "the stored writes of the cluster with UID old up to revision 23";
+    let choices = [(json!({key: "new"}), lost.to_owned())];
+    assert_eq!(choices_of(&cluster), choices);
+    // As after an upgrade from a release without questions.
+    status_of(&mut cluster).records_mut().questions.clear();
     cluster.annotations_mut().insert(key.into(), "old".into());
     let nothing = answer(&cluster, json!({}));
     restored(&mut cluster, "Recovery");
     for found in [nothing, LaterData::default(), answer(&cluster, later_in("first"))] {
         reconcile(&mut cluster, &found);
         assert_eq!(message_of(&cluster), message);
+        assert_eq!(choices_of(&cluster), choices);
     }
     cluster.annotations_mut().insert(key.into(), "new".into());
     reconcile(&mut cluster, &found);
+    assert_eq!(choices_of(&cluster), []);
     assert_eq!(reason_of(&cluster), None);
 }
 
@@ -256,13 +272,18 @@ fn other_data_is_reported_until_a_backup_supersedes_it_even_after_an_earlier_ack
         ..LaterData::default()
     };
     let rehearsal = found(json!([{"uid": "trial", "revision": 7}]));
+    cluster.annotations_mut().insert(annotations::DECLINE_DATA.into(), "trial:5,first:3".into());
     assert!(reconcile(&mut cluster, &rehearsal));
     assert!(!reconcile(&mut cluster, &found(Value::Null)));
-    assert!(status_of(&mut cluster).conditions[0].message.contains("decline-data=trial:7`"));
+    assert!(message_of(&cluster).ends_with("`kubectl etcd resolve kv -n shop`"));
+    let lost = "in a rebuild, the writes of the cluster with UID trial up to revision 7";
+    let merged = json!({annotations::DECLINE_DATA: "first:3,trial:7"});
+    assert_eq!(choices_of(&cluster), [(merged, lost.to_owned())]);
 
     cluster.annotations_mut().insert(annotations::DECLINE_DATA.into(), "typo, trial:7".into());
     reconcile(&mut cluster, &rehearsal);
     assert!(status_of(&mut cluster).conditions[0].message.contains("you have declined it"));
+    assert_eq!(choices_of(&cluster), []);
     reconcile(&mut cluster, &found(json!([])));
     assert_eq!(status_of(&mut cluster).conditions, []);
 }

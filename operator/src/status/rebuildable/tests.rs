@@ -1,5 +1,7 @@
 use std::sync::Arc;
 
+use api::annotations::DECLINE_DATA;
+use api::internal::provenance::Data;
 use api::sidecar::{BackupList, SidecarStatus};
 use serde_json::{Value, from_value, json};
 
@@ -79,7 +81,7 @@ impl Inputs {
         self.report.store = StoreState::Checked(from_value(check).unwrap());
     }
 
-    fn condition(&self, current: &ClusterState) -> Option<Condition> {
+    fn after(&self, current: &ClusterState) -> ClusterStatus {
         let backups = self
             .listed
             .clone()
@@ -88,15 +90,19 @@ impl Inputs {
         let mut state = reported(SidecarReport { status, backups, ..SidecarReport::default() });
         state.follows_spec = self.follows_spec;
         let after = from_value(self.status.clone()).unwrap();
-        let after = with_rebuildable(
-            after,
-            current,
-            &state,
-            self.sites,
-            &self.later,
-            TIME.parse().unwrap(),
-        );
-        after.conditions.into_iter().find(|it| it.type_ == REBUILDABLE)
+        with_rebuildable(after, current, &state, self.sites, &self.later, TIME.parse().unwrap())
+    }
+
+    fn condition(&self, current: &ClusterState) -> Option<Condition> {
+        self.after(current).conditions.into_iter().find(|it| it.type_ == REBUILDABLE)
+    }
+
+    #[track_caller]
+    fn asks_to_decline(&self, current: &ClusterState, data: &str) {
+        self.says_of(current, "False", "`kubectl etcd resolve kv -n ");
+        let asked = self.after(current).records().questions;
+        assert_eq!(asked.len(), 1);
+        assert_eq!(asked[0].choices[0].annotations[DECLINE_DATA], data);
     }
 
     #[track_caller]
@@ -133,7 +139,7 @@ fn faults_make_the_condition_false_and_steps_are_named() {
     for (spec, has_authentication, status, words) in [
         (json!({}), false, "True", "not the one in Git"),
         (json!({"auth": auth}), true, "False", "kv-root"),
-        (json!({"auth": auth, "backup": escrow}), true, "True", "command: kv-backup-key, kv-root,"),
+        (json!({"auth": auth, "backup": escrow}), true, "True", "--secrets-only for these Secrets: kv-backup-key, kv-root,"),
         (json!({"auth": auth, "backup": escrow}), false, "False", "take a backup"),
         (json!({"auth": {"rootSecret": "own"}}), true, "True", "again: own"),
         (json!({"storage": {"volumeClaimTemplate": claim}}), false, "False", "32 MiB"),
@@ -162,10 +168,10 @@ fn a_restart_changes_nothing_while_the_search_for_other_clusters_is_under_way() 
     for rivals in [Vec::new(), vec![Data { uid: "u-2".into(), revision: 12 }]] {
         let mut found = Inputs::healthy();
         found.later.export_obstacles = Some(rivals);
-        let before = found.condition(&state(&with_secrets(), &json!({})));
-        let current = state(&with_secrets(), &json!({"conditions": [before]}));
+        let before = found.after(&state(&with_secrets(), &json!({})));
+        let current = state(&with_secrets(), &json!(before));
         found.later = LaterData { is_pending: true, ..LaterData::default() };
-        assert_eq!(found.condition(&current), before);
+        assert_eq!(found.after(&current), before);
         found.later.is_pending = false;
         found.says_of(&current, "Unknown", "under this name");
     }
@@ -215,8 +221,8 @@ fn a_backup_must_be_outside_this_kubernetes() {
         ([None, None], &[][..], "False", "add a bucket"),
         ([inside, None], &[], "False", "add one outside"),
         ([None, inside], &["b"], "False", "add one outside"),
-        ([None, outside], &[], "Unknown", "the copy is not up to date"),
-        ([inside, outside], &["a"], "Unknown", "the copy lacks the newest backup"),
+        ([None, outside], &[], "Unknown", "(spec.backup.copy) is not up to date"),
+        ([inside, outside], &["a"], "Unknown", "has not reached the second store"),
         ([inside, outside], &["b"], "True", "recreate it first"),
         ([outside, outside], &[], "True", "would rebuild"),
         ([unknown, None], &[], "True", "the operator cannot tell"),
@@ -272,11 +278,11 @@ fn a_rehearsal_that_makes_the_command_refuse_is_reported_with_its_remedy() {
     found.later.export_obstacles = Some(vec![Data { uid: "u-2".into(), revision: 12 }]);
     let with_command = vec![state(&with_secrets(), &none), from_git(with_secrets(), &none)];
     for current in &with_command {
-        found.says_of(current, "False", "decline-data=u-2:12");
+        found.asks_to_decline(current, "u-2:12");
     }
     found.says("True", "would rebuild");
     found.later.other_data = found.later.export_obstacles.take();
-    found.says("False", "decline-data=u-2:12");
+    found.asks_to_decline(&from_git(json!({}), &none), "u-2:12");
     for current in &with_command {
         found.says_of(current, "Unknown", "under this name");
     }

@@ -24,7 +24,7 @@ use super::{
 };
 use crate::rules::Rule;
 
-pub const APPROVAL: &str = "etcd.coreos.com/allow-plain-clients";
+const APPROVAL: &str = "etcd.coreos.com/allow-plain-clients";
 
 impl World<'_> {
     pub async fn add_volumes(&mut self) -> Result<bool> {
@@ -68,7 +68,11 @@ impl World<'_> {
         if !is_needed || Tls::of_spec(&self.spec) != Tls::Both {
             return Ok(false);
         }
-        self.annotate(APPROVAL, json!(self.uid)).await?;
+        match view.choice("allow-plain-clients") {
+            Some(choice) => self.answer(choice).await?,
+            // As from Git, the answer may come before the question.
+            None => self.annotate(APPROVAL, json!(self.uid)).await?,
+        }
         self.modes.plain_access = PlainAccess::Approved;
         self.work.passes += 1;
         Ok(true)

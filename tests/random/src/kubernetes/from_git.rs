@@ -20,7 +20,6 @@ use testbed::s3::SECRET_KEY;
 
 use super::{
     client,
-    edits::APPROVAL,
     faults::ROOT_SECRET,
     modes::Tls,
     objects::{SECRET, set, text},
@@ -35,6 +34,7 @@ use crate::rules::Rule;
 
 const SOURCE_STOPPED: &str = "etcd.coreos.com/source-stopped";
 const RESTORE_FROM: &str = "etcd.coreos.com/restore-from";
+const ALLOW_PLAIN_CLIENTS: &str = "allow-plain-clients";
 /// The restore server has started and asked the stores by then.
 const OBSTRUCTION: Duration = Duration::from_secs(45);
 /// How long the tester leaves a question of the status unanswered.
@@ -140,12 +140,16 @@ impl World<'_> {
                 self.supply(late, SECRET_KEY).await?;
             }
             Obstacle::UncommittedTls => {
-                self.await_advice(source, Rule::Closed, APPROVAL).await?;
-                self.annotate(APPROVAL, json!(self.uid)).await?;
+                let offered = |view: &View| view.choice(ALLOW_PLAIN_CLIENTS).cloned();
+                let choice =
+                    self.await_advice(source, Rule::Closed, ALLOW_PLAIN_CLIENTS, offered).await?;
+                self.answer(&choice).await?;
             }
         }
         if source.prospect == Prospect::LockedOut {
-            self.await_advice(source, Rule::Explained, "set spec.TLS to {auto: {}}").await?;
+            let advice = "set spec.TLS to {auto: {}}";
+            let said = |view: &View| text(&view.status()["message"]).contains(advice).then_some(());
+            self.await_advice(source, Rule::Explained, advice, said).await?;
             self.spec["TLS"] = json!({"auto": {}});
             self.apply().await?;
         }
@@ -207,34 +211,45 @@ impl World<'_> {
         Ok(())
     }
 
-    /// No member may start before the tester has followed this advice.
-    async fn await_advice(&mut self, source: &Source, rule: Rule, advice: &str) -> Result<()> {
+    /// No member may start before the tester has followed this advice. Returns what `find` has found of it.
+    async fn await_advice<T>(
+        &mut self,
+        source: &Source,
+        rule: Rule,
+        advice: &str,
+        find: impl Fn(&View) -> Option<T>,
+    ) -> Result<T> {
         let start = Instant::now();
         let mut advised = None::<Instant>;
-        while advised.is_none_or(|it| it.elapsed() < HESITATION) {
+        loop {
             let view = self.look().await?;
             if !view.members.is_empty() {
                 return self.fail(rule, "Git", &format!("a member has not waited for: {advice}"));
             }
             self.choose_source(source, &view).await?;
-            if text(&view.status()["message"]).contains(advice) {
-                advised.get_or_insert_with(Instant::now);
-            } else if start.elapsed() > LIMIT {
-                let details = format!("the status does not say: {advice}");
-                return self.fail(Rule::Explained, "advice", &details);
+            match find(&view) {
+                Some(found) if advised.is_some_and(|it| it.elapsed() >= HESITATION) => {
+                    return Ok(found);
+                }
+                Some(_) => advised = advised.or_else(|| Some(Instant::now())),
+                None if start.elapsed() > LIMIT => {
+                    let details = format!("the status does not say: {advice}");
+                    return self.fail(Rule::Explained, "advice", &details);
+                }
+                None => {}
             }
             tokio::time::sleep(POLL).await;
         }
-        Ok(())
     }
 
     /// Answers the status if it asks for a source, and has a reason to.
     async fn choose_source(&self, source: &Source, view: &View) -> Result<()> {
         let may_ask = self.rivals > 0 && !matches!(source.prospect, Prospect::Promised(_));
-        if may_ask && text(&view.status()["message"]).contains(RESTORE_FROM) {
-            self.annotate(RESTORE_FROM, json!(format!("{}/{}", self.uid, source.uid))).await?;
+        let wanted = format!("{}/{}", self.uid, source.uid);
+        match view.choices().find(|choice| choice["annotations"][RESTORE_FROM] == wanted) {
+            Some(choice) if may_ask => self.answer(choice).await,
+            _ => Ok(()),
         }
-        Ok(())
     }
 
     pub async fn judge_writing(&mut self) -> Result<()> {

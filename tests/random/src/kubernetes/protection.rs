@@ -25,7 +25,7 @@ impl World<'_> {
             return self.fail(Rule::Admitted, "deletion", "a protected Cluster was deleted");
         };
         let refusal = format!("{error:#}");
-        if !refusal.contains(&format!("annotate etcd/{NAME} {PROTECTION}-")) {
+        if !refusal.contains(&format!("annotate clusters.etcd/{NAME} {PROTECTION}-")) {
             return self.fail(Rule::Admitted, "advice", &refusal);
         }
         self.sandbox.say("    the deletion is refused");

@@ -7,7 +7,7 @@
 //!
 //! | Rule | What must hold |
 //! |---|---|
-//! | `LaterData` | The running cluster reports the rehearsal's data, and the command in that report ends it. Without `ifNoBackup`, the report is the condition `Rebuildable` |
+//! | `LaterData` | The running cluster reports the rehearsal's data, and the answer to its question ends that. Without `ifNoBackup`, the report is the condition `Rebuildable` |
 //!
 //! A user would rehearse in another Kubernetes, in a namespace of the same name. Here a second namespace stands for that,
 //! and an admission policy gives its sidecars the first one's folder in the stores.
@@ -25,7 +25,6 @@ use super::{
     rebuildable::{IF_NO_BACKUP, REBUILDABLE},
     settle::{LIMIT, POLL},
     site::Site,
-    view::DECLINE_DATA,
     world::World,
 };
 use crate::rules::Rule;
@@ -112,9 +111,9 @@ impl World<'_> {
                 && (self.has(IF_NO_BACKUP) || view.condition(REBUILDABLE)["status"] == "True");
             match view.data_to_decline() {
                 // The first report may be from before the rehearsal's last write.
-                Some(data) if declined.as_ref() != Some(&data) => {
-                    self.annotate(DECLINE_DATA, json!(data)).await?;
-                    declined = Some(data);
+                Some(choice) if declined.as_ref() != Some(choice) => {
+                    self.answer(choice).await?;
+                    declined = Some(choice.clone());
                 }
                 None if declined.is_some() && has_ended => {
                     self.rehearsed = None;

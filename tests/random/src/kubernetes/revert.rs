@@ -7,14 +7,14 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use kube::ResourceExt;
-use serde_json::json;
+use serde_json::Value;
 use tests::{
     command::{command, run},
     scenario::TIMEOUT,
 };
 
 use super::{
-    objects::{CLAIM, CLUSTER, NAME, text},
+    objects::{CLAIM, text},
     settle::{LIMIT, NOTICE, POLL},
     view::View,
     world::World,
@@ -102,16 +102,20 @@ impl World<'_> {
 
     /// Uses only what the status says.
     async fn choose_history(&mut self, chooses_present: bool) -> Result<()> {
-        let asks = |view: &View| text(&view.status()["message"]).contains(RECOVER_FROM);
+        let is_history = |choice: &&Value| choice["annotations"][RECOVER_FROM].is_string();
+        let asks = |view: &View| view.choices().any(|choice| is_history(&choice));
         let Some(view) = self.await_view(LIMIT, asks).await? else {
             return self.fail(Rule::Exact, "choice", "the recovery does not ask for a history");
         };
-        let [abandoned, present] = backup_ids(text(&view.status()["message"]))[..] else {
-            return self.fail(Rule::Explained, "choice", "the status does not name two backups");
+        let mut histories: Vec<_> = view.choices().filter(is_history).collect();
+        // The ID of a backup has its revision, a hyphen and its time.
+        histories.sort_by_key(|&choice| {
+            text(&choice["annotations"][RECOVER_FROM]).split_once('-').map(|(_, time)| time)
+        });
+        let [abandoned, present] = histories[..] else {
+            return self.fail(Rule::Explained, "choice", "the status does not offer two backups");
         };
-        let annotations = json!({RECOVER_FROM: if chooses_present { present } else { abandoned }});
-        self.sandbox.say(&format!("    setting {annotations}"));
-        self.objects.merge(CLUSTER, NAME, json!({"metadata": {"annotations": annotations}})).await
+        self.answer(if chooses_present { present } else { abandoned }).await
     }
 
     pub async fn await_view(
@@ -129,13 +133,4 @@ impl World<'_> {
         }
         Ok(None)
     }
-}
-
-/// The backups that a message names, oldest first. An ID has a revision in 16 hex digits, a hyphen and a time.
-fn backup_ids(message: &str) -> Vec<&str> {
-    let is_revision = |digits: &str| digits.len() == 16 && u64::from_str_radix(digits, 16).is_ok();
-    let is_id = |word: &&str| word.split_once('-').is_some_and(|(start, _)| is_revision(start));
-    let mut ids: Vec<_> = message.split([' ', ',', ';', '.']).filter(is_id).collect();
-    ids.sort_by_key(|id| id.split_once('-').map(|(_, time)| time));
-    ids
 }

@@ -9,7 +9,6 @@ use tests::scenario::is_ready;
 
 use super::objects::{items, text};
 
-pub const DECLINE_DATA: &str = "etcd.coreos.com/decline-data";
 const BAD_IF_TRUE: [&str; 6] = [
     "Unrecoverable",
     "Degraded",
@@ -118,13 +117,20 @@ impl View {
         LATER_DATA.iter().any(|it| self.condition(it)["status"] == "True")
     }
 
-    /// The value of the annotation in the command that the status offers.
-    pub fn data_to_decline(&self) -> Option<String> {
-        let messages =
-            ["LaterData", "Rebuildable"].map(|name| text(&self.condition(name)["message"]));
-        let (_, rest) =
-            messages.into_iter().find_map(|it| it.split_once(&format!("{DECLINE_DATA}=")))?;
-        rest.split(['`', ' ', ';']).next().map(str::to_owned)
+    /// The choices of all questions.
+    pub fn choices(&self) -> impl Iterator<Item = &Value> {
+        let questions = items(&self.status()["records"]["questions"]).iter();
+        questions.flat_map(|question| items(&question["choices"]))
+    }
+
+    pub fn choice(&self, name: &str) -> Option<&Value> {
+        self.choices().find(|choice| choice["name"] == name)
+    }
+
+    /// The choice that declines the data of other clusters, if a condition tells the user of it.
+    pub fn data_to_decline(&self) -> Option<&Value> {
+        let asks = |name| text(&self.condition(name)["message"]).contains("kubectl etcd resolve");
+        self.choice("decline-data").filter(|_| ["LaterData", "Rebuildable"].into_iter().any(asks))
     }
 
     /// The revision of the newest backup, or zero.

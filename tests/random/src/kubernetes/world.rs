@@ -65,6 +65,8 @@ pub struct World<'a> {
     pub undone: BTreeSet<StateId>,
     pub checkpoints: Vec<Checkpoint>,
     pub judged: JudgedReports,
+    /// Since when the status has had the same fault in its questions, and that fault.
+    pub misasked: Option<(Instant, String)>,
 
     /// The faults that last until they are repaired.
     pub faults: Vec<Fault>,
@@ -180,6 +182,7 @@ impl<'a> World<'a> {
             step: 0,
             violation: None,
             names: 0,
+            misasked: None,
             last_summary: String::new(),
         };
         world.record(1, Data::new(), Origin::Empty);
@@ -263,6 +266,7 @@ impl<'a> World<'a> {
         Box::pin(self.judge_modes(&view)).await?;
         Box::pin(self.judge_service(&view)).await?;
         self.judge_turnover(&view)?;
+        self.judge_questions(&view)?;
         Ok(view)
     }
 

@@ -146,7 +146,7 @@ impl fmt::Display for NeededSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = &self.name;
         if self.is_saved {
-            return write!(f, "the rebuild command brings back the Secret {name}");
+            return write!(f, "etcd-backup-sidecar export brings back the Secret {name}");
         }
         let why = match self.kind {
             None => "the key has no escrow",

@@ -35,3 +35,11 @@ pub struct Choice {
     /// The annotations of the Cluster that record this answer.
     pub annotations: BTreeMap<String, String>,
 }
+
+impl Question {
+    /// Whether these annotations of the Cluster record one of the choices.
+    pub fn is_answered(&self, annotations: &BTreeMap<String, String>) -> bool {
+        let is_set = |(key, value): (&String, &String)| annotations.get(key) == Some(value);
+        self.choices.iter().any(|it| !it.annotations.is_empty() && it.annotations.iter().all(is_set))
+    }
+}

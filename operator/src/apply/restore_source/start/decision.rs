@@ -14,20 +14,21 @@ mod waits;
 
 use std::time::Duration;
 
-use api::annotations::{ALLOW_PLAIN_CLIENTS, RESTORE_FROM, START_EMPTY, TAKE_OVER};
+use api::annotations::{ALLOW_PLAIN_CLIENTS, RESTORE_FROM, START_EMPTY};
 use api::cluster::{Cluster, IfNoBackup};
+use api::current::{Choice, Question};
 use api::internal::rebuild::{Finding, NeededSecret};
 use api::internal::survey::{Holding, Survey};
 use api::selection::{Selected, Selection};
 use api::sidecar::StoredBackup;
 
 use super::running_source::is_deleted;
+use crate::observe::earlier_cluster::take_over;
 use crate::spec::confirmation::is_confirmed;
 use crate::spec::if_no_backup;
 
-/// Advice for Secrets that the user can get back with the rebuild command.
-const RECOVER_SECRETS: &str =
-    "run your saved rebuild command with --secrets-only (docs/rebuild.md#rebuild-from-git)";
+/// The remedy for a backup that lacks its manifest.
+const RETURN_FILES: &str = "if you have a copy of the store, copy the manifest-*.json files back";
 
 /// Ends the advice to set a field that only this restore needs.
 const UNTIL_OWN_BACKUP: &str =
@@ -60,22 +61,45 @@ pub(super) struct LeftBehind {
     pub has_pods: bool,
 }
 
-/// What the new cluster does next. A `String` is the message for the status, unless its variant says otherwise.
+/// Why the new cluster does not start yet.
+pub(super) struct Wait {
+    /// The message for the status.
+    pub message: String,
+    /// Set if an annotation ends the wait.
+    pub question: Option<Question>,
+}
+
+impl From<String> for Wait {
+    fn from(message: String) -> Self {
+        Self { message, question: None }
+    }
+}
+
+/// What the new cluster does next.
 pub(super) enum StartDecision<'a> {
     /// Restore this data now.
     Restore(&'a Selected),
     /// The restore begins once the status has this etcd version.
     RecordVersion(String),
-    /// Wait for missing Secrets, which a secret manager may still deliver.
+    /// Wait for missing Secrets, which a secret manager may still deliver. This is the message for the status.
     AwaitSecrets(String),
     /// Wait for a store that has failed to answer.
-    AwaitStore(String),
+    AwaitStore(Wait),
     /// Start without data, and publish an Event with this text.
     StartEmpty(String),
     /// Wait until the source counts as stopped, which takes the time `left` unless it writes again.
-    AwaitSilence { left: Duration, why: String },
+    AwaitSilence { left: Duration, why: Wait },
     /// The user must act.
-    Blocked(String),
+    Blocked(Wait),
+}
+
+/// Why the stored data is not simply restored.
+struct Obstacle {
+    problem: String,
+    /// The remedy that needs no decision, if there is one.
+    fix: Option<String>,
+    /// The other data that could be restored.
+    choices: Vec<Choice>,
 }
 
 impl<'a> StartFacts<'a> {
@@ -84,7 +108,7 @@ impl<'a> StartFacts<'a> {
         // A store that is missing from the survey may hold the only data, so nothing can be decided.
         if self.survey.stores.len() != self.stores.len() {
             let why = "the restore server has not listed every store: check that its image is of the operator's release";
-            return StartDecision::Blocked(why.into());
+            return StartDecision::Blocked(why.to_owned().into());
         }
         if is_confirmed(self.cluster, START_EMPTY) {
             let searched = self.of_cluster_in_stores();
@@ -92,8 +116,8 @@ impl<'a> StartFacts<'a> {
                 "the annotation {START_EMPTY} declines any data {searched}"
             ));
         }
-        if let Some(why) = self.left_behind_problem() {
-            return StartDecision::Blocked(why);
+        if let Some(wait) = self.left_behind_problem() {
+            return StartDecision::Blocked(wait);
         }
         // A user who has chosen data expects a restore, so `ifNoBackup` must not start the cluster empty.
         if self.are_stores_empty() && !self.has_choice() {
@@ -101,13 +125,17 @@ impl<'a> StartFacts<'a> {
         }
         let selected = match self.selected() {
             Ok(selected) => selected,
-            Err(why) => {
-                return StartDecision::Blocked(format!("{why}; {}", self.how_to_start_empty()));
+            Err(mut obstacle) => {
+                obstacle.choices.push(self.empty_start());
+                return self.blocked_by(obstacle);
             }
         };
         let backup = &selected.backup;
-        if let Some(why) = self.later_data_problem(backup).or_else(|| self.spec_problem(backup)) {
-            return StartDecision::Blocked(why);
+        if let Some(obstacle) = self.later_data_problem(backup) {
+            return self.blocked_by(obstacle);
+        }
+        if let Some(wait) = self.spec_problem(backup) {
+            return StartDecision::Blocked(wait);
         }
         let waits = [
             self.wait_for_secrets(backup),
@@ -121,14 +149,23 @@ impl<'a> StartFacts<'a> {
         blocked.into_iter().chain(temporary).next().unwrap_or(StartDecision::Restore(selected))
     }
 
+    fn blocked_by(&self, Obstacle { problem, fix, choices }: Obstacle) -> StartDecision<'a> {
+        let remedy = match fix {
+            Some(fix) => format!("{fix}; to start without that data, run"),
+            None => "to choose the data to start with, run".to_owned(),
+        };
+        StartDecision::Blocked(self.ask(problem, &remedy, choices))
+    }
+
     /// Starts empty for the reason `why`. Blocks instead if this Cluster has already served clients or begun a restore.
     fn start_empty(&self, why: &str) -> StartDecision<'a> {
         let status = self.cluster.status.as_ref();
         if status.is_some_and(|status| status.served || status.restore.is_some()) {
-            return StartDecision::Blocked(format!(
+            let message = format!(
                 "{why}, but this Cluster has already been given data: revert your change, or delete the Cluster and \
                  create it again"
-            ));
+            );
+            return StartDecision::Blocked(message.into());
         }
         StartDecision::StartEmpty(format!("starting empty, because {why}"))
     }
@@ -139,104 +176,102 @@ impl<'a> StartFacts<'a> {
         if if_no_backup::policy(self.cluster) == Some(IfNoBackup::StartEmpty) {
             return self.start_empty(&why);
         }
-        StartDecision::Blocked(format!(
-            "{why}, and spec.restore.ifNoBackup is Wait: check the namespace, the bucket and its prefix; if these \
-             files are from another namespace, their backups belong to that one, so rehearse a rebuild with \
-             `etcd-backup-sidecar export --rehearse-in` instead (docs/rebuild.md#rehearse-a-rebuild), or name that \
-             namespace in spec.restore.location; {}",
-            self.how_to_start_empty()
+        StartDecision::Blocked(self.ask(
+            format!("{why}, and spec.restore.ifNoBackup is Wait"),
+            "check the bucket and its prefix; in another namespace, use spec.restore.location or \
+             `etcd-backup-sidecar export --rehearse-in`; to start empty, run",
+            vec![self.empty_start()],
         ))
     }
 
-    /// Returns a message with the user's options if an earlier cluster's PVCs or pods may hold newer data than the
-    /// backups. That is no problem if the cluster ended with a final backup and left no pods, or if the user has chosen
-    /// a backup anyway.
-    fn left_behind_problem(&self) -> Option<String> {
+    /// Asks the user if an earlier cluster's PVCs or pods may hold newer data than the backups. That is no problem if
+    /// the cluster ended with a final backup and left no pods, or if the user has chosen a backup anyway.
+    fn left_behind_problem(&self) -> Option<Wait> {
         let LeftBehind { uid, names, can_be_taken_over, has_pods } = self.left_behind.as_ref()?;
         // `is_deleted` says that the stored data of this UID ends with the final backup of a deletion.
         let ended_with_backup = is_deleted(self.survey, uid) && !has_pods;
         if ended_with_backup || self.has_choice() {
             return None;
         }
-        let mut parts = vec![format!(
-            "{names} of an earlier cluster ({uid}) may hold newer data than any backup"
-        )];
-        if *can_be_taken_over {
-            parts.push(format!(
-                "to continue with that data: {}",
-                self.annotate_command(TAKE_OVER, uid)
-            ));
-        }
+        let mut problem =
+            format!("{names} of an earlier cluster ({uid}) may hold newer data than any backup");
+        let mut choices: Vec<_> = can_be_taken_over.then(|| take_over(uid, names)).into_iter().collect();
         // A choice also silences `later_data_problem`, so the user must see that problem before choosing.
-        parts.push(match self.selected() {
-            Ok(Selected { backup, .. }) => self.later_data_problem(backup).unwrap_or_else(|| {
-                format!(
-                    "to restore the backups instead: {}",
-                    self.choose_command(&backup.cluster_uid)
-                )
-            }),
-            Err(_) if self.are_stores_empty() => self.how_to_start_empty(),
-            Err(why) => why,
-        });
-        Some(parts.join("; "))
+        let obstacle = match self.selected() {
+            Ok(Selected { backup, .. }) => {
+                choices.push(self.restore_from(&backup.cluster_uid));
+                self.later_data_problem(backup)
+            }
+            Err(_) if self.are_stores_empty() => {
+                choices.push(self.empty_start());
+                None
+            }
+            Err(mut obstacle) => {
+                choices.append(&mut obstacle.choices);
+                choices.push(self.empty_start());
+                Some(obstacle)
+            }
+        };
+        if let Some(Obstacle { problem: other, fix, .. }) = obstacle {
+            let fix = fix.map_or_else(String::new, |fix| format!(" ({fix})"));
+            problem = format!("{problem}, and {other}{fix}");
+        }
+        Some(self.ask(problem, "to choose the data to start with, run", choices))
     }
 
-    /// Returns the data that the survey has selected, or a message that says why there is none and what to do.
-    fn selected(&self) -> Result<&'a Selected, String> {
+    /// Returns the data that the survey has selected, or why there is none.
+    fn selected(&self) -> Result<&'a Selected, Obstacle> {
         let searched = self.of_cluster_in_stores();
-        Err(match &self.survey.selection {
+        let (problem, fix) = match &self.survey.selection {
             Selection::Found(selected) => return Ok(selected),
             Selection::Ambiguous { why } => {
-                format!("{why}; to choose one: {}", self.choose_command("SOURCE-UID"))
+                return Err(Obstacle { problem: why.clone(), fix: None, choices: self.sources() });
             }
             Selection::Unusable { backup, previous } => {
-                self.unusable_message(backup, previous.as_deref())
+                return Err(self.unusable(backup, previous.as_deref()));
             }
-            _ if self.has_choice() => {
-                format!(
-                    "no backup {searched} matches the annotation {RESTORE_FROM}: correct or remove it"
-                )
-            }
+            _ if self.has_choice() => (
+                format!("no backup {searched} matches the annotation {RESTORE_FROM}"),
+                "correct or remove it",
+            ),
             // Only `Selection::Nothing` is left, because `ifNoBackup` allows no target that could be too early.
             // A versioned bucket still has the deleted objects.
-            _ if self.survey.stores.contains(&Holding::Hidden) => {
-                format!(
-                    "delete markers hide the backups {searched}: run `etcd-backup-sidecar undelete`"
-                )
-            }
-            _ => format!(
-                "there are objects {searched}, but no backup with a manifest: copy the missing files back into the store"
+            _ if self.survey.stores.contains(&Holding::Hidden) => (
+                format!("delete markers hide the backups {searched}"),
+                "run `etcd-backup-sidecar undelete`",
             ),
-        })
+            _ => (
+                format!("there are files {searched}, but no backup with a manifest, so none is complete"),
+                RETURN_FILES,
+            ),
+        };
+        Err(Obstacle { problem, fix: Some(fix.into()), choices: Vec::new() })
     }
 
     /// Explains why the selected backup cannot be restored. `previous` is the ID of the last usable backup before it.
-    fn unusable_message(&self, backup: &StoredBackup, previous: Option<&str>) -> String {
-        let StoredBackup { id, cluster_uid: uid, .. } = backup;
+    fn unusable(&self, backup: &StoredBackup, previous: Option<&str>) -> Obstacle {
+        let id = &backup.id;
         // `damaged` also holds the reason why an intact backup cannot be read.
         let why = backup.damaged.as_deref().unwrap_or_default();
         if backup.is_unread {
-            return format!(
-                "backup {id} may be intact, but cannot be read: {why}; if its key is missing, {RECOVER_SECRETS}, and \
-                 remove any spec.restore.keySecret that names an older key; if it is not encrypted, set \
-                 spec.restore.keySecret to \"\" {UNTIL_OWN_BACKUP}"
+            let fix = format!(
+                "if its key is missing, {}, and remove any spec.restore.keySecret that names an older key; if it is \
+                 not encrypted, set spec.restore.keySecret to \"\" {UNTIL_OWN_BACKUP}",
+                self.how_to_recover_secrets(backup)
             );
+            let problem = format!("backup {id} may be intact, but cannot be read: {why}");
+            return Obstacle { problem, fix: Some(fix), choices: Vec::new() };
         }
-        let advice = previous.map_or_else(
-            || "copy an intact backup into the store".to_owned(),
-            |previous| {
-                format!(
-                    "to restore the one before it: {}",
-                    self.choose_command(&format!("{uid}/{previous}"))
-                )
-            },
-        );
-        format!("backup {id} is damaged: {why}; {advice}")
+        Obstacle {
+            problem: format!("backup {id} is damaged ({why})"),
+            fix: previous.is_none().then(|| "copy an intact backup into the store".to_owned()),
+            choices: previous.map(|it| self.restore_previous(backup, it)).into_iter().collect(),
+        }
     }
 
-    /// Returns a message if a store holds data without a manifest that is later than `backup`, and the user has made
-    /// no choice. The selection does not see such data, so it would silently go back to an earlier state.
-    fn later_data_problem(&self, backup: &StoredBackup) -> Option<String> {
+    /// Objects if a store holds data without a manifest that is later than `backup`, and the user has made no choice.
+    /// The selection does not see such data, so it would silently go back to an earlier state.
+    fn later_data_problem(&self, backup: &StoredBackup) -> Option<Obstacle> {
         // `remains` is the time of a cluster's latest data, if that is a backup without a manifest or a change log
         // without any backup.
         let later = self
@@ -244,35 +279,31 @@ impl<'a> StartFacts<'a> {
             .clusters
             .iter()
             .find(|cluster| cluster.remains.is_some_and(|time| time > backup.start_time))?;
-        (!self.has_choice()).then(|| {
-            format!(
-                "the cluster with UID {} has left later data without a manifest: copy the missing files back into the \
-                 store; to restore the data before it: {}",
-                later.uid,
-                self.choose_command(&backup.cluster_uid)
-            )
+        (!self.has_choice()).then(|| Obstacle {
+            problem: format!("the cluster with UID {} has left later data without a manifest", later.uid),
+            fix: Some(RETURN_FILES.into()),
+            choices: vec![self.restore_from(&backup.cluster_uid)],
         })
     }
 
-    /// Returns a message if the spec does not fit the backup: only one of them has encryption, or the spec drops TLS
-    /// without a confirmation. The etcd version is not checked here, because the first member reads it from the
-    /// database. `AllowsPlainClients` needs no confirmation and is only a warning, because that spec still has TLS.
-    fn spec_problem(&self, backup: &StoredBackup) -> Option<String> {
-        let problem = self.findings.iter().find_map(|finding| match finding {
-            Finding::NoKey => Some(finding.to_string()),
-            Finding::NotEncrypted => Some(format!(
-                "{finding}: if you trust it, set spec.restore.keySecret to \"\" {UNTIL_OWN_BACKUP}"
-            )),
-            Finding::WithoutTls if !is_confirmed(self.cluster, ALLOW_PLAIN_CLIENTS) => {
-                Some(format!(
-                    "{finding}{}; to serve it without TLS: {}",
-                    self.how_to_add_tls(),
-                    self.annotate_command(ALLOW_PLAIN_CLIENTS, &self.uid())
-                ))
+    /// Objects if the spec does not fit the backup: only one of them has encryption, or the spec drops TLS without a
+    /// confirmation. The etcd version is not checked here, because the first member reads it from the database.
+    /// `AllowsPlainClients` needs no confirmation and is only a warning, because that spec still has TLS.
+    fn spec_problem(&self, backup: &StoredBackup) -> Option<Wait> {
+        let id = &backup.id;
+        self.findings.iter().find_map(|finding| match finding {
+            Finding::NoKey => Some(format!("backup {id}: {finding}").into()),
+            Finding::NotEncrypted => {
+                let fix = format!("if you trust it, set spec.restore.keySecret to \"\" {UNTIL_OWN_BACKUP}");
+                Some(format!("backup {id}: {finding}: {fix}").into())
             }
+            Finding::WithoutTls if !is_confirmed(self.cluster, ALLOW_PLAIN_CLIENTS) => Some(self.ask(
+                format!("the data in backup {id} was served only over TLS, but with this spec clients need no certificate"),
+                &format!("set spec.TLS{}; to serve it without TLS, run", self.how_to_add_tls()),
+                vec![self.plain_clients()],
+            )),
             _ => None,
-        })?;
-        Some(format!("backup {}: {problem}", backup.id))
+        })
     }
 
     fn are_stores_empty(&self) -> bool {

@@ -4,14 +4,14 @@ use api::annotations::{ALLOW_PLAIN_CLIENTS, RESTORE_FROM, SOURCE_STOPPED, START_
 use api::cluster::{Cluster, IfNoBackup};
 use api::current::StartRecord;
 use api::internal::rebuild::{ClientSettings, Finding};
-use api::internal::survey::{Holding, Survey, SurveyedCluster};
+use api::internal::survey::{Holding, Survey, SurveyedBackup, SurveyedCluster};
 use api::selection::{Selected, Selection};
 use api::sidecar::StoredBackup;
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use serde_json::{Value, from_value, json};
 
-use super::decision::{LeftBehind, StartDecision, StartFacts};
+use super::decision::{LeftBehind, StartDecision, StartFacts, Wait};
 use super::running_source::track_running_source;
 use super::survey_error;
 use crate::apply::restore_source::differences;
@@ -154,14 +154,28 @@ impl Case {
                 format!("restore {} {warnings:?}", selected.backup.id)
             }
             StartDecision::RecordVersion(version) => format!("record {version}"),
-            StartDecision::AwaitSecrets(why) | StartDecision::AwaitStore(why) => {
-                format!("await: {why}")
-            }
+            StartDecision::AwaitSecrets(why) => format!("await: {why}"),
+            StartDecision::AwaitStore(why) => format!("await: {}", shown(&why)),
             StartDecision::StartEmpty(note) => format!("empty: {note}"),
-            StartDecision::AwaitSilence { left, why } => format!("wait {left:?}: {why}"),
-            StartDecision::Blocked(why) => format!("blocked: {why}"),
+            StartDecision::AwaitSilence { left, why } => format!("wait {left:?}: {}", shown(&why)),
+            StartDecision::Blocked(why) => format!("blocked: {}", shown(&why)),
         }
     }
+}
+
+/// The message, and then each choice as `[NAME KEY=VALUE] LOSS`. It names the command exactly if there is a question.
+fn shown(wait: &Wait) -> String {
+    let message = &wait.message;
+    let names_command = message.ends_with(" run `kubectl etcd resolve kv -n shop`");
+    assert_eq!(names_command, wait.question.is_some(), "{message}");
+    let mut parts = vec![message.clone()];
+    for choice in wait.question.iter().flat_map(|question| &question.choices) {
+        assert!(!choice.effect.is_empty() && !choice.gives_up.is_empty(), "{choice:?}");
+        let (key, value) = choice.annotations.first_key_value().unwrap();
+        let key = key.strip_prefix("etcd.coreos.com/").unwrap();
+        parts.push(format!("[{} {key}={value}] {}", choice.name, choice.gives_up));
+    }
+    parts.join(" ")
 }
 
 /// Each row has a case, the kind of its verdict, and words of the message.
@@ -204,21 +218,70 @@ fn the_user_chooses_if_other_data_may_be_newer() {
     };
     check(vec![
         (empty().volumes(), "blocked", "take-over=old"),
-        (lost().volumes(), "blocked", "restore-from=new/old`"),
+        (lost().volumes(), "blocked", "[restore-from-old restore-from=new/old] the writes that exist only in data-kv-0000"),
         (lost().volumes().annotated(SOURCE_STOPPED, "new"), "blocked", "take-over=old"),
         (lost().volumes().annotated(RESTORE_FROM, "new/old"), "restore", "b2"),
         (lost().volumes().deleted(), "restore", "b2"),
         (lost().volumes().listed(0, 900), "blocked", "take-over=old"),
-        (selecting(Selection::Ambiguous { why: "two".into() }), "blocked", "new/SOURCE-UID"),
-        (unusable(false).deleted(), "blocked", "restore-from=new/old/b1"),
+        (selecting(Selection::Ambiguous { why: "two".into() }), "blocked", "restore-from=new/old]"),
+        (unusable(false).deleted(), "blocked", "[restore-from-old-b1 restore-from=new/old/b1]"),
         (unusable(true), "blocked", "--secrets-only"),
         (remains(60), "blocked", "later data without a manifest"),
         (remains(60).volumes(), "blocked", "later data without a manifest"),
-        (selecting(Selection::Ambiguous { why: "two".into() }).volumes(), "blocked", "SOURCE-UID"),
+        (selecting(Selection::Ambiguous { why: "two".into() }).volumes(), "blocked", "restore-from=new/old]"),
         (lost().volumes().deleted().with(|it| it.has_pods = true), "blocked", "take-over=old"),
         (remains(60).annotated(RESTORE_FROM, "new/old"), "restore", "b2"),
         (remains(-60), "restore", "b2"),
     ]);
+}
+
+#[test]
+fn each_source_has_a_unique_name_and_says_which_data_it_leaves() {
+    let source = |uid: &str, revision: i64| SurveyedCluster {
+        uid: uid.into(),
+        last_backup: Some(SurveyedBackup { revision, finished: at(revision) }),
+        ..SurveyedCluster::default()
+    };
+    let three = || {
+        selecting(Selection::Ambiguous { why: "three".into() }).with(|it| {
+            it.survey.clusters.extend([
+                source("aaaaaaaa-1x", 30),
+                source("aaaaaaaa-2x", 20),
+                source("bbbbbbbb-1x", 10),
+            ]);
+        })
+    };
+    let first = "[restore-from-aaaaaaaa-1 restore-from=new/aaaaaaaa-1x] the writes that only the cluster with UID \
+                 aaaaaaaa-2x (last backup: revision 20, taken 2026-11-24T03:00:20Z) has;";
+    check(vec![
+        (three(), "blocked", first),
+        (three(), "blocked", "[restore-from-bbbbbbbb restore-from=new/bbbbbbbb-1x]"),
+        (three(), "blocked", "[start-empty start-empty=new]"),
+    ]);
+    assert!(!three().verdict().contains("new/old"), "that cluster has no backup");
+}
+
+#[test]
+fn the_question_about_a_running_source_does_not_follow_the_clock() {
+    let asked = |silence| {
+        let verdict = lost().listed(0, silence).verdict();
+        verdict.split_once(": ").unwrap().1.to_owned()
+    };
+    assert_eq!(asked(5), asked(100));
+}
+
+#[test]
+fn a_wait_for_secrets_names_the_backup_the_secrets_and_the_command() {
+    let policy = json!({"storageType": "S3", "s3": {"bucket": "near"}, "encryption": {"escrow": ["age1"]}});
+    let verdict = lost().spec("backup", policy).with(|it| it.survey.is_encrypted = true).verdict();
+    for words in [
+        "found backup b2 (revision 9, taken 2026-11-24T03:00:01Z)",
+        "is missing (kv-backup-key)",
+        "`etcd-backup-sidecar export --store s3://near --namespace shop --cluster kv --uid old --escrow-key \
+         escrow.txt --key-id KEY_ID --secrets-only --strict | kubectl apply --server-side -f -`",
+    ] {
+        assert!(verdict.contains(words), "{verdict}");
+    }
 }
 
 #[test]

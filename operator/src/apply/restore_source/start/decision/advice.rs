@@ -1,11 +1,31 @@
-//! The parts of the messages that tell the user what to do.
+//! What the user can do while the start waits: the parts of the messages, and the choices of the questions.
 
-use api::annotations::{RESTORE_FROM, START_EMPTY};
+use std::cmp::Reverse;
+
+use api::annotations::{ALLOW_PLAIN_CLIENTS, RESTORE_FROM, SOURCE_STOPPED, START_EMPTY};
+use api::condition::reason;
+use api::current::Choice;
+use api::drill::{COPY, FIRST};
+use api::internal::rebuild::secrets_command;
+use api::internal::survey::{Holding, SurveyedCluster};
+use api::sidecar::StoredBackup;
 use kube::ResourceExt;
 
-use super::StartFacts;
+use super::{StartFacts, Wait};
+use crate::spec::question;
+
+/// Keeps the status small if a name had many clusters.
+const MOST_NAMED: usize = 8;
+/// So many characters of a UID are in the name of a choice, unless another UID begins with the same.
+const SHORT_UID: usize = 8;
 
 impl StartFacts<'_> {
+    /// A wait that one of the `choices` ends. `remedy` is followed by the command that shows them.
+    pub(super) fn ask(&self, problem: String, remedy: &str, choices: Vec<Choice>) -> Wait {
+        let message = format!("{problem}: {remedy} {}", question::command(self.cluster));
+        Wait { message, question: Some(question::question(reason::WAITING, problem, choices)) }
+    }
+
     /// Returns an addition to the advice to set `spec.TLS`, if the CRD's validation would refuse that change. So that
     /// no client is locked out, a cluster with members may turn TLS on only with `plainClients: Allow`. That rule
     /// applies once `status.nextMember`, the lowest member number that was never used, is above 0. An earlier cluster's
@@ -18,8 +38,26 @@ impl StartFacts<'_> {
         }
     }
 
-    pub(super) fn uid(&self) -> String {
-        self.cluster.uid().unwrap_or_default()
+    /// Tells the user how to get the Secrets that are saved with this backup.
+    pub(super) fn how_to_recover_secrets(&self, backup: &StoredBackup) -> String {
+        match self.export_secrets(backup) {
+            Some(command) => format!("run `{command}` with the key from your notes (docs/rebuild.md#rebuild-from-git)"),
+            None => "run your saved rebuild command with --secrets-only (docs/rebuild.md#rebuild-from-git)".into(),
+        }
+    }
+
+    /// `None` unless `spec.backup` names the bucket that is restored.
+    fn export_secrets(&self, backup: &StoredBackup) -> Option<String> {
+        let spec = &self.cluster.spec;
+        if spec.restore.as_ref()?.location.is_some() {
+            return None;
+        }
+        let (policy, namespace) = (spec.backup.as_ref()?, self.cluster.namespace()?);
+        let name = self.cluster.name_any();
+        let stores = [FIRST, COPY].into_iter().zip(&self.survey.stores);
+        stores.filter(|(_, holding)| **holding == Holding::Objects).find_map(|(store, _)| {
+            secrets_command(&namespace, &name, &backup.cluster_uid, policy, store)
+        })
     }
 
     /// Returns words such as `of shop/kv in s3://near or s3://far`, which follow "data" or "backup" in a message.
@@ -28,19 +66,109 @@ impl StartFacts<'_> {
         format!("of {namespace}/{} in {}", self.cluster.name_any(), self.stores.join(" or "))
     }
 
-    pub(super) fn how_to_start_empty(&self) -> String {
-        format!("to start without data: {}", self.annotate_command(START_EMPTY, &self.uid()))
+    /// A choice that sets the annotation to this Cluster's UID.
+    fn confirmation(&self, key: &str, effect: &str, gives_up: String) -> Choice {
+        question::choice(key, self.cluster.uid().unwrap_or_default(), effect.into(), gives_up)
     }
 
-    /// Returns the command that chooses `source`, which is `SOURCE-UID` or `SOURCE-UID/BACKUP-ID`. The value begins
-    /// with this Cluster's UID, so that a copy of the annotation in Git does not apply to a later Cluster.
-    pub(super) fn choose_command(&self, source: &str) -> String {
-        self.annotate_command(RESTORE_FROM, &format!("{}/{source}", self.uid()))
+    pub(super) fn empty_start(&self) -> Choice {
+        let mut lost = self.data_besides(None);
+        if lost.is_empty() {
+            lost.push(format!("any data that is hidden, misplaced or elsewhere; no backup {} is visible", self.of_cluster_in_stores()));
+        }
+        self.confirmation(START_EMPTY, "the cluster starts without data", lost.join("; "))
     }
 
-    pub(super) fn annotate_command(&self, key: &str, value: &str) -> String {
-        let namespace = self.cluster.namespace().unwrap_or_default();
-        let name = self.cluster.name_any();
-        format!("`kubectl -n {namespace} annotate --overwrite etcd/{name} {key}={value}`")
+    pub(super) fn plain_clients(&self) -> Choice {
+        self.confirmation(
+            ALLOW_PLAIN_CLIENTS,
+            "the backup is restored, and served without TLS",
+            "access control by certificates: anyone who reaches port 2379 can connect, without encryption".into(),
+        )
     }
+
+    /// It names no revision. That of a running source would change the question faster than a person can answer.
+    pub(super) fn source_stopped(&self, uid: &str) -> Choice {
+        self.confirmation(
+            SOURCE_STOPPED,
+            "the restore no longer waits for that cluster to stop",
+            format!(
+                "nothing if the cluster with UID {uid} is stopped; otherwise all its later writes, and two clusters \
+                 will accept writes"
+            ),
+        )
+    }
+
+    /// One choice for each cluster of the name that has a backup. An earlier sidecar does not say which have one.
+    pub(super) fn sources(&self) -> Vec<Choice> {
+        let mut all = self.newest_first();
+        if all.iter().any(|it| it.last_backup.is_some()) {
+            all.retain(|it| it.last_backup.is_some());
+        }
+        all.iter().map(|it| self.restore_from(&it.uid)).collect()
+    }
+
+    /// The choice of the latest data of the cluster `uid`.
+    pub(super) fn restore_from(&self, uid: &str) -> Choice {
+        let own = self.survey.clusters.iter().find(|it| it.uid == uid);
+        let source = own.map_or_else(|| format!("the cluster with UID {uid}"), describe);
+        let mut lost = self.data_besides(Some(uid));
+        lost.extend(own.filter(|it| it.remains.is_some()).map(|_| {
+            format!("the writes of the cluster with UID {uid} that only its incomplete backups have")
+        }));
+        if lost.is_empty() {
+            lost.push(format!("the writes that the cluster with UID {uid} has not stored"));
+        }
+        self.source_choice(uid, format!("the latest stored data of {source} is restored"), &lost)
+    }
+
+    /// The choice of the backup `previous` in place of the `damaged` one.
+    pub(super) fn restore_previous(&self, damaged: &StoredBackup, previous: &str) -> Choice {
+        let StoredBackup { id, cluster_uid: uid, revision, finish_time, .. } = damaged;
+        let mut lost = vec![format!(
+            "the writes after backup {previous}, including those in backup {id} (revision {revision}, taken \
+             {finish_time:.0})"
+        )];
+        lost.extend(self.data_besides(Some(uid)));
+        let effect = format!("backup {previous} of the cluster with UID {uid} is restored");
+        let mut choice = question::with_suffix(self.source_choice(uid, effect, &lost), previous);
+        for value in choice.annotations.values_mut() {
+            *value = format!("{value}/{previous}");
+        }
+        choice
+    }
+
+    /// The value begins with this Cluster's UID, so that a copy of the annotation in Git does not apply to a later
+    /// Cluster.
+    fn source_choice(&self, uid: &str, effect: String, lost: &[String]) -> Choice {
+        let value = format!("{}/{uid}", self.cluster.uid().unwrap_or_default());
+        let is_unique = |prefix: &&str| {
+            self.survey.clusters.iter().all(|it| it.uid == uid || !it.uid.starts_with(*prefix))
+        };
+        let short = (SHORT_UID..uid.len()).filter_map(|end| uid.get(..end)).find(is_unique);
+        let choice = question::choice(RESTORE_FROM, value, effect, lost.join("; "));
+        question::with_suffix(choice, short.unwrap_or(uid))
+    }
+
+    /// What a start with the backups of the cluster `uid`, or with none, leaves behind.
+    fn data_besides(&self, uid: Option<&str>) -> Vec<String> {
+        let others = self.newest_first().into_iter().filter(|it| Some(it.uid.as_str()) != uid);
+        let stored = others.map(|it| format!("the writes that only {} has", describe(it)));
+        let left = self.left_behind.iter().map(|it| format!("the writes that exist only in {}", it.names));
+        left.chain(stored).collect()
+    }
+
+    fn newest_first(&self) -> Vec<&SurveyedCluster> {
+        let mut all: Vec<_> = self.survey.clusters.iter().collect();
+        all.sort_by_key(|it| Reverse(it.last_backup.map(|backup| backup.finished)));
+        all.truncate(MOST_NAMED);
+        all
+    }
+}
+
+fn describe(cluster: &SurveyedCluster) -> String {
+    let last = cluster.last_backup.map_or_else(String::new, |backup| {
+        format!(" (last backup: revision {}, taken {:.0})", backup.revision, backup.finished)
+    });
+    format!("the cluster with UID {}{last}", cluster.uid)
 }

@@ -7,7 +7,7 @@ use api::annotations::{ALLOW_PLAIN_CLIENTS, SOURCE_STOPPED};
 use api::internal::rebuild::{Finding, SecretSource};
 use api::sidecar::StoredBackup;
 
-use super::{RECOVER_SECRETS, StartDecision, StartFacts};
+use super::{StartDecision, StartFacts};
 use crate::apply::restore_source::start::running_source::{last_writer, stopped_after};
 use crate::spec::confirmation::is_confirmed;
 
@@ -24,13 +24,18 @@ impl<'a> StartFacts<'a> {
             return None;
         }
         let names: Vec<_> = missing.iter().map(|secret| secret.name.as_str()).collect();
+        let (secrets, create) = if names.len() == 1 {
+            ("a Secret that it needs is missing", "create it as it was")
+        } else {
+            ("Secrets that it needs are missing", "create them as they were")
+        };
+        let StoredBackup { id, revision, finish_time, .. } = backup;
         let mut why = format!(
-            "backup {} needs Secrets that are missing ({}): create them as they were",
-            backup.id,
+            "found backup {id} (revision {revision}, taken {finish_time:.0}), but {secrets} ({}): {create}",
             names.join(", ")
         );
         if missing.iter().any(|secret| secret.is_saved || secret.source == SecretSource::Backup) {
-            why = format!("{why}, or {RECOVER_SECRETS}");
+            why = format!("{why}, or {}", self.how_to_recover_secrets(backup));
         }
         if missing.iter().any(|secret| secret.source == SecretSource::Nowhere) {
             why = format!(
@@ -44,7 +49,7 @@ impl<'a> StartFacts<'a> {
         Some(if may_arrive {
             StartDecision::AwaitSecrets(why)
         } else {
-            StartDecision::Blocked(why)
+            StartDecision::Blocked(why.into())
         })
     }
 
@@ -61,9 +66,10 @@ impl<'a> StartFacts<'a> {
             self.cluster.spec.tls.as_ref().is_some_and(|tls| tls.plain_clients.is_some())
                 || is_confirmed(self.cluster, ALLOW_PLAIN_CLIENTS);
         (is_tls_unknown && !allows_plain_clients).then(|| {
-            StartDecision::AwaitStore(format!(
-                "cannot read whether the data was served only over TLS: {error}; to serve it without TLS anyway: {}",
-                self.annotate_command(ALLOW_PLAIN_CLIENTS, &self.uid())
+            StartDecision::AwaitStore(self.ask(
+                format!("cannot read whether the data was served only over TLS ({error})"),
+                "fix the store; to serve the data without TLS anyway, run",
+                vec![self.plain_clients()],
             ))
         })
     }
@@ -86,24 +92,27 @@ impl<'a> StartFacts<'a> {
         if is_confirmed(self.cluster, SOURCE_STOPPED) {
             return None;
         }
-        let confirm = self.annotate_command(SOURCE_STOPPED, &self.uid());
         // `running_source` comes from the status, and stays set when that source falls silent, because it may only be
         // cut off from the store.
         if let Some(uid) = &self.running_source {
-            return Some(StartDecision::Blocked(format!(
-                "the cluster with UID {uid} kept writing to the store after this one was created, and two clusters \
-                 would split their clients: stop it, and confirm that with {confirm}"
-            )));
+            let problem = format!(
+                "the previous cluster of this name (UID {uid}) kept writing to the store after this one was created, \
+                 so it may still have clients"
+            );
+            let wait = self.ask(problem, "stop it, and then run", vec![self.source_stopped(uid)]);
+            return Some(StartDecision::Blocked(wait));
         }
         // `last_writer` is the cluster of this name whose change log was written last, and `silence` the time since.
         // It ignores clusters that have no change log, or that stopped after a backup for deletion or hibernation.
         let (silence, uid) =
             last_writer(self.survey).filter(|(silence, _)| *silence < stopped_after())?;
         // The message omits the time left, because a countdown would rewrite the status at each reconcile.
-        let why = format!(
-            "the cluster with UID {uid} may still be running, so the restore begins once its change log has been \
-             silent for three minutes; if you are sure that it is stopped: {confirm}"
+        let problem = format!(
+            "the previous cluster of this name (UID {uid}) may still be running, so the restore begins once its \
+             change log has been silent for three minutes"
         );
+        let remedy = "if you are sure that it is stopped, run";
+        let why = self.ask(problem, remedy, vec![self.source_stopped(uid)]);
         let left = stopped_after().saturating_sub(silence).unsigned_abs();
         Some(StartDecision::AwaitSilence { left, why })
     }

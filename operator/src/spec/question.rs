@@ -1,0 +1,73 @@
+//! Builds the questions of `status.records.questions`. Pure.
+
+use api::cluster::Cluster;
+use api::current::{Choice, Question};
+use kube::ResourceExt;
+use planner::internal::resolve_command;
+use planner::names::ClusterName;
+use serde_json::json;
+
+use crate::spec::pod_template::hash;
+
+/// A question whose ID depends only on its choices. Their texts must therefore not follow the clock.
+pub fn question(reason: &str, problem: String, choices: Vec<Choice>) -> Question {
+    let mut question = Question::default();
+    question.id = hash(&json!(choices).to_string());
+    question.reason = reason.into();
+    question.problem = problem;
+    question.choices = choices;
+    question
+}
+
+/// A choice that sets the annotation `key`, and has its name.
+pub fn choice(key: &str, value: String, effect: String, gives_up: String) -> Choice {
+    let mut choice = Choice::default();
+    choice.name = key.strip_prefix(api::annotations::PREFIX).unwrap_or(key).into();
+    choice.effect = effect;
+    choice.gives_up = gives_up;
+    choice.annotations.insert(key.into(), value);
+    choice
+}
+
+/// Extends the name of a choice whose annotation has several possible values.
+pub fn with_suffix(mut choice: Choice, suffix: &str) -> Choice {
+    choice.name = format!("{}-{suffix}", choice.name);
+    choice
+}
+
+/// Whether one of the question's choices sets this annotation.
+pub fn sets(question: &Question, key: &str) -> bool {
+    question.choices.iter().any(|choice| choice.annotations.contains_key(key))
+}
+
+/// The question in the Cluster's status that this annotation answers.
+pub fn published<'a>(cluster: &'a Cluster, key: &str) -> Option<&'a Question> {
+    let records = cluster.status.as_ref()?.records.as_ref()?;
+    records.questions.iter().find(|question| sets(question, key))
+}
+
+/// The command that shows and answers the questions, in backticks.
+pub fn command(cluster: &Cluster) -> String {
+    let namespace = cluster.namespace().unwrap_or_default();
+    resolve_command(&ClusterName { namespace, name: cluster.name_any() })
+}
+
+#[cfg(test)]
+mod tests {
+    use api::annotations::START_EMPTY;
+
+    use super::*;
+
+    #[test]
+    fn the_id_changes_with_the_answer_and_with_what_it_gives_up() {
+        let id = |problem: &str, value: &str, gives_up: &str| {
+            let only = choice(START_EMPTY, value.into(), "it starts".into(), gives_up.into());
+            assert_eq!(only.name, "start-empty");
+            question("Waiting", problem.into(), vec![only]).id
+        };
+        let first = id("no data", "u-1", "revision 7");
+        assert_eq!(id("other words", "u-1", "revision 7"), first);
+        assert_ne!(id("no data", "u-2", "revision 7"), first);
+        assert_ne!(id("no data", "u-1", "revision 8"), first);
+    }
+}
