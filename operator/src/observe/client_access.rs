@@ -7,6 +7,7 @@ use api::condition::{self, reason};
 use api::objects;
 use etcd::{Login, MemberClient, User};
 use jiff::{SignedDuration, Timestamp};
+use planner::internal::etcdctl_command;
 
 use crate::observe::state::ClusterState;
 use crate::spec::SpecProblem;
@@ -70,13 +71,14 @@ impl ClientAccess {
         }
         self.0.as_ref().filter(|check| check.access == Access::Refused)?;
         let remedy = if spec.auth.as_ref().is_some_and(|auth| auth.enabled == Some(true)) {
-            format!("as root, give it a role with `etcdctl user grant-role {user} ROLE`")
+            let grant = etcdctl_command(&current.name, &format!("user grant-role {user} ROLE"));
+            format!("give it a role with {grant}")
         } else {
-            "set spec.auth.enabled to true, or create that user as root".to_owned()
+            "set spec.auth.enabled to true so that the operator creates it, or create it yourself".to_owned()
         };
         let message = format!(
-            "etcd rejects clients that use Secret {}, because authentication is on and the user {user} is missing or \
-             has no permissions: {remedy}",
+            "etcd rejects clients that use Secret {}, because their user {user} is missing or has no \
+             permissions: {remedy}",
             objects::connection(name)
         );
         let (condition, reason) = (condition::DEGRADED, reason::CLIENTS_REFUSED);

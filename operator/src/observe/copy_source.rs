@@ -172,8 +172,9 @@ impl CopySource {
         }
         // The deletion of this Cluster would end a freeze that another copy relies on.
         if self.is_frozen && frozen(object).is_none() && spec.copied().is_some_and(|it| it.freeze) {
-            return Err("it is already frozen for another copy: delete that Cluster if it has not served, or set \
-                        freeze: false, or end the freeze with `etcdctl alarm disarm`"
+            return Err("it refuses writes, because it is frozen for another copy (spec.adopt of another Cluster): \
+                        delete that Cluster if it has not served yet, or set spec.adopt.freeze to false in this one; \
+                        if there is no such Cluster, run `etcdctl alarm disarm` on the running etcd"
                 .into());
         }
         Ok(())

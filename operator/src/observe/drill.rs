@@ -7,6 +7,7 @@ use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodStatus};
 use kube::ResourceExt;
 
 use crate::k8s::containers::DRILL_CONTAINER;
+use crate::observe::scheduler_message::without_preemption;
 
 /// A pod that has not started by then gives up its turn.
 const START_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
@@ -77,7 +78,8 @@ fn cause(status: &PodStatus) -> Option<String> {
             Some(words.into_iter().flatten().map(|it| it.trim()).collect::<Vec<_>>().join(": "))
         })
     };
-    status.message.clone().or_else(|| unscheduled?.message.clone()).or_else(of_container)
+    let of_scheduler = || unscheduled?.message.as_deref().map(without_preemption);
+    status.message.clone().or_else(of_scheduler).or_else(of_container)
 }
 
 #[cfg(test)]

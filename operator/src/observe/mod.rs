@@ -59,6 +59,7 @@ pub mod replaced_stateful_set;
 pub mod replication;
 pub mod restore_kind;
 pub mod revisions;
+pub mod scheduler_message;
 pub mod scheduling;
 pub mod seen_revision;
 pub mod shared_nodes;

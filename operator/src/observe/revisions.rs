@@ -20,6 +20,7 @@ use crate::observe::nodes::Nodes;
 use crate::observe::pod_image::image_failure;
 use crate::observe::pod_image::{desired_image, image_change};
 use crate::resources::certificates::ANY_PEER_BEFORE_3_7;
+use crate::observe::scheduler_message::without_preemption;
 
 /// The scheduler's words for nodes on which only another pod is in the way. The scheduler checks
 /// that last (`pkg/scheduler/framework/plugins/interpodaffinity/filtering.go` of Kubernetes).
@@ -83,7 +84,7 @@ pub fn unschedulable(pod: &Pod) -> Option<Unschedulable> {
     let placed = conditions.iter().find(|condition| condition.type_ == "PodScheduled")?;
     let is_refused = placed.status == "False" && placed.reason.as_deref() == Some("Unschedulable");
     let since = placed.last_transition_time.as_ref().filter(|_| is_refused)?.0;
-    let why = placed.message.clone().unwrap_or_default();
+    let why = without_preemption(placed.message.as_deref().unwrap_or_default());
     let affinity = pod.spec.as_ref().and_then(|spec| spec.affinity.as_ref());
     let apart = affinity.and_then(|it| it.pod_anti_affinity.as_ref());
     let apart =

@@ -7,7 +7,8 @@ use std::collections::BTreeSet;
 
 use api::condition::reason;
 use etcd::{Alarm, AlarmKind, ClusterId};
-use planner::quorum;
+use planner::internal::{etcdctl_command, list};
+use planner::{Plan, quorum};
 
 use crate::observe::corruption::Corruption;
 use crate::observe::state::ClusterState;
@@ -32,7 +33,7 @@ pub fn worst_alarm(current: &ClusterState) -> Option<(&'static str, String)> {
     }
     let message = || {
         format!(
-            "etcd refuses writes, because the database of {} is full; keys can still be deleted",
+            "etcd refuses writes except deletions, because the database is full on {}",
             names(current, &full)
         )
     };
@@ -53,7 +54,7 @@ fn differing(current: &ClusterState, corrupt: &[Alarm]) -> String {
 
 /// What happens next. The operator replaces members only if a healthy majority shows which copy is right; otherwise
 /// the user decides.
-fn remedy(current: &ClusterState, corrupt: &[Alarm]) -> &'static str {
+fn remedy(current: &ClusterState, corrupt: &[Alarm]) -> String {
     let is_known = current.etcd.wrong != Corruption::Disputed;
     let is_named = is_known && corrupt.iter().all(|alarm| alarm.member_id.0 != 0);
     let has_majority = current.members().is_some_and(|all| {
@@ -61,11 +62,13 @@ fn remedy(current: &ClusterState, corrupt: &[Alarm]) -> &'static str {
         voters.iter().filter(|voter| voter.healthy).count() >= quorum(voters.len())
     });
     if is_named && has_majority {
-        return "they are being replaced, because a majority of the others agrees";
+        return "the operator replaces each one that differs from the majority".into();
     }
-    "nothing is deleted, because no healthy majority shows which copy is right: compare them with `etcdctl endpoint \
-     hashkv --cluster`, remove the wrong ones with `etcdctl member remove ID` and run `etcdctl alarm disarm`, or \
-     restore an earlier backup into a new cluster with spec.restore"
+    format!(
+        "no healthy majority shows which copy is right, so nothing is deleted: compare them with {}, and follow \
+         docs/runbook.md#members-have-different-data",
+        etcdctl_command(&current.name, "endpoint hashkv --cluster")
+    )
 }
 
 /// Whether the alarm is about a current member. While the member list is unknown, the answer is yes.
@@ -83,12 +86,11 @@ fn removed_member_alarm(what: &str, kind: &str) -> String {
     )
 }
 
-/// Puts the worst alarm before the cluster's message.
-pub fn with_alarm(message: &str, current: &ClusterState) -> String {
-    match worst_alarm(current) {
-        Some((_, alarm)) => format!("{alarm}; {message}"),
-        None => message.to_owned(),
-    }
+/// [`worst_alarm`], followed by the plan if that says how a full database gets room.
+pub fn with_remedy(current: &ClusterState, plan: &Plan) -> Option<(&'static str, String)> {
+    let (why, alarm) = worst_alarm(current)?;
+    let is_full = why == reason::NO_SPACE;
+    Some((why, if is_full { format!("{alarm}; {}", plan.message) } else { alarm }))
 }
 
 /// The members that the alarms are about.
@@ -103,7 +105,7 @@ fn names(current: &ClusterState, alarms: &[Alarm]) -> String {
         )
     };
     let names: BTreeSet<String> = alarms.iter().map(name).collect();
-    names.into_iter().collect::<Vec<_>>().join(", ")
+    list(&names.into_iter().collect::<Vec<_>>())
 }
 
 #[cfg(test)]
@@ -115,7 +117,7 @@ pub(crate) mod tests {
     use api::condition;
     use api::current::ClusterStatus;
     use etcd::{MemberId, MemberStatus};
-    use planner::{Membership, Observed, Phase, Plan, Record, Requeue};
+    use planner::{Membership, Observed, Phase, Record, Requeue};
     use serde_json::json;
 
     use super::*;
@@ -207,9 +209,9 @@ pub(crate) mod tests {
     #[test]
     fn an_alarm_is_in_status_conditions_and_events_with_its_remedy() {
         for (error, reason, remedy) in [
-            ("memberID:7 alarm:NOSPACE ", reason::NO_SPACE, "can still be deleted"),
-            ("memberID:7 alarm:CORRUPT ", reason::CORRUPT, "etcdctl member remove"),
-            ("alarm:CORRUPT ", reason::CORRUPT, "etcdctl member remove"),
+            ("memberID:7 alarm:NOSPACE ", reason::NO_SPACE, "except deletions"),
+            ("memberID:7 alarm:CORRUPT ", reason::CORRUPT, "ctl orders -n shop -- endpoint hashkv"),
+            ("alarm:CORRUPT ", reason::CORRUPT, "ctl orders -n shop -- endpoint hashkv"),
         ] {
             let status = report(error);
             let expected = |status: &str| (status.to_owned(), reason.to_owned());
@@ -248,7 +250,7 @@ pub(crate) mod tests {
             );
             let message = status.message.unwrap();
             assert!(message.contains("of a removed member"), "{message}");
-            assert!(!message.contains("member remove"), "{message}");
+            assert!(!message.contains("hashkv"), "{message}");
         }
     }
 

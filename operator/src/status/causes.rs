@@ -12,7 +12,8 @@ use api::internal::Report;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use planner::internal::{Exception, Prospect, recovery_needs_approval, rollout_needs_user};
+use kube::ResourceExt;
+use planner::internal::{Exception, Prospect, etcdctl_command, recovery_needs_approval, rollout_needs_user};
 use planner::{Archive, Phase, Plan, PodState, RestoreSource};
 
 use crate::observe::adoption_obstacle::Obstacle;
@@ -20,6 +21,7 @@ use crate::observe::pods::restore::failure_reason;
 use crate::observe::progress_clock::CauseKey;
 use crate::observe::state::ClusterState;
 use crate::spec::{SpecProblem, ValidatedCluster, in_place};
+use crate::status::members::{changed_labels, pod_is_ready};
 
 /// What ends a cause. An earlier variant outranks a later one. The first stalls a cluster at once, and the others share
 /// one clock.
@@ -232,11 +234,10 @@ impl Situation<'_> {
 
     /// A member that only the user can put right. A pause is the time for such changes by hand.
     fn kept_member(&self) -> Option<Cause> {
-        let remedy = self.prospects.iter().find_map(|prospect| match prospect {
-            Prospect::Kept(exception) => self.remedy(*exception),
+        let message = self.prospects.iter().find_map(|prospect| match prospect {
+            Prospect::Kept(exception) => self.why_kept(*exception),
             _ => None,
         })?;
-        let message = format!("{remedy}; {}", self.plan.message);
         (self.plan.phase != Phase::Paused)
             .then(|| Cause::new(Need::User, reason::MEMBER_KEPT, &message))
     }
@@ -244,22 +245,42 @@ impl Situation<'_> {
     /// The phase of a cluster whose members all answer stays `Running`, but Services lead only to ready pods.
     fn unready_member(&self) -> Option<Cause> {
         let is_unready = self.prospects.contains(&Prospect::Kept(Exception::OwnAccess));
-        let message = "a member answers, but its pod is not ready, so it gets no clients";
-        (is_unready && self.plan.phase == Phase::Running)
-            .then(|| Cause::new(Need::Work, reason::MEMBER_KEPT, message))
+        (is_unready && self.plan.phase == Phase::Running).then(|| {
+            let pod = self.current.pods.values().find(|pod| !pod_is_ready(pod));
+            let namespace = &self.current.name.namespace;
+            let message = match pod.map(|pod| pod.name_any()) {
+                Some(name) => format!(
+                    "{name} answers, but gets no clients until its pod is ready; if this lasts, see `kubectl -n \
+                     {namespace} describe pod {name}`"
+                ),
+                None => "a member answers, but gets no clients until its pod is ready".to_owned(),
+            };
+            Cause::new(Need::Work, reason::MEMBER_KEPT, &message)
+        })
     }
 
     /// `None` for an exception that may end by itself. `Progressing` then has the cause.
-    fn remedy(&self, exception: Exception) -> Option<&'static str> {
+    fn why_kept(&self, exception: Exception) -> Option<String> {
+        let (current, planned) = (self.current, &self.plan.message);
         match exception {
-            Exception::UserEdit => Some("the labels of a member's pod were changed: revert them"),
-            Exception::DisputedData => Some(
-                "a member is not replaced, because its data may be the last copy: see \
-                 docs/runbook.md#members-have-different-data",
-            ),
-            Exception::Unmanaged => (!self.is_adopting()).then_some(
-                "etcd has a member that the operator did not add: find it with `etcdctl member list`, and remove it",
-            ),
+            Exception::UserEdit => {
+                let named = current.pods.keys().find_map(|number| changed_labels(current, *number));
+                Some(named.unwrap_or_else(|| planned.clone()))
+            }
+            Exception::DisputedData => Some(format!(
+                "{planned}; its data may be the last copy, so it is not replaced: follow \
+                 docs/runbook.md#members-have-different-data"
+            )),
+            Exception::Unmanaged if self.is_adopting() => None,
+            Exception::Unmanaged => {
+                let mut members = current.members().into_iter().flat_map(|it| &it.members);
+                let Some(member) = members.find(|member| member.number.is_none()) else {
+                    return Some(planned.clone());
+                };
+                let id = format!("{:x}", member.id);
+                let remove = etcdctl_command(&current.name, &format!("member remove {id}"));
+                Some(format!("etcd has a member {id} that the operator did not add: remove it with {remove}"))
+            }
             Exception::OwnChange | Exception::OwnAccess | Exception::NoPlace => None,
         }
     }
@@ -268,8 +289,12 @@ impl Situation<'_> {
     fn service(&self) -> Option<Cause> {
         let (name, why) = (self.missing_service?, &self.plan.message);
         // The operator creates it once the status records that the cluster has served.
-        let need = if self.current.observed.record.served { Need::Arrival } else { Need::Work };
-        let message = format!("clients cannot connect without the cluster's Service {name}; {why}");
+        let (need, message) = if self.current.observed.record.served {
+            let problem = format!("clients cannot connect without the cluster's Service {name}");
+            (Need::Arrival, format!("{problem}; {why}"))
+        } else {
+            (Need::Work, format!("creating the Service {name} for clients"))
+        };
         Some(Cause::new(need, reason::SERVICE_MISSING, &message))
     }
 

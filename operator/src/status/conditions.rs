@@ -4,12 +4,15 @@ use api::condition::{self, reason, status};
 use api::current::ClusterStatus;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use planner::internal::{list, status_command};
 use planner::{Phase, Plan, PodState, quorum};
 
 use crate::observe::pods::restore::failure_reason;
 use crate::observe::state::ClusterState;
 use crate::spec::{SpecProblem, ValidatedCluster};
 use crate::status::condition::ConditionValue;
+use crate::status::members::member_name;
+use crate::status::message::frozen_source;
 use crate::status::{alarms, plain_clients, recovery, root_user};
 
 /// The conditions after this reconcile. A condition that did not change keeps its transition time.
@@ -161,13 +164,22 @@ fn available(current: &ClusterState, plan: &Plan) -> ConditionValue {
             Phase::Failed => reason::WAITING,
             _ => reason::NO_QUORUM,
         };
-        return (type_, status::FALSE, why, "there is no quorum".into());
+        let is_new = plan.phase == Phase::Creating || !current.observed.has_served();
+        let outage = if is_new { "no member serves clients yet" } else { "there is no quorum" };
+        let cause = alarms::worst_alarm(current).map(|(_, alarm)| alarm);
+        let cause = cause.or_else(|| frozen_source(current));
+        return (type_, status::FALSE, why, cause.unwrap_or_else(|| outage.into()));
     };
     let voters: Vec<_> = members.members.iter().filter(|member| !member.learner).collect();
     let healthy = voters.iter().filter(|voter| voter.healthy).count();
-    let message = format!("{healthy} of {} voters are healthy", voters.len());
+    let message = match (healthy, voters.len()) {
+        (0, 1) => "the only member is not healthy".to_owned(),
+        (1, 1) => "the only member is healthy".to_owned(),
+        (1, all) => format!("1 of {all} members is healthy"),
+        (_, all) => format!("{healthy} of {all} members are healthy"),
+    };
     if let Some((reason, alarm)) = alarms::worst_alarm(current) {
-        return (type_, status::FALSE, reason, format!("{alarm}; {message}"));
+        return (type_, status::FALSE, reason, alarm);
     }
     if healthy >= quorum(voters.len()) {
         (type_, status::TRUE, reason::QUORUM_HEALTHY, message)
@@ -268,25 +280,30 @@ fn degraded(
         }
         (_, Phase::Failed) => (type_, status::TRUE, reason::WAITING, plan.message.clone()),
         (Some(members), _) => {
-            if let Some((reason, alarm)) = alarms::worst_alarm(current) {
-                return (type_, status::TRUE, reason, format!("{alarm}; {}", plan.message));
+            if let Some((reason, alarm)) = alarms::with_remedy(current, plan) {
+                return (type_, status::TRUE, reason, alarm);
             }
             if is_refused {
                 return refused();
             }
             let (voters, size) = (current.voters(), cluster.desired.size);
             let ailing = members.members.iter().filter(|member| !member.learner && !member.healthy);
-            match ailing.count() {
+            let names: Vec<String> = ailing.map(|member| member_name(current, member)).collect();
+            let see = status_command(&current.name);
+            match names.len() {
                 0 if voters < size && plan.phase == Phase::Healing => {
-                    let message =
-                        format!("{voters} of {size} members are voting; {}", plan.message);
+                    let message = format!(
+                        "the cluster has only {voters} of its {size} members; follow the repair with {see}"
+                    );
                     (type_, status::TRUE, reason::MEMBER_MISSING, message)
                 }
                 0 => {
-                    (type_, status::FALSE, reason::MEMBERS_HEALTHY, "every voter is healthy".into())
+                    let message = "every voting member is healthy".into();
+                    (type_, status::FALSE, reason::MEMBERS_HEALTHY, message)
                 }
-                n => {
-                    let message = format!("{n} voters are not healthy; see memberStatuses");
+                count => {
+                    let verb = if count == 1 { "is" } else { "are" };
+                    let message = format!("{} {verb} not healthy; {see} says why", list(&names));
                     (type_, status::TRUE, reason::MEMBER_UNHEALTHY, message)
                 }
             }
@@ -373,7 +390,8 @@ mod tests {
         let degraded = |phase, is_refused, current: &ClusterState| {
             let cluster = validate(&current.cluster);
             let condition = found_in(phase, is_refused, &cluster, current)(condition::DEGRADED);
-            (condition.status == "True", condition.reason, condition.message.contains("said"))
+            let words = if is_refused { "said" } else { "of its 3 members" };
+            (condition.status == "True", condition.reason, condition.message.contains(words))
         };
         let expected = |reason: &str| (true, reason.to_owned(), true);
         assert!(!degraded(Phase::Running, false, &current).0);
@@ -402,7 +420,7 @@ mod tests {
         assert_eq!(degraded.reason, reason::SERVICE_CLASH);
         let message = degraded.message;
         assert!(
-            message.starts_with("change the Service; ") && message.ends_with("said"),
+            message.starts_with("change the Service; ") && message.contains("of its 3 members"),
             "{message}"
         );
     }

@@ -1,6 +1,7 @@
 //! Members whose pods were deleted by force keep the quorum for a second or two. `Healing` would promise that clients
 //! are served, and would stay in the status until the survivor has noticed the loss.
 
+use planner::internal::status_command;
 use planner::{Phase, Plan, quorum};
 
 use crate::observe::state::ClusterState;
@@ -18,8 +19,12 @@ pub fn with_ending_quorum(plan: Plan, current: &ClusterState) -> Plan {
     if all - gone >= quorum(all) {
         return plan;
     }
-    let message =
-        format!("the quorum is ending: {gone} of {all} voters have no pod; {}", plan.message);
+    let who = if all == 1 { "the only member".into() } else { format!("{gone} of {all} members") };
+    let verb = if gone == 1 { "has" } else { "have" };
+    let message = format!(
+        "{who} {verb} no pod, so clients are about to lose service; follow the repair with {}",
+        status_command(&current.name)
+    );
     Plan { phase: Phase::NoQuorum, message, ..plan }
 }
 

@@ -2,7 +2,6 @@
 
 use api::condition::reason;
 use api::current::ClusterStatus;
-use api::v1beta1::Phase;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use planner::names::ClusterName;
 use planner::{Plan, PodData, Record, RecordChange, Step};
@@ -10,7 +9,7 @@ use planner::{Plan, PodData, Record, RecordChange, Step};
 use crate::error::Error;
 use crate::k8s::events::ClusterEvent;
 use crate::status::outcome::StepOutcome;
-use crate::status::{maintenance_events, recovery, rollout_events};
+use crate::status::{maintenance_events, phase_events, recovery, rollout_events};
 
 /// The Events of this reconcile: the differences between two statuses, and the step. `record` is what the step was
 /// decided on.
@@ -31,7 +30,7 @@ pub fn events(
             .or_else(|| maintenance_events::event(step, plan, cluster))
             .or_else(|| adoption_event(step, plan))
     });
-    let phase = (before.phase != after.phase).then(|| phase_event(after)).flatten();
+    let phase = phase_events::event(cluster, record, before, after, plan);
     let problems = after.conditions.iter().filter(|now| is_new_problem(before, now));
     let unsupported = problems.map(|condition| ClusterEvent {
         warning: true,
@@ -43,7 +42,9 @@ pub fn events(
         note: condition.message.clone(),
         pod: None,
     });
-    let is_news = |it: &ClusterEvent| phase.as_ref().is_none_or(|phase| phase.note != it.note);
+    let is_news = |it: &ClusterEvent| {
+        phase.as_ref().is_none_or(|phase| !phase.warning || phase.note != it.note)
+    };
     let problems = after.conditions.iter().filter_map(|now| new_problem(before, now));
     let problems: Vec<_> = problems.filter(is_news).collect();
     let stopped = after.conditions.iter().find(|now| is_new_stop(before, after, now));
@@ -97,7 +98,7 @@ pub fn name_clash_event(
 }
 
 /// Reasons of conditions that have an Event: etcd's alarms, errors of a restore, and problems with what members
-/// need. A new phase with the same message replaces the Event.
+/// need. The Warning of a new phase with the same message replaces the Event.
 const PROBLEMS: [(&str, &str); 26] = [
     (api::condition::AUTH_READY, reason::TOKEN_KEY_UNUSABLE),
     (api::condition::DEGRADED, reason::SERVICE_CLASH),
@@ -221,28 +222,10 @@ fn adoption_event(step: &Step, plan: &Plan) -> Option<ClusterEvent> {
     Some(ClusterEvent { warning: false, reason, note: plan.message.clone(), pod: None })
 }
 
-fn phase_event(after: &ClusterStatus) -> Option<ClusterEvent> {
-    let (warning, reason) = match after.phase? {
-        Phase::Running => (false, "Running"),
-        Phase::Scaling => (false, "Scaling"),
-        Phase::Upgrading => (false, "Upgrading"),
-        Phase::Paused => (false, "Paused"),
-        Phase::Hibernated => (false, "Hibernated"),
-        Phase::Healing => (true, "Healing"),
-        Phase::NoQuorum => (true, "NoQuorum"),
-        Phase::QuorumLost => (true, "QuorumLost"),
-        Phase::Recovering => (true, "Recovering"),
-        Phase::Unrecoverable => (true, "Unrecoverable"),
-        Phase::Failed => (true, "Failed"),
-        Phase::Creating | Phase::Unknown => return None,
-    };
-    let note = after.message.clone().unwrap_or_default();
-    Some(ClusterEvent { warning, reason, note, pod: None })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use api::v1beta1::Phase;
     use planner::Requeue;
 
     fn cluster() -> ClusterName {

@@ -2,10 +2,13 @@
 
 use std::sync::Arc;
 
+use api::labels;
 use api::v1beta1::{Health, MemberStatus, Role};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::ResourceExt;
+use planner::internal::list;
 use planner::{Member, PodState};
 
 use crate::observe::containers::last_ending;
@@ -21,7 +24,10 @@ const SIZE_FRACTION: i64 = 10;
 const SMALL_CHANGE: i64 = 64 << 10;
 
 /// The message of a member without any other problem.
-const STARTS: &str = "it starts";
+const STARTS: &str = "it is starting";
+
+/// The message of a member while the cluster is hibernated. [`Health`] has no value for that.
+const STOPPED: &str = "it is stopped, because the cluster is hibernated";
 
 /// A member that is behind by fewer entries is not reported: an etcd leader keeps 5,000 for slow members.
 const SMALL_LAG: u64 = 1024;
@@ -47,7 +53,43 @@ pub fn member_statuses(
 
 /// The rows of members that have ended on purpose. They return on any node, also while their last ones are away.
 pub fn ended(rows: Vec<MemberStatus>) -> Vec<MemberStatus> {
-    rows.into_iter().map(|row| MemberStatus { node: None, address: None, ..row }).collect()
+    let stopped =
+        |row| MemberStatus { node: None, address: None, message: Some(STOPPED.into()), ..row };
+    rows.into_iter().map(stopped).collect()
+}
+
+/// The name of the member's row.
+pub fn member_name(current: &ClusterState, member: &Member) -> String {
+    let number = member.number;
+    number.map_or_else(|| restore::unmanaged_name(member.id), |number| current.name.member(number))
+}
+
+/// Says which labels of the member's pod were changed, and how to revert them.
+pub fn changed_labels(current: &ClusterState, number: u32) -> Option<String> {
+    let (pod, uid) = (current.pods.get(&number)?, current.cluster.uid()?);
+    let wanted = [
+        (labels::APP, labels::APP_ETCD),
+        (labels::CLUSTER, current.name.name.as_str()),
+        (labels::CLUSTER_UID, uid.as_str()),
+    ];
+    let is_changed = |(key, value): &(&str, &str)| {
+        pod.labels().get(*key).map(String::as_str) != Some(*value)
+    };
+    let changed = wanted.into_iter().filter(is_changed);
+    let (keys, pairs): (Vec<String>, Vec<String>) =
+        changed.map(|(key, value)| (key.to_owned(), format!("{key}={value}"))).unzip();
+    let (noun, verb) = match keys.len() {
+        0 => return None,
+        1 => ("label", "was"),
+        _ => ("labels", "were"),
+    };
+    let (namespace, name) = (&current.name.namespace, pod.name_any());
+    Some(format!(
+        "the {noun} {} of pod {name} {verb} changed, so Services do not select it: run `kubectl -n {namespace} label \
+         --overwrite pod {name} {}`",
+        list(&keys),
+        pairs.join(" ")
+    ))
 }
 
 fn member_status(
@@ -57,9 +99,7 @@ fn member_status(
     before: &[MemberStatus],
     now: Timestamp,
 ) -> MemberStatus {
-    let name = member
-        .number
-        .map_or_else(|| restore::unmanaged_name(member.id), |number| current.name.member(number));
+    let name = member_name(current, member);
     let role = match member {
         Member { started: false, .. } => Role::Unstarted,
         Member { learner: true, .. } => Role::Learner,
@@ -111,10 +151,13 @@ fn without_quorum(current: &ClusterState, row: &MemberStatus, now: Timestamp) ->
     after
 }
 
-/// Whether the member's image is being changed, and nothing has gone wrong so far.
+/// Whether the member is stopped on purpose, or its image is being changed and nothing has gone wrong so far.
 fn restarts_as_planned(current: &ClusterState, number: Option<u32>) -> bool {
     let revision = number.and_then(|number| current.observed.revisions.get(&number));
-    revision.and_then(|it| it.change.as_ref()).is_some_and(|change| change.failure.is_none())
+    let change = revision.and_then(|it| it.change.as_ref());
+    let is_stopped = current.observed.record.hibernation.as_ref().is_some_and(|it| it.ending);
+    is_stopped && current.cluster.spec.hibernated
+        || change.is_some_and(|change| change.failure.is_none())
 }
 
 /// The last error stays after the member has recovered, so that the user can read it later. The start of a new
@@ -164,7 +207,7 @@ fn trouble(current: &ClusterState, number: Option<u32>, is_learner: bool) -> Opt
         _ if pod.terminating => "its pod is being deleted".into(),
         PodState::Pending(why) => format!("its pod is pending: {why}"),
         PodState::Outdated => "its pod was created from an earlier spec".into(),
-        PodState::Gated => "its guard has not let it start".into(),
+        PodState::Gated => "its pod is starting".into(),
         PodState::DataLost => "its data is gone".into(),
         PodState::RestoreRefused(why) => format!("its backup was refused: {why}"),
         PodState::CrashLooping(_) => {
@@ -175,8 +218,11 @@ fn trouble(current: &ClusterState, number: Option<u32>, is_learner: bool) -> Opt
             )
         }
         PodState::Failed(_) => "its pod failed".into(),
-        PodState::AuthRequired { .. } => "it requires a user and a password".into(),
-        PodState::Unlabelled => "its pod's labels were changed".into(),
+        PodState::AuthRequired { .. } => {
+            "it refuses the operator: spec.auth.rootSecret must name a Secret with root's password".into()
+        }
+        PodState::Unlabelled => changed_labels(current, number)
+            .unwrap_or_else(|| "its pod's labels were changed".into()),
         PodState::Corrupt => "its data differs from the other members'".into(),
         PodState::Running { .. } if current.observed.space.is_defragmenting(number) => {
             "it is being defragmented".into()
@@ -351,6 +397,25 @@ mod tests {
                 assert!(row.message.is_some() && row.last_error.is_some() == has_failed, "{row:?}");
             }
         }
+    }
+
+    #[test]
+    fn the_row_of_a_hibernated_member_says_that_it_is_stopped() {
+        let row = json!({"name": "orders-0003", "role": "Leader", "health": "Unhealthy", "message": "it has no pod"});
+        let rows = ended(vec![serde_json::from_value(row).unwrap()]);
+        assert_eq!(rows[0].message.as_deref(), Some(STOPPED));
+    }
+
+    #[test]
+    fn a_changed_label_is_named_with_the_command_that_reverts_it() {
+        let mut current = current("");
+        let kept = json!({labels::APP: labels::APP_ETCD, labels::CLUSTER_UID: "u-1"});
+        let pod = json!({"metadata": {"name": "orders-0003", "labels": kept}});
+        current.pods.insert(3, Arc::new(serde_json::from_value(pod).unwrap()));
+        let message = changed_labels(&current, 3).unwrap();
+        assert!(message.starts_with("the label etcd_cluster of pod orders-0003 was"), "{message}");
+        let command = "`kubectl -n shop label --overwrite pod orders-0003 etcd_cluster=orders`";
+        assert!(message.ends_with(command), "{message}");
     }
 
     #[test]

@@ -13,7 +13,9 @@ pub mod later_data;
 pub mod loss;
 pub mod maintenance_events;
 pub mod members;
+pub mod message;
 pub mod outcome;
+pub mod phase_events;
 pub mod plain_clients;
 pub mod pod_readiness;
 pub mod progress;
@@ -23,10 +25,9 @@ pub mod recovery;
 pub mod rollout_events;
 pub mod root_user;
 pub mod sidecar_wait;
-pub mod spec_problems;
 
 use api::current::ClusterStatus;
-use api::v1beta1::{AdoptionStatus, MembersStatus, Phase};
+use api::v1beta1::{MembersStatus, Phase};
 use api::{labels, objects, ports};
 use jiff::Timestamp;
 use kube::ResourceExt;
@@ -50,9 +51,6 @@ pub fn status(
     let rows = if plan.phase == planner::Phase::Hibernated { members::ended(rows) } else { rows };
     let (ready, unready) = members::by_readiness(current, &rows);
     let started = before.served || !current.pods.is_empty() || before.next_member > 0;
-    let message = spec_problems::with_problems(&plan.message, cluster);
-    let message = recovery::with_unreachable_members(&message, current, plan);
-    let message = alarms::with_alarm(&message, current);
     let template = &cluster.desired.template;
 
     let mut after = before.clone();
@@ -63,7 +61,7 @@ pub fn status(
     records.reads_nodes = Some(cluster.sees_nodes);
     records.failed_joins = failed_joins::remaining(&current.cluster, plan.phase);
     after.phase = Some(phase(plan.phase));
-    after.message = Some(with_frozen_source(message, before.adoption.as_ref()));
+    after.message = Some(message::message(cluster, current, plan));
     after.observed_generation = current.cluster.metadata.generation;
     after.size = members(current).or(before.size).or(Some(0));
     after.ready =
@@ -90,15 +88,6 @@ pub fn status(
     after
 }
 
-/// Adds that clients of the etcd that is copied cannot write.
-fn with_frozen_source(message: String, adoption: Option<&AdoptionStatus>) -> String {
-    let Some(frozen) = adoption.and_then(|adoption| adoption.frozen.as_ref()) else {
-        return message;
-    };
-    let (endpoints, since) = (frozen.policy.endpoints.join(", "), frozen.since.0);
-    format!("{message}; the etcd at {endpoints} has been refusing writes since {since}")
-}
-
 fn members(current: &ClusterState) -> Option<i32> {
     i32::try_from(current.members()?.members.len()).ok()
 }
@@ -117,23 +106,5 @@ fn phase(phase: planner::Phase) -> Phase {
         planner::Phase::Paused => Phase::Paused,
         planner::Phase::Hibernated => Phase::Hibernated,
         planner::Phase::Failed => Phase::Failed,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn the_message_names_an_etcd_whose_clients_cannot_write() {
-        let policy = json!({"endpoints": ["http://old:2379"], "mode": "Copy", "freeze": true});
-        let frozen = json!({"since": "2026-11-24T03:00:00Z", "policy": policy});
-        let adoption = serde_json::from_value(json!({"oldMembers": [], "frozen": frozen})).unwrap();
-        let message = with_frozen_source("waiting".into(), Some(&adoption));
-        let expected = "waiting; the etcd at http://old:2379 has been refusing writes since 2026-11-24T03:00:00Z";
-        assert_eq!(message, expected);
-        assert_eq!(with_frozen_source("waiting".into(), None), "waiting");
     }
 }

@@ -55,18 +55,18 @@ fn unrecoverable(plan: &Plan, before: &[Condition]) -> Option<ConditionValue> {
         return Some((type_, status::TRUE, reason::NO_USABLE_BACKUP, plan.message.clone()));
     }
     before.iter().find(|other| other.type_ == type_)?;
-    let why = "the data can be recovered";
+    let why = "the cluster is no longer waiting for a usable backup";
     Some((type_, status::FALSE, reason::AS_SPECIFIED, why.into()))
 }
 
-/// Adds restored members that no Service leads to yet to the message of a paused cluster.
-pub fn with_unreachable_members(message: &str, current: &ClusterState, plan: &Plan) -> String {
+/// The message of a paused cluster with restored members that no Service leads to yet.
+pub fn unreachable_members(current: &ClusterState, plan: &Plan) -> Option<String> {
     let pods = without_service_labels(&current.cluster, &current.pods);
     let names: Vec<String> = pods.map(|pod| pod.name_any()).collect();
-    if plan.phase != Phase::Paused || names.is_empty() {
-        return message.to_owned();
-    }
-    format!("{message}; until then, clients cannot reach the restored member {}", names.join(", "))
+    (plan.phase == Phase::Paused && !names.is_empty()).then(|| {
+        let names = names.join(", ");
+        format!("clients cannot reach the restored member {names} while the cluster is paused: set spec.paused to false")
+    })
 }
 
 /// The Event for a finished step of a restore. `before` is the record before that step.
@@ -270,7 +270,7 @@ mod tests {
     #[test]
     fn the_message_of_a_paused_cluster_names_unreachable_restored_members() {
         let said = |current: &ClusterState, phase| {
-            with_unreachable_members("paused", current, &plan(phase))
+            unreachable_members(current, &plan(phase)).unwrap_or_else(|| "paused".into())
         };
         let kept_out = restored("restoring-member", &serde_json::Value::Null);
         let message = said(&kept_out, Phase::Paused);

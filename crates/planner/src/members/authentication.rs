@@ -90,13 +90,7 @@ pub(crate) fn is_required(observed: &Observed, number: u32) -> bool {
 /// meanwhile.
 fn wait(desired: &Desired, number: u32, consequence: &str) -> Plan {
     let name = desired.cluster.member(number);
-    let namespace = &desired.cluster.namespace;
-    let arguments = "--user=root auth disable";
-    let disable_command = match &desired.client_secret {
-        None => format!("`kubectl -n {namespace} exec -it {name} -c etcd -- etcdctl {arguments}`"),
-        // The members require a client certificate, which their pods do not have, so etcdctl must run outside the pod.
-        Some(_) => desired.etcdctl(&name, arguments),
-    };
+    let disable_command = desired.etcdctl(&name, "--user=root auth disable");
     let message = format!(
         "etcd's authentication is on and the operator has no valid credentials: {consequence}; nothing is changed and \
          no backup is taken until you set spec.auth.rootSecret to a Secret with root's username and password, or turn \

@@ -132,8 +132,8 @@ fn without_pod(observed: &Observed, number: u32) -> WaitReason<'static> {
     } else {
         // Normally its last node is not ready. On a ready node, it would count as gone or return on its volume.
         WaitReason::Text(
-            "its pod is gone, but its etcd is not yet known to have stopped",
-            "their pods are gone, but etcd is not yet known to have stopped",
+            "its pod is gone, and its node has yet to confirm that etcd has stopped",
+            "their pods are gone, and their nodes have yet to confirm that etcd has stopped",
         )
     }
 }

@@ -241,7 +241,7 @@ impl ClusterView<'_> {
                 MemberHealth::Waiting("it is catching up with the leader".into())
             }
             PodState::Running { .. } => {
-                MemberHealth::Waiting("it is not responding properly".into())
+                MemberHealth::Waiting("it is not responding to health checks".into())
             }
         }
     }

@@ -176,12 +176,14 @@ impl QuorumLoss {
     pub(crate) fn message(&self, desired: &Desired) -> String {
         let managed = self.gone.iter().map(|number| desired.cluster.member(*number));
         let gone: Vec<String> = managed.chain(self.unmanaged.lost()).collect();
-        format!(
-            "quorum is lost: {} of {} voters are gone with their data ({})",
-            gone.len(),
-            self.voters,
-            gone.join(", ")
-        )
+        let (names, all) = (gone.join(", "), self.voters);
+        match (gone.len(), all) {
+            (1, 1) => format!("quorum is lost: the only member is gone with its data ({names})"),
+            (1, _) => format!("quorum is lost: 1 of {all} members is gone with its data ({names})"),
+            (count, _) => {
+                format!("quorum is lost: {count} of {all} members are gone with their data ({names})")
+            }
+        }
     }
 }
 

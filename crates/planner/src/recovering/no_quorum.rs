@@ -10,10 +10,13 @@ use crate::members::quorum_loss::{NO_RESTORE, QuorumLoss};
 use crate::recovering::quorum_wait::wait_for_quorum;
 use crate::recovering::recovery;
 use crate::running::{return_on_volume, rollout};
+use crate::values::backups::Archive;
 use crate::values::inputs::Inputs;
 use crate::values::node::UNUSUAL_WAIT;
 use crate::values::observed::{Observed, PodState};
 use crate::values::plan::{Phase, Plan, RecordChange, Step};
+
+const RUNBOOK: &str = "docs/runbook.md#the-only-member-crashes";
 
 /// Takes the next step toward a quorum, or waits. `why` says why the operator has no member list.
 pub(crate) fn plan(inputs: Inputs<'_>, why: &str) -> Plan {
@@ -38,8 +41,8 @@ pub(crate) fn plan(inputs: Inputs<'_>, why: &str) -> Plan {
         return plan;
     }
     let plan = wait_for_quorum(desired, observed, &loss, why);
-    match damaged_data_advice(inputs, &loss) {
-        Some(advice) => Plan { message: format!("{}; {advice}", plan.message), ..plan },
+    match only_member_crashes(inputs, &loss) {
+        Some(message) => Plan { message, ..plan },
         None => plan,
     }
 }
@@ -61,9 +64,9 @@ fn record_served(observed: &Observed) -> Option<Plan> {
     Some(Plan::act(Phase::Creating, step, "recording which cluster the only volume holds"))
 }
 
-/// Tells the user how to restore a cluster whose only member keeps crashing. Only the member's log says whether its
-/// data is the cause, and that data may be newer than any backup, so a person decides.
-fn damaged_data_advice(inputs: Inputs<'_>, loss: &QuorumLoss) -> Option<String> {
+/// The message for a cluster whose only member keeps crashing. Only the member's log says whether its data is the cause,
+/// and that data may be newer than any backup, so a person decides.
+fn only_member_crashes(inputs: Inputs<'_>, loss: &QuorumLoss) -> Option<String> {
     let Inputs { desired, observed, now, .. } = inputs;
     // `voters` counts the voters of the last confirmed membership, including those that are gone.
     if loss.voters != 1 {
@@ -72,20 +75,33 @@ fn damaged_data_advice(inputs: Inputs<'_>, loss: &QuorumLoss) -> Option<String> 
     // `left` has the voters that may still have their data.
     let [number] = loss.left.as_slice() else { return None };
     let PodState::CrashLooping(since) = observed.pods.get(number)?.state else { return None };
-    // Somebody may follow the advice at once, so give it only after the crashes have lasted.
-    if now.duration_since(since) < UNUSUAL_WAIT {
-        return None;
-    }
+    let (namespace, name) = (&desired.cluster.namespace, desired.cluster.member(*number));
+    let has_volume = observed.volumes.contains_key(number);
+    let problem = format!("the only member {name} keeps crashing");
+    let place = if has_volume { "volume" } else { "pod" };
     // `newest` is the usable backup with the highest revision.
     let no_refused_backups = BTreeSet::new();
-    let backup = observed.archive.newest(&no_refused_backups)?;
-    let name = desired.cluster.member(*number);
-    let claim =
-        if observed.volumes.contains_key(number) { &format!(" pvc/data-{name}") } else { "" };
+    let Some(backup) = observed.archive.newest(&no_refused_backups) else {
+        return Some(if matches!(observed.archive, Archive::Unknown(_)) {
+            format!(
+                "{problem}, and its {place} may be the only copy of the data, so keep it: read its log, and follow \
+                 {RUNBOOK}"
+            )
+        } else {
+            format!(
+                "{problem}, and its {place} is the only copy of the data, so keep it: read `kubectl -n {namespace} \
+                 logs {name}`, and follow {RUNBOOK}"
+            )
+        });
+    };
+    // Somebody may follow the advice at once, so give it only after the crashes have lasted.
+    if now.duration_since(since) < UNUSUAL_WAIT {
+        return Some(format!("{problem}: read its log"));
+    }
+    let claim = if has_volume { &format!(" pvc/data-{name}") } else { "" };
     Some(format!(
-        "if the log shows that its database is damaged, `kubectl -n {} delete{claim} pod/{name}` has the cluster \
-         restored from backup {} (finished {}) and the change log, if there is one; later writes are then lost, so \
-         first copy its data directory if you may need them",
-        desired.cluster.namespace, backup.id, backup.finished
+        "{problem}; if its log shows damaged data, `kubectl -n {namespace} delete{claim} pod/{name}` restores backup {} \
+         (finished {}) and any change log; later writes are then lost, unless you first save them ({RUNBOOK})",
+        backup.id, backup.finished
     ))
 }

@@ -7,7 +7,8 @@ use crate::members::authentication;
 use crate::members::descriptions::describe_members;
 use crate::members::quorum_loss::QuorumLoss;
 use crate::values::desired::Desired;
-use crate::values::observed::{Observed, quorum};
+use crate::values::node::NodeState;
+use crate::values::observed::{Membership, Observed, PodState, quorum};
 use crate::values::plan::{Phase, Plan, Requeue};
 
 /// Returns a plan that changes nothing, and says which members are awaited and what the user can do. `why` is the
@@ -18,12 +19,14 @@ pub(crate) fn wait_for_quorum(
     loss: &QuorumLoss,
     why: &str,
 ) -> Plan {
+    // If members answer and are not trusted, `why` is the problem. Otherwise it only repeats that there is no quorum.
+    let untrusted = matches!(observed.membership, Membership::Known(_)).then_some(why);
     // `knows_voters` is false if the status names no managed voter, so that `left` and `gone` are both empty.
     if !loss.knows_voters() {
+        let problem = untrusted.unwrap_or("there is no quorum");
         let message = format!(
-            "there is no quorum, and the status does not list the voters; nothing is changed and nothing starts empty \
-             until a majority answers: {why}; if no member is left, restore a backup into a new cluster with \
-             spec.restore"
+            "{problem}; the operator does not know the members, so it changes nothing: bring a majority back, or if \
+             no member is left, restore a backup into a new cluster with spec.restore"
         );
         return Plan::wait(Phase::NoQuorum, Requeue::Later, message);
     }
@@ -31,12 +34,8 @@ pub(crate) fn wait_for_quorum(
     if let Some(plan) = authentication::wait_if_quorum_refuses(desired, observed, loss) {
         return plan;
     }
-    let mut message = format!(
-        "there is no quorum ({} of {} voters are needed); nothing is changed until they answer: {}; {why}",
-        quorum(loss.voters),
-        loss.voters,
-        describe_awaited_voters(desired, observed, loss)
-    );
+    let mut message =
+        untrusted.map_or_else(|| describe_outage(desired, observed, loss), str::to_owned);
     // `old_members` are those that an existing etcd had when the operator adopted it, until they are removed. They are
     // unmanaged too, but get their own advice, because this Cluster may hold the only copy of the data.
     if !observed.record.old_members.is_empty() {
@@ -58,6 +57,29 @@ pub(crate) fn wait_for_quorum(
     let requeue =
         if loss.left.iter().any(may_be_gone_soon) { Requeue::Soon } else { Requeue::Later };
     Plan::wait(Phase::NoQuorum, requeue, message)
+}
+
+/// Says which members are down. If all of their pods run, only a log can say why.
+fn describe_outage(desired: &Desired, observed: &Observed, loss: &QuorumLoss) -> String {
+    let awaited = describe_awaited_voters(desired, observed, loss);
+    let outage = match loss.voters {
+        1 => format!("the only member is down: {awaited}"),
+        all => format!(
+            "there is no quorum ({} of {all} members are needed); waiting for {awaited}",
+            quorum(all)
+        ),
+    };
+    let runs = |number: &u32| {
+        let pod = observed.pods.get(number).filter(|pod| !pod.is_about_to_end());
+        let pod = pod.filter(|pod| !matches!(pod.node, NodeState::Away(_)));
+        pod.is_some_and(|pod| matches!(pod.state, PodState::Running { .. }))
+            && !observed.space.is_defragmenting(*number)
+    };
+    let Some(first) = loss.left.first().filter(|_| loss.left.iter().all(runs)) else {
+        return outage;
+    };
+    let (namespace, name) = (&desired.cluster.namespace, desired.cluster.member(*first));
+    format!("{outage}; if this lasts, check the network and `kubectl -n {namespace} logs {name}`")
 }
 
 /// The voters that may come back, with the state of each.

@@ -244,7 +244,7 @@ impl<'a> RestoreContext<'a> {
     fn finish(self, number: u32, pod: &MemberPod, cluster_id: u64) -> Plan {
         let name = self.inputs.desired.cluster.member(number);
         if !pod.marked {
-            let why = format!("marking that {name} holds data");
+            let why = format!("member {name} has started");
             return Plan::act(self.phase(), Step::MarkHasData { number }, why);
         }
         let why = format!("recording that {name} is serving the data of backup {}", self.backup.id);

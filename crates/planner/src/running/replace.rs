@@ -89,7 +89,7 @@ fn reason(pod: &MemberPod) -> &'static str {
         // Such a pod would normally be waiting to join, unless its `--initial-cluster` no longer matches the
         // membership. `Gated` means that an init container still holds etcd back.
         (PodRole::Joiner(_), PodState::Pending(_) | PodState::Gated, _) => {
-            "the membership that it was created for is out of date"
+            "it has not joined yet, and its --initial-cluster flag is out of date"
         }
         // These pods were created as the first member, empty or from a backup.
         (PodRole::Seed | PodRole::Restored(_), _, _) => "the cluster already has its first member",

@@ -225,7 +225,7 @@ pub(crate) fn change_target(view: &ClusterView<'_>) -> Option<PlannedStep> {
         changed.attempt = 0;
         changed.backup = None;
     }
-    let why = format!("the spec has changed: {}", changed.name());
+    let why = format!("the spec has changed again; continuing with {}", changed.name());
     Some((Step::SaveRecord(RecordChange::Rollout(changed)), why))
 }
 
@@ -237,7 +237,7 @@ fn finish(view: &ClusterView<'_>, rollout: &Rollout) -> Option<PlannedStep> {
             && !has_outdated_pod(view, member)
     };
     let version = rollout.to.version.clone();
-    let why = format!("all members run {version} in pods with the right template");
+    let why = format!("all members run {version} in up-to-date pods");
     view.managed()
         .all(is_done)
         .then_some((Step::SaveRecord(RecordChange::RolloutFinished(version)), why))

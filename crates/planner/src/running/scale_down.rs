@@ -37,7 +37,7 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     // impossible, or for a voter while the leader is unknown.
     match (removable.find_map(|member| view.remove(member, &why)), candidates.first()) {
         (None, Some(member)) => Err(format!(
-            "{} will be removed to reach {} members as soon as the others have a healthy quorum",
+            "{} will be removed to reach size {} as soon as the others have a healthy quorum",
             view.name(member),
             view.desired.size
         )),

@@ -30,6 +30,7 @@ use crate::running::{
     succession,
 };
 use crate::starting::adoption;
+use crate::values::commands::etcdctl_command;
 use crate::values::inputs::Inputs;
 use crate::values::node::UNUSUAL_WAIT;
 use crate::values::observed::{Member, Members, PodState, quorum};
@@ -92,6 +93,14 @@ pub(crate) fn plan(inputs: Inputs<'_>, members: &Members) -> Plan {
         return Plan { image_to_pull, ..Plan::act(phase, step, why) };
     }
     waits.extend(rollout::failed_template(desired, observed));
+    // While upgrading, only the member whose turn it is can be down, and the rollout's problem says why. A full
+    // database is a problem of its own.
+    if phase == Phase::Upgrading
+        && let Some(problem) = rollout::rollout_problem(desired, observed, view.now)
+        && maintenance::next(&view).is_ok()
+    {
+        waits = vec![problem];
+    }
     Plan { image_to_pull, ..wait(&view, phase, &waits) }
 }
 
@@ -116,7 +125,7 @@ fn mark(view: &ClusterView<'_>) -> Option<PlannedStep> {
         pod.is_some_and(|pod| !pod.marked) || volume.is_some_and(|volume| volume.holds.is_none())
     };
     let member = view.managed().filter(|member| member.started).find(is_unmarked)?;
-    let why = format!("marking that {} holds data", view.name(member));
+    let why = format!("member {} has started", view.name(member));
     Some((Step::MarkHasData { number: member.number? }, why))
 }
 
@@ -165,6 +174,10 @@ fn wait(view: &ClusterView<'_>, phase: Phase, waits: &[String]) -> Plan {
         return Plan::wait(phase, Requeue::AtRest, message);
     }
     let message = match waits {
+        [] if voters > size => {
+            format!("going back from {voters} members to {size} once those that stay are ready")
+        }
+        [] if size == 1 => "waiting for the only member".to_owned(),
         [] => format!("{voters} of {size} members are voting"),
         waits => waits.join("; "),
     };
@@ -179,7 +192,8 @@ fn needs_user(view: &ClusterView<'_>) -> Option<String> {
     unmanaged.find_map(|member| problem(view, member, &view.name(member)))
 }
 
-/// What is wrong with the members. Those with the same problem are named together.
+/// What is wrong with the members. Those with the same problem are named together. Beside a member that has failed,
+/// the others are left to their rows in the status.
 fn problems(view: &ClusterView<'_>) -> Vec<String> {
     // Two members have the same problem if their messages are equal for the name "". Each group has that message, one
     // member to build the final message from, and all names.
@@ -190,6 +204,14 @@ fn problems(view: &ClusterView<'_>) -> Vec<String> {
             Some((.., names)) => names.push(view.name(member)),
             None => groups.push((words, member, vec![view.name(member)])),
         }
+    }
+    let has_failed = |member: &Member| {
+        !matches!(view.health(member), MemberHealth::Waiting(_) | MemberHealth::Return(_))
+            || is_unusual(view, member)
+    };
+    let failed = groups.iter().position(|(_, member, _)| has_failed(member));
+    if let Some(first) = failed {
+        groups = vec![groups.swap_remove(first)];
     }
     let messages = groups.iter().filter_map(|(_, member, names)| {
         let each = if names.len() > 1 { "each of " } else { "" };
@@ -222,7 +244,7 @@ fn problem(view: &ClusterView<'_>, member: &Member, name: &str) -> Option<String
         MemberHealth::Unmanaged if view.is_old(member) => (!member.healthy).then(|| {
             // At this step of an adoption the user stops the old members, so do not advise a restart.
             if adoption::old_members_may_stop(view) {
-                return format!("{name} does not answer");
+                return format!("{name} does not answer, which is expected if you have stopped it");
             }
             format!(
                 "{name} does not answer: start it again, or remove it with `etcdctl member remove {:x}`",
@@ -230,9 +252,8 @@ fn problem(view: &ClusterView<'_>, member: &Member, name: &str) -> Option<String
             )
         }),
         MemberHealth::Unmanaged => Some(format!(
-            "{name} was not added by the operator, so no other member is added: remove it with `etcdctl member remove \
-             {:x}`",
-            member.id
+            "{name} was not added by the operator, so no other member is added: remove it with {}",
+            etcdctl_command(&view.desired.cluster, &format!("member remove {:x}", member.id))
         )),
     }
 }

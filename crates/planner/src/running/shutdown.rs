@@ -66,7 +66,7 @@ fn remove_member_without_volume(view: &ClusterView<'_>) -> Option<PlannedStep> {
     } else if view.observed.pod_refusal.is_some() {
         "Kubernetes refuses the pod of its successor while it exists"
     } else if is_successor_unschedulable(view) {
-        "its successor cannot be scheduled"
+        "the others keep the quorum until its replacement finds a node"
     } else {
         return None;
     };

@@ -107,7 +107,8 @@ fn advice_while_old_members_stay(view: &ClusterView<'_>, old: &[&Member]) -> Str
     } else {
         ""
     };
-    let voting = format!("all {size} new members are voting alongside {names}");
+    let new = if size == 1 { "the new member is" } else { &format!("all {size} new members are") };
+    let voting = format!("{new} voting alongside {names}");
     let removal =
         format!("set spec.adopt.removeOldMembers to true to remove the old ones{way_back}");
     match quorum_warning(view, old) {

@@ -84,7 +84,7 @@ pub(crate) fn describe_pod(pod: &MemberPod) -> String {
         PodState::Failed(_) => "its pod failed and is being recreated".to_owned(),
         PodState::AuthRequired { .. } => AUTH_REQUIRED.to_owned(),
         PodState::Running { ready: true, .. } => "it is ready but does not answer yet".to_owned(),
-        _ => "it starts".to_owned(),
+        _ => "it is starting".to_owned(),
     }
 }
 
@@ -101,7 +101,7 @@ pub(crate) fn finish(desired: &Desired, observed: &Observed, members: &Members) 
         return delete_pod(desired, other, "another first member is serving");
     }
     if let Some((&number, _)) = alive.find(|(_, pod)| !pod.marked) {
-        let why = format!("marking that {} holds data", desired.cluster.member(number));
+        let why = format!("member {} has started", desired.cluster.member(number));
         return Plan::act(Phase::Creating, Step::MarkHasData { number }, why);
     }
     let step = Step::SaveRecord(RecordChange::Served(members.cluster_id));
@@ -126,7 +126,7 @@ pub(crate) fn why_cannot_start(
             Some("its node is unreachable")
         }
         (_, PodState::Failed(since)) if has_lasted(*since, FAILED_POD_DELAY) => Some("it failed"),
-        (_, PodState::DataLost) => Some("its guard refused it"),
+        (_, PodState::DataLost) => Some("its data directory cannot be used"),
         (_, PodState::Outdated) => Some("it was created from an earlier spec"),
         (_, PodState::CrashLooping(since)) if has_lasted(*since, desired.replace_after) => {
             Some("it is crash-looping")

@@ -41,26 +41,15 @@ pub struct Desired {
     pub auto_compaction: AutoCompaction,
     /// The hash of the pod template: all that cannot be changed in a running pod.
     pub template: String,
-    /// The Secret with a client certificate, if members ask for one. For messages.
+    /// The Secret with a client certificate, if members ask for one.
     pub client_secret: Option<String>,
 }
 
 impl Desired {
-    /// Returns the commands with which a user runs etcdctl with these `arguments` against one member, for use in a
-    /// message.
-    ///
-    /// They forward a port, because the member's name does not resolve outside Kubernetes. Its certificate is also
-    /// valid for `localhost`.
+    /// The command with which a user runs etcdctl with these `arguments` against one member, for use in a message.
     pub(crate) fn etcdctl(&self, member: &str, arguments: &str) -> String {
-        let forward =
-            format!("`kubectl -n {} port-forward pod/{member} 2379`", self.cluster.namespace);
-        match &self.client_secret {
-            None => format!("{forward} and `etcdctl --endpoints=127.0.0.1:2379 {arguments}`"),
-            Some(secret) => format!(
-                "{forward} and `etcdctl --endpoints=https://localhost:2379 --cacert=ca.crt --cert=tls.crt \
-                 --key=tls.key {arguments}` with the files from Secret {secret}"
-            ),
-        }
+        let ClusterName { namespace, name } = &self.cluster;
+        format!("`kubectl etcd ctl {name} -n {namespace} --member {member} -- {arguments}`")
     }
 }
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod backups;
 pub(crate) mod circumstances;
+pub(crate) mod commands;
 pub(crate) mod databases;
 pub(crate) mod desired;
 pub(crate) mod healing;

@@ -79,7 +79,7 @@ impl Observed {
     /// The membership, or why there is none. An answer that is not trusted must neither be acted on nor recorded.
     pub fn trusted_membership(&self) -> Result<&Members, String> {
         match &self.membership {
-            Membership::Unknown => Err("no member answers a linearizable read".into()),
+            Membership::Unknown => Err("no quorum answers".into()),
             Membership::Known(members) => why_untrusted(self, members).map_or(Ok(members), Err),
         }
     }

@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use crate::values::version::Version;
 
 /// The name of a rollout that changes the template alone.
-pub(crate) const TEMPLATE_CHANGE: &str = "the change of the members' pods";
+pub(crate) const TEMPLATE_CHANGE: &str = "the rolling update of the pods";
 
 /// The reasons that Kubernetes gives when it cannot create or start a container.
 pub const NOT_STARTED: [&str; 9] = [

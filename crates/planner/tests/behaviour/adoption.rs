@@ -194,7 +194,7 @@ fn deleted_old_members_are_no_way_back_and_a_new_majority_removes_them() {
 fn without_the_spec_they_are_unmanaged_members() {
     let mut cluster = led_by(beside(3), id(FIRST));
     cluster.desired.adopts = None;
-    assert!(cluster.waits().contains("etcdctl member remove a0"));
+    assert!(cluster.waits().contains("`kubectl etcd ctl orders -n prod -- member remove a0`"));
 }
 
 #[test]

@@ -80,8 +80,14 @@ fn a_single_member_that_keeps_crashing_says_how_to_restore_it_and_what_that_cost
     followed.observed.volumes.clear();
     assert!(followed.plan().message.contains("restored from the newest backup b-new"));
 
-    let without_backup = single.archive(Vec::new());
-    for other in [without_backup, crashing(1, now()), crashing(2, ago(UNUSUAL_WAIT))] {
+    for other in [crashing(1, now()), crashing(2, ago(UNUSUAL_WAIT))] {
         assert!(!other.waits().contains("kubectl"), "{}", other.waits());
+    }
+
+    for without_backup in [single.clone().archive(Vec::new()), single.no_policy()] {
+        let message = without_backup.waits();
+        let problem = "the only member orders-0004 keeps crashing, and its volume is the only copy";
+        assert!(message.starts_with(problem), "{message}");
+        assert!(!message.contains("delete") && !message.contains("lost"), "{message}");
     }
 }

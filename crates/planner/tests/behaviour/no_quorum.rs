@@ -21,7 +21,7 @@ fn unreachable_members_are_not_lost() {
     ] {
         let (phase, message) = phase_and_message(&unreachable);
         assert_eq!(phase, Phase::NoQuorum, "{message}");
-        assert!(message.contains("2 of 3 voters are needed"), "{message}");
+        assert!(message.contains("2 of 3 members are needed"), "{message}");
     }
 }
 
@@ -47,7 +47,7 @@ fn members_that_require_authentication_are_not_changed() {
     let plan = locked().plan();
     assert_eq!((plan.step, plan.phase), (None, Phase::Failed), "{}", plan.message);
     assert!(
-        plan.message.contains("exec -it orders-0005 -c etcd -- etcdctl --user=root auth disable")
+        plan.message.contains("ctl orders -n prod --member orders-0005 -- --user=root auth disable")
     );
     let one = cluster(3).pod_is(5, PodState::AuthRequired { ready: true }).down(6).no_quorum();
     let (phase, message) = phase_and_message(&one);
@@ -74,7 +74,7 @@ fn a_pod_that_vanished_from_an_unreachable_node_is_not_lost() {
         .no_quorum();
     let (phase, message) = phase_and_message(&vanished);
     assert_eq!(phase, Phase::NoQuorum);
-    assert!(message.contains("not yet known to have stopped"), "{message}");
+    assert!(message.contains("yet to confirm that etcd has stopped"), "{message}");
 }
 
 #[test]
@@ -141,7 +141,7 @@ fn a_voter_that_the_status_lists_as_a_learner_is_waited_for() {
     };
     let (phase, message) = known(false);
     assert_eq!(phase, Phase::NoQuorum, "{message}");
-    assert!(message.contains("1 of 1 voters are needed"), "{message}");
+    assert!(message.contains("the only member is down"), "{message}");
     assert_eq!(known(true).0, Phase::QuorumLost);
 }
 
@@ -150,5 +150,5 @@ fn a_status_without_voters_is_reported() {
     let forgotten = cluster(3).no_quorum().edit_record(|record| record.members.clear());
     let (phase, message) = phase_and_message(&forgotten);
     assert_eq!(phase, Phase::NoQuorum);
-    assert!(message.contains("does not list the voters"), "{message}");
+    assert!(message.contains("does not know the members"), "{message}");
 }

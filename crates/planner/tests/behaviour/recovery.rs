@@ -301,18 +301,9 @@ fn a_sidecar_that_does_not_answer_is_waited_for() {
 fn without_a_policy_the_message_says_how_to_save_a_survivor() {
     let plan = three_without(&[5, 6]).holds(4, 950).no_policy().plan();
     assert_eq!((plan.step, plan.phase), (None, Phase::QuorumLost));
-    for part in [
-        "kubectl -n prod port-forward pod/orders-0004 2379",
-        "etcdctl --endpoints=127.0.0.1:2379 snapshot save orders-0004.db",
-    ] {
-        assert!(plan.message.contains(part), "{}", plan.message);
-    }
-    let mut encrypted = three_without(&[5, 6]).holds(4, 950).no_policy();
-    encrypted.desired.client_secret = Some("orders-operator-tls".into());
-    let message = encrypted.plan().message;
-    for part in ["https://localhost:2379 --cacert=ca.crt", "from Secret orders-operator-tls"] {
-        assert!(message.contains(part), "{message}");
-    }
+    let command =
+        "`kubectl etcd ctl orders -n prod --member orders-0004 -- snapshot save orders-0004.db`";
+    assert!(plan.message.contains(command), "{}", plan.message);
 }
 
 #[test]

@@ -97,7 +97,7 @@ fn a_template_change_is_recorded_and_needs_neither_an_image_pull_nor_a_backup() 
     assert_eq!(template_changed(3).down(THIRD).step(), None);
     let waits = template_changed(3).down(THIRD).waits();
     assert!(
-        waits.contains("the change of the members' pods is waiting until every member"),
+        waits.contains("the rolling update of the pods is waiting until every member"),
         "{waits}"
     );
 }
@@ -304,6 +304,8 @@ fn an_unschedulable_pod_blocks_the_rollout_and_is_recreated_when_the_spec_is_rev
         .unschedulable(SECOND, 60);
     let waits = cluster.waits();
     assert!(waits.contains("no other member is changed: correct spec.pod"), "{waits}");
+    assert_eq!(waits.matches("orders-0005").count(), 1, "{waits}");
+    assert_eq!(waits.matches("nodes are available").count(), 1, "{waits}");
     assert_eq!(cluster.phase(), Phase::Upgrading);
     cluster.desired.template = "earlier".into();
     let retargeted = cluster.recorded_rollout();

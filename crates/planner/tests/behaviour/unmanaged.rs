@@ -8,7 +8,7 @@ use crate::builder::{CLUSTER_ID, FIRST, cluster, id, running};
 fn no_member_is_added_beside_an_unmanaged_one() {
     for learner in [true, false] {
         let cluster = cluster(2).size(5).unmanaged(learner).waiting(6);
-        assert!(cluster.waits().contains("etcdctl member remove f0"), "{learner}");
+        assert!(cluster.waits().contains("ctl orders -n prod -- member remove f0`"), "{learner}");
     }
 }
 

@@ -21,7 +21,7 @@ fn is_restoring(stage: &RestoreStage) -> bool {
 fn an_unmanaged_voter_is_not_lost_with_the_managed_ones() {
     let plan = with_unmanaged(1, &[0xf0]).without_pod(4).plan();
     assert_eq!((plan.step, plan.phase), (None, Phase::QuorumLost), "{}", plan.message);
-    assert!(plan.message.starts_with("quorum is lost: 1 of 2 voters"), "{}", plan.message);
+    assert!(plan.message.starts_with("quorum is lost: 1 of 2 members is"), "{}", plan.message);
     for part in [
         "until foreign-f0 is back or declared lost",
         "etcdctl member remove f0",
@@ -38,7 +38,7 @@ fn unmanaged_voters_may_have_the_quorum() {
     let plan = with_unmanaged(1, &[0xf0, 0xf1]).without_pod(4).plan();
     assert_eq!((plan.step, plan.phase), (None, Phase::NoQuorum), "{}", plan.message);
     for part in [
-        "2 of 3 voters are needed",
+        "2 of 3 members are needed",
         "foreign-f0 (not managed by the operator), foreign-f1 (not managed by the operator)",
     ] {
         assert!(plan.message.contains(part), "{}", plan.message);
@@ -53,7 +53,7 @@ fn each_unmanaged_voter_is_declared_lost_by_name() {
     assert_eq!(two().approved("orders-0004,foreign-f2,f0,f1").step(), None);
     let declared = two().approved("orders-0004, foreign-f0,foreign-f1");
     assert!(is_restoring(&declared.recorded_restore().stage));
-    let expected = "3 of 3 voters are gone with their data (orders-0004, foreign-f0, foreign-f1)";
+    let expected = "3 of 3 members are gone with their data (orders-0004, foreign-f0, foreign-f1)";
     assert!(declared.plan().message.contains(expected), "{}", declared.plan().message);
 }
 
@@ -110,7 +110,7 @@ fn an_unmanaged_learner_has_no_vote_and_may_hold_data() {
         with_unmanaged(1, &[]).edit_record(|record| record.unmanaged = [(0xf0, false)].into());
     let plan = learner.without_pod(4).plan();
     assert_eq!((plan.step, plan.phase), (None, Phase::QuorumLost), "{}", plan.message);
-    assert!(plan.message.contains("1 of 1 voters") && plan.message.contains("foreign-f0"));
+    assert!(plan.message.contains("the only member is gone") && plan.message.contains("foreign-f0"));
 }
 
 #[test]

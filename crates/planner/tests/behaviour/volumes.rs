@@ -91,7 +91,7 @@ fn a_cluster_that_lost_all_pods_returns_on_its_volumes() {
         gone = gone.pod_of_returned(number);
     }
     let waits = gone.waits();
-    assert!(waits.contains("there is no quorum (2 of 3 voters are needed)"), "{waits}");
+    assert!(waits.contains("there is no quorum (2 of 3 members are needed)"), "{waits}");
 }
 
 impl Cluster {
@@ -186,7 +186,7 @@ fn a_quorum_is_not_lost_while_the_volumes_exist() {
     );
     assert_eq!(unreachable.phase(), Phase::NoQuorum);
     let declared = unreachable.without_volume(FIRST).without_volume(SECOND);
-    assert!(declared.plan().message.contains("quorum is lost: 2 of 3 voters are gone"));
+    assert!(declared.plan().message.contains("quorum is lost: 2 of 3 members are gone"));
 }
 
 #[test]

@@ -17,6 +17,8 @@ mod maintenance;
 #[cfg(test)]
 mod membership;
 #[cfg(test)]
+mod messages;
+#[cfg(test)]
 mod plausible;
 #[cfg(test)]
 mod pods;

@@ -9,7 +9,7 @@ use proptest::test_runner::TestCaseResult;
 
 use crate::input::Input;
 use crate::{
-    adoption, arbitrary, config, deadline, hibernation, maintenance, membership, pods, quorum_loss,
+    adoption, arbitrary, config, deadline, hibernation, maintenance, membership, messages, pods, quorum_loss,
     recovery, rollout, safety, saving, total, volumes,
 };
 
@@ -73,6 +73,7 @@ const GENERAL: &[&[Rule]] = &[
     maintenance::RULES,
     adoption::RULES,
     total::RULES,
+    messages::RULES,
 ];
 
 proptest! {
@@ -85,7 +86,7 @@ proptest! {
 
     #[test]
     fn every_plan_keeps_the_rules_of_a_recovery(input in recovery::any_input()) {
-        check(input, &[recovery::RULES])?;
+        check(input, &[recovery::RULES, messages::RULES])?;
     }
 
     #[test]

@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use api::corruption::{NamedMember, SuspectBackup};
 use etcd::{Alarm, AlarmKind, FREEZE, MemberId};
+use planner::internal::etcdctl_command;
+use planner::names::ClusterName;
 
 use crate::apply::corrupt_members;
 use crate::apply::step::StepRunner;
@@ -19,7 +21,7 @@ const WAS_FULL: &str =
 const IS_FULL: &str = "the source etcd was full (alarm NOSPACE), and so is the restored one: raise \
                        spec.etcd.quotaBackendBytes, or delete keys";
 const MAY_BE_CORRUPT: &str = "the data has a CORRUPT alarm and may be wrong, so etcd serves no clients: restore other data, \
-                          or accept this with `etcdctl alarm disarm`";
+                          or accept this with";
 /// etcd's own form for data that may be wrong on any member. The planner never clears it.
 const OF_UNKNOWN_MEMBER: Alarm = Alarm { member_id: MemberId(0), kind: AlarmKind::Corrupt };
 
@@ -67,7 +69,7 @@ impl StepRunner<'_> {
             }
             etcd.disarm(alarm).await.map_err(failed)?;
         }
-        correct(warnings, &alarms, has_room, |alarm| warning_about(pod?, alarm));
+        correct(&self.current.name, warnings, &alarms, has_room, |alarm| warning_about(pod?, alarm));
         Ok(())
     }
 
@@ -98,6 +100,7 @@ fn is_real_corruption(alarm: Alarm) -> bool {
 
 /// restore-init advises users who run etcd themselves.
 fn correct(
+    cluster: &ClusterName,
     warnings: &mut Vec<String>,
     alarms: &[Alarm],
     has_room: bool,
@@ -109,7 +112,7 @@ fn correct(
     }
     if alarms.iter().copied().any(is_real_corruption) {
         warnings.retain(|warning| Some(warning) != about("CORRUPT").as_ref());
-        warnings.push(MAY_BE_CORRUPT.to_owned());
+        warnings.push(format!("{MAY_BE_CORRUPT} {}", etcdctl_command(cluster, "alarm disarm")));
     }
 }
 
@@ -158,13 +161,15 @@ mod tests {
             let container = serde_json::json!({"name": RESTORE_CONTAINER, "state": {"terminated": {"message": report}}});
             let pod = serde_json::json!({"status": {"initContainerStatuses": [container]}});
             let pod = serde_json::from_value(pod).unwrap();
-            correct(&mut warnings, &[alarm], has_room, |alarm| warning_about(&pod, alarm));
+            let cluster = ClusterName { namespace: "shop".into(), name: "kv".into() };
+            correct(&cluster, &mut warnings, &[alarm], has_room, |alarm| warning_about(&pod, alarm));
             warnings
         };
         let full = Alarm { member_id: MemberId(7), kind: AlarmKind::NoSpace };
         assert_eq!(corrected(full, true), [WAS_FULL]);
         assert_eq!(corrected(full, false), [IS_FULL]);
-        assert_eq!(corrected(Alarm { kind: AlarmKind::Corrupt, ..full }, true)[1], MAY_BE_CORRUPT);
+        let corrupt = format!("{MAY_BE_CORRUPT} `kubectl etcd ctl kv -n shop -- alarm disarm`");
+        assert_eq!(corrected(Alarm { kind: AlarmKind::Corrupt, ..full }, true)[1], corrupt);
         assert_eq!(corrected(FREEZE, true).len(), 1);
     }
 

@@ -72,7 +72,7 @@ impl StepRunner<'_> {
     pub async fn move_leader(&self, to: u64) -> Result<StepOutcome, Error> {
         let what = "moving leadership";
         let Some(leader) = self.leader() else {
-            return Ok(StepOutcome::NotYet("the leader does not answer".into()));
+            return Ok(StepOutcome::NotYet("waiting for the members to elect a new leader".into()));
         };
         outcome(what, leader.move_leader(MemberId(to)).await, |_| false)
     }
@@ -140,6 +140,9 @@ fn outcome(
     match answer {
         Ok(()) => Ok(StepOutcome::Done),
         Err(error) if is_done(&error) => Ok(StepOutcome::Done),
+        Err(etcd::Error::UnhealthyCluster) => Ok(StepOutcome::NotYet(
+            "etcd accepts that once all members have been connected for 5 seconds".into(),
+        )),
         Err(error) if error.is_wait() => Ok(StepOutcome::NotYet(error.to_string())),
         Err(source) => Err(Error::Etcd { what, source }),
     }

@@ -68,12 +68,12 @@ impl NewTokens {
             )),
             (Self::Jwt(_), Token::Jwt(_)) | (Self::Simple, Token::Simple) => Ok(()),
             (Self::Simple, _) => Err(format!(
-                "it issues JWT, and the simple tokens of new members could be guessed while both serve: name the \
-                 Secret with its signing key in spec.etcd.jwt.keySecret, {OR_COPY}"
+                "it issues JWT, and for secure logins the new members must do so too: put its signing key into a Secret \
+                 and name that in spec.etcd.jwt.keySecret, {OR_COPY}"
             )),
             (Self::Jwt(_), _) => Err(format!(
-                "it issues simple tokens, which could be guessed while new members issue JWT: remove spec.etcd.jwt, \
-                 {OR_COPY}"
+                "it issues simple tokens, and mixing those with the JWT of new members is not secure: remove \
+                 spec.etcd.jwt, {OR_COPY}"
             )),
         }
     }

@@ -9,6 +9,7 @@ use crate::k8s::containers::{
 };
 use crate::observe::pod_image::image_change;
 use crate::observe::pods::{foreign_data, restore};
+use crate::observe::scheduler_message::without_preemption;
 
 /// The exit code of `etcd-restore-init guard` if the data that was there is gone.
 const DATA_LOST: i32 = 3;
@@ -90,7 +91,7 @@ fn waiting_or_failing(container: &ContainerStatus, since: Timestamp) -> PodState
 fn pending(pod: &Pod) -> String {
     match condition(pod, "PodScheduled") {
         Some(scheduled) if scheduled.status != "True" => {
-            scheduled.message.clone().unwrap_or_else(|| "not scheduled".into())
+            scheduled.message.as_deref().map_or_else(|| "not scheduled".into(), without_preemption)
         }
         Some(_) => "starting".into(),
         None => "not scheduled yet".into(),

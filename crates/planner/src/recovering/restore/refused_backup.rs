@@ -109,8 +109,8 @@ fn unrecoverable(restoring: RestoreContext<'_>, message: &str) -> Plan {
             saved.id
         ),
         None if restoring.inputs.observed.archive.backups().len() > 1 => format!(
-            "{message}; all other backups were refused too, so the newest keeps being retried; if you can only bring \
-             back an older one, remove the newer ones from the archive"
+            "{message}; all other backups were refused too (to restore an older one that you have repaired, remove the \
+             newer ones from the store)"
         ),
         None => format!("{message}; there is no other backup"),
     };

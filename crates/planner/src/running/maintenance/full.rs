@@ -12,7 +12,9 @@ use crate::members::cluster_view::ClusterView;
 use crate::running::maintenance::defragment::{
     DEFRAGMENT_INTERVAL, data_loss_bug, defragment, free_percent,
 };
+use crate::values::commands::etcdctl_command;
 use crate::values::databases::{Alarm, AlarmKind, AutoCompaction, Database};
+use crate::values::desired::Desired;
 use crate::values::plan::{Decision, PlannedStep, Step};
 
 /// An alarm is cleared when each database is at most this large, in percent of its quota.
@@ -47,7 +49,7 @@ pub(super) fn next(view: &ClusterView<'_>) -> Decision {
              spec.etcd.quotaBackendBytes",
             percent(database.in_use, database.quota),
             view.desired.cluster.member(number),
-            when_freed(view.desired.auto_compaction)
+            when_freed(view.desired)
         ));
     }
     let mut shrinkable =
@@ -89,10 +91,11 @@ fn full_of_live_data<'a>(view: &ClusterView<'a>) -> Option<(u32, &'a Database)> 
 }
 
 /// Tells the user when deleted keys free their space, as part of a message.
-fn when_freed(auto_compaction: AutoCompaction) -> String {
-    match auto_compaction {
+fn when_freed(desired: &Desired) -> String {
+    match desired.auto_compaction {
         AutoCompaction::Off => {
-            " and compact (`etcdctl compact REVISION`), since auto-compaction is off".into()
+            let compact = etcdctl_command(&desired.cluster, "compact REVISION");
+            format!(" and compact ({compact}), since auto-compaction is off")
         }
         AutoCompaction::Periodic(period) => {
             format!(" (auto-compaction frees their space after {period:#})")
