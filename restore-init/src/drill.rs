@@ -332,7 +332,8 @@ fn describe_match(keys: u64, compared: u64) -> String {
     if others == 0 {
         matching
     } else if compared == 0 {
-        "no key could be compared, because clients have changed all of them since the backup".to_owned()
+        "no key could be compared, because clients have changed all of them since the backup"
+            .to_owned()
     } else {
         format!(
             "no key differs: {matching}, not counting {others} that clients have changed since the backup"

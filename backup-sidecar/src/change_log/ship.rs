@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use archive::{
     Error,
+    internal::with_last_failure,
     layout::ArchivePath,
     log::Step,
     store::{Put, Store},
@@ -113,9 +114,10 @@ impl Shipper {
         };
         let (start, mut pause) = (Instant::now(), FIRST_PAUSE);
         let bytes = loop {
+            let (failures, last_failure) = watch::channel(None);
             let attempt = tokio::select! {
-                attempt = self.attempt(&item, run.as_deref(), start) => attempt,
-                never = self.report_slow() => never,
+                attempt = with_last_failure(failures, Box::pin(self.attempt(&item, run.as_deref(), start))) => attempt,
+                never = self.report_slow(last_failure) => never,
             };
             match attempt {
                 Ok(bytes) => break bytes,
@@ -143,12 +145,20 @@ impl Shipper {
         Shipped::Piece { step: Step { piece: name, run: run.info.run }, until, bytes, is_on_disk }
     }
 
-    /// Never returns.
-    async fn report_slow<T>(&self) -> T {
+    /// Never returns. The store's client retries an answer such as 503 for longer than [`SLOW`].
+    async fn report_slow<T>(&self, last_failure: watch::Receiver<Option<String>>) -> T {
         sleep(SLOW).await;
         let (store, seconds) = (self.store.name(), SLOW.as_secs());
-        self.state
-            .fails(Stage::Store, format!("a write to {store} is taking more than {seconds} s"));
+        let failure = last_failure.borrow().clone();
+        let problem = match failure {
+            Some(why) => format!(
+                "a write to {store} has been failing for {seconds} s ({why}); check the store"
+            ),
+            None => format!(
+                "a write to {store} is taking more than {seconds} s; check the connection to the store"
+            ),
+        };
+        self.state.fails(Stage::Store, problem);
         pending().await
     }
 

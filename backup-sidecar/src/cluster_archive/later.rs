@@ -230,14 +230,8 @@ impl Candidate<'_> {
         let Some(base) = self.base_backup() else {
             return Some("it has no intact backup to start from".into());
         };
-        let advice = match base.usability() {
-            // This cluster uses encryption, but the backup is unencrypted, so anybody could have written it.
-            Usability::Unsigned => "; if you trust it, add keySecret: \"\" to the EtcdRestore",
-            // Every obstacle gets this advice, but it helps only with `KeyMissing`. A usable backup returns `None`.
-            _ => "; if it needs another key, name that key's Secret in the EtcdRestore's keySecret",
-        };
         // The base backup is never damaged, so `damaged`, which is also set for an unreadable backup, can only say why
         // it is unreadable.
-        base.stored.damaged.as_ref().map(|why| format!("{why}{advice}"))
+        base.stored.damaged.clone()
     }
 }

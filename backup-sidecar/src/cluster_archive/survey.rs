@@ -10,8 +10,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use api::internal::survey::{Holding, Survey, SurveyedCluster};
+use api::internal::survey::{Holding, Survey, SurveyedBackup, SurveyedCluster};
 use api::selection::{Purpose, Selection};
+use archive::inventory::{Obstacle, Usability};
 use archive::{Error, Result, inventory, key::Key, layout::ArchivePath, store::Store};
 use archive_reader::internal::{Judge, Winner};
 use archive_reader::{Catalog, Inventory, Target};
@@ -79,6 +80,15 @@ async fn has_hidden_objects(store: &dyn Store, folder: &Key) -> Result<bool> {
     }
 }
 
+/// Whether the selected backup cannot be read for a cause that no key would remove.
+fn is_beyond_keys(selection: &Selection, catalog: &Catalog) -> bool {
+    let Selection::Unusable { backup, .. } = selection else { return false };
+    catalog.backups.iter().any(|listed| {
+        listed.stored == **backup
+            && matches!(listed.usability(), Usability::Unreadable(why) if why != Obstacle::KeyMissing)
+    })
+}
+
 /// Selects the data that restores `target`, and describes every cluster of the name. `listed` has one entry for each
 /// store, and `uid` is the cluster that the user has chosen, if any.
 pub(crate) async fn survey(
@@ -112,6 +122,7 @@ pub(crate) async fn survey(
     let archives: BTreeSet<_> =
         listed.iter().flat_map(|store| store.inventory.archives.keys()).collect();
     Ok(Survey {
+        is_beyond_keys: is_beyond_keys(&selection, &catalog),
         stores: listed.iter().map(|store| store.holding).collect(),
         clusters: archives
             .into_iter()
@@ -146,6 +157,10 @@ fn describe_cluster(
         uid: archive.uid().to_owned(),
         silent_seconds: activity.silence().map(|silence| silence.as_secs()),
         is_deleted: activity == Activity::Deleted,
+        last_backup: newest.map(|backup| SurveyedBackup {
+            revision: backup.revision,
+            finished: backup.finish_time,
+        }),
         remains: unrestorable_data_time(&stores, newest.map(|backup| backup.start_time)),
     }
 }

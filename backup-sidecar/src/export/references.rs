@@ -17,7 +17,10 @@ pub(super) fn missing(spec: &Value, secrets: &[String]) -> Option<String> {
     });
     let all: Vec<_> = found.iter().map(|(kind, name)| format!("{kind} {name}")).collect();
     (!all.is_empty()).then(|| {
-        format!("the Cluster needs these, and no backup has them, so create any that are missing: {}", all.join(", "))
+        format!(
+            "the Cluster needs these, and no backup has them, so create any that are missing: {}",
+            all.join(", ")
+        )
     })
 }
 

@@ -64,7 +64,10 @@ pub(super) async fn departure(
         }
         Compared::Unreadable(error) => {
             if end_without_backup(store, archive, runs).await?.is_some() {
-                tracing::warn!("{UNCHECKED} at the end of the change log in {}: {error}", store.name());
+                tracing::warn!(
+                    "{UNCHECKED} at the end of the change log in {}: {error}",
+                    store.name()
+                );
             }
         }
     }

@@ -10,7 +10,7 @@
   spec: {size: 7}
 - case: no members
   spec: {size: 0}
-  refused: "size must be 1 to 7; use 3 to survive the loss of one member, or 5 to survive the loss of two"
+  refused: "size must be 1 to 7; use 3 to survive the loss of one member, or 5 to survive the loss of two. To stop all members and keep the data, set hibernated: true"
 - case: too many members
   spec: {size: 8}
   refused: size must be 1 to 7

@@ -9,7 +9,7 @@ pub use crate::inventory::key_drops::{Counted, KeyDrop, key_drops};
 pub use crate::inventory::origin::verdict_by_origin;
 pub use crate::inventory::other_data::rivals;
 pub use crate::inventory::succession::{Likeness, Thresholds};
-pub use crate::inventory::unsettled::awaits_choice;
+pub use crate::inventory::unsettled::{awaits_choice, diverged_backups};
 pub use crate::planning::operator_selection::Winner;
 pub use crate::planning::unlogged::{UnloggedPeriod, unlogged_periods};
 pub use crate::queries::value_hasher::ValueHasher;

@@ -274,7 +274,8 @@ fn unavailable(detail: &str) -> String {
         return format!("{detail}; check that the pod or process at that address is running");
     }
     // The second phrase is hyper's, for a refused tunnel.
-    let advice = if detail.contains("status 407") || detail.contains("proxy authorization required") {
+    let advice = if detail.contains("status 407") || detail.contains("proxy authorization required")
+    {
         "set a valid user and password in the proxy's URL"
     } else if detail.contains("the proxy ") {
         "check that the proxy is running, and that it allows and can reach the store"

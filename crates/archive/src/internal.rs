@@ -1,5 +1,6 @@
 //! What only our own crates share. It may change in any release.
 
+pub use crate::choosing::marks::first_mark;
 pub use crate::deleting::log::idle::{expire_idle_parts, run_to_continue};
 pub use crate::formats::manifest::ancestry::{Ancestry, Revisions};
 pub use crate::formats::manifest::extensions::{Extensions, Field};

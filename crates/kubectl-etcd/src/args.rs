@@ -40,7 +40,7 @@ pub(crate) struct Connection {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Show members, backups, the restorable range, the last drill and what needs attention
+    /// Show whether clients are served, whether the data is protected, and what to do next
     Status(StatusArgs),
     /// Show the question that the operator is waiting on, and record your answer
     Resolve(ResolveArgs),
@@ -88,7 +88,7 @@ pub(crate) struct StatusArgs {
     #[arg(short, long, value_name = "FORMAT")]
     pub output: Option<Format>,
 
-    /// Exit with 1 if anything needs attention
+    /// Exit with 1 unless the last line is "Nothing needs attention."
     #[arg(long)]
     pub strict: bool,
 }

@@ -44,7 +44,9 @@ pub(crate) async fn run(kubernetes: &Kubernetes, args: &DrillArgs) -> Result<()>
         );
     }
     if args.following.output.is_none() {
-        output::note("The drill passed: the newest backup can be restored. There is nothing to do.");
+        output::note(
+            "The drill passed: the newest backup can be restored. There is nothing to do.",
+        );
     }
     Ok(())
 }

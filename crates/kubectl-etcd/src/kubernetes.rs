@@ -75,7 +75,7 @@ impl Kubernetes {
         let file = flags.kubeconfig.as_deref();
         let absolute = file.and_then(|file| std::path::absolute(file).ok());
         Ok(Self {
-            flags: written(file, flags.context.as_deref(), flags.namespace.as_deref()),
+            flags: written(file, flags.context.as_deref(), Some(&namespace)),
             pinned_flags: written(absolute.as_deref(), connection.context(), Some(&namespace)),
             connection,
             namespace,

@@ -100,7 +100,10 @@ fn chosen<'a>(questions: &'a [Question], answer: &str) -> Result<(&'a Question, 
     };
     offered().find(|(_, choice)| choice.name == answer).with_context(|| {
         let names: Vec<_> = offered().map(|(_, choice)| choice.name.as_str()).collect();
-        format!("nothing was recorded, because {answer:?} is not offered; choose {}", names.join(" or "))
+        format!(
+            "nothing was recorded, because {answer:?} is not offered; choose {}",
+            names.join(" or ")
+        )
     })
 }
 

@@ -74,7 +74,12 @@ fn print(
 }
 
 /// `plugin` is the start of a command of this plugin.
-fn screen(state: &State<'_>, placement: &Placement, protection: &Protection, plugin: &str) -> String {
+fn screen(
+    state: &State<'_>,
+    placement: &Placement,
+    protection: &Protection,
+    plugin: &str,
+) -> String {
     let (cluster, status, now) = (state.cluster, &state.status, state.now);
     let findings = causes::findings(state, protection);
     let phase = style(status.phase.map_or("Unknown", Phase::as_str)).bold();
@@ -89,8 +94,7 @@ fn screen(state: &State<'_>, placement: &Placement, protection: &Protection, plu
         text(&status.current_version)
     );
     let mut details = members(state);
-    let mut facts =
-        if state.has_started() { facts(cluster, status, now) } else { source(status) };
+    let mut facts = if state.has_started() { facts(cluster, status, now) } else { source(status) };
     facts.extend(rebuild::facts(cluster, placement));
     facts.extend(protection.fact());
     if !facts.is_empty() {

@@ -161,7 +161,10 @@ async fn a_credential_plugin_runs_once_and_again_when_its_token_expires() {
 async fn refused_credentials_and_flags_of_kubectl_are_explained() {
     let (code, output) =
         Mock::start(Quirk::Unauthorized).await.run("status kv --context far").await;
-    assert!(code == 1 && output.contains("run `kubectl --context far auth whoami`"), "{output}");
+    assert!(
+        code == 1 && output.contains("run `kubectl --context far -n shop auth whoami`"),
+        "{output}"
+    );
 
     let mock = Mock::start(Quirk::None).await;
     let (code, output) = mock.run("keys kv --server=elsewhere --token plum").await;

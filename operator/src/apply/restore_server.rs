@@ -20,6 +20,7 @@ use crate::error::Error;
 use crate::k8s::delete::remove;
 use crate::k8s::objects::{DeleteOptions, Objects};
 use crate::observe::nodes::{Nodes, by_pod};
+use crate::observe::scheduler_message::without_preemption;
 use crate::resources::sidecar::container::COPY;
 use crate::resources::sidecar::deployment::RestartTriggers;
 use crate::resources::sidecar::mode::{SidecarMode, SourceVolume};
@@ -313,7 +314,7 @@ fn pod_problem(pod: &Pod) -> Option<String> {
     let mut conditions = status.conditions.iter().flatten();
     let unscheduled = conditions.find(|one| one.type_ == "PodScheduled" && one.status != "True");
     if let Some(unscheduled) = unscheduled {
-        return unscheduled.message.clone();
+        return unscheduled.message.as_deref().map(without_preemption);
     }
     if let Some(why) = failed_copy(status) {
         return Some(why);

@@ -401,8 +401,9 @@ mod tests {
         assert_eq!(notice(14), None);
         let notice = notice(16).unwrap();
         assert!(
-            notice
-                .contains("since 2026-11-24 at 10:00 UTC: retrying after a harmless update conflict"),
+            notice.contains(
+                "since 2026-11-24 at 10:00 UTC: retrying after a harmless update conflict"
+            ),
             "{notice}"
         );
     }

@@ -136,7 +136,8 @@ pub async fn decide(
     let of_plan = match open_choice.filter(|_| awaits_archive(&plan)) {
         Some(asked) => {
             // The planner waits as it does for any unknown archive, and would blame the sidecar.
-            plan.message = format!("{}: run {}", asked.problem, question::command(&current.cluster));
+            plan.message =
+                format!("{}: run {}", asked.problem, question::command(&current.cluster));
             Some(asked)
         }
         None => question_of(&plan, &cluster, &current, history.start.question.take()),
@@ -176,7 +177,8 @@ fn question_of(
     }
     let circumstances = circumstances(cluster, current, now());
     let (desired, observed) = (&cluster.desired, &current.observed);
-    let asked = planner::internal::recovery_question(desired, observed, &circumstances, plan, now())?;
+    let asked =
+        planner::internal::recovery_question(desired, observed, &circumstances, plan, now())?;
     Some(questions::of_recovery(asked, plan.phase))
 }
 

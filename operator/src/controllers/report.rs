@@ -35,7 +35,7 @@ use api::labels::CLUSTER_UID;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::runtime::reflector::ObjectRef;
-use planner::{Plan, Step};
+use planner::{Phase, Plan, Requeue, Step};
 use std::sync::Arc;
 
 /// The result of this reconcile's step; none if there was no step.
@@ -196,11 +196,14 @@ fn with_failure(plan: Plan, attempt: &StepAttempt) -> Plan {
         Ok(Some(StepOutcome::Refused(why))) => {
             format!("Kubernetes refuses a pod with this template: {why}")
         }
-        Err(error) => error.message(),
         Ok(_) => return plan,
+        Err(error) if plan.phase == Phase::Running && plan.requeue == Requeue::AtRest => {
+            return Plan { message: error.message(), ..plan };
+        }
+        Err(error) => error.message(),
     };
     let is_said = plan.message.contains(&why);
-    let message = if is_said { plan.message } else { format!("{}: {why}", plan.message) };
+    let message = if is_said { plan.message } else { format!("{}; {why}", plan.message) };
     Plan { message, ..plan }
 }
 

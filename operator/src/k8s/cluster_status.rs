@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use api::cluster::Cluster;
 use api::current::ClusterStatus;
-use kube::Client;
+use kube::{Client, ResourceExt};
 
 use crate::error::Error;
 use crate::k8s::objects::Objects;
@@ -18,8 +18,9 @@ use crate::k8s::objects::Objects;
 pub async fn write(
     client: &Client,
     cluster: &Cluster,
-    status: ClusterStatus,
+    mut status: ClusterStatus,
 ) -> Result<Arc<Cluster>, Error> {
+    remove_closed_questions(&mut status, cluster);
     let mut changed = cluster.clone();
     changed.status = Some(status);
     let clusters = Objects::in_namespace_of(client, cluster);
@@ -27,6 +28,15 @@ pub async fn write(
     match dropped(&changed, &written) {
         Some(field) => Err(Error::OldDefinition { field }),
         None => Ok(Arc::new(written)),
+    }
+}
+
+/// Removes the questions that are answered, and all of a Cluster that is being deleted. Most writes copy them from the
+/// last status.
+pub fn remove_closed_questions(status: &mut ClusterStatus, cluster: &Cluster) {
+    let is_deleted = cluster.metadata.deletion_timestamp.is_some();
+    if let Some(records) = &mut status.records {
+        records.questions.retain(|it| !is_deleted && !it.is_answered(cluster.annotations()));
     }
 }
 

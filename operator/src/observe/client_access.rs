@@ -74,7 +74,8 @@ impl ClientAccess {
             let grant = etcdctl_command(&current.name, &format!("user grant-role {user} ROLE"));
             format!("give it a role with {grant}")
         } else {
-            "set spec.auth.enabled to true so that the operator creates it, or create it yourself".to_owned()
+            "set spec.auth.enabled to true so that the operator creates it, or create it yourself"
+                .to_owned()
         };
         let message = format!(
             "etcd rejects clients that use Secret {}, because their user {user} is missing or has no \

@@ -202,7 +202,8 @@ mod tests {
             let seen = SidecarReport { status, ..SidecarReport::default() };
             narrow(archive.clone(), &current, &seen).unwrap_err().choices
         };
-        let [present, abandoned]: [Choice; 2] = asked(&["abandoned", "present"]).try_into().unwrap();
+        let [present, abandoned]: [Choice; 2] =
+            asked(&["abandoned", "present"]).try_into().unwrap();
         assert_eq!(abandoned.name, "recover-from-abandoned");
         assert_eq!(json!(present.annotations), json!({RECOVER_FROM: "present"}));
         assert!(present.gives_up.contains("backup abandoned (revision 30,"), "{present:?}");

@@ -130,7 +130,8 @@ pub fn take_over(uid: &str, names: &str) -> Choice {
         annotations::TAKE_OVER,
         uid.into(),
         format!("this cluster continues with the data in {names} of the earlier cluster {uid}"),
-        "writes that are missing there, as on volumes from an old snapshot; the backups are kept".into(),
+        "writes that are missing there, as on volumes from an old snapshot; the backups are kept"
+            .into(),
     )
 }
 

@@ -3,6 +3,7 @@
 //! A restart of the operator loses all of it. Then these times start again, and requests that
 //! Kubernetes refused are sent once more.
 
+use api::current::Question;
 use jiff::Timestamp;
 
 use crate::observe::bucket_sites::BucketSites;
@@ -94,6 +95,8 @@ pub struct History {
     pub name_clash: Option<(&'static str, String)>,
     /// Whether the CRD dropped `status.records` from the last report.
     pub drops_records: bool,
+    /// The questions that the CRD dropped from the last report.
+    pub dropped_questions: Vec<Question>,
     /// The backup for which the last Event `KeysVanished` was written.
     pub key_drop: Option<String>,
 }

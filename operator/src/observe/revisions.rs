@@ -19,8 +19,8 @@ use crate::observe::nodes::Nodes;
 #[cfg(test)]
 use crate::observe::pod_image::image_failure;
 use crate::observe::pod_image::{desired_image, image_change};
-use crate::resources::certificates::ANY_PEER_BEFORE_3_7;
 use crate::observe::scheduler_message::without_preemption;
+use crate::resources::certificates::ANY_PEER_BEFORE_3_7;
 
 /// The scheduler's words for nodes on which only another pod is in the way. The scheduler checks
 /// that last (`pkg/scheduler/framework/plugins/interpodaffinity/filtering.go` of Kubernetes).

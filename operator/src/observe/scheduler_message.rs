@@ -13,7 +13,8 @@ mod tests {
     #[test]
     fn only_the_reasons_stay() {
         let reasons = "0/3 nodes are available: 1 Insufficient cpu, 2 node(s) were unschedulable";
-        let preemption = "preemption: 0/3 nodes are available: 3 Preemption is not helpful for scheduling.";
+        let preemption =
+            "preemption: 0/3 nodes are available: 3 Preemption is not helpful for scheduling.";
         for message in [format!("{reasons}. {preemption}"), format!("{reasons}."), reasons.into()] {
             assert_eq!(without_preemption(&message), reasons);
         }

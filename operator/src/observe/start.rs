@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use api::cluster::Cluster;
-use api::current::StartRecord;
+use api::current::{Question, StartRecord};
 use kube::ResourceExt;
 use planner::names::ClusterName;
 
@@ -24,6 +24,8 @@ pub struct StartCheck {
     pub version: Option<String>,
     /// What is missing, and may still arrive.
     pub problem: Option<SpecProblem>,
+    /// What the user has to decide.
+    pub question: Option<Question>,
     /// The warnings about the selected backup.
     pub warnings: Vec<String>,
     /// When the source will have been silent for long enough.

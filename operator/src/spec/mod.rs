@@ -19,6 +19,7 @@ pub mod origin;
 pub mod pitfalls;
 pub mod pod_template;
 pub mod provenance;
+pub mod question;
 pub mod rebuild;
 pub mod restore;
 pub mod store_access;

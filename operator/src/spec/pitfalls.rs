@@ -121,7 +121,9 @@ fn started_empty(cluster: &Cluster, status: &ClusterStatus, now: Timestamp) -> O
     // Only that condition knows whether a restore can read the data.
     let advice = if origin::open_condition(cluster).is_some() {
         let namespace = cluster.namespace().unwrap_or_default();
-        format!("run `kubectl etcd status {name} -n {namespace}` and follow the condition LaterData")
+        format!(
+            "run `kubectl etcd status {name} -n {namespace}` and follow the condition LaterData"
+        )
     } else {
         "create a cluster with spec.restore (docs/restore.md#several-clusters-had-the-name)".into()
     };

@@ -13,7 +13,9 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
-use planner::internal::{Exception, Prospect, etcdctl_command, recovery_needs_approval, rollout_needs_user};
+use planner::internal::{
+    Exception, Prospect, etcdctl_command, recovery_needs_approval, rollout_needs_user,
+};
 use planner::{Archive, Phase, Plan, PodState, RestoreSource};
 
 use crate::observe::adoption_obstacle::Obstacle;
@@ -279,7 +281,9 @@ impl Situation<'_> {
                 };
                 let id = format!("{:x}", member.id);
                 let remove = etcdctl_command(&current.name, &format!("member remove {id}"));
-                Some(format!("etcd has a member {id} that the operator did not add: remove it with {remove}"))
+                Some(format!(
+                    "etcd has a member {id} that the operator did not add: remove it with {remove}"
+                ))
             }
             Exception::OwnChange | Exception::OwnAccess | Exception::NoPlace => None,
         }

@@ -196,7 +196,9 @@ fn in_stores(cluster: &Cluster, found: &LaterData, later: &[LaterArchive]) -> Op
     )];
     parts.extend(advice(cluster, found, newest));
     let others = later.iter().take(MOST_NAMED).skip(1);
-    parts.extend(others.map(|it| format!("there is also newer data from another one {}", describe(it))));
+    parts.extend(
+        others.map(|it| format!("there is also newer data from another one {}", describe(it))),
+    );
     let volumes = found.volumes.iter();
     let volumes = volumes.filter(|(uid, _)| later.iter().any(|it| it.cluster_uid == *uid));
     parts.extend(volumes.map(|(_, names)| format!("{names} may hold even later data")));
@@ -212,8 +214,10 @@ fn advice(cluster: &Cluster, found: &LaterData, later: &LaterArchive) -> Vec<Str
         return vec![format!("it needs another key, so rebuild it: {how}"), how_to_ignore(cluster)];
     }
     let command = restore_command(cluster, later);
-    let mut parts =
-        vec![format!("to restore it, after a backup of the present data: `{command}`"), how_to_ignore(cluster)];
+    let mut parts = vec![
+        format!("to restore it, after a backup of the present data: `{command}`"),
+        how_to_ignore(cluster),
+    ];
     parts.extend(later.obstacle.iter().map(|why| format!("it cannot be read as it is: {why}")));
     parts.extend(
         rebuild.map(|how| format!("if that cluster's Secrets are lost, rebuild it instead: {how}")),
@@ -286,10 +290,13 @@ fn ignore_question(
     volumes: Option<&(String, String)>,
 ) -> Question {
     let in_stores = stored.iter().map(|it| {
-        format!("the stored writes of the cluster with UID {} up to revision {}", it.cluster_uid, it.revision)
+        format!(
+            "the stored writes of the cluster with UID {} up to revision {}",
+            it.cluster_uid, it.revision
+        )
     });
-    let on_volumes =
-        volumes.map(|(uid, names)| format!("any later writes of the cluster with UID {uid} in {names}"));
+    let on_volumes = volumes
+        .map(|(uid, names)| format!("any later writes of the cluster with UID {uid} in {names}"));
     let mut lost: Vec<_> = in_stores.chain(on_volumes).collect();
     if lost.is_empty() {
         lost.push("the later data that the condition LaterData names".into());

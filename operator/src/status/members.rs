@@ -72,9 +72,8 @@ pub fn changed_labels(current: &ClusterState, number: u32) -> Option<String> {
         (labels::CLUSTER, current.name.name.as_str()),
         (labels::CLUSTER_UID, uid.as_str()),
     ];
-    let is_changed = |(key, value): &(&str, &str)| {
-        pod.labels().get(*key).map(String::as_str) != Some(*value)
-    };
+    let is_changed =
+        |(key, value): &(&str, &str)| pod.labels().get(*key).map(String::as_str) != Some(*value);
     let changed = wanted.into_iter().filter(is_changed);
     let (keys, pairs): (Vec<String>, Vec<String>) =
         changed.map(|(key, value)| (key.to_owned(), format!("{key}={value}"))).unzip();
@@ -219,7 +218,8 @@ fn trouble(current: &ClusterState, number: Option<u32>, is_learner: bool) -> Opt
         }
         PodState::Failed(_) => "its pod failed".into(),
         PodState::AuthRequired { .. } => {
-            "it refuses the operator: spec.auth.rootSecret must name a Secret with root's password".into()
+            "it refuses the operator: spec.auth.rootSecret must name a Secret with root's password"
+                .into()
         }
         PodState::Unlabelled => changed_labels(current, number)
             .unwrap_or_else(|| "its pod's labels were changed".into()),

@@ -116,7 +116,8 @@ mod tests {
         let mut current = current("");
         Arc::make_mut(&mut current.cluster).status = serde_json::from_value(status).unwrap();
         let said = message(&validate(&current.cluster), &current, &plan(Phase::Creating));
-        let expected = "the etcd at http://old:2379 has been refusing writes since 2026-11-24T03:00:00Z";
+        let expected =
+            "the etcd at http://old:2379 has been refusing writes since 2026-11-24T03:00:00Z";
         assert!(said.starts_with(expected), "{said}");
     }
 }

@@ -46,7 +46,8 @@ pub fn event(
             normal("Recovering")
         }
         Phase::Recovering => {
-            let problem = "the quorum is lost, so clients are not served until a backup is restored";
+            let problem =
+                "the quorum is lost, so clients are not served until a backup is restored";
             event(true, "Recovering", follow(problem))
         }
         Phase::Unrecoverable => event(true, "Unrecoverable", message()),
@@ -133,9 +134,14 @@ mod tests {
         let moving = status(Phase::Healing, &["Healthy"; 3]);
         let down = status(Phase::Healing, &["Healthy", "Unhealthy", "Healthy"]);
         let removed = status(Phase::Healing, &["Healthy"; 2]);
-        assert!(warnings(&[running.clone(), moving.clone(), running.clone()], creation()).is_empty());
+        assert!(
+            warnings(&[running.clone(), moving.clone(), running.clone()], creation()).is_empty()
+        );
         let expected = "kv-0001 is down: it has no pod; follow the repair with `kubectl etcd status kv -n shop`";
-        assert_eq!(warnings(&[running.clone(), moving, down, removed, running], creation()), [expected]);
+        assert_eq!(
+            warnings(&[running.clone(), moving, down, removed, running], creation()),
+            [expected]
+        );
     }
 
     #[test]

@@ -18,9 +18,10 @@ pub fn notice(cluster: &ValidatedCluster) -> Option<String> {
         (TlsMode::Secure, TlsMode::Both) => {
             Some("plain clients are allowed until all members have been replaced".into())
         }
-        (TlsMode::Both, TlsMode::Both) if progress.modes.most_secure == TlsMode::Secure => {
-            Some("clients without TLS are still refused by the members that have not been replaced".into())
-        }
+        (TlsMode::Both, TlsMode::Both) if progress.modes.most_secure == TlsMode::Secure => Some(
+            "clients without TLS are still refused by the members that have not been replaced"
+                .into(),
+        ),
         (TlsMode::Both, TlsMode::Both) => Some(format!(
             "plain clients are still allowed: move them to TLS with Secret {}, and then set spec.TLS.plainClients to \
              Refuse",

@@ -163,7 +163,9 @@ fn advice(situation: &Situation<'_>) -> String {
     let unready = current.pods.values().filter(|pod| !pod_is_ready(pod));
     let unready: Vec<String> = unready.map(|pod| pod.name_any()).collect();
     if unready.is_empty() {
-        return format!("check `{kubectl} events --for clusters.etcd/{name}` and the operator's log");
+        return format!(
+            "check `{kubectl} events --for clusters.etcd/{name}` and the operator's log"
+        );
     }
     format!("check `{kubectl} describe pod {}` and the logs of the containers", unready.join(" "))
 }

@@ -65,7 +65,8 @@ pub fn with_rebuildable(
         why_unproven.or(sites.is_none().then_some("it is not known yet where the bucket is"));
     let why_unproven =
         why_unproven.or_else(|| missing_evidence(backups, newest, reads_copy, was_true));
-    let uncompared = "the store is still being checked for backups of other clusters under this name";
+    let uncompared =
+        "the store is still being checked for backups of other clusters under this name";
     let policy = if_no_backup::policy(cluster);
     let is_only_from_git = policy.is_some() && !has_command(&cluster.spec);
     let others = if is_only_from_git { &later.other_data } else { &later.export_obstacles };
@@ -92,7 +93,9 @@ pub fn with_rebuildable(
         (status::TRUE, reason::SPEC_FITS_BACKUP, parts.join("; "))
     };
     // Only a promise can mislead about Git.
-    let scope = policy.filter(|_| status == status::TRUE).map_or("", |_| "; this checks the live spec, not the one in Git");
+    let scope = policy
+        .filter(|_| status == status::TRUE)
+        .map_or("", |_| "; this checks the live spec, not the one in Git");
     after.conditions.push(Condition {
         type_: REBUILDABLE.into(),
         status: status.into(),
@@ -118,8 +121,11 @@ fn doubt_in_status(after: &ClusterStatus, reads_copy: bool) -> Option<&'static s
     let has_later_data =
         after.conditions.iter().any(|it| it.type_ == LATER_DATA && it.status == status::TRUE);
     why_restore_is_unproven(after)
-        .or((reads_copy && !is_copied(after)).then_some("the second store (spec.backup.copy) is not up to date"))
-        .or(has_later_data.then_some("the backups may hold newer data than this cluster: follow the condition LaterData"))
+        .or((reads_copy && !is_copied(after))
+            .then_some("the second store (spec.backup.copy) is not up to date"))
+        .or(has_later_data.then_some(
+            "the backups may hold newer data than this cluster: follow the condition LaterData",
+        ))
 }
 
 fn export_fault(backups: &BackupState) -> Option<String> {
@@ -149,7 +155,10 @@ fn missing_evidence(
         (report.files_changed.is_some(), "no backup has the present Secrets yet"),
         // Checks and copies follow every backup. Only the first for a spec is waited for, or the condition would flap.
         (!was_true && is_checking(report), "the sidecar has not checked the backups yet"),
-        (!was_true && reads_copy && !is_copied, "the newest backup has not reached the second store (spec.backup.copy) yet"),
+        (
+            !was_true && reads_copy && !is_copied,
+            "the newest backup has not reached the second store (spec.backup.copy) yet",
+        ),
     ];
     reasons.into_iter().find_map(|(applies, why)| applies.then_some(why))
 }

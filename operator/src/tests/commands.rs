@@ -3,8 +3,8 @@
 use std::path::Path;
 
 const VERBS: [&str; 11] = [
-    "annotate", "delete", "describe", "edit", "events", "explain", "get", "label", "patch", "scale",
-    "wait",
+    "annotate", "delete", "describe", "edit", "events", "explain", "get", "label", "patch",
+    "scale", "wait",
 ];
 /// How many words after `kubectl` are read. A template may take several for the namespace.
 const WORDS: usize = 16;

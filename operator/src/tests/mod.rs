@@ -2,6 +2,7 @@
 //!
 //! They are not in the folder `tests`, since Cargo would build the whole program again for them.
 
+mod commands;
 mod deployment;
 mod documents;
 mod first_release;

@@ -222,7 +222,10 @@ fn from(args: &CommonArgs) -> Result<From, RestoreError> {
     }
     let location = input::store(&args.from).map_err(|error| {
         if path.is_file() {
-            usage(format!("{:?} is a file, not a store; if it is a snapshot, omit --cluster", args.from))
+            usage(format!(
+                "{:?} is a file, not a store; if it is a snapshot, omit --cluster",
+                args.from
+            ))
         } else {
             usage(error)
         }

@@ -22,7 +22,9 @@ pub(super) fn announce(plan: &RestorePlan) {
     ));
     for (uid, (id, size)) in others {
         let (revision, size, start) = (id.revision(), progress::size(*size), id.start());
-        print(format_args!("  {uid}: last backup at revision {revision}, {size} compressed, from {start}"));
+        print(format_args!(
+            "  {uid}: last backup at revision {revision}, {size} compressed, from {start}"
+        ));
     }
 }
 

@@ -108,7 +108,10 @@ pub(super) async fn copy(config: &Config) -> Result<Option<Reader>, RestoreError
     let client = sidecar(url, tls_dir)?;
     let status = match client.status(None).await {
         // Without an answer the backup must not be given up, because the copy may be good.
-        Err(error @ (SidecarError::Timeout(_) | SidecarError::Unreachable(_))) => {
+        Err(SidecarError::Unreachable(why)) => {
+            return Err(archive::internal::server_unreachable(url.as_str(), &why).into());
+        }
+        Err(error @ SidecarError::Timeout(_)) => {
             return Err(archive::Error::Unavailable(format!("{url}: {error}")).into());
         }
         status => status.unwrap_or_default(),

@@ -35,6 +35,7 @@ mod pod;
 pub mod production;
 pub mod protected;
 mod replicas;
+mod resolve;
 mod sandbox;
 mod stalls;
 pub mod storage_class;

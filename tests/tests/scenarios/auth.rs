@@ -119,7 +119,7 @@ async fn restores_as_root(sandbox: &Sandbox, restore: &Value, before: &[KeyValue
 async fn needs_root(cluster: &TestCluster) -> Result<ClusterStatus> {
     let status = cluster.phase(Phase::Failed).await?;
     let message = status.message.clone().unwrap_or_default();
-    ensure!(message.contains("etcdctl --user=root auth disable"), "{message}");
+    ensure!(message.contains(" -- --user=root auth disable`"), "{message}");
     for type_ in [condition::AVAILABLE, condition::DEGRADED, condition::PROGRESSING] {
         let condition = status.conditions.iter().find(|one| one.type_ == type_);
         let condition = condition.with_context(|| format!("no condition {type_}"))?;

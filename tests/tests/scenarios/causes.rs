@@ -42,6 +42,7 @@ async fn a_mistyped_size_a_refused_service_and_a_wrong_root_password_are_named()
         cluster.condition_that("no warning", |it| it.reason == reason::MEMBERS_HEALTHY).await?;
 
         switch_on(&cluster).await?;
+        Box::pin(crate::ctl::passes_on_input_exit_code_and_a_snapshot(sandbox)).await?;
         sandbox.put_user("typo", "root", "plum\n").await?;
         cluster.change(json!({"auth": {"rootSecret": "typo"}})).await?;
         let status = cluster.phase(Phase::Failed).await?;

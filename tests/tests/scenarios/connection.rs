@@ -38,6 +38,7 @@ pub(crate) async fn applications_write_while_authentication_is_switched_on(
     let tls = cluster.tls(&objects::connection("kv")).await?;
     Box::pin(writes_from_outside(sandbox, ready.leader()?, &tls)).await?;
     application(sandbox, cluster, "before").await?;
+    Box::pin(crate::ctl::passes_on_input_exit_code_and_a_snapshot(sandbox)).await?;
     let annotations = client_service(sandbox).await?.annotations().clone();
     ensure!(annotations.contains_key("example.com/a"), "{annotations:?}");
     let pod = ready.leader()?.name_any();
@@ -53,6 +54,7 @@ pub(crate) async fn applications_write_while_authentication_is_switched_on(
     let refused = client.set_user(&User::new("quince", "plum")).await;
     ensure!(matches!(refused, Err(etcd::Error::AuthRequired(_))), "{refused:?}");
     connection(sandbox, has_user).await?;
+    Box::pin(crate::ctl::passes_on_input_exit_code_and_a_snapshot(sandbox)).await?;
     application(sandbox, cluster, "after").await
 }
 

@@ -133,7 +133,7 @@ async fn the_corrupt_alarm_of_a_file_stays_until_a_person_disarms_it() -> Result
         let said = sandbox.plugin(&["restore", "kv", "--from-file", &file, "--yes"]).await?;
 
         ensure!(said.contains("doubted.db") && !said.contains("standard input"), "{said}");
-        ensure!(said.contains("etcdctl alarm disarm"), "{said}");
+        ensure!(said.contains(" -- alarm disarm`"), "{said}");
         cluster
             .condition_that("the alarm", |it| it.type_ == DEGRADED && it.reason == reason::CORRUPT)
             .await?;

@@ -42,7 +42,7 @@ async fn a_forgotten_restore_is_reported_with_the_command_that_brings_back_the_l
         has_value(&second, "last-year").await?;
         let events = sandbox.kubectl(&["get", "events"], "").await?;
         ensure!(!events.contains(reason::NAME_CLASH), "{events}");
-        ensure!(sandbox.plugin(&["status", "kv"]).await?.contains("- LaterData is True"));
+        ensure!(sandbox.plugin(&["status", "kv"]).await?.contains("\n- LaterBackups: "));
 
         let manifest = message.split('\'').nth(1).context("no manifest")?;
         let create = ["create", "-f", "-", "-o=jsonpath={.metadata.name}"];

@@ -17,6 +17,7 @@ mod changes;
 mod clients;
 mod connection;
 mod corruption;
+mod ctl;
 mod demo;
 mod first_member;
 mod forecast;

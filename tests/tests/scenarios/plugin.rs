@@ -74,6 +74,7 @@ async fn with_the_documented_rights(sandbox: &Sandbox, cluster: &TestCluster) ->
         ("status kv -o json", r#""ifYouLose""#),
         ("keys kv --prefix fill/leased -o json", r#""key": "fill/leased""#),
         ("get kv fill/leased", "for an hour"),
+        ("ctl kv -- get fill/leased", "for an hour"),
         ("usage kv -o json", r#""liveBytes""#),
         ("restore kv --backup mine --dry-run 2>&1", "No key differs"),
         ("restore kv --at latest --dry-run -o yaml", "kind: EtcdRestore"),

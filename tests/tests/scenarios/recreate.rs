@@ -37,8 +37,7 @@ async fn clients_keep_working_and_a_time_finds_the_cluster_that_existed_then() -
 
         spec["restore"] = json!({"backupClusterName": "kv"});
         let restored = sandbox.cluster("kv", spec).await?;
-        is_refused(&restored, &format!("less history than an earlier one (UID {}", first.uid))
-            .await?;
+        is_refused(&restored, &format!("probably in an earlier one (UID {}", first.uid)).await?;
         let later = (now().parse::<Timestamp>()? + SignedDuration::from_hours(1)).to_string();
         restored.change(json!({"restore": {"target": {"time": later}}})).await?;
         is_refused(&restored, "was in the future").await?;

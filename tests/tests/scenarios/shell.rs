@@ -99,7 +99,8 @@ fn lags(line: &str) -> bool {
 }
 
 /// Looks for each word in order, and a table must have no other columns. Words with digits differ between runs, so they
-/// match each other, but not an empty cell or a `?`. What follows a `…` on its line is only an example.
+/// match each other, but not an empty cell or a `?`. What follows a `…` on its line is only an example. The
+/// namespace `default` stands for the scenario's.
 fn is_like(shown: &str, output: &str) -> bool {
     let [ours, theirs] = [shown, output].map(|text| text.lines().next().unwrap_or_default());
     if ours.starts_with("NAME ") && !ours.split_whitespace().eq(theirs.split_whitespace()) {
@@ -109,5 +110,6 @@ fn is_like(shown: &str, output: &str) -> bool {
     let mut printed = output.split_whitespace();
     let lines = shown.lines().map(|line| line.split_once('…').map_or(line, |(start, _)| start));
     let mut words = lines.flat_map(str::split_whitespace);
-    words.all(|word| printed.any(|it| it == word || varies(it) && varies(word)))
+    words
+        .all(|word| printed.any(|it| it == word || word == "default" || varies(it) && varies(word)))
 }

@@ -194,7 +194,7 @@ async fn a_move_whose_successor_finds_no_node_harms_nothing_and_needs_attention(
         .await?;
         is_unharmed(cluster, &before).await?;
         let screen = sandbox.plugin(&["status", "kv"]).await?;
-        ensure!(screen.contains("MembersTogether is True (SameNode)"), "{screen}");
+        ensure!(screen.contains("\n- SameNode: "), "{screen}");
         placed.close_all().await
     })
     .await

@@ -78,7 +78,7 @@ pub(crate) async fn an_unmanaged_member_is_reported_and_left_alone(
     // Nothing listens on this port of a member's pod.
     let unmanaged = add_learner(cluster, "http://127.0.0.1:2390").await?;
 
-    let words = format!("etcdctl member remove {}", unmanaged.id);
+    let words = format!(" -- member remove {}`", unmanaged.id);
     cluster
         .until("the way to remove it", TIMEOUT, |status| {
             status.message.as_ref().is_some_and(|message| message.contains(&words))

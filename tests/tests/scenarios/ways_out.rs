@@ -41,7 +41,7 @@ async fn the_command_in_the_status_restores_a_single_member_with_a_destroyed_dat
         std::fs::write(&database, vec![0x55; 1 << 16])?;
         cluster.fault(&sandbox.kube, &pod, ProcessFault::Kill).await?;
 
-        let status = cluster.until("a command", TIMEOUT, |it| says(it, "`kubectl ")).await?;
+        let status = cluster.until("a command", TIMEOUT, |it| says(it, " delete pvc/")).await?;
         let message = status.message.unwrap_or_default();
         sandbox.say(&message);
         let command = message.split('`').nth(1).context("no command")?;

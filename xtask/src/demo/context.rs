@@ -52,7 +52,7 @@ pub(super) async fn show(
     Box::pin(setup.run(keep, report)).await?;
     if keep {
         eprintln!(
-            "\nIt is all still up: kubectl --context {context} -n etcd-demo get etcd,backups,pods"
+            "\nIt is all still up: kubectl --context {context} -n etcd-demo get clusters.etcd,backups,pods"
         );
         eprintln!(
             "To remove it: kubectl --context {context} delete namespace etcd-demo-shop etcd-demo"

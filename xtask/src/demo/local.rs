@@ -24,8 +24,8 @@ const LIMIT: Duration = Duration::from_mins(20);
 
 const KEEP_MESSAGE: &str = "
 It is all still up. To look at it:
-  cargo xtask kube exec -- kubectl -n etcd-demo get etcd,backups,pods -o wide
-  cargo xtask kube exec -- kubectl -n etcd-demo describe etcd demo
+  cargo xtask kube exec -- kubectl -n etcd-demo get clusters.etcd,backups,pods -o wide
+  cargo xtask kube exec -- kubectl -n etcd-demo describe clusters.etcd/demo
   cargo xtask kube exec -- etcdctl --endpoints http://demo-client.etcd-demo.svc:2379 get --prefix written/ --limit 3
     (with --tls: https, and the Secret demo-connection; see docs/tls.md)
   cargo xtask kube exec -- kubectl -n etcd-demo get events --sort-by=.lastTimestamp

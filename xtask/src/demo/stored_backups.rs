@@ -53,7 +53,7 @@ async fn wait_for(
     found.with_context(|| {
         format!(
             "no new backup was stored within {LIMIT:?}; see the condition BackupHealthy in \
-             kubectl -n {} describe etcd {CLUSTER}",
+             kubectl -n {} describe clusters.etcd/{CLUSTER}",
             namespace.name()
         )
     })?

@@ -10,7 +10,7 @@ use super::reference::GENERATED;
 
 pub(super) const PAGE: &str = "fields.md";
 
-const INTRODUCTION: &str = "`kubectl explain etcd.spec`, `etcdbackup.spec` and `etcdrestore.spec` show the same descriptions.";
+const INTRODUCTION: &str = "`kubectl explain clusters.etcd.coreos.com.spec`, `etcdbackup.spec` and `etcdrestore.spec` show the same descriptions.";
 
 /// Fields with a type of Kubernetes, whose own documentation describes their content.
 const OF_KUBERNETES: [&str; 8] = [

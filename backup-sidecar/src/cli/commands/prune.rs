@@ -183,7 +183,10 @@ fn print_summary(pruned: &Pruned, removed: usize) -> anyhow::Result<()> {
     let leftovers = (removed > 0)
         .then(|| format!(" and {} from abandoned uploads", output::counted(removed, "object")));
     let locked = (!later.is_empty()).then(|| {
-        format!("; {} cannot be deleted yet, so run this again later", output::counted(later.len(), "locked backup"))
+        format!(
+            "; {} cannot be deleted yet, so run this again later",
+            output::counted(later.len(), "locked backup")
+        )
     });
     output::hint(format!(
         "deleted {}{}{}",

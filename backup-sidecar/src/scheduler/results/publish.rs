@@ -22,6 +22,9 @@ impl Scheduler {
         let diverged = archive_reader::divergence(&own)
             .filter(|_| Operator::owns(&self.context.archive))
             .map(|message| ApiError { reason: HISTORY_DIVERGED.to_owned(), message });
+        let histories = archive_reader::internal::diverged_backups(&own)
+            .filter(|_| diverged.is_some())
+            .map(|(earlier, present)| vec![earlier.to_string(), present.id.to_string()]);
         self.shared.backups.send_replace(own);
         self.shared.status.update(|status| {
             let no_room = self.no_room.as_ref().filter(|_| !self.failures.has(Work::Backup));
@@ -31,6 +34,7 @@ impl Scheduler {
                 let report = status.protection.get_or_insert_default();
                 report.only_deletions_fail = worst.map(|(work, _)| work >= Work::Retention);
                 report.diverged = diverged;
+                report.evidence.get_or_insert_default().histories = histories.unwrap_or_default();
                 let mut checks = self.shared.checks.current();
                 checks.needs_backup = worst.is_some_and(|(work, _)| work == Work::Backup)
                     && !self.failures.is_backup_refused();

@@ -19,7 +19,7 @@ pub(super) async fn get(
     let stores = api.stores(&parameters)?;
     let mut listed = vec![list("the store", stores.first).await?];
     if let Some(copy) = stores.copy {
-        listed.push(list("the copy", copy.open()?).await?);
+        listed.push(list("the second store (spec.backup.copy)", copy.open()?).await?);
     }
     let found = Box::pin(survey(stores, &listed, target, parameters.text("uid"))).await?;
     json(StatusCode::OK, &found)

@@ -19,6 +19,20 @@ pub fn export_command(
     store: &str,
     key_id: &str,
 ) -> Option<String> {
+    let is_secrets_only = false;
+    command_for(namespace, cluster, uid, policy, store, key_id, is_secrets_only)
+}
+
+/// With `is_secrets_only`, the Cluster and the store's credentials are left out, because they already exist.
+pub(crate) fn command_for(
+    namespace: &str,
+    cluster: &str,
+    uid: Option<&str>,
+    policy: &BackupPolicy,
+    store: &str,
+    key_id: &str,
+    is_secrets_only: bool,
+) -> Option<String> {
     let encryption = policy.encryption.as_ref()?;
     let (url, has_credentials) = if store == drill::COPY { copy(policy) } else { first(policy) }?;
     let mut words = vec!["etcd-backup-sidecar", "export", "--store", &url];
@@ -29,7 +43,11 @@ pub fn export_command(
     } else {
         words.extend(["--escrow-key", "escrow.txt", "--key-id", key_id]);
     }
-    words.extend(has_credentials.then_some("--with-store-credentials"));
+    if is_secrets_only {
+        words.push("--secrets-only");
+    } else if has_credentials {
+        words.push("--with-store-credentials");
+    }
     words.push("--strict");
     let words: Vec<_> = words.into_iter().map(quoted).collect();
     Some(format!("{} | kubectl apply --server-side -f -", words.join(" ")))

@@ -83,7 +83,8 @@ pub(crate) const SPEC: [Rule; 5] = [
 
 pub(crate) const SIZE: [Rule; 1] = [Rule {
     rule: "self >= 1 && self <= 7",
-    message: "size must be 1 to 7; use 3 to survive the loss of one member, or 5 to survive the loss of two",
+    message: "size must be 1 to 7; use 3 to survive the loss of one member, or 5 to survive the loss of two. To stop all \
+              members and keep the data, set hibernated: true",
 }];
 
 /// Semantic version 2.0.0 without build metadata, which an image tag cannot carry. Leading `v`s are admitted because

@@ -38,6 +38,9 @@ pub struct Evidence {
     /// etcd has keys in its v2 store, which no snapshot contains.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_v2_keys: bool,
+    /// While etcd's history has diverged: the IDs of the last backup of the earlier history and of the present one.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub histories: Vec<String>,
     /// Why there is no copy, although the policy or a flag asks for one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub no_copy: Option<String>,

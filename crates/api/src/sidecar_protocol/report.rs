@@ -45,6 +45,8 @@ pub struct Report {
     pub store: StoreState,
     pub lost: Option<LostBackups>,
     pub diverged: Option<ApiError>,
+    /// The last backup of each history. Empty from an earlier release.
+    pub histories: Vec<String>,
     pub key_drop: Option<Box<KeyDropReport>>,
 
     // The copy.
@@ -162,6 +164,7 @@ impl From<SidecarStatus> for Report {
             store,
             lost: protection.lost,
             diverged: protection.diverged,
+            histories: evidence.histories,
             key_drop: evidence.key_drop,
             copy: protection.copy,
             no_copy: evidence.no_copy,

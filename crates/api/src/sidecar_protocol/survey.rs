@@ -27,6 +27,9 @@ pub struct Survey {
     /// Why no store has returned the spec that it holds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spec_error: Option<String>,
+    /// Whether the selected backup cannot be read for a cause that no key would remove.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_beyond_keys: bool,
 }
 
 /// What one store holds under the name.
@@ -54,4 +57,16 @@ pub struct SurveyedCluster {
     pub is_deleted: bool,
     /// The time of its latest data, if no backup with a manifest leads there.
     pub remains: Option<Timestamp>,
+    /// Its backup with the highest revision. `None` without one, and from an earlier release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_backup: Option<SurveyedBackup>,
+}
+
+/// How far the backups of one cluster reach.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SurveyedBackup {
+    /// The last revision in the backup.
+    pub revision: i64,
+    /// When it was complete.
+    pub finished: Timestamp,
 }

@@ -258,6 +258,18 @@ pub fn last_taken<'a>(
 /// message names the oldest unsettled history whose last backup is still stored, because that one has the data from
 /// before the first loss.
 pub fn divergence(backups: &[Arc<Backup>]) -> Option<String> {
+    let (earlier, last) = diverged_backups(backups)?;
+    let lineage = last.lineage.as_ref()?;
+    Some(format!(
+        "etcd's data went back without a restore before {}, as when a volume is reverted. The earlier history is backup \
+         {earlier} with the change log after it, and the present one is backup {}",
+        lineage.began.start(),
+        last.id
+    ))
+}
+
+/// The last backups of the earlier and of the present history that [`divergence`] names.
+pub fn diverged_backups(backups: &[Arc<Backup>]) -> Option<(BackupId, &Arc<Backup>)> {
     let mut last = last_taken(backups)?;
     // A provisional lineage may omit histories, so the last complete lineage of the same etcd cluster decides.
     if last.is_provisional() {
@@ -268,10 +280,5 @@ pub fn divergence(backups: &[Arc<Backup>]) -> Option<String> {
     let lineage = last.lineage.as_ref()?;
     let is_stored = |id: &BackupId| backups.iter().any(|candidate| candidate.id == *id);
     let earlier = lineage.unsettled().map(|earlier| earlier.backup).filter(is_stored).last()?;
-    Some(format!(
-        "etcd's data went back without a restore before {}, as when a volume is reverted. The earlier history is backup \
-         {earlier} with the change log after it, and the present one is backup {}",
-        lineage.began.start(),
-        last.id
-    ))
+    Some((earlier, last))
 }

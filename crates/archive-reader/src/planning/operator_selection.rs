@@ -83,7 +83,7 @@ impl Judge {
         let named = named.iter().take(MAX_CLUSTERS_IN_MESSAGE);
         let named: Vec<_> = named.map(|branch| describe(branch, candidates)).collect();
         Some(format!(
-            "several clusters have written under this name, as in a rehearsed rebuild, and {problem} {}",
+            "several clusters have written backups under this name, and {problem} {}",
             named.join(" and ")
         ))
     }

@@ -78,7 +78,9 @@ impl Reader {
             for archive in catalog.archives() {
                 if let Some(period) = period_at(self, &archive, timeline, *wanted).await {
                     let (name, time) = (self.source.name(), seconds(*wanted));
-                    return Error::NoBackup(format!("{name}: no change log covers {time}: {period}"));
+                    return Error::NoBackup(format!(
+                        "{name}: no change log covers {time}: {period}"
+                    ));
                 }
             }
         }

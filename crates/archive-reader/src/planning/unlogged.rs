@@ -110,7 +110,9 @@ pub async fn unlogged_periods(
         for resumption in resumptions(&runs).into_iter().take(MAX_PERIODS) {
             let Some(period) = read(reader, archive, resumption).await else { continue };
             let is_restorable = ranges.iter().any(|range| {
-                range.archive == *archive && range.first <= period.first && period.last <= range.last
+                range.archive == *archive
+                    && range.first <= period.first
+                    && period.last <= range.last
             });
             if is_restorable {
                 found.push((archive.clone(), period));

@@ -200,7 +200,7 @@ impl Origin for Data {
 fn translate(url: &str, error: SidecarError) -> Error {
     match error {
         SidecarError::Timeout(_) => Error::Timeout(format!("asking {url}")),
-        SidecarError::Unreachable(why) => Error::Unavailable(format!("{url}: {why}")),
+        SidecarError::Unreachable(why) => archive::internal::server_unreachable(url, &why),
         SidecarError::Refused { status, reason, message } => match (&*reason, status.as_u16()) {
             ("Damaged", _) | (_, 416) => Error::damaged(url, message),
             ("KeyMissing" | "NotEncrypted" | "Inaccessible" | "OtherName", _) => match message

@@ -167,6 +167,11 @@ pub async fn time_of(source: &dyn Source, step: Step, revision: u64) -> Result<T
     Ok(marks.find(|mark| mark.revision >= revision).map_or(step.piece.time, |mark| mark.answered))
 }
 
+/// The first mark of a piece, if it has one.
+pub async fn first_mark(source: &dyn Source, step: Step) -> Result<Option<Mark>> {
+    Ok(read_marks(source, step).await?.first().map(|(_, mark)| *mark))
+}
+
 /// Reads a piece to its end, and fails if it is damaged.
 pub async fn check_piece(source: &dyn Source, step: Step) -> Result<()> {
     read_marks(source, step).await.map(drop)

@@ -111,7 +111,11 @@ async fn an_error_of_the_proxy_names_it_without_its_password() {
     let (plain, secure) = (format!("http://{closed}"), format!("https://{closed}"));
     let cases = [
         (&wants_login.endpoint, &plain, "Unavailable*the proxy 127.0.0.1*user and password"),
-        (&wants_login.endpoint, &secure, "Unavailable*the proxy 127.0.0.1*authorization required*user and password"),
+        (
+            &wants_login.endpoint,
+            &secure,
+            "Unavailable*the proxy 127.0.0.1*authorization required*user and password",
+        ),
         (&forbids.endpoint, &plain, "Unavailable*the proxy 127.0.0.1*status 403"),
         (&plain, &secure, "Unavailable*the proxy 127.0.0.1*refused"),
     ];

@@ -86,7 +86,8 @@ fn change(
     }
     // The question stays in the status until the operator has seen an answer.
     let mut keys = question.choices.iter().flat_map(|it| it.annotations.keys());
-    let is_answered = keys.any(|key| current.annotations().get(key) != shown.annotations().get(key));
+    let is_answered =
+        keys.any(|key| current.annotations().get(key) != shown.annotations().get(key));
     Ok(is_answered.then_some("someone else has answered"))
 }
 

@@ -48,14 +48,18 @@ pub(super) fn findings(state: &State<'_>, protection: &Protection) -> Findings {
     if let Some(late) = overdue(status, now) {
         all.add(
             if is_unseen { Kind::Consequence } else { Kind::Cause(Rank::Stale) },
-            format!("the next backup was due {} ago; check that the operator is running", span(late)),
+            format!(
+                "the next backup was due {} ago; check that the operator is running",
+                span(late)
+            ),
         );
     }
     if let Some(text) = protection.problem() {
         all.add(Kind::Cause(Rank::Other), text);
     }
     for question in &records.questions {
-        if shown.iter().all(|it| it.reason != question.reason && !(is_step(it) && state.is_down())) {
+        if shown.iter().all(|it| it.reason != question.reason && !(is_step(it) && state.is_down()))
+        {
             all.add(Kind::Cause(Rank::Data), format!("{}: {}", question.reason, question.problem));
         }
     }
@@ -80,7 +84,8 @@ fn add_conditions<'a>(state: &'a State<'_>, all: &mut Findings) -> Vec<&'a Condi
         let is_cause = matches!(kind, Kind::Cause(_));
         if (is_cause || is_bad(state, it)) && !said.contains(&&*it.message) {
             said.push(&it.message);
-            all.attention.push(format!("{} is {} ({}): {}", it.type_, it.status, it.reason, it.message));
+            all.attention
+                .push(format!("{} is {} ({}): {}", it.type_, it.status, it.reason, it.message));
         }
         if is_cause && shown.iter().any(|other| other.message == it.message) {
             continue;
@@ -145,7 +150,8 @@ fn lacks_node(row: &MemberStatus, now: Timestamp) -> bool {
 
 fn add_backups(state: &State<'_>, all: &mut Findings) {
     let status = &state.status;
-    let is_empty = status.backup_service_status.as_ref().is_none_or(|it| it.recent_backup.is_none());
+    let is_empty =
+        status.backup_service_status.as_ref().is_none_or(|it| it.recent_backup.is_none());
     if state.cluster.spec.backup.is_none() {
         all.add(Kind::Cause(Rank::Data), "there are no backups; set spec.backup");
     } else if status.conditions.iter().all(|it| it.type_ != BACKUP_HEALTHY) {

@@ -85,7 +85,8 @@ impl Status {
     ) -> Result<()> {
         let pods = installation.pods(kubernetes).await?;
         let Some(sidecar) = Sidecar::among(kubernetes, &pods, installation::BACKUP) else {
-            let mut why = Box::pin(why_not_running(kubernetes, installation, &pods)).await.into_iter();
+            let mut why =
+                Box::pin(why_not_running(kubernetes, installation, &pods)).await.into_iter();
             self.findings.add(Kind::Cause(Rank::Outage), why.next().unwrap_or_default());
             for advice in why {
                 self.findings.advise(advice);

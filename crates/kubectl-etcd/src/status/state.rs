@@ -76,7 +76,8 @@ impl<'a> State<'a> {
             return Verdict { clients: OUTDATED, data: OUTDATED, next: Some(next) };
         }
         let next = if self.status.records().questions.is_empty() {
-            let wait = "the operator is repairing the cluster; check below whether it needs your help";
+            let wait =
+                "the operator is repairing the cluster; check below whether it needs your help";
             self.is_repairing().then(|| wait.to_owned())
         } else {
             let name = self.cluster.name_any();

@@ -43,7 +43,9 @@ impl Verdict {
         lines.extend(details);
         // Scripts look for the green line at the end, and it must agree with `--strict`.
         let last = match causes.len() {
-            0 if findings.attention.is_empty() => style("Nothing needs attention.".to_owned()).green(),
+            0 if findings.attention.is_empty() => {
+                style("Nothing needs attention.".to_owned()).green()
+            }
             0 => style("Not finished yet; check again later.".to_owned()).yellow(),
             1 => style("1 problem needs attention; see above.".to_owned()).red(),
             count => style(format!("{count} problems need attention; see above.")).red(),

@@ -91,6 +91,12 @@ async fn installed() -> Mock {
     mock
 }
 
+#[tokio::test]
+async fn an_installation_has_no_question_to_resolve() {
+    let (code, output) = installed().await.run("resolve prod").await;
+    assert!(code == 1 && output.contains("resolve works only for a Cluster"), "{output}");
+}
+
 fn forbid(mock: &Mock, part: &str) {
     mock.prepare(part, 403, &json!({"code": 403, "reason": "Forbidden", "message": "no"}));
 }
@@ -159,6 +165,9 @@ async fn status_shows_the_backups_and_the_last_drill() {
     let words: Vec<_> = output.split(' ').map(|it| if is_age(&it) { "AGE" } else { it }).collect();
     let expected = "\
 shop/prod: backups of an external etcd 3.6.16
+Clients      not checked; this installation only takes backups
+Data         protected by backups
+Next         nothing to do
 
 Backups      12 stored, encrypted; the newest AGE ago at revision 812
 Restorable   any moment from 2026-11-23T03:00:00Z AGE ago) to now
@@ -199,7 +208,9 @@ async fn status_passes_on_what_the_pod_reports_and_never_calls_the_unknown_fine(
     let output = mock.run("status prod").await.1;
     let expected =
         "Needs attention:\n- KeyMissing: add the key\n- EncryptedAtRest: attach it\\u{1b}[2J\n";
-    assert!(output.ends_with(expected) && output.contains("to 2026-11-24T03:00:00Z"), "{output}");
+    assert!(output.contains(expected) && output.contains("to 2026-11-24T03:00:00Z"), "{output}");
+    assert!(output.contains("\nData         AT RISK"), "{output}");
+    assert!(output.ends_with("2 problems need attention; see above.\n"), "{output}");
 
     mock.prepare(REPORT, 200, &json!({"ready": false}));
     assert_eq!(attention(&mock).await, "the pod is not ready: the first backup has not finished");
@@ -323,7 +334,9 @@ async fn backup_runs_once_in_the_pod() {
     let manifest = json!({"id": BACKUP, "revision": 4, "stored": {"size": 2048}});
     let stored = format!("Backup {BACKUP} is stored: revision 4, 2.00 KiB\n");
     mock.prepare("exec once", 0, &manifest);
-    assert_eq!(mock.run("backup prod --keep").await, (0, stored.clone()));
+    let next = format!("restore it: kubectl etcd -n shop restore external/prod --backup {BACKUP}");
+    let expected = format!("{stored}For the steps that {next}\n");
+    assert_eq!(mock.run("backup prod --keep").await, (0, expected));
     assert!(mock.seen().ends_with("once --json --keep"), "{}", mock.seen());
     let printed: Value = serde_json::from_str(&mock.run("backup prod -o json").await.1).unwrap();
     assert_eq!(printed, manifest);

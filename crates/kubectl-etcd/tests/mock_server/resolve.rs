@@ -101,7 +101,11 @@ async fn an_outdated_status_and_annotations_that_are_not_answers_are_refused() {
     let annotations = format!("{QUESTION}/choices/1/annotations");
     for (pointer, value, words) in [
         ("/status/observedGeneration", json!(1), "has not seen the current spec"),
-        (annotations.as_str(), json!({START_EMPTY: "u", DELETION_PROTECTION: "false"}), "does not know"),
+        (
+            annotations.as_str(),
+            json!({START_EMPTY: "u", DELETION_PROTECTION: "false"}),
+            "does not know",
+        ),
         (annotations.as_str(), json!({"example.com/start-empty": "u"}), "does not know"),
         (annotations.as_str(), json!({}), "does not know"),
     ] {
@@ -148,7 +152,8 @@ fn waiting() -> Value {
         {"name": "start-empty", "effect": "starts without data", "givesUp": "all backups", "annotations": {START_EMPTY: "u"}},
     ]);
     let problem = "the old cluster may be running\u{1b}[2J";
-    let question = json!({"id": "first", "reason": "Waiting", "problem": problem, "choices": choices});
+    let question =
+        json!({"id": "first", "reason": "Waiting", "problem": problem, "choices": choices});
     json!({
         "metadata": {"name": "kv", "uid": "u", "generation": 2, "resourceVersion": "7", "annotations": {}},
         "spec": {"size": 1},

@@ -181,7 +181,9 @@ impl QuorumLoss {
             (1, 1) => format!("quorum is lost: the only member is gone with its data ({names})"),
             (1, _) => format!("quorum is lost: 1 of {all} members is gone with its data ({names})"),
             (count, _) => {
-                format!("quorum is lost: {count} of {all} members are gone with their data ({names})")
+                format!(
+                    "quorum is lost: {count} of {all} members are gone with their data ({names})"
+                )
             }
         }
     }

@@ -71,7 +71,10 @@ impl<'a> ClusterView<'a> {
         }
         let (next, number) = self.next_leader(member)?;
         let step = Step::MoveLeader { to: next.id, number };
-        Some((step, format!("making {} the leader before {name} is removed: {why}", self.name(next))))
+        Some((
+            step,
+            format!("making {} the leader before {name} is removed: {why}", self.name(next)),
+        ))
     }
 
     /// Chooses the next leader, and returns it with its number: a healthy voter that the operator added, if possible

@@ -10,6 +10,7 @@ use crate::values::desired::Desired;
 use crate::values::node::NodeState;
 use crate::values::observed::{Membership, Observed, PodState, quorum};
 use crate::values::plan::{Phase, Plan, Requeue};
+use crate::values::question::resolve_command;
 
 /// Returns a plan that changes nothing, and says which members are awaited and what the user can do. `why` is the
 /// caller's reason for waiting.
@@ -44,9 +45,10 @@ pub(crate) fn wait_for_quorum(
             "{message}; start the old members of the adopted etcd that are down: {names}; if their data is gone, keep \
              this Cluster and follow docs/runbook.md#the-old-members-were-deleted"
         );
-    } else if let Some(advice) = loss.unmanaged.advice(desired, &loss.gone) {
-        // The advice suggests an annotation that declares the unmanaged members lost. That annotation also names the
-        // `gone` voters, so that it approves the recovery too.
+        if loss.unmanaged.are_left() {
+            message = format!("{message}, which uses {}", resolve_command(&desired.cluster));
+        }
+    } else if let Some(advice) = loss.unmanaged.advice(desired) {
         message = format!("{message}; {advice}");
     }
     // A voter without a pod or a volume counts as gone once its etcd no longer answers, and its node has reported as

@@ -78,7 +78,8 @@ fn begin_or_ask(inputs: Inputs<'_>, loss: &QuorumLoss) -> (Plan, Option<Recovery
     if let Some(why) = why_approval_is_needed(desired, loss) {
         let request = format!("the recovery needs your approval, because {why}");
         // The answer overwrites the annotation, so it must repeat the members that are already declared lost.
-        let lost: Vec<_> = gone_names(desired, loss).chain(loss.unmanaged.declared_names()).collect();
+        let lost: Vec<_> =
+            gone_names(desired, loss).chain(loss.unmanaged.declared_names()).collect();
         let question = RecoveryQuestion {
             problem: format!("{message}; {request}"),
             effect: how,
@@ -132,10 +133,13 @@ pub fn recovery_question(
 fn unmanaged_question(inputs: Inputs<'_>, loss: &QuorumLoss) -> Option<RecoveryQuestion> {
     let problem = format!("no quorum answers; {}", loss.unmanaged.problem()?);
     let names = loss.unmanaged.names().join(", ");
-    let of_survivors = loss.survivors.iter().filter_map(|survivor| Some(survivor.position?.revision));
+    let of_survivors =
+        loss.survivors.iter().filter_map(|survivor| Some(survivor.position?.revision));
     let stored = inputs.observed.archive.newest(&refused_ids(inputs.observed));
     let kept = match of_survivors.chain(stored.map(|backup| backup.revision)).max() {
-        Some(revision) => format!("the other members and the backups reach at least revision {revision}"),
+        Some(revision) => {
+            format!("the other members and the backups reach at least revision {revision}")
+        }
         None => "no other copy of the data is known now".to_owned(),
     };
     let lost: Vec<_> = gone_names(inputs.desired, loss).chain(loss.unmanaged.all_names()).collect();

@@ -13,6 +13,7 @@ pub(crate) mod node;
 pub(crate) mod observed;
 pub(crate) mod plan;
 pub(crate) mod preflight;
+pub(crate) mod question;
 pub(crate) mod record;
 pub(crate) mod revision;
 pub(crate) mod tls_modes;

@@ -47,7 +47,8 @@ fn members_that_require_authentication_are_not_changed() {
     let plan = locked().plan();
     assert_eq!((plan.step, plan.phase), (None, Phase::Failed), "{}", plan.message);
     assert!(
-        plan.message.contains("ctl orders -n prod --member orders-0005 -- --user=root auth disable")
+        plan.message
+            .contains("ctl orders -n prod --member orders-0005 -- --user=root auth disable")
     );
     let one = cluster(3).pod_is(5, PodState::AuthRequired { ready: true }).down(6).no_quorum();
     let (phase, message) = phase_and_message(&one);

@@ -320,14 +320,10 @@ fn a_manual_recovery_waits_for_the_approval_of_exactly_this_loss() {
     assert_eq!((plan.step, plan.phase), (None, Phase::QuorumLost));
     let wanted = "orders-0005,orders-0006";
     assert_eq!(approval(&manual.desired, &manual.observed).as_deref(), Some(wanted));
-    let command =
-        format!("kubectl annotate --overwrite etcd orders etcd.coreos.com/recover={wanted}");
-    assert!(plan.message.contains(&command), "{}", plan.message);
-    assert!(
-        plan.message.contains("the data of orders-0004 (up to revision 950)"),
-        "{}",
-        plan.message
-    );
+    let asked = manual.question();
+    assert_eq!(asked.approval, wanted);
+    assert!(asked.effect.contains("the data of orders-0004 (up to revision 950)"), "{asked:?}");
+    assert!(asked.gives_up.contains("writes after revision 950"), "{asked:?}");
     assert_eq!(survivor(&manual.clone().approved(wanted)), Some(4));
     // One approval is for another loss. The other was given before another member was lost.
     assert_eq!(manual.clone().approved("orders-0002,orders-0003").step(), None);

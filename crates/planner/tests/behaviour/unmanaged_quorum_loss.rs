@@ -22,14 +22,13 @@ fn an_unmanaged_voter_is_not_lost_with_the_managed_ones() {
     let plan = with_unmanaged(1, &[0xf0]).without_pod(4).plan();
     assert_eq!((plan.step, plan.phase), (None, Phase::QuorumLost), "{}", plan.message);
     assert!(plan.message.starts_with("quorum is lost: 1 of 2 members is"), "{}", plan.message);
-    for part in [
-        "until foreign-f0 is back or declared lost",
-        "etcdctl member remove f0",
-        "kubectl -n prod annotate --overwrite etcd orders \
-         etcd.coreos.com/recover=orders-0004,foreign-f0`",
-    ] {
-        assert!(plan.message.contains(part), "{}", plan.message);
-    }
+    assert!(plan.message.contains("did not add foreign-f0"), "{}", plan.message);
+    let asked = with_unmanaged(1, &[0xf0]).without_pod(4).question();
+    assert_eq!(asked.approval, "orders-0004,foreign-f0");
+    assert!(
+        asked.gives_up.contains("only on foreign-f0") && asked.gives_up.contains("900"),
+        "{asked:?}"
+    );
 }
 
 /// The unmanaged voters serve clients, and no managed member is left to report it.
@@ -43,7 +42,8 @@ fn unmanaged_voters_may_have_the_quorum() {
     ] {
         assert!(plan.message.contains(part), "{}", plan.message);
     }
-    assert!(plan.message.contains("=orders-0004,foreign-f0,foreign-f1`"), "{}", plan.message);
+    let asked = with_unmanaged(1, &[0xf0, 0xf1]).without_pod(4).question();
+    assert_eq!(asked.approval, "orders-0004,foreign-f0,foreign-f1");
 }
 
 #[test]
@@ -63,7 +63,7 @@ fn an_unmanaged_voter_that_never_started_can_be_declared_lost() {
     let alone = with_unmanaged(1, &[0xf0]).holds(4, 950);
     let plan = alone.plan();
     assert_eq!((plan.step, plan.phase), (None, Phase::NoQuorum), "{}", plan.message);
-    assert!(plan.message.contains("etcd.coreos.com/recover=foreign-f0`"), "{}", plan.message);
+    assert_eq!(alone.question().approval, "foreign-f0");
     let stage = alone.clone().approved("foreign-f0").recorded_restore().stage;
     assert_eq!(stage, RestoreStage::Saving { survivor: 4, order: 0 });
     assert_eq!(alone.clone().manual().step(), None);
@@ -83,7 +83,7 @@ fn a_survivor_is_saved_at_once_and_deleted_only_when_unmanaged_members_are_decla
         message.contains("than backup b-3 may still exist, so nothing is deleted"),
         "{message}"
     );
-    assert!(message.contains("=orders-0005,orders-0006,foreign-f0`"), "{message}");
+    assert_eq!(stored.question().approval, "orders-0005,orders-0006,foreign-f0");
     let declared = stored.approved("orders-0005,orders-0006,foreign-f0");
     assert_eq!(declared.step(), Some(Step::DeletePod { number: 4 }));
     // The approval stays valid when more members are lost.
@@ -110,7 +110,9 @@ fn an_unmanaged_learner_has_no_vote_and_may_hold_data() {
         with_unmanaged(1, &[]).edit_record(|record| record.unmanaged = [(0xf0, false)].into());
     let plan = learner.without_pod(4).plan();
     assert_eq!((plan.step, plan.phase), (None, Phase::QuorumLost), "{}", plan.message);
-    assert!(plan.message.contains("the only member is gone") && plan.message.contains("foreign-f0"));
+    assert!(
+        plan.message.contains("the only member is gone") && plan.message.contains("foreign-f0")
+    );
 }
 
 #[test]
@@ -126,6 +128,8 @@ fn an_approval_is_valid_with_and_without_unmanaged_members() {
         );
     }
     assert_eq!(manual().approved("foreign-f0").step(), None);
+    let asked = manual().approved("foreign-f0").question();
+    assert_eq!(asked.approval, "orders-0005,orders-0006,foreign-f0", "the declaration is kept");
 }
 
 #[test]

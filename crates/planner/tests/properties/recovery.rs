@@ -98,6 +98,7 @@ fn survivors(input: &Input) -> BTreeSet<u32> {
 
 pub(crate) const RULES: &[Rule] = rules![
     no_recovery_begins_without_evidence,
+    a_message_that_asks_has_a_question_which_its_answer_ends,
     a_recovery_that_needs_a_person_begins_only_with_the_approval_of_this_loss,
     nothing_is_deleted_or_restored_while_unmanaged_members_may_hold_data,
     the_fullest_survivor_is_saved,
@@ -368,4 +369,22 @@ fn records_the_only_volume(input: &Planned) -> bool {
     let holds_it =
         matches!(volumes[..], [only] if !only.terminating && only.holds == Some(cluster_id));
     holds_it && observed.pods.is_empty() && observed.record.cluster_id.is_none()
+}
+
+fn a_message_that_asks_has_a_question_which_its_answer_ends(input: &Planned) -> TestCaseResult {
+    let mut circumstances = planner::Circumstances::default();
+    circumstances.healing = input.healing.clone();
+    let (observed, now) = (&input.observed, input.now);
+    let ask = |desired: &planner::Desired| {
+        let plan = planner::plan_with(desired, observed, &circumstances, now);
+        planner::internal::recovery_question(desired, observed, &circumstances, &plan, now)
+    };
+    let Some(asked) = ask(&input.desired) else {
+        let message = &input.plan().message;
+        prop_assert!(!message.contains("kubectl etcd resolve"), "{}", message);
+        return Ok(());
+    };
+    let answered = planner::Desired { approved: Some(asked.approval), ..input.desired.clone() };
+    prop_assert_eq!(ask(&answered), None);
+    Ok(())
 }

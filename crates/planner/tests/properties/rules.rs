@@ -9,8 +9,8 @@ use proptest::test_runner::TestCaseResult;
 
 use crate::input::Input;
 use crate::{
-    adoption, arbitrary, config, deadline, hibernation, maintenance, membership, messages, pods, quorum_loss,
-    recovery, rollout, safety, saving, total, volumes,
+    adoption, arbitrary, config, deadline, hibernation, maintenance, membership, messages, pods,
+    quorum_loss, recovery, rollout, safety, saving, total, volumes,
 };
 
 /// An input with its plan, which is made once for all rules.

@@ -14,8 +14,7 @@ use crate::spec::confirmation::is_confirmed;
 use crate::spec::{self, SpecProblem, ValidatedCluster, question};
 
 const MIB: u64 = 1024 * 1024;
-const NEEDS_APPROVAL: &str =
-    "spec.TLS.plainClients: Allow needs your approval, because clients could then connect without a certificate";
+const NEEDS_APPROVAL: &str = "spec.TLS.plainClients: Allow needs your approval, because clients could then connect without a certificate";
 
 /// One member whose database exceeds its quota or its volume stops all writes. A tenth stays free for those during the
 /// change.

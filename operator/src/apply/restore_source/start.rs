@@ -16,7 +16,7 @@ use api::cluster::Cluster;
 use api::condition::{DEGRADED, reason};
 use api::internal::rebuild::{Finding, NeededSecret};
 use api::internal::survey::Survey;
-use api::selection::Selected;
+use api::selection::{Selected, Selection};
 
 use crate::apply::restore_source::differences;
 use crate::apply::restore_source::no_data::NoData;
@@ -153,9 +153,18 @@ pub(super) async fn select(
             Err(NoData::Waiting("recording that the cluster starts empty".into()))
         }
     };
+    if selected.is_err() {
+        record.found_backup = found_backup(survey).filter(|_| record.empty_generation.is_none());
+    }
     // `None` leaves the record in the status as it is.
     check.record = (record != old_record).then_some(record);
     selected
+}
+
+/// The ID of the backup that the survey has selected, which `kubectl etcd status` shows.
+fn found_backup(survey: &Survey) -> Option<String> {
+    let Selection::Found(selected) = &survey.selection else { return None };
+    Some(selected.backup.id.clone())
 }
 
 /// Returns the Secrets that the backup needs according to `findings`, and that do not exist.

@@ -168,9 +168,10 @@ mod tests {
 
     #[test]
     fn a_dead_node_is_named_at_once_and_its_remedy_after_an_unusual_wait() {
-        for (stores, remedy) in
-            [(BUCKET, "kubectl -n shop delete pod p --wait=false"), (VOLUME, "kubectl taint nodes dead")]
-        {
+        for (stores, remedy) in [
+            (BUCKET, "kubectl -n shop delete pod p --wait=false"),
+            (VOLUME, "kubectl taint nodes dead"),
+        ] {
             let early = said(&[on("dead")], stores, 5).unwrap();
             assert!(early.contains("node dead is unreachable") && !early.contains("kubectl"));
             let late = said(&[on("dead")], stores, UNUSUAL_WAIT.as_secs()).unwrap();

@@ -69,7 +69,9 @@ impl StepRunner<'_> {
             }
             etcd.disarm(alarm).await.map_err(failed)?;
         }
-        correct(&self.current.name, warnings, &alarms, has_room, |alarm| warning_about(pod?, alarm));
+        correct(&self.current.name, warnings, &alarms, has_room, |alarm| {
+            warning_about(pod?, alarm)
+        });
         Ok(())
     }
 
@@ -162,7 +164,9 @@ mod tests {
             let pod = serde_json::json!({"status": {"initContainerStatuses": [container]}});
             let pod = serde_json::from_value(pod).unwrap();
             let cluster = ClusterName { namespace: "shop".into(), name: "kv".into() };
-            correct(&cluster, &mut warnings, &[alarm], has_room, |alarm| warning_about(&pod, alarm));
+            correct(&cluster, &mut warnings, &[alarm], has_room, |alarm| {
+                warning_about(&pod, alarm)
+            });
             warnings
         };
         let full = Alarm { member_id: MemberId(7), kind: AlarmKind::NoSpace };

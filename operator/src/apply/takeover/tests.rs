@@ -5,7 +5,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::*;
 use crate::k8s::fake_api_server::FakeApiServer;
-use crate::observe::earlier_cluster::problem;
+use crate::observe::earlier_cluster::{problem, take_over_question};
 
 const CLUSTERS: &str = "/apis/etcd.coreos.com/v1beta1/namespaces/shop/clusters";
 const CLAIMS: &str = "/api/v1/namespaces/shop/persistentvolumeclaims";
@@ -71,6 +71,9 @@ async fn reconcile_once(table: &FakeApiServer) -> (Option<SpecProblem>, Vec<Stri
     let cluster = table.get(&format!("{CLUSTERS}/kv")).unwrap();
     let cluster: Cluster = serde_json::from_value(cluster).unwrap();
     let problem = problem(&caches, &cluster);
+    let asks = problem.as_ref().is_some_and(|it| it.message.contains("kubectl etcd resolve"));
+    let answer = take_over_question(&caches, &cluster).map(|it| json!(it.choices[0].annotations));
+    assert_eq!(answer, asks.then(|| approval("old")));
     let has_changed = carry_out(&client, &caches, &cluster).await.unwrap();
     let changes = table.changes();
     assert_eq!(has_changed, !changes.is_empty());
@@ -84,7 +87,7 @@ async fn what_an_earlier_cluster_has_left_is_named_with_the_command_that_takes_i
     assert!(problem.blocks && changes.is_empty(), "{changes:?}");
     for words in [
         "PersistentVolumeClaims data-kv-0000, data-kv-0001 and Pod kv-0001 may hold data",
-        "`kubectl -n shop annotate etcd/kv etcd.coreos.com/take-over=old`",
+        "`kubectl etcd resolve kv -n shop`",
     ] {
         assert!(problem.message.contains(words), "{}", problem.message);
     }

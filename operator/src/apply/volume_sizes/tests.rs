@@ -273,9 +273,11 @@ fn a_claim_that_gets_no_volume_is_named_with_its_class_and_what_can_be_done() {
         unbound(&claim, made + SignedDuration::from_secs(seconds))
     };
     let sentence = pending(Some("fsat"), 16).unwrap();
-    for words in
-        ["PersistentVolumeClaim data-orders-0003", "StorageClass fsat", "`kubectl -n shop describe pvc data-orders-0003`"]
-    {
+    for words in [
+        "PersistentVolumeClaim data-orders-0003",
+        "StorageClass fsat",
+        "`kubectl -n shop describe pvc data-orders-0003`",
+    ] {
         assert!(sentence.contains(words), "{sentence}");
     }
     assert!(pending(None, 16).unwrap().contains("a default StorageClass"));

@@ -81,7 +81,10 @@ async fn checked(
     let validated = validate(cluster);
     match check(cluster, request, &backup_context(&validated, ctx), now()).await {
         Ok(data) => {
-            let message = format!("the data is intact: {}", data.message);
+            let message = format!(
+                "the requested data is intact, so the restore begins next: {}",
+                data.message
+            );
             let mut status = with_phase(status, EtcdRestorePhase::Pending, message);
             status.selected = Some(data);
             status

@@ -62,7 +62,10 @@ pub fn next(
     }
     match (&status.selected, status.phase) {
         (Some(_), _) => {
-            let message = format!("waiting for the cluster: {}", message_of(cluster));
+            let message = format!(
+                "the restore is accepted, and begins as soon as the cluster can take it (cluster status: {})",
+                message_of(cluster)
+            );
             (RestoreStep::Begin, with_phase(status, Phase::Pending, message))
         }
         (None, Some(Phase::Checking)) => (RestoreStep::Check, status),

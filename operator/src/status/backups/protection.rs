@@ -50,7 +50,8 @@ pub fn key_event(before: &ClusterStatus, after: &ClusterStatus) -> Option<Cluste
         keys.max_by_key(|key| key.position).map(|key| key.id.clone())
     };
     let id = current(after).filter(|id| Some(id) != current(before).as_ref())?;
-    let note =
-        format!("new backups are encrypted with key {id}; note this ID outside Kubernetes, to verify the key after a disaster");
+    let note = format!(
+        "new backups are encrypted with key {id}; note this ID outside Kubernetes, to verify the key after a disaster"
+    );
     Some(ClusterEvent { warning: false, reason: "BackupKeyCreated", note, pod: None })
 }

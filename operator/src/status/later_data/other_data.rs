@@ -13,21 +13,31 @@ use crate::spec::{provenance, question};
 
 /// Keeps the status small. The others are named once these are declined.
 const MOST_NAMED: usize = 8;
-const DECLINED: &str = "you have declined it, and the next backup records that; take one if this lasts";
+const DECLINED: &str =
+    "you have declined it, and the next backup records that; take one if this lasts";
 
 /// The message of the condition and its question, if there is other data. Without an answer of the sidecar, the last
 /// ones stay.
-pub(super) fn report(cluster: &Cluster, found: Option<&[Data]>) -> Option<(String, Option<Question>)> {
+pub(super) fn report(
+    cluster: &Cluster,
+    found: Option<&[Data]>,
+) -> Option<(String, Option<Question>)> {
     let Some(found) = found else {
         let mut conditions = cluster.status.as_ref()?.conditions.iter();
         let last =
             conditions.find(|it| it.type_ == LATER_DATA && it.reason == reason::OTHER_DATA)?;
         if is_just_declined(cluster) {
-            return Some((format!("another cluster of this name has stored data; {DECLINED}"), None));
+            return Some((
+                format!("another cluster of this name has stored data; {DECLINED}"),
+                None,
+            ));
         }
         return Some((last.message.clone(), last_question(cluster, reason::OTHER_DATA)));
     };
-    Some((other_data_message(cluster, found)?, decline_question(cluster, found, reason::OTHER_DATA)))
+    Some((
+        other_data_message(cluster, found)?,
+        decline_question(cluster, found, reason::OTHER_DATA),
+    ))
 }
 
 /// Names data that keeps a rebuild from restoring this cluster, and the remedy. `None` if there is none.
@@ -37,7 +47,10 @@ pub fn other_data_message(cluster: &Cluster, found: &[Data]) -> Option<String> {
         return Some(format!("{}; {DECLINED}", problem(found.first()?)));
     };
     let command = question::command(cluster);
-    Some(format!("{}: if this cluster is the real one, stop the other and run {command}", problem(first)))
+    Some(format!(
+        "{}: if this cluster is the real one, stop the other and run {command}",
+        problem(first)
+    ))
 }
 
 /// Asks whether rebuilds may do without this data. `None` if it is all declined.
@@ -50,8 +63,10 @@ pub fn decline_question(cluster: &Cluster, found: &[Data], reason: &str) -> Opti
         let known = highest.entry(uid).or_insert(revision);
         *known = revision.max(*known);
     }
-    let entries: Vec<_> = highest.iter().map(|(uid, revision)| format!("{uid}:{revision}")).collect();
-    let describe = |it: &Data| format!("the cluster with UID {} up to revision {}", it.uid, it.revision);
+    let entries: Vec<_> =
+        highest.iter().map(|(uid, revision)| format!("{uid}:{revision}")).collect();
+    let describe =
+        |it: &Data| format!("the cluster with UID {} up to revision {}", it.uid, it.revision);
     let others: Vec<_> = open.iter().map(describe).collect();
     let decline = question::choice(
         DECLINE_DATA,
@@ -71,7 +86,8 @@ pub fn last_question(cluster: &Cluster, reason: &str) -> Option<Question> {
 
 /// Whether the user has answered since the status was written, so that its messages are out of date.
 pub fn is_just_declined(cluster: &Cluster) -> bool {
-    question::published(cluster, DECLINE_DATA).is_some_and(|it| it.is_answered(cluster.annotations()))
+    question::published(cluster, DECLINE_DATA)
+        .is_some_and(|it| it.is_answered(cluster.annotations()))
 }
 
 /// Adds a question from this module. Two conditions may ask it, and the second one covers all data of the first.

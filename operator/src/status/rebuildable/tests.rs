@@ -139,7 +139,12 @@ fn faults_make_the_condition_false_and_steps_are_named() {
     for (spec, has_authentication, status, words) in [
         (json!({}), false, "True", "not the one in Git"),
         (json!({"auth": auth}), true, "False", "kv-root"),
-        (json!({"auth": auth, "backup": escrow}), true, "True", "--secrets-only for these Secrets: kv-backup-key, kv-root,"),
+        (
+            json!({"auth": auth, "backup": escrow}),
+            true,
+            "True",
+            "--secrets-only for these Secrets: kv-backup-key, kv-root,",
+        ),
         (json!({"auth": auth, "backup": escrow}), false, "False", "take a backup"),
         (json!({"auth": {"rootSecret": "own"}}), true, "True", "again: own"),
         (json!({"storage": {"volumeClaimTemplate": claim}}), false, "False", "32 MiB"),

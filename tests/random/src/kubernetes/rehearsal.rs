@@ -20,7 +20,7 @@ use tests::scenario::{Poll, SIDECARS, Sandbox, TIMEOUT, until};
 
 use super::{
     from_git::Source,
-    objects::{Objects, POD, text},
+    objects::{Objects, POD},
     plan::{Obstacle, Store},
     rebuildable::{IF_NO_BACKUP, REBUILDABLE},
     settle::{LIMIT, POLL},

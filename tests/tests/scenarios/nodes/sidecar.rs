@@ -62,7 +62,11 @@ async fn names_commands_for_volume(_: &Sandbox, cluster: &TestCluster, lost: &Po
     let commands = [
         "kubectl taint nodes n3 node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"
             .to_owned(),
-        format!("kubectl delete pod {} --force", lost.name_any()),
+        format!(
+            "kubectl -n {} delete pod {} --force",
+            lost.namespace().unwrap_or_default(),
+            lost.name_any()
+        ),
     ];
     let names_commands = |status: &ClusterStatus| {
         let mut conditions = status.conditions.iter();

@@ -60,7 +60,8 @@ async fn everything_is_encrypted_with_self_signed_certificates() -> Result<()> {
             "operatorSecret": "operators",
         }});
         let cluster = sandbox.cluster("kv", json!({"size": 2, "TLS": tls})).await?;
-        cluster.ready(2).await.map(drop)
+        cluster.ready(2).await?;
+        Box::pin(crate::ctl::passes_on_input_exit_code_and_a_snapshot(sandbox)).await
     })
     .await
 }

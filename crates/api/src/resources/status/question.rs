@@ -40,6 +40,8 @@ impl Question {
     /// Whether these annotations of the Cluster record one of the choices.
     pub fn is_answered(&self, annotations: &BTreeMap<String, String>) -> bool {
         let is_set = |(key, value): (&String, &String)| annotations.get(key) == Some(value);
-        self.choices.iter().any(|it| !it.annotations.is_empty() && it.annotations.iter().all(is_set))
+        self.choices
+            .iter()
+            .any(|it| !it.annotations.is_empty() && it.annotations.iter().all(is_set))
     }
 }

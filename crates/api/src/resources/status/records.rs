@@ -181,6 +181,9 @@ pub struct StartRecord {
     /// The metadata.generation that may start empty.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub empty_generation: Option<i64>,
+    /// The ID of the backup that was found while the restore had to wait.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub found_backup: Option<String>,
 }
 
 /// Later data of an earlier cluster.

@@ -97,7 +97,8 @@ impl Holders {
         };
         let Some(moved) = names(moved.map(|(key, _)| key)) else {
             return Some(format!(
-                "keys with leases are restored, and any lock or leader among them may have changed hands since ({}): {}",
+                "keys with leases are restored: if one is a lock or leader key, keep its former holder stopped until the \
+                 lease expires. These may have changed hands since ({}): {}",
                 limit?,
                 names(self.keys.keys())?
             ));

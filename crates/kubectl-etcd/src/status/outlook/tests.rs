@@ -7,7 +7,7 @@ use super::answer::Outcome::{
 use super::*;
 
 const NOW: &str = "2026-11-24T03:00:00Z";
-const PROMISE: &str = "the newest backup would rebuild this cluster; the rebuild command brings back these Secrets: \
+const PROMISE: &str = "the newest backup would rebuild this cluster; etcd-backup-sidecar export brings back these Secrets: \
                        kv-backup-key, kv-client-ca, kv-connection";
 
 /// The production example, with a member in each of three zones.

@@ -83,8 +83,7 @@ fn a_change_needs_attention_once_it_has_stopped() {
 #[test]
 fn a_new_member_is_progress_unless_it_gets_no_node() {
     let mut object = with("Scaling", &format!("{SERVING} Progressing=True/Scaling"));
-    object["status"]["memberStatuses"][1] =
-        json!({"name": "kv-0001", "role": "Unstarted", "health": "Unhealthy", "message": "pending", "since": now()});
+    object["status"]["memberStatuses"][1] = json!({"name": "kv-0001", "role": "Unstarted", "health": "Unhealthy", "message": "pending", "since": now()});
     let text = shown(&object);
     assert!(causes(&text).is_empty() && text.ends_with("check again later."), "{text}");
     assert_eq!(attention(&typed(&object), now()), ["kv-0001: pending"]);
@@ -109,7 +108,8 @@ fn an_outage_is_one_cause_and_comes_first() {
 
 #[test]
 fn the_sidecar_and_a_member_can_have_two_problems_with_one_reason() {
-    let both = "Degraded=True/FailedCreate BackupHealthy=False/FailedCreate Stalled=True/FailedCreate";
+    let both =
+        "Degraded=True/FailedCreate BackupHealthy=False/FailedCreate Stalled=True/FailedCreate";
     let expected = ["FailedCreate: about BackupHealthy", "FailedCreate: about Degraded"];
     assert_eq!(causes(&shown(&with("Healing", &format!("{SERVING} {both}")))), expected);
 }
@@ -157,11 +157,26 @@ fn an_outdated_status_gives_no_verdict() {
 
 /// For each type, the conditions to combine. `!` marks those that must always lead to a cause on the screen.
 const CHOICES: [(&str, &str); 9] = [
-    ("Available", "True/QuorumHealthy False/Creating !False/NoQuorum !False/QuorumLost !False/NoSpace"),
-    ("Progressing", "False/AsSpecified True/Creating True/Healing !False/UpgradeStopped !False/Waiting"),
-    ("Degraded", "False/MembersHealthy True/MemberUnhealthy !True/QuorumLost !True/NoSpace !True/SecretMissing"),
-    ("Stalled", "False/None False/None !True/QuorumLost !True/UpgradeStopped !True/VolumeTooSmall !True/Waiting"),
-    ("BackupHealthy", "True/BackedUp True/BackedUp Unknown/NoBackupYet !False/LogBehind !False/Denied"),
+    (
+        "Available",
+        "True/QuorumHealthy False/Creating !False/NoQuorum !False/QuorumLost !False/NoSpace",
+    ),
+    (
+        "Progressing",
+        "False/AsSpecified True/Creating True/Healing !False/UpgradeStopped !False/Waiting",
+    ),
+    (
+        "Degraded",
+        "False/MembersHealthy True/MemberUnhealthy !True/QuorumLost !True/NoSpace !True/SecretMissing",
+    ),
+    (
+        "Stalled",
+        "False/None False/None !True/QuorumLost !True/UpgradeStopped !True/VolumeTooSmall !True/Waiting",
+    ),
+    (
+        "BackupHealthy",
+        "True/BackedUp True/BackedUp Unknown/NoBackupYet !False/LogBehind !False/Denied",
+    ),
     ("StorageReady", "True/VolumesAsSpecified False/VolumeGrowing !False/VolumeTooSmall"),
     ("AuthReady", "True/AuthEnabled True/AuthEnabled False/Waiting !False/SecretUnusable"),
     ("LaterData", "False/None False/None Unknown/NotCompared !True/LaterBackups"),
@@ -196,7 +211,11 @@ fn no_problem_is_hidden_and_no_cause_is_repeated() {
         reasons.dedup();
         assert_eq!(reasons.len(), listed.len(), "{case}");
         for independent in ["Denied", "LaterBackups", "VolumeTooSmall", "UpgradeStopped"] {
-            assert_eq!(picked.contains(independent), listed.concat().contains(independent), "{case}");
+            assert_eq!(
+                picked.contains(independent),
+                listed.concat().contains(independent),
+                "{case}"
+            );
         }
     }
 }

@@ -195,7 +195,8 @@ impl<'a> StartFacts<'a> {
         }
         let mut problem =
             format!("{names} of an earlier cluster ({uid}) may hold newer data than any backup");
-        let mut choices: Vec<_> = can_be_taken_over.then(|| take_over(uid, names)).into_iter().collect();
+        let mut choices: Vec<_> =
+            can_be_taken_over.then(|| take_over(uid, names)).into_iter().collect();
         // A choice also silences `later_data_problem`, so the user must see that problem before choosing.
         let obstacle = match self.selected() {
             Ok(Selected { backup, .. }) => {
@@ -241,7 +242,9 @@ impl<'a> StartFacts<'a> {
                 "run `etcd-backup-sidecar undelete`",
             ),
             _ => (
-                format!("there are files {searched}, but no backup with a manifest, so none is complete"),
+                format!(
+                    "there are files {searched}, but no backup with a manifest, so none is complete"
+                ),
                 RETURN_FILES,
             ),
         };
@@ -260,7 +263,8 @@ impl<'a> StartFacts<'a> {
                 self.how_to_recover_secrets(backup)
             );
             let problem = format!("backup {id} may be intact, but cannot be read: {why}");
-            return Obstacle { problem, fix: Some(fix), choices: Vec::new() };
+            let fix = (!self.survey.is_beyond_keys).then_some(fix);
+            return Obstacle { problem, fix, choices: Vec::new() };
         }
         Obstacle {
             problem: format!("backup {id} is damaged ({why})"),
@@ -280,7 +284,10 @@ impl<'a> StartFacts<'a> {
             .iter()
             .find(|cluster| cluster.remains.is_some_and(|time| time > backup.start_time))?;
         (!self.has_choice()).then(|| Obstacle {
-            problem: format!("the cluster with UID {} has left later data without a manifest", later.uid),
+            problem: format!(
+                "the cluster with UID {} has left later data without a manifest",
+                later.uid
+            ),
             fix: Some(RETURN_FILES.into()),
             choices: vec![self.restore_from(&backup.cluster_uid)],
         })

@@ -55,6 +55,7 @@ fn lost() -> Case {
         is_encrypted: false,
         attachments: Vec::new(),
         spec_error: None,
+        is_beyond_keys: false,
     };
     let (cluster, record) = (from_value(cluster).unwrap(), StartRecord::default());
     Case { cluster, survey, record, has_volumes: false, has_pods: false, secrets: Vec::new() }
@@ -213,12 +214,21 @@ fn the_user_chooses_if_other_data_may_be_newer() {
         let backup = Box::new(StoredBackup { is_unread, damaged: Some("why".into()), ..backup() });
         selecting(Selection::Unusable { backup, previous: Some("b1".into()) })
     };
+    let misplaced = unusable(true).with(|it| it.survey.is_beyond_keys = true).verdict();
+    assert!(
+        misplaced.contains("cannot be read") && !misplaced.contains("keySecret"),
+        "{misplaced}"
+    );
     let remains = |second| {
         lost().beside(SurveyedCluster { remains: Some(at(second)), ..SurveyedCluster::default() })
     };
     check(vec![
         (empty().volumes(), "blocked", "take-over=old"),
-        (lost().volumes(), "blocked", "[restore-from-old restore-from=new/old] the writes that exist only in data-kv-0000"),
+        (
+            lost().volumes(),
+            "blocked",
+            "[restore-from-old restore-from=new/old] the writes that exist only in data-kv-0000",
+        ),
         (lost().volumes().annotated(SOURCE_STOPPED, "new"), "blocked", "take-over=old"),
         (lost().volumes().annotated(RESTORE_FROM, "new/old"), "restore", "b2"),
         (lost().volumes().deleted(), "restore", "b2"),
@@ -228,7 +238,11 @@ fn the_user_chooses_if_other_data_may_be_newer() {
         (unusable(true), "blocked", "--secrets-only"),
         (remains(60), "blocked", "later data without a manifest"),
         (remains(60).volumes(), "blocked", "later data without a manifest"),
-        (selecting(Selection::Ambiguous { why: "two".into() }).volumes(), "blocked", "restore-from=new/old]"),
+        (
+            selecting(Selection::Ambiguous { why: "two".into() }).volumes(),
+            "blocked",
+            "restore-from=new/old]",
+        ),
         (lost().volumes().deleted().with(|it| it.has_pods = true), "blocked", "take-over=old"),
         (remains(60).annotated(RESTORE_FROM, "new/old"), "restore", "b2"),
         (remains(-60), "restore", "b2"),
@@ -272,7 +286,8 @@ fn the_question_about_a_running_source_does_not_follow_the_clock() {
 
 #[test]
 fn a_wait_for_secrets_names_the_backup_the_secrets_and_the_command() {
-    let policy = json!({"storageType": "S3", "s3": {"bucket": "near"}, "encryption": {"escrow": ["age1"]}});
+    let policy =
+        json!({"storageType": "S3", "s3": {"bucket": "near"}, "encryption": {"escrow": ["age1"]}});
     let verdict = lost().spec("backup", policy).with(|it| it.survey.is_encrypted = true).verdict();
     for words in [
         "found backup b2 (revision 9, taken 2026-11-24T03:00:01Z)",

@@ -21,6 +21,8 @@ async fn a_store_that_cannot_work_is_refused() -> Result<()> {
         [{"store": ""}, "store is required"],
         [{"store": "backups"}, "invalid store; set it to s3://"],
         [{"store": "s3://a\nb"}, "invalid store"],
+        [{"store": "s3://s3://backups/"}, "give only the name"],
+        [{"copy": {"store": "gs://https://far/backups"}}, "copy.store has a second URL"],
         [{"store": "s3://a?env=X_"}, "has the option env"],
         [{"store": "file:///tmp"}, "would be lost with the pod"],
         [{"store": "file:///mnt/backups", "extraVolumeMounts": beside}, "would be lost with the pod"],

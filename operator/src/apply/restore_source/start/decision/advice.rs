@@ -74,7 +74,10 @@ impl StartFacts<'_> {
     pub(super) fn empty_start(&self) -> Choice {
         let mut lost = self.data_besides(None);
         if lost.is_empty() {
-            lost.push(format!("any data that is hidden, misplaced or elsewhere; no backup {} is visible", self.of_cluster_in_stores()));
+            lost.push(format!(
+                "any data that is hidden, misplaced or elsewhere; no backup {} is visible",
+                self.of_cluster_in_stores()
+            ));
         }
         self.confirmation(START_EMPTY, "the cluster starts without data", lost.join("; "))
     }
@@ -114,7 +117,9 @@ impl StartFacts<'_> {
         let source = own.map_or_else(|| format!("the cluster with UID {uid}"), describe);
         let mut lost = self.data_besides(Some(uid));
         lost.extend(own.filter(|it| it.remains.is_some()).map(|_| {
-            format!("the writes of the cluster with UID {uid} that only its incomplete backups have")
+            format!(
+                "the writes of the cluster with UID {uid} that only its incomplete backups have"
+            )
         }));
         if lost.is_empty() {
             lost.push(format!("the writes that the cluster with UID {uid} has not stored"));
@@ -154,7 +159,8 @@ impl StartFacts<'_> {
     fn data_besides(&self, uid: Option<&str>) -> Vec<String> {
         let others = self.newest_first().into_iter().filter(|it| Some(it.uid.as_str()) != uid);
         let stored = others.map(|it| format!("the writes that only {} has", describe(it)));
-        let left = self.left_behind.iter().map(|it| format!("the writes that exist only in {}", it.names));
+        let left =
+            self.left_behind.iter().map(|it| format!("the writes that exist only in {}", it.names));
         left.chain(stored).collect()
     }
 
