@@ -33,10 +33,10 @@ pub(crate) async fn run(kubernetes: &Kubernetes, args: &CtlArgs) -> Result<()> {
     let members = Box::pin(Members::find(kubernetes, &cluster, args.member.as_deref())).await?;
     let member = &members.chosen;
     // The operator's certificate is root's then, whatever the answer would be.
-    let is_moot = member.port.has_client_pair
+    let skips_probe = member.port.has_client_pair
         && secrets::certificate_name(&cluster).is_some()
         && command.must_run_locally();
-    let login = if is_moot {
+    let login = if skips_probe {
         Login::Unknown
     } else {
         Box::pin(in_pod::login(kubernetes, member, cluster.spec.auth.is_some())).await?

@@ -70,15 +70,11 @@ impl Reader {
         });
         // As a last resort take the oldest unreadable backup. It is after the moment, but a backup also holds earlier
         // revisions.
-        match best.or_else(|| backups().rfind(|backup| is_unreadable(backup))) {
-            Some(backup) => {
-                let committed = self.source.manifest(&backup.archive, backup.id).await?;
-                Ok(StartingBackup { backup: backup.clone(), committed })
-            }
-            None => {
-                let refusal = choice.err().unwrap_or(Refusal::Nothing);
-                Err(Box::pin(self.refusal_error(&refusal, timeline, catalog)).await)
-            }
-        }
+        let Some(backup) = best.or_else(|| backups().rfind(|backup| is_unreadable(backup))) else {
+            let refusal = choice.err().unwrap_or(Refusal::Nothing);
+            return Err(Box::pin(self.refusal_error(&refusal, timeline, catalog)).await);
+        };
+        let committed = self.source.manifest(&backup.archive, backup.id).await?;
+        Ok(StartingBackup { backup: backup.clone(), committed })
     }
 }

@@ -78,13 +78,13 @@ fn begin_or_ask(inputs: Inputs<'_>, loss: &QuorumLoss) -> (Plan, Option<Recovery
     if let Some(why) = why_approval_is_needed(desired, loss) {
         let request = format!("the recovery needs your approval, because {why}");
         // The answer overwrites the annotation, so it must repeat the members that are already declared lost.
-        let lost: Vec<_> =
+        let given_up: Vec<_> =
             gone_names(desired, loss).chain(loss.unmanaged.declared_names()).collect();
         let question = RecoveryQuestion {
             problem: format!("{message}; {request}"),
             effect: how,
             gives_up: lost_writes(loss, &stage),
-            approval: lost.join(","),
+            approval: given_up.join(","),
         };
         let plan = wait(format!("{request}: run {}", resolve_command(&desired.cluster)));
         return (plan, Some(question));
@@ -142,7 +142,8 @@ fn unmanaged_question(inputs: Inputs<'_>, loss: &QuorumLoss) -> Option<RecoveryQ
         }
         None => "no other copy of the data is known now".to_owned(),
     };
-    let lost: Vec<_> = gone_names(inputs.desired, loss).chain(loss.unmanaged.all_names()).collect();
+    let given_up: Vec<_> =
+        gone_names(inputs.desired, loss).chain(loss.unmanaged.all_names()).collect();
     Some(RecoveryQuestion {
         problem,
         effect: format!(
@@ -150,7 +151,7 @@ fn unmanaged_question(inputs: Inputs<'_>, loss: &QuorumLoss) -> Option<RecoveryQ
              member with the most data, or else from the newest backup"
         ),
         gives_up: format!("all writes that exist only on {names}; {kept}"),
-        approval: lost.join(","),
+        approval: given_up.join(","),
     })
 }
 
