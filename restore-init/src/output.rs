@@ -28,10 +28,10 @@ pub(crate) fn print(line: impl Display) {
     if IS_QUIET.load(Ordering::Relaxed) {
         return;
     }
-    if !IS_JSON.load(Ordering::Relaxed) {
-        drop(writeln!(stdout(), "{line}"));
-    } else {
+    if IS_JSON.load(Ordering::Relaxed) {
         hint(line);
+    } else {
+        drop(writeln!(stdout(), "{line}"));
     }
 }
 

@@ -75,8 +75,8 @@ fn member_problem(status: &ClusterStatus) -> Option<String> {
     if status.phase != Some(Phase::Healing) {
         return None;
     }
-    let votes = |row: &&MemberStatus| matches!(row.role, Role::Leader | Role::Follower);
-    let voters: Vec<_> = status.member_statuses.iter().filter(votes).collect();
+    let has_vote = |row: &&MemberStatus| matches!(row.role, Role::Leader | Role::Follower);
+    let voters: Vec<_> = status.member_statuses.iter().filter(has_vote).collect();
     let down: Vec<_> = voters.iter().filter(|row| row.health != Health::Healthy).collect();
     let names: Vec<String> = down.iter().map(|row| row.name.clone()).collect();
     let size = usize::try_from(status.reached_size).unwrap_or_default();

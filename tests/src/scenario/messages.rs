@@ -158,7 +158,7 @@ mod tests {
             let object = DynamicObject::new("kv", &resource).within("t-one").data(data.clone());
             report.add_object(kind, &object);
         }
-        let mut lines = Vec::from_iter(report.0.into_values());
+        let mut lines: Vec<String> = report.0.into_values().collect();
         lines.sort();
         lines
     }

@@ -124,13 +124,13 @@ pub(crate) async fn run(args: FollowArgs) -> anyhow::Result<()> {
         ));
         let writing = write(&owner, cluster, &settings, &flags, &store, &stop);
         match Box::pin(writing).await? {
-            Ending::Stopped => match guard.join_next().await {
-                Some(Ok(Some(refusal))) => bail!(refusal),
-                _ => {
-                    output::hint("stopped; to continue the change log, run this again");
-                    return Ok(());
+            Ending::Stopped => {
+                if let Some(Ok(Some(refusal))) = guard.join_next().await {
+                    bail!(refusal);
                 }
-            },
+                output::hint("stopped; to continue the change log, run this again");
+                return Ok(());
+            }
             Ending::Crashed => bail!("the change log ended unexpectedly"),
             Ending::Failed(problem) => bail!(problem),
             Ending::Moved(next, id) => {
