@@ -2957,9 +2957,7 @@ spec:
                 format: int32
                 type: integer
                 x-kubernetes-validations:
-                - message: >-
-                    size must be 1 to 7; use 3 to survive the loss of one member, or 5 to survive
-                    the loss of two
+                - message: "size must be 1 to 7; use 3 to survive the loss of one member, or 5 to survive the loss of two. To stop all members and keep the data, set hibernated: true"
                   rule: self >= 1 && self <= 7
               storage:
                 description: |-
@@ -3088,7 +3086,7 @@ spec:
               rule: "!has(self.repository) || !self.repository.contains('@') || has(self.version)"
             - message: "etcd.quotaBackendBytes must be smaller than the volumes of storage, because a full disk stops a member: set it to half of their size or less"
               rule: "!has(self.etcd) || !has(self.etcd.quotaBackendBytes) || !isQuantity(string(self.etcd.quotaBackendBytes)) || !has(self.storage) || !has(self.storage.volumeClaimTemplate) || !has(self.storage.volumeClaimTemplate.spec.resources) || !has(self.storage.volumeClaimTemplate.spec.resources.requests) || !('storage' in self.storage.volumeClaimTemplate.spec.resources.requests) || quantity(string(self.etcd.quotaBackendBytes)).isLessThan(quantity(string(self.storage.volumeClaimTemplate.spec.resources.requests['storage'])))"
-            - message: "backup policy must be set if restore policy is set: add spec.backup with the storage that holds the backups"
+            - message: "backup policy must be set if restore policy is set: add spec.backup with the storage that holds the backups, or name that storage in restore.location"
               rule: "!has(self.restore) || has(self.backup) || has(self.restore.location)"
             - message: "restore.storageType and backup.storageType must be the same: set both to PersistentVolume, S3, GCS or Azure"
               rule: "!has(self.restore) || !has(self.backup) || !has(self.restore.backupClusterName) || self.restore.storageType == self.backup.storageType || self.restore.storageType in ['', 'PersistentVolume'] && self.backup.storageType in ['', 'PersistentVolume']"
@@ -4184,6 +4182,55 @@ spec:
                     - mostSecure
                     - newMembers
                     type: object
+                  questions:
+                    description: >-
+                      The decisions that the operator is waiting for, the most urgent first. kubectl
+                      etcd resolve shows and answers them.
+                    items:
+                      description: A decision that the operator leaves to a person.
+                      properties:
+                        choices:
+                          default: []
+                          description: The possible answers. To wait, or to fix the cause, give none.
+                          items:
+                            description: One answer to a question.
+                            properties:
+                              annotations:
+                                additionalProperties:
+                                  type: string
+                                default: {}
+                                description: The annotations of the Cluster that record this answer.
+                                type: object
+                              effect:
+                                default: ""
+                                description: What the operator then does.
+                                type: string
+                              givesUp:
+                                default: ""
+                                description: The data or the protection that this choice gives up or risks.
+                                type: string
+                              name:
+                                default: ""
+                                description: >-
+                                  The argument of kubectl etcd resolve. No two choices in a status have the same
+                                  name.
+                                type: string
+                            type: object
+                          type: array
+                        id:
+                          default: ""
+                          description: Changes whenever the choices change, or what they give up.
+                          type: string
+                        problem:
+                          default: ""
+                          description: The problem.
+                          type: string
+                        reason:
+                          default: ""
+                          description: The reason of the condition that reports the problem.
+                          type: string
+                      type: object
+                    type: array
                   readsNodes:
                     description: >-
                       Whether the operator may read nodes. If it may not, a recovery needs your
@@ -4226,6 +4273,9 @@ spec:
                       firstListed:
                         description: When a listing first showed recent writes of another cluster with this name.
                         format: date-time
+                        type: string
+                      foundBackup:
+                        description: The ID of the backup that was found while the restore had to wait.
                         type: string
                       runningSource:
                         description: The UID of a cluster that was still writing two minutes later.
