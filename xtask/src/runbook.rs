@@ -46,7 +46,7 @@ const NAMED_AFTER_CONDITIONS: [&str; 5] = [
 const NEED_NO_REMEDY: [&str; 5] = [
     // All is well.
     "AsSpecified AuthEnabled BackedUp CertificatesValid Hibernated MembersHealthy NotPaused Proven QuorumBack \
-     QuorumHealthy Restored SecretRead SpecFitsBackup Stored Succeeded Suspended Verified VolumesAsSpecified",
+     QuorumHealthy Restored Running SecretRead SpecFitsBackup Stored Succeeded Suspended Verified VolumesAsSpecified",
     // Work is in progress.
     "Creating NoDrillYet Scaling Upgrading VolumeGrowing VolumesChanging",
     // Events of the type Normal.

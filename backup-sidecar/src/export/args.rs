@@ -5,6 +5,7 @@
 
 use std::path::PathBuf;
 
+use api::export_command::NOTED_KEY_ID;
 use archive::layout::BackupId;
 use archive_reader::{Target, input};
 use encryption::KeyId;
@@ -102,5 +103,10 @@ impl ExportArgs {
 
 /// Parses `--key-id`. Accepts upper case and surrounding spaces, because people copy the ID from their notes.
 fn key_id(text: &str) -> Result<KeyId, String> {
+    if text == NOTED_KEY_ID {
+        let remedy = "replace it with the ID in your saved rebuild command, because one from the store may be forged; if \
+                      you have none, pass --trust-store --output FILE instead, and review that file";
+        return Err(remedy.to_owned());
+    }
     text.trim().to_ascii_lowercase().parse()
 }

@@ -224,6 +224,11 @@ async fn a_wrong_key_or_an_altered_attachment_is_refused() {
     assert_refused(&run, 1, "the escrow key does not open");
     assert_refused(&export(archive, &["--key-file", other]).await, 1, "needs the key");
     assert_refused(&export(archive, &["--escrow-key", other]).await, 2, "needs --key-id");
+    let pasted = site.export("KEY_ID", &[]).await;
+    assert!(
+        pasted.code == Some(2) && pasted.stderr.contains("saved rebuild command"),
+        "{pasted:?}"
+    );
 
     let earlier = first.id.to_string();
     let files = site.object(&second, "files.age");

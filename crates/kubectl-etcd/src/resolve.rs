@@ -56,15 +56,15 @@ pub(crate) async fn run(kubernetes: &Kubernetes, args: &ResolveArgs) -> Result<(
 /// No field of the status tells an operator without questions from one that cannot publish them.
 fn nothing_to_answer(args: &ResolveArgs, name: &str, status_command: &str) -> Result<()> {
     let absent = format!("the status of Cluster {name} has no question");
-    let if_older = format!(
-        "An operator or CRD from an earlier release publishes none: upgrade both, or run the `kubectl annotate` \
-         command if `{status_command}` shows one"
+    let remedy = format!(
+        "If a message has sent you here, first fix any other problem in `{status_command}`. An operator or CRD from an \
+         earlier release publishes no questions: upgrade both, or run any `kubectl annotate` command in the message"
     );
     if args.choice.is_some() {
-        bail!("nothing was recorded, because {absent}. {if_older}");
+        bail!("nothing was recorded, because {absent}. {remedy}");
     }
     report(args.output, &[], None, &[format!("Nothing to answer: {absent}.")])?;
-    output::note(&if_older);
+    output::note(&remedy);
     Ok(())
 }
 

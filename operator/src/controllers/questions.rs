@@ -4,10 +4,14 @@
 
 use api::condition::reason;
 use api::current::{ClusterStatus, Question};
+use jiff::{SignedDuration, Timestamp};
 use planner::internal::RecoveryQuestion;
 use planner::{APPROVAL, Phase};
 
 use crate::spec::question;
+
+/// Nothing tells the operator that the CRD was upgraded, so dropped questions are sent again after this time.
+const RESEND_AFTER: SignedDuration = SignedDuration::from_mins(1);
 
 /// The questions that are known once the next step is decided.
 #[derive(Default)]
@@ -64,6 +68,11 @@ pub fn as_written(before: &ClusterStatus, dropped: &[Question]) -> ClusterStatus
     written
 }
 
+/// Whether the status must be written although it has not changed, because the CRD may keep its questions by now.
+pub fn must_resend(dropped_at: Option<Timestamp>, now: Timestamp) -> bool {
+    dropped_at.is_some_and(|time| now.duration_since(time) >= RESEND_AFTER)
+}
+
 /// The questions that were `sent`, if the API server has not stored them.
 pub fn dropped(sent: Vec<Question>, written: Option<&ClusterStatus>) -> Vec<Question> {
     let records = written.and_then(|status| status.records.as_ref());
@@ -99,6 +108,14 @@ mod tests {
             let lost = dropped(sent.clone(), Some(stored));
             assert!(!has_changed(&as_written(stored, &lost), &with, false));
         }
+    }
+
+    #[test]
+    fn only_a_dropped_question_is_sent_again_and_not_at_once() {
+        let then = Timestamp::UNIX_EPOCH;
+        assert!(!must_resend(Some(then), then + SignedDuration::from_secs(59)));
+        assert!(must_resend(Some(then), then + RESEND_AFTER));
+        assert!(!must_resend(None, then + RESEND_AFTER));
     }
 
     #[test]

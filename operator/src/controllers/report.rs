@@ -120,7 +120,8 @@ pub async fn report(
         new_events.extend(current.pods.get(number).and_then(|pod| recovery::log_refused(pod)));
     }
     let known = questions::as_written(&before, &history.dropped_questions);
-    let has_changed = cluster_status::has_changed(&known, &after, history.drops_records);
+    let has_changed = cluster_status::has_changed(&known, &after, history.drops_records)
+        || questions::must_resend(history.questions_dropped_at, now());
     let cluster = if has_changed || key_drop.is_some() {
         Box::pin(write(after, current, ctx, history)).await?
     } else {
@@ -148,6 +149,7 @@ async fn write(
     fault::point("after-report");
     history.drops_records = written.status.as_ref().is_some_and(|it| it.records.is_none());
     history.dropped_questions = questions::dropped(asked, written.status.as_ref());
+    history.questions_dropped_at = (!history.dropped_questions.is_empty()).then(now);
     Ok(written)
 }
 

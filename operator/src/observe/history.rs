@@ -97,6 +97,8 @@ pub struct History {
     pub drops_records: bool,
     /// The questions that the CRD dropped from the last report.
     pub dropped_questions: Vec<Question>,
+    /// When it did that.
+    pub questions_dropped_at: Option<Timestamp>,
     /// The backup for which the last Event `KeysVanished` was written.
     pub key_drop: Option<String>,
 }

@@ -63,6 +63,7 @@ const SIDECAR: &[&str] = &[
 const RESTORE_INIT: &[&str] = &[
     "certificates",
     "http",
+    "next_step",
     "output",
     "problem",
     "progress",

@@ -142,7 +142,10 @@ async fn a_copied_folder_is_neither_used_nor_called_damaged() {
             let run = archive.run(&[words, &scope[..]].concat()).await;
             let said = format!("{}{}", run.stdout, run.stderr).to_lowercase();
             assert_eq!(run.code == Some(0), succeeds, "{run:?}");
-            assert!(said.contains("back to v1/shop/kv") && !said.contains("damaged"), "{run:?}");
+            assert!(
+                said.contains("restore it from v1/shop/kv") && !said.contains("damaged"),
+                "{run:?}"
+            );
         }
     }
 }

@@ -149,7 +149,7 @@ pub(super) async fn note(reader: &Reader, plan: &mut RestorePlan, timeline: &Tim
         return;
     }
     let Some(period) = period_at(reader, &plan.archive, timeline, time).await else { return };
-    if (period.first.saturating_sub(1)..period.last).contains(&plan.revision) {
+    if plan.revision < period.last {
         plan.inexact = Some(format!("no change log covers {}: {period}", seconds(time)));
     }
 }

@@ -165,7 +165,7 @@ impl Status {
             Some(_) if self.drills.iter().any(has_failed) => verdict::FAILED_DRILL,
             Some(_) => verdict::PROTECTED,
         };
-        Verdict { clients, data, next: None }
+        Verdict { clients, data, message: None, next: None }
     }
 
     fn facts(&self, now: Timestamp) -> Vec<Fact> {

@@ -2,7 +2,7 @@
 
 use api::cluster::Cluster;
 use api::condition::status::{FALSE, TRUE};
-use api::condition::{AVAILABLE, BACKUP_HEALTHY, PROGRESSING, READY, STALLED, reason};
+use api::condition::{AVAILABLE, BACKUP_HEALTHY, DEGRADED, PROGRESSING, READY, STALLED, reason};
 use api::current::ClusterStatus;
 use api::internal::rebuild::why_restore_is_unproven;
 use api::v1beta1::Phase;
@@ -46,7 +46,7 @@ impl<'a> State<'a> {
             || self.condition(AVAILABLE, TRUE).is_some()
             || !matches!(
                 self.status.phase,
-                None | Some(Phase::Creating | Phase::Failed | Phase::Paused)
+                None | Some(Phase::Creating | Phase::Failed | Phase::Paused | Phase::Hibernated)
             )
     }
 
@@ -73,7 +73,7 @@ impl<'a> State<'a> {
     pub fn verdict(&self, plugin: &str) -> Verdict {
         if self.is_outdated() {
             let next = "check that the operator is running, and read its log".to_owned();
-            return Verdict { clients: OUTDATED, data: OUTDATED, next: Some(next) };
+            return Verdict { clients: OUTDATED, data: OUTDATED, message: None, next: Some(next) };
         }
         let next = if self.status.records().questions.is_empty() {
             let wait =
@@ -83,13 +83,20 @@ impl<'a> State<'a> {
             let name = self.cluster.name_any();
             Some(format!("the operator needs your decision: run `{plugin} resolve {name}`"))
         };
-        Verdict { clients: self.clients(), data: self.data(), next }
+        let message = self.status.message.clone();
+        Verdict { clients: self.clients(), data: self.data(), message, next }
     }
 
     fn clients(&self) -> &'static str {
         if self.condition(AVAILABLE, TRUE).is_some() {
-            let lacks_service = self.reason(READY) == reason::SERVICE_MISSING;
-            return if lacks_service { "NOT SERVED: their Service is missing" } else { "served" };
+            return match (self.reason(READY), self.reason(DEGRADED)) {
+                (reason::SERVICE_MISSING, _) => "NOT SERVED: their Service is missing",
+                (_, reason::CLIENTS_REFUSED) => "REFUSED: their user has no permissions",
+                (_, reason::SERVICE_CLASH | reason::OLD_ETCD_SERVES) => {
+                    "AT RISK: some may reach another etcd"
+                }
+                _ => "served",
+            };
         }
         match self.condition(AVAILABLE, FALSE).map(|it| it.reason.as_str()) {
             None => "unknown",

@@ -58,6 +58,7 @@ fn a_healthy_cluster_fits_on_one_screen() {
 shop/kv: Running, 2/2 ready, etcd 3.6.16
 Clients      served
 Data         protected by backups
+Message      all 2 members are healthy
 Next         nothing to do
 
 MEMBER    ROLE       HEALTH    VERSION   SIZE       IN USE     NODE

@@ -16,6 +16,8 @@ pub(super) struct Verdict {
     pub clients: &'static str,
     /// Whether the data is protected.
     pub data: &'static str,
+    /// The operator's message. Only it has some problems, such as a failed defragmentation or a frozen source.
+    pub message: Option<String>,
     /// What to do about the causes, if more is known than to fix them in order.
     pub next: Option<String>,
 }
@@ -32,6 +34,10 @@ impl Verdict {
         };
         let mut facts = vec![("Clients", self.clients.to_owned()), ("Data", self.data.to_owned())];
         facts.extend(findings.in_progress().map(|it| ("In progress", it.to_owned())));
+        let is_said = |message: &str| {
+            causes.iter().copied().chain(findings.in_progress()).any(|it| it.contains(message))
+        };
+        facts.extend(self.message.filter(|it| !is_said(it)).map(|it| ("Message", it)));
         facts.push(("Next", next));
         let mut lines = vec![title];
         lines.extend(text::facts(&facts));

@@ -127,7 +127,13 @@ async fn with_the_status_of_an_earlier_operator_it_says_what_is_lacking() {
     for (line, exit) in [("resolve kv", 0), ("resolve kv recover", 1)] {
         let (code, output) = mock.run(line).await;
         assert_eq!(code, exit, "{output}");
-        for words in ["has no question", "earlier release", "`kubectl annotate`", "status kv`"] {
+        for words in [
+            "has no question",
+            "earlier release",
+            "`kubectl annotate`",
+            "status kv`",
+            "other problem",
+        ] {
             assert!(output.contains(words), "{output}");
         }
     }

@@ -568,7 +568,7 @@ fn a_cluster_that_left_traces_never_starts_empty() {
         known.observed.has_traces = true;
         let plan = known.plan();
         assert_eq!((plan.step, plan.phase), (None, Phase::NoQuorum), "{}", plan.message);
-        assert!(plan.message.contains("nothing starts empty"), "{}", plan.message);
+        assert!(plan.message.contains("so it changes nothing"), "{}", plan.message);
     }
 }
 

@@ -165,7 +165,7 @@ async fn only_the_own_uid_opens_a_secure_cluster() {
     let problem =
         obstacles::of_tls(&validated(&current), &current, &mut KnownUser::default()).await.unwrap();
     assert_eq!((problem.reason, problem.blocks), (reason::APPROVAL_REQUIRED, false));
-    assert!(problem.message.contains("allow-plain-clients=u-1"), "{}", problem.message);
+    assert!(problem.message.contains("kubectl etcd resolve kv -n shop"), "{}", problem.message);
     assert_eq!(due(&current), None);
 
     approve(&mut current, "u-1");

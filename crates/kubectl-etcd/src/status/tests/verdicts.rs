@@ -44,6 +44,7 @@ fn a_rebuild_that_waits_shows_its_backup_and_one_cause() {
     );
     object["spec"]["restore"] = json!({"ifNoBackup": "Wait"});
     object["status"]["ready"] = json!("0/2");
+    object["status"]["message"] = json!("about Degraded");
     object["status"]["memberStatuses"] = json!([]);
     object["status"]["records"] = json!({"start": {"foundBackup": "b7"}});
     let expected = "\
@@ -132,6 +133,11 @@ fn a_question_leads_to_resolve() {
 fn hibernated_members_are_stopped() {
     let mut object = with("Hibernated", "Available=False/Hibernated Progressing=False/Hibernated");
     object["spec"]["hibernated"] = json!(true);
+    let mut new = object.clone();
+    new["status"]["backupServiceStatus"] = json!(null);
+    assert!(attention(&typed(&new), now()).is_empty(), "it has no data to back up");
+
+    object["status"]["served"] = json!(true);
     for index in [0, 1] {
         object["status"]["memberStatuses"][index]["health"] = json!("Unhealthy");
     }
@@ -139,6 +145,31 @@ fn hibernated_members_are_stopped() {
     assert_eq!(text.matches("Stopped").count(), 2, "{text}");
     assert!(!text.contains("Unhealthy") && !text.contains("DOWNTIME"), "{text}");
     assert!(text.ends_with(GREEN), "{text}");
+}
+
+#[test]
+fn the_operators_message_is_shown_once() {
+    for (phase, conditions, message) in [
+        ("Running", SERVING, "a defragmentation has failed"),
+        ("Creating", "Available=False/Creating Progressing=True/Creating", "the source is frozen"),
+        ("Upgrading", "Progressing=True/Upgrading", "about Progressing"),
+        ("Running", "Degraded=True/NameClash", "about Degraded"),
+    ] {
+        let mut object = with(phase, conditions);
+        object["status"]["message"] = json!(message);
+        let text = shown(&object);
+        assert_eq!(text.matches(message).count(), 1, "{text}");
+    }
+}
+
+#[test]
+fn a_quorum_does_not_serve_clients_that_are_refused_or_misled() {
+    for (reason, verdict) in
+        [("ClientsRefused", "REFUSED"), ("ServiceClash", "AT RISK"), ("OldEtcdServes", "AT RISK")]
+    {
+        let text = shown(&with("Running", &format!("{SERVING} Degraded=True/{reason}")));
+        assert!(text.contains(&format!("\nClients      {verdict}")), "{text}");
+    }
 }
 
 #[test]

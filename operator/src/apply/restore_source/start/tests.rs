@@ -292,6 +292,7 @@ fn a_wait_for_secrets_names_the_backup_the_secrets_and_the_command() {
     for words in [
         "found backup b2 (revision 9, taken 2026-11-24T03:00:01Z)",
         "is missing (kv-backup-key)",
+        "from your notes in place of KEY_ID",
         "`etcd-backup-sidecar export --store s3://near --namespace shop --cluster kv --uid old --escrow-key \
          escrow.txt --key-id KEY_ID --secrets-only --strict | kubectl apply --server-side -f -`",
     ] {

@@ -6,6 +6,7 @@ use api::annotations::{ALLOW_PLAIN_CLIENTS, RESTORE_FROM, SOURCE_STOPPED, START_
 use api::condition::reason;
 use api::current::Choice;
 use api::drill::{COPY, FIRST};
+use api::export_command::NOTED_KEY_ID;
 use api::internal::rebuild::secrets_command;
 use api::internal::survey::{Holding, SurveyedCluster};
 use api::sidecar::StoredBackup;
@@ -40,8 +41,16 @@ impl StartFacts<'_> {
 
     /// Tells the user how to get the Secrets that are saved with this backup.
     pub(super) fn how_to_recover_secrets(&self, backup: &StoredBackup) -> String {
+        let encryption = self.cluster.spec.backup.as_ref().and_then(|it| it.encryption.as_ref());
+        let inputs = if encryption.is_some_and(|it| !it.escrow.is_empty()) {
+            format!(
+                "your escrow key in escrow.txt, and the key ID from your notes in place of {NOTED_KEY_ID}"
+            )
+        } else {
+            "your backup key in key.txt".to_owned()
+        };
         match self.export_secrets(backup) {
-            Some(command) => format!("run `{command}` with the key from your notes (docs/rebuild.md#rebuild-from-git)"),
+            Some(command) => format!("run `{command}` with {inputs} (docs/rebuild.md#rebuild-from-git)"),
             None => "run your saved rebuild command with --secrets-only (docs/rebuild.md#rebuild-from-git)".into(),
         }
     }
