@@ -94,7 +94,8 @@ async fn each_command_of_the_manual_that_deletes_kv_follows_one_that_lifts_the_p
     for entry in fs::read_dir(deploy("../docs"))? {
         let page = String::from_utf8_lossy(&fs::read(entry?.path())?).into_owned();
         for (before, line) in page.lines().zip(page.lines().skip(1)) {
-            if line.trim().starts_with("kubectl") && line.contains(" delete etcd kv") {
+            let deletes = [" delete etcd kv", " delete clusters.etcd kv"];
+            if line.trim().starts_with("kubectl") && deletes.iter().any(|it| line.contains(it)) {
                 ensure!(before.contains(DELETION_PROTECTION), "this would be refused: {line}");
                 scripts.push(format!("{before}\n{}", line.trim_end_matches('&')));
             }

@@ -34,7 +34,7 @@ async fn one_manifest_starts_empty_and_then_survives_three_losses() -> Result<()
         key["metadata"] = json!({"name": "kv-backup-key"});
         site.kubectl("delete secret kv-backup-key").await?;
         let second = site.apply("kv", &encrypted).await?;
-        site.waits(&second, "missing (kv-backup-key)").await?;
+        site.waits(&second, "is missing (kv-backup-key)").await?;
         sandbox.kubectl(&["create", "-f", "-"], &key.to_string()).await?;
         has(&second, &keys).await?;
 
@@ -69,7 +69,7 @@ async fn nothing_starts_or_is_generated_unless_every_store_is_known_to_be_empty(
         for (name, field, value, words) in [
             ("bucket", "backup.s3.bucket", json!("mistyped"), "create it, or correct its name"),
             ("login", "backup.s3.credentialsSecret", json!("wrong"), "not accept the credentials"),
-            ("copy", "backup.copy", copy, "the copy cannot be listed"),
+            ("copy", "backup.copy", copy, "(spec.backup.copy) cannot be listed"),
             ("remains", "size", json!(1), "no backup with a manifest"),
         ] {
             let changes = [
