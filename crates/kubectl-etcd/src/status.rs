@@ -10,6 +10,7 @@ mod outlook;
 mod placement;
 mod rebuild;
 mod state;
+mod stuck_pods;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -39,7 +40,11 @@ pub(crate) async fn run(kubernetes: &Kubernetes, args: &StatusArgs) -> Result<()
             cluster.metadata.managed_fields = None;
             let placement = Box::pin(Placement::read(kubernetes, &cluster)).await;
             let protection = Box::pin(Protection::read(kubernetes, &cluster)).await;
-            let state = State::of(&cluster, output::now());
+            let mut state = State::of(&cluster, output::now());
+            if state.work().is_some() {
+                state.stuck_pods =
+                    Box::pin(stuck_pods::read(kubernetes, &cluster, state.now)).await;
+            }
             match args.output {
                 Some(format) => print(&state, &placement, &protection, format)?,
                 None => {

@@ -52,11 +52,11 @@ pub async fn of_cluster(
     store: &SecretStore<'_>,
     name: &str,
     options: &CaOptions<'_>,
-    has_members: bool,
+    is_trusted: bool,
     now: Timestamp,
 ) -> Result<CertificateAuthority, Error> {
     let Some(secret) = store.owned(name).await? else {
-        if has_members {
+        if is_trusted {
             return Err(lost("Secret", name));
         }
         let first = CertificateAuthority::first(options, now)?;
@@ -71,7 +71,7 @@ pub async fn of_cluster(
 }
 
 fn lost(kind: &'static str, secret: &str) -> Error {
-    let remedy = "it holds the CA that the members trust: put it back as it was. If it is lost, create a new cluster \
+    let remedy = "it holds the CA that the members trust: restore it. If it is lost, create a new cluster \
                   from a backup of this one (spec.restore) before the current certificates expire";
     Error::Missing { kind, name: secret.to_owned(), remedy: remedy.into() }
 }

@@ -156,7 +156,9 @@ impl CertificateIssuer<'_> {
     /// The traffic between members.
     async fn for_peers(&self, now: Timestamp) -> Result<Signed, Error> {
         let name = &self.cluster.name;
-        let ca = self.ca(&objects::peer_ca(&name.name), "peers", now).await?;
+        // Only running members trust this CA. It is deleted with its Cluster, although the volumes may stay.
+        let is_trusted = self.has_members && !self.trusts.is_empty();
+        let ca = self.ca(&objects::peer_ca(&name.name), "peers", is_trusted, now).await?;
         let requests = self.of_member(certificate_names::of_members(name, self.domain), &name.name);
         let peer_tls = objects::peer_tls(&name.name);
         let secret = self.certificates(&peer_tls, &ca, &requests, now).await?;
@@ -170,7 +172,7 @@ impl CertificateIssuer<'_> {
         now: Timestamp,
     ) -> Result<(Signed, SecretContent, Result<Secret, String>), Error> {
         let name = &self.cluster.name;
-        let ca = self.ca(&objects::client_ca(&name.name), "clients", now).await?;
+        let ca = self.ca(&objects::client_ca(&name.name), "clients", self.has_members, now).await?;
         let others = &self.cluster.service.names;
         // etcd's JSON API forwards requests with the member's client certificate. If that named a user, a request
         // without a token would have that user's rights.
@@ -209,6 +211,7 @@ impl CertificateIssuer<'_> {
         &self,
         secret: &str,
         of: &str,
+        is_trusted: bool,
         now: Timestamp,
     ) -> Result<CertificateAuthority, Error> {
         let options = CaOptions {
@@ -216,7 +219,7 @@ impl CertificateIssuer<'_> {
             life: self.validity.ca,
             trusted_by: TrustedBy::Members(self.trusts),
         };
-        authorities::of_cluster(&self.store, secret, &options, self.has_members, now).await
+        authorities::of_cluster(&self.store, secret, &options, is_trusted, now).await
     }
 
     async fn certificates(

@@ -6,18 +6,18 @@ use api::current::{DroppedChanges, LostChanges};
 use api::v1beta1::{Health, MemberStatus, Role};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use kube::ResourceExt;
 
 use super::conditions::{classify, has_stopped, is_bad, is_step};
 use super::deletion::Protection;
 use super::findings::{Findings, Kind, Rank};
 use super::freshness::overdue;
 use super::state::State;
+use super::stuck_pods::StuckPod;
 use crate::output::span;
 
 const UNSEEN: &str =
     "the operator has not seen the last change of the spec; check that it is running";
-/// After this many seconds, a pod without a node is no longer just waiting for the scheduler.
-const SCHEDULING_SECONDS: i64 = 60;
 
 pub(super) fn findings(state: &State<'_>, protection: &Protection) -> Findings {
     let (cluster, status, now) = (state.cluster, &state.status, state.now);
@@ -110,27 +110,30 @@ fn add_members(state: &State<'_>, shown: &[&Condition], all: &mut Findings) -> b
     let is_change_explained = shown.iter().any(|it| {
         is_step(it) || [reason::UPGRADE_STOPPED, reason::FAILED_CREATE].contains(&&*it.reason)
     });
-    let is_stopped_on_purpose = state.status.hibernation.is_some();
-    let mut is_stuck = false;
+    let stuck = if is_change_explained { &[] } else { state.stuck_pods.as_slice() };
+    let namespace = state.cluster.namespace().unwrap_or_default();
+    for StuckPod { name, reason } in stuck {
+        let command = format!("kubectl -n {namespace} describe pod {name}");
+        let text = format!("pod {name} cannot start ({reason}); see `{command}`");
+        all.add(Kind::Cause(Rank::Members), text);
+    }
     for row in ailing(state) {
+        let is_stuck = stuck.iter().any(|pod| pod.name == row.name);
         let is_joining = matches!(row.role, Role::Learner | Role::Unstarted);
         let is_expected = state.work().is_some() && (is_joining || !state.is_repairing());
         let is_part_of_outage = state.is_down()
             && (is_change_explained
                 || ![reason::CREATING, reason::RESTORING].contains(&state.reason(AVAILABLE)));
-        let kind = if is_part_of_outage || is_joining && is_change_explained {
+        let kind = if is_stuck || is_part_of_outage || is_joining && is_change_explained {
             Kind::Consequence
         } else if !is_expected {
-            Kind::Cause(Rank::Members)
-        } else if lacks_node(row, state.now) && !is_stopped_on_purpose {
-            is_stuck = true;
             Kind::Cause(Rank::Members)
         } else {
             Kind::Progress
         };
         all.add(kind, describe(row));
     }
-    is_stuck
+    !stuck.is_empty()
 }
 
 /// The members that should be healthy, and are not.
@@ -141,11 +144,6 @@ pub(super) fn ailing<'a>(state: &'a State<'_>) -> Vec<&'a MemberStatus> {
 
 pub(super) fn describe(row: &MemberStatus) -> String {
     format!("{}: {}", row.name, row.message.as_deref().unwrap_or("it is not healthy"))
-}
-
-fn lacks_node(row: &MemberStatus, now: Timestamp) -> bool {
-    let is_long = |since: &Time| now.duration_since(since.0).as_secs() >= SCHEDULING_SECONDS;
-    row.node.is_none() && row.since.as_ref().is_some_and(is_long)
 }
 
 fn add_backups(state: &State<'_>, all: &mut Findings) {

@@ -11,6 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 
 use super::freshness::is_outdated;
+use super::stuck_pods::StuckPod;
 use super::verdict::{self, Verdict};
 
 const OUTDATED: &str = "unknown, because the status is out of date";
@@ -19,11 +20,13 @@ pub(super) struct State<'a> {
     pub cluster: &'a Cluster,
     pub status: ClusterStatus,
     pub now: Timestamp,
+    pub stuck_pods: Vec<StuckPod>,
 }
 
 impl<'a> State<'a> {
     pub fn of(cluster: &'a Cluster, now: Timestamp) -> Self {
-        Self { cluster, status: cluster.status.clone().unwrap_or_default(), now }
+        let status = cluster.status.clone().unwrap_or_default();
+        Self { cluster, status, now, stuck_pods: Vec::new() }
     }
 
     /// The condition of this type, if it has this status.

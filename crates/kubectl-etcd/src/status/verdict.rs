@@ -28,7 +28,7 @@ impl Verdict {
         let causes = findings.causes();
         let next = match causes.len() {
             0 if findings.attention.is_empty() => "nothing to do".to_owned(),
-            0 => "wait; you do not have to act".to_owned(),
+            0 => "wait, and check again".to_owned(),
             1 => self.next.unwrap_or_else(|| "fix the problem below".to_owned()),
             _ => self.next.unwrap_or_else(|| "fix the problems below, from the top".to_owned()),
         };

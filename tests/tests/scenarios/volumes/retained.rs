@@ -107,11 +107,13 @@ async fn not_started(cluster: &TestCluster) -> Result<ClusterStatus> {
     Ok(status)
 }
 
-/// The cluster's Services and Secrets as users export them.
+/// The cluster's Services and Secrets as users export them. The peer CA is left out, because a Cluster that is merely
+/// recreated has lost it.
 async fn exported(sandbox: &Sandbox) -> Result<String> {
     let selector = "app.kubernetes.io/managed-by=etcd-operator";
-    let there =
-        sandbox.kubectl(&["get", "service,secret", "-l", selector, "-o", "json"], "").await?;
+    let others = "--field-selector=metadata.name!=kv-peer-ca";
+    let get = ["get", "service,secret", "-l", selector, others, "-o", "json"];
+    let there = sandbox.kubectl(&get, "").await?;
     let mut all: Value = serde_json::from_str(&there)?;
     let written =
         ["uid", "resourceVersion", "ownerReferences", "creationTimestamp", "managedFields"];

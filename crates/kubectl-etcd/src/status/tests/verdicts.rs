@@ -4,6 +4,10 @@ use api::cluster::Cluster;
 use serde_json::{Value, json};
 
 use super::{attention, cluster, now, screen};
+use crate::status::causes::findings;
+use crate::status::deletion::Protection;
+use crate::status::state::State;
+use crate::status::stuck_pods::stuck;
 
 const GREEN: &str = "Nothing needs attention.";
 const SERVING: &str = "Available=True/QuorumHealthy";
@@ -82,17 +86,42 @@ fn a_change_needs_attention_once_it_has_stopped() {
 }
 
 #[test]
-fn a_new_member_is_progress_unless_it_gets_no_node() {
+fn a_new_member_is_progress_unless_its_pod_cannot_start() {
     let mut object = with("Scaling", &format!("{SERVING} Progressing=True/Scaling"));
     object["status"]["memberStatuses"][1] = json!({"name": "kv-0001", "role": "Unstarted", "health": "Unhealthy", "message": "pending", "since": now()});
     let text = shown(&object);
     assert!(causes(&text).is_empty() && text.ends_with("check again later."), "{text}");
     assert_eq!(attention(&typed(&object), now()), ["kv-0001: pending"]);
 
-    object["status"]["memberStatuses"][1]["since"] = json!("2026-11-24T02:58:00Z");
-    let text = shown(&object);
-    assert_eq!(causes(&text), ["kv-0001: pending"]);
-    assert!(!text.contains("In progress"), "{text}");
+    let no_node = json!({"conditions": [{"type": "PodScheduled", "status": "False"}]});
+    let waits = |reason| {
+        let container = json!({"name": "etcd", "image": "", "imageID": "", "ready": false, "restartCount": 0,
+                               "state": {"waiting": {"reason": reason}}});
+        json!({"containerStatuses": [container]})
+    };
+    for (created, status, reason) in [
+        ("02:59:30", no_node.clone(), None),
+        ("02:58:00", no_node, Some("Unschedulable")),
+        ("02:58:00", waits("PodInitializing"), None),
+        ("02:59:30", waits("ImagePullBackOff"), Some("ImagePullBackOff")),
+    ] {
+        // The first pod of a cluster, and a joining one, have no row yet.
+        for name in ["kv-0001", "kv-0007"] {
+            let metadata =
+                json!({"name": name, "creationTimestamp": format!("2026-11-24T{created}Z")});
+            let pod = serde_json::from_value(json!({"metadata": metadata, "status": status}));
+            let cluster = typed(&object);
+            let mut state = State::of(&cluster, now());
+            state.stuck_pods.extend(stuck(&pod.unwrap(), now()));
+            let found = findings(&state, &Protection::Off);
+            let expected = reason.map(|reason| {
+                format!(
+                    "pod {name} cannot start ({reason}); see `kubectl -n shop describe pod {name}`"
+                )
+            });
+            assert_eq!(found.causes(), expected.as_slice());
+        }
+    }
 }
 
 #[test]

@@ -64,7 +64,16 @@ pub(crate) fn plan(inputs: Inputs<'_>, restore: &Restore, saving: SurvivorOrder)
             OrderStep::TryAgain => {
                 order_again(restore, saving, &format!("requesting the snapshot of {member} again"))
             }
-            OrderStep::Wait | OrderStep::GiveUp => wait(&state.message()),
+            OrderStep::Wait | OrderStep::GiveUp => match state {
+                OrderState::Pending { why: Some(why) } | OrderState::Failed { why, .. } => {
+                    let message = format!(
+                        "no member is deleted until {member} is backed up, which failed and will be retried: {why}; \
+                         if this lasts, see docs/runbook.md#a-surviving-member-does-not-answer"
+                    );
+                    Plan::wait(Phase::Recovering, Requeue::Later, message)
+                }
+                _ => wait(&state.message()),
+            },
             OrderStep::Done(backup) => choose_backup(observed, restore, saving, backup),
         },
     }
