@@ -78,6 +78,7 @@ async fn from_previous(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
     drill(sandbox, &cluster, "before-the-upgrade", 2).await?;
     cluster.condition(BACKUP_HEALTHY).await?;
     let healthy = conditions(&cluster.ready(3).await?.status);
+    Box::pin(our_plugin_works(sandbox)).await?;
 
     let stores = stores_in_use(sandbox).await?;
 
@@ -97,6 +98,16 @@ async fn from_previous(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
     recovered(sandbox, &cluster, 3).await?;
     tests::keys::same(&written, &all_keys(&cluster).await?)?;
     made_with(&cluster, &newer.init).await
+}
+
+async fn our_plugin_works(sandbox: &Sandbox) -> Result<()> {
+    let status = sandbox.plugin(&["status", "kv"]).await?;
+    ensure!(status.contains("Clients      served\nData         protected"), "{status}");
+    let users = sandbox.plugin(&["ctl", "kv", "--", "user", "list"]).await?;
+    ensure!(users.contains("root"), "{users}");
+    let refusal = sandbox.plugin(&["resolve", "kv", "recover"]).await.err().context("recorded")?;
+    ensure!(format!("{refusal:#}").contains("annotate"), "{refusal:#}");
+    Ok(())
 }
 
 /// Each member has its own node and zone, and a volume that cannot move. This needs node n3.

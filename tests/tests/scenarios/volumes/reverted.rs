@@ -26,8 +26,16 @@ async fn a_revert_is_reported_and_the_recovery_waits_for_a_choice() -> Result<()
             backup_now(sandbox, "present").await?.status.and_then(|it| it.id).context("no ID")?;
 
         sandbox.kubectl(&["delete", "pvc,pod", "--now", "--wait=false", "-l", MEMBERS], "").await?;
-        let choice = format!("recover-from-{id}");
-        sandbox.offers(&cluster, &choice).await?;
+        // The sidecar may have taken another backup of that revision, which begins the ID.
+        let (revision, _) = id.split_once('-').context("the ID has no revision")?;
+        let beginning = format!("recover-from-{revision}");
+        let path = "-o=jsonpath={.status.records.questions[*].choices[*].name}";
+        let choice = until("a choice of the present history", TIMEOUT, async || {
+            let names = sandbox.kubectl(&["get", "clusters.etcd/kv", path], "").await?;
+            let found = names.split(' ').find(|name| name.starts_with(&beginning));
+            Ok(found.map_or_else(|| Poll::Pending(names.clone()), |it| Poll::Ready(it.to_owned())))
+        })
+        .await?;
         let waiting = cluster.status().await?;
         ensure!(waiting.recoveries == 0, "{waiting:?}");
         sandbox.resolve(&cluster, &choice).await?;
