@@ -16,8 +16,8 @@ const PICTURE = fileURLToPath(new URL("../../../docs/ui.png", import.meta.url));
 const [CLIENT_URL, PEER_URL] = ["http://127.0.0.1:23791", "http://127.0.0.1:23801"];
 const [SECONDS, DELETED_AT, BACKUP_EVERY] = [120, 85, 30];
 const TIMEOUT_MS = 10 * 60_000;
-const SERVICES = ["cart", "catalog", "checkout", "payments", "search"];
-const PRODUCTS = 240;
+/** The number of keys in each folder of the deleted prefix. */
+const SHOP = { carts: 38, customers: 64, orders: 91, products: 52 };
 
 const folder = await mkdtemp(path.join(tmpdir(), "picture-"));
 const store = path.join(folder, "store");
@@ -49,22 +49,20 @@ async function write(method, fields) {
   assert(response.ok, await response.text());
 }
 
-/** @param {number} replicas */
-async function configureServices(replicas) {
-  for (const name of SERVICES) {
-    await write("put", { key: `/shop/services/${name}`, value: `url: https://${name}.example.com\nreplicas: ${replicas}` });
+async function fillShop() {
+  for (const [name, count] of Object.entries(SHOP)) {
+    for (let index = 0; index < count; index++) await write("put", { key: `/shop/${name}/${index}`, value: "sample" });
   }
 }
 
 async function logSampleWrites() {
-  for (let product = 0; product < PRODUCTS; product++) await write("put", { key: `/shop/products/${product}`, value: "in stock" });
+  await fillShop();
   const follow = start("etcd-backup-sidecar", "follow", ...archive, "--endpoints", CLIENT_URL, "--max-loss", "1s");
   for (let second = 1; second <= SECONDS; second++) {
     await sleep(1000 - (Date.now() % 1000));
     assert.equal(follow.exitCode, null, "follow has exited");
     const sessions = 22 + 9 * Math.sin(second / 14) + 3 * Math.sin(second / 3) + 5 * Math.random();
     for (let session = 0; session < sessions; session++) await write("put", { key: `/sessions/${session}`, value: "active" });
-    if (second === 10 || second === 50) await configureServices(second / 10);
     if (second === DELETED_AT) await write("deleterange", { key: "/shop/", range_end: "/shop0" });
     else await write("deleterange", { key: "/sessions/4", range_end: `/sessions/${5 + (second % 5)}` });
     if (second % BACKUP_EVERY === 0 && second < SECONDS) start("etcd-backup-sidecar", "once", ...archive, "--endpoints", CLIENT_URL);
@@ -86,13 +84,7 @@ async function draw(url) {
     await counted(page);
     assert.equal(await page.locator("#gaps li").count(), 0, "the log has holes");
     await page.locator("#largest").click();
-    await page.locator("#put-back").waitFor();
-    await page.getByLabel("Prefix").fill("/shop/services/");
-    await page.keyboard.press("Enter");
-    await page.getByRole("button", { name: /^checkout/ }).click();
-    await page.getByRole("button", { name: "Show values" }).click();
-    await page.locator(".diff").waitFor();
-    await page.locator("#put-back", { hasText: "checkout" }).waitFor();
+    await page.locator("#put-back", { hasText: "--prefix /shop/" }).waitFor();
     await page.mouse.move(0, 0);
     const undo = await page.locator("#undo").boundingBox();
     assert(undo);
