@@ -1,8 +1,4 @@
-//! Runs one *session*: all tasks that back up etcd into one *archive*, the folder of one UID.
-//!
-//! The scheduler takes backups, and the *change log* stores etcd's writes between them. [`Protection`] checks the
-//! encryption keys, and mirrors the first store to a second one, the *copy*. The [`Survey`] maintains the other
-//! archives of the cluster's name. The remaining tasks watch for problems.
+//! Runs one session: all tasks that back up etcd into one archive.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -13,8 +9,9 @@ use anyhow::{Context, bail};
 use archive::location::StoreUrl;
 use etcd::ClusterId;
 use futures::FutureExt;
+use futures::future::{Fuse, LocalBoxFuture};
 use tokio::sync::mpsc;
-use tokio::task::JoinSet;
+use tokio::task::{JoinError, JoinSet};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -25,14 +22,15 @@ use super::runner::Runner;
 use super::survey::Survey;
 use super::{crash_loop, etcd_watch, files, setup};
 use crate::backup::EtcdBackup;
-use crate::change_log::{ChangeLog, Ending};
+use crate::change_log::{self, ChangeLog, Ending};
 use crate::clock::{Clock, latch::Latch, now};
 use crate::cluster_archive::ClusterArchive;
-use crate::lineage::Owner;
+use crate::lineage::{Owner, present::Present};
 use crate::members::cluster_info::ClusterInfoSource;
+use crate::metrics::Metrics;
 use crate::scheduler::{Command, Scheduler, SharedLog, SharedState, Spread};
 use crate::server::log_task;
-use crate::server::protection::Protection;
+use crate::server::protection::{self, Protection};
 use crate::server::settings::Settings;
 
 /// Commands that may wait for the scheduler.
@@ -42,127 +40,173 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often the scheduler lists the store, which is how it learns of backups that the command `once` has taken.
 const LIST_INTERVAL: Duration = Duration::from_secs(45);
 
-/// Runs until the process stops, the log fails, or the archive must be chosen again ([`Ending::Moved`]). Returns after
-/// the last write to the archive.
+/// Backs up etcd into the chosen archive until the process stops, the log fails, or the archive must be chosen again
+/// ([`Ending::Moved`]).
 ///
-/// `present` and `term` are etcd's state and Raft term when the archive was chosen.
+/// `Ok` is returned after the last write to the archive, so the next session can start at once. An error means that a
+/// setting is invalid or a task has crashed. It skips the orderly shutdown, so the process must exit.
 pub(super) async fn run(
     options: &Options,
     reporter: &Reporter,
-    ChosenArchive { store, archive, present, term }: ChosenArchive,
+    chosen: ChosenArchive,
     stop: &CancellationToken,
 ) -> anyhow::Result<Ending> {
-    let (settings, protection) = options.settings(archive.uid())?;
-    let backup = etcd_backup(options, &settings, &protection)?;
-    let first = ClusterArchive::new(store, archive.clone(), &options.store, Clock::system());
-    let mut shared = SharedState::new(now());
-    shared.copy = protection.copy_archive();
-    let mut survey = Survey {
-        options,
-        reporter,
-        // Share the open store now. The scheduler would open it too late for the log, which starts first.
-        first: shared.archive.get_or_init(|| Arc::new(first)).clone(),
-        copy: shared.copy.clone(),
-        retention: settings.retention,
-        copy_retention: settings.copy_retention,
-        lock: backup.lock,
-        copy_lock: protection.copy_lock(),
-        keep_log: settings.change_log.map(|log| log.keep),
-        // The survey's first round sets this to the last write to any archive of the name.
-        last_write_at_start: None,
-        // Wakes the survey after a backup of an etcd that may lack the data of an earlier one.
-        review_due: Arc::default(),
-        // Set if a backup could not be related to the earlier ones, because etcd or a store did not answer.
-        needs_retry: false,
-    };
-    let (mut registry, metrics) = new_metrics();
-    let (send, commands) = mpsc::channel(MAX_COMMANDS);
-    let log_writing = settings.log(&backup).map(|settings| {
-        metrics.log.register(registry.registry());
-        let (log, work) = ChangeLog::checked_by(metrics.log.clone(), shared.checks.clone());
-        shared.log = SharedLog::new(log, settings.keep);
-        // With a derived UID, the log ends by itself if etcd was restored.
-        log_task::run(work.owned_by(options.owner()), settings, shared.clone(), send.clone())
-    });
-    let mut protection_task = protection.start(&shared, send.clone(), registry.registry());
-    let mut log_writing = Box::pin(or_never(log_writing)).fuse();
-    reporter.begin_session(archive.uid(), shared.clone(), registry, metrics.clone());
+    let (archive, present, term) = (chosen.archive.clone(), chosen.present, chosen.term);
+    let (commands, inbox) = mpsc::channel(MAX_COMMANDS);
+    let mut session = Session::start(options, reporter, chosen, &commands, inbox, stop)?;
 
-    // Done once a job has stored a backup or found etcd unchanged.
-    let first_success = Latch::default();
-    let runner = Arc::new(Runner {
-        backup,
-        owner: options.owner(),
-        archive: archive.clone(),
-        cluster: ClusterId(present.cluster),
-        log: shared.log.writer().map(|log| log.state.clone()),
-        reporter: reporter.clone(),
-        first_success: first_success.clone(),
-        review_due: survey.review_due.clone(),
-        stop: stop.clone(),
-    });
-    let keys = options.keys.clone();
-    // The default `Spread` adds no delay to the schedule.
-    let context = settings.into_context(keys, Spread::default(), Some(runner.clone()), metrics);
-    let scheduler = Scheduler::new(context, shared.clone(), commands, stop.clone())
-        .with_key_file(options.key_file.clone());
-    // Request a backup at once, because only an attempt shows that the settings work. It stores nothing if etcd is
-    // unchanged. The request is dropped if a backup that the log has ordered is stored first.
-    drop(send.try_send(Command::BackupDue));
-    let mut scheduling = JoinSet::new();
-    let log_waiter = runner.clone();
-    scheduling.spawn(async move {
-        // Until the log follows etcd, a backup of a restored etcd would count as data from before the restore.
-        log_waiter.wait_for_log().await;
-        scheduler.run().await;
-    });
-
-    let surveying = async {
-        // The survey compares this archive's last backup with the earlier ones, so that backup must be of this etcd.
-        first_success.wait().await;
-        survey.run().await;
-    };
-    let watching = etcd_watch::until_replaced(
-        &options.members,
-        reporter,
-        &shared,
-        send.clone(),
-        present,
-        term,
-    );
-    let ending = tokio::select! {
-        ending = &mut log_writing => ending,
-        cluster = Box::pin(watching) => Ending::Moved(archive, cluster),
-        Some(ended) = scheduling.join_next() => {
-            ended.context("the scheduler crashed")?;
+    let exit = Box::pin(session.run_until_exit(commands, present, term)).await;
+    let ending = match exit {
+        Exit::LogEnded(ending) => ending,
+        Exit::EtcdReplaced(cluster) => Ending::Moved(archive, cluster),
+        Exit::StoreIsBack => Ending::Moved(archive, session.runner.cluster),
+        Exit::SchedulerEnded(result) => {
+            result.context("the scheduler crashed")?;
             Ending::Stopped
         }
-        () = protection_task.crashed() => bail!("the task for keys and the copy ended unexpectedly"),
-        never = list_regularly(send.clone()) => match never {},
-        // The survey returns if a store was down during a backup and is back, so that the archive is chosen again.
-        () = Box::pin(surveying) => Ending::Moved(archive, runner.cluster),
-        never = Box::pin(crash_loop::watch(&shared, Clock::system())) => match never {},
-        never = Box::pin(setup::watch(options, &shared)) => match never {},
-        never = Box::pin(files::watch(options, reporter, &shared, &first_success, send)) => match never {},
+        Exit::ProtectionCrashed => bail!("the task for keys and the copy ended unexpectedly"),
     };
     // With `needs_retry`, `Moved` proves no restore: the survey may have requested a new session.
-    if matches!(ending, Ending::Moved(..)) && !survey.needs_retry {
-        tracing::warn!(archive = %runner.archive, "etcd was restored or replaced");
+    if matches!(ending, Ending::Moved(..)) && !session.survey.needs_retry {
+        tracing::warn!(archive = %session.runner.archive, "etcd was restored or replaced");
     }
-    scheduling.shutdown().await;
-    // The log makes progress only while its future is polled.
-    tokio::select! {
-        () = end_log(&shared.log, &ending) => {}
-        _ = &mut log_writing => {}
-    }
-    if matches!(ending, Ending::Stopped) && first_success.is_done() {
-        // Takes a last backup if a file from `--attach` has changed. If no job has succeeded yet, the first job after
-        // the next start stores the file instead.
-        files::store_changes(&runner.backup, runner.cluster, &shared).await;
-    }
-    // This copies once more, so it comes after the last backup and the last changes are stored.
-    protection_task.finish().await;
+
+    Box::pin(session.shut_down(&ending)).await;
     Ok(ending)
+}
+
+/// What has ended a session.
+enum Exit {
+    LogEnded(Ending),
+    /// etcd was restored or replaced, and has this cluster ID now.
+    EtcdReplaced(ClusterId),
+    /// A store that was down during a backup answers again. The archive may have been chosen without it.
+    StoreIsBack,
+    /// The process is stopping, or the scheduler has crashed.
+    SchedulerEnded(Result<(), JoinError>),
+    ProtectionCrashed,
+}
+
+/// The tasks of a session, and what they share. Fields drop in this order, so an error aborts the scheduler first.
+struct Session<'a> {
+    scheduler: JoinSet<()>,
+    runner: Arc<Runner>,
+    /// Not spawned, so the log makes progress only while this is polled. Pending for ever if there is no log, or once
+    /// it has ended.
+    log: Fuse<LocalBoxFuture<'static, Ending>>,
+    protection: protection::Running,
+    survey: Survey<'a>,
+    shared: SharedState,
+    options: &'a Options,
+    reporter: &'a Reporter,
+}
+
+impl<'a> Session<'a> {
+    /// Spawns the scheduler and the task for keys and the copy. The rest starts in [`Self::run_until_exit`].
+    fn start(
+        options: &'a Options,
+        reporter: &'a Reporter,
+        ChosenArchive { store, archive, present, .. }: ChosenArchive,
+        commands: &mpsc::Sender<Command>,
+        inbox: mpsc::Receiver<Command>,
+        stop: &CancellationToken,
+    ) -> anyhow::Result<Self> {
+        let (settings, protection) = options.settings(archive.uid())?;
+        let backup = etcd_backup(options, &settings, &protection)?;
+        let first = ClusterArchive::new(store, archive.clone(), &options.store, Clock::system());
+        let mut shared = SharedState::new(now());
+        shared.copy = protection.copy_archive();
+        // Share the open store now. The scheduler would open it too late for the log, which starts first.
+        let first = shared.archive.get_or_init(|| Arc::new(first)).clone();
+        let survey = Survey::new(options, reporter, &settings, &protection, first, backup.lock);
+
+        let (mut registry, metrics) = new_metrics();
+        let log = match settings.log(&backup) {
+            Some(log_settings) => {
+                metrics.log.register(registry.registry());
+                prepare_log(log_settings, options.owner(), &metrics, &mut shared, commands.clone())
+            }
+            None => pending::<Ending>().boxed_local(),
+        };
+        let protection = protection.start(&shared, commands.clone(), registry.registry());
+        reporter.begin_session(archive.uid(), shared.clone(), registry, metrics.clone());
+
+        let runner = Arc::new(Runner {
+            backup,
+            owner: options.owner(),
+            archive,
+            cluster: ClusterId(present.cluster),
+            log: shared.log.writer().map(|log| log.state.clone()),
+            reporter: reporter.clone(),
+            first_success: Latch::default(),
+            review_due: survey.review_due.clone(),
+            stop: stop.clone(),
+        });
+        let keys = options.keys.clone();
+        let no_delay = Spread::default();
+        let context = settings.into_context(keys, no_delay, Some(runner.clone()), metrics);
+        let scheduler = Scheduler::new(context, shared.clone(), inbox, stop.clone())
+            .with_key_file(options.key_file.clone());
+        // Request a backup at once, because only an attempt shows that the settings work. It stores nothing if etcd is
+        // unchanged. The request is dropped if a backup that the log has ordered is stored first.
+        drop(commands.try_send(Command::BackupDue));
+        let scheduler = spawn_scheduler(scheduler, runner.clone());
+
+        let log = log.fuse();
+        Ok(Self { scheduler, runner, log, protection, survey, shared, options, reporter })
+    }
+
+    /// Drives all tasks until one of them ends the session. The survey and the watchers are then cancelled, and the
+    /// others are left for [`Self::shut_down`].
+    ///
+    /// `present` and `term` are etcd's state and Raft term when the archive was chosen.
+    async fn run_until_exit(
+        &mut self,
+        commands: mpsc::Sender<Command>,
+        present: Present,
+        term: u64,
+    ) -> Exit {
+        let (options, reporter, shared) = (self.options, self.reporter, &self.shared);
+        let first_success = &self.runner.first_success;
+        let survey = &mut self.survey;
+        let surveying = async move {
+            // The survey compares this archive's last backup with the earlier ones, so that backup must be of this etcd.
+            first_success.wait().await;
+            survey.run().await;
+        };
+        let watching_etcd = etcd_watch::until_replaced(
+            &options.members,
+            reporter,
+            shared,
+            commands.clone(),
+            present,
+            term,
+        );
+        let monitoring = monitor(options, reporter, shared, first_success, commands);
+        tokio::select! {
+            ending = &mut self.log => Exit::LogEnded(ending),
+            cluster = Box::pin(watching_etcd) => Exit::EtcdReplaced(cluster),
+            Some(result) = self.scheduler.join_next() => Exit::SchedulerEnded(result),
+            () = self.protection.crashed() => Exit::ProtectionCrashed,
+            () = Box::pin(surveying) => Exit::StoreIsBack,
+            never = Box::pin(monitoring) => match never {},
+        }
+    }
+
+    /// Stops the scheduler, the log and the copy, in this order, so that the copy's last round has all that was stored.
+    async fn shut_down(mut self, ending: &Ending) {
+        self.scheduler.shutdown().await;
+        tokio::select! {
+            () = end_log(&self.shared.log, ending) => {}
+            _ = &mut self.log => {}
+        }
+        if matches!(ending, Ending::Stopped) && self.runner.first_success.is_done() {
+            // Takes a last backup if a file from `--attach` has changed. If no job has succeeded yet, the first job after
+            // the next start stores the file instead.
+            files::store_changes(&self.runner.backup, self.runner.cluster, &self.shared).await;
+        }
+        self.protection.finish().await;
+    }
 }
 
 /// Configures the backups into this session's archive.
@@ -177,10 +221,8 @@ fn etcd_backup(
         owner: Owner::Known(settings.archive.clone()),
         cluster_info: ClusterInfoSource::None,
         copy: protection.copy_archive(),
-        // For how long the store protects new objects from deletion.
         lock: options.store.parse::<StoreUrl>()?.lock(),
         rate: options.rate,
-        // Whether to refuse an unencrypted backup after an encrypted one.
         guards_encryption: options.guards_encryption,
         attachments: options.attachments.clone(),
         // Never cancelled: the scheduler drops the future of a backup that it aborts.
@@ -188,18 +230,54 @@ fn etcd_backup(
     })
 }
 
+/// Creates the change log in `shared`, and returns the future that writes it.
+fn prepare_log(
+    settings: change_log::Settings,
+    owner: Owner,
+    metrics: &Metrics,
+    shared: &mut SharedState,
+    commands: mpsc::Sender<Command>,
+) -> LocalBoxFuture<'static, Ending> {
+    let (log, work) = ChangeLog::checked_by(metrics.log.clone(), shared.checks.clone());
+    shared.log = SharedLog::new(log, settings.keep);
+    // With a derived UID, the log ends by itself if etcd was restored.
+    let work = work.owned_by(owner);
+    log_task::run(work, settings, shared.clone(), commands).boxed_local()
+}
+
+/// Returns a set with this one task, because a set aborts its tasks when it is dropped.
+fn spawn_scheduler(scheduler: Scheduler, runner: Arc<Runner>) -> JoinSet<()> {
+    let mut task = JoinSet::new();
+    task.spawn(async move {
+        // Until the log follows etcd, a backup of a restored etcd would count as data from before the restore.
+        runner.wait_for_log().await;
+        scheduler.run().await;
+    });
+    task
+}
+
+/// Runs the watchers that never end a session. They only report problems and send commands to the scheduler.
+async fn monitor(
+    options: &Options,
+    reporter: &Reporter,
+    shared: &SharedState,
+    first_success: &Latch,
+    commands: mpsc::Sender<Command>,
+) -> Infallible {
+    let listing = list_regularly(commands.clone());
+    tokio::select! {
+        never = listing => never,
+        never = Box::pin(crash_loop::watch(shared, Clock::system())) => never,
+        never = Box::pin(setup::watch(options, shared)) => never,
+        never = Box::pin(files::watch(options, reporter, shared, first_success, commands)) => never,
+    }
+}
+
 /// Makes the scheduler list the store at each [`LIST_INTERVAL`].
 async fn list_regularly(commands: mpsc::Sender<Command>) -> Infallible {
     loop {
         sleep(LIST_INTERVAL).await;
         drop(commands.try_send(Command::BackupsChanged));
-    }
-}
-
-async fn or_never<T>(future: Option<impl Future<Output = T>>) -> T {
-    match future {
-        Some(future) => future.await,
-        None => pending().await,
     }
 }
 

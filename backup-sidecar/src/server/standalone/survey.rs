@@ -34,6 +34,8 @@ use crate::cluster_archive::{ClusterArchive, both::CopyArchive};
 use crate::copy::{CheckedAttachments, Copier, Side, Summary};
 use crate::error::BackupError;
 use crate::lineage::succession::Review;
+use crate::server::protection::Protection;
+use crate::server::settings::Settings;
 
 /// The pauses between rounds. The first ones are short, so that a wrong setup is reported soon after the start.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
@@ -50,26 +52,50 @@ const SHARED_FOR: SignedDuration = SignedDuration::from_hours(25);
 const LOG_SILENCE: SignedDuration = SignedDuration::from_mins(2);
 
 pub(super) struct Survey<'a> {
-    pub(super) options: &'a Options,
-    pub(super) reporter: &'a Reporter,
-    pub(super) first: Arc<ClusterArchive>,
-    pub(super) copy: Option<Arc<CopyArchive>>,
-    pub(super) retention: Policy,
-    pub(super) copy_retention: Policy,
+    options: &'a Options,
+    reporter: &'a Reporter,
+    first: Arc<ClusterArchive>,
+    copy: Option<Arc<CopyArchive>>,
+    retention: Policy,
+    copy_retention: Policy,
     /// For how long the first store locks objects.
-    pub(super) lock: Option<SignedDuration>,
-    pub(super) copy_lock: Option<SignedDuration>,
+    lock: Option<SignedDuration>,
+    copy_lock: Option<SignedDuration>,
     /// The retention of the change log, if one is written.
-    pub(super) keep_log: Option<SignedDuration>,
+    keep_log: Option<SignedDuration>,
     /// The last write to any archive of the cluster's name, as the first round found it.
-    pub(super) last_write_at_start: Option<Timestamp>,
+    last_write_at_start: Option<Timestamp>,
     /// Notified when a new backup has an unsettled history before it.
     pub(super) review_due: Arc<Notify>,
     /// Set once a round finds that the archive's last backup is provisional. Only a new session clears it.
     pub(super) needs_retry: bool,
 }
 
-impl Survey<'_> {
+impl<'a> Survey<'a> {
+    pub(super) fn new(
+        options: &'a Options,
+        reporter: &'a Reporter,
+        settings: &Settings,
+        protection: &Protection,
+        first: Arc<ClusterArchive>,
+        lock: Option<SignedDuration>,
+    ) -> Self {
+        Self {
+            options,
+            reporter,
+            first,
+            copy: protection.copy_archive(),
+            retention: settings.retention,
+            copy_retention: settings.copy_retention,
+            lock,
+            copy_lock: protection.copy_lock(),
+            keep_log: settings.change_log.map(|log| log.keep),
+            last_write_at_start: None,
+            review_due: Arc::default(),
+            needs_retry: false,
+        }
+    }
+
     /// Runs rounds. Returns only to ask for a new session, when the stores answer again after a provisional backup. The
     /// archive may have been chosen without one of the stores, so both the choice and the backup must be repeated.
     pub(super) async fn run(&mut self) {
