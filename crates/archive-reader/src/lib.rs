@@ -69,7 +69,9 @@ pub use inventory::{
 pub use listing::reader::Reader;
 pub use planning::restore_plan::{RestorePlan, Target};
 pub use planning::warning::{Code, Warning};
-pub use queries::activity::{Activity, Counted, Histogram};
+pub use queries::activity::Activity;
+pub use queries::activity::counted::Counted;
+pub use queries::activity::histogram::Histogram;
 pub use queries::changes::{Around, Change, Kind};
 pub use queries::diff::{Difference, differences};
 pub use queries::gaps::{Gap, GapKind};

@@ -63,6 +63,22 @@ pub struct Span {
     pub(super) since: u64,
 }
 
+impl Span {
+    pub(super) fn with_revisions(&self, revisions: RangeInclusive<u64>) -> Self {
+        Self { history: self.history.clone(), revisions, since: self.since }
+    }
+
+    pub(super) fn contains(&self, other: &Self) -> bool {
+        self.history == other.history
+            && self.revisions.start() <= other.revisions.start()
+            && other.revisions.end() <= self.revisions.end()
+    }
+}
+
+pub(super) fn revision_count(revisions: &RangeInclusive<u64>) -> u64 {
+    revisions.end().saturating_add(1).saturating_sub(*revisions.start())
+}
+
 /// The time between two restores.
 #[derive(Debug)]
 pub(super) struct History {
@@ -201,6 +217,15 @@ impl History {
 
     pub fn runs(&self) -> &[Run] {
         runs(&self.timeline)
+    }
+
+    /// The longest spans that the log has without a gap, each with its pieces. Oldest first.
+    pub fn gapless_spans(&self) -> impl Iterator<Item = (Span, &[Piece])> {
+        self.stretches.iter().filter_map(|pieces| {
+            let since = *pieces.first()?.revisions.start();
+            let revisions = since..=*pieces.last()?.revisions.end();
+            Some((Span { history: self.name.clone(), revisions, since }, pieces.as_slice()))
+        })
     }
 
     /// Whether the log has these revisions without a gap.

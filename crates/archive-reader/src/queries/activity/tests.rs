@@ -1,5 +1,8 @@
 //! Counting a listed log.
 
+use jiff::Timestamp;
+use snapshot::Record;
+
 use super::super::outline::fixture::outline;
 use super::*;
 
