@@ -1,14 +1,7 @@
 //! One cluster's archive in one store: listing, reading and deleting its backups.
 //!
-//! An *archive* is the folder with the backups and the change log of one cluster UID. A Cluster that is deleted and
-//! created again gets a new UID, so one name can have several archives. A `uid` argument selects among them, and `None`
-//! means this cluster unless a method says otherwise.
-//!
-//! A backup consists of its data and its *manifest*, a JSON description that is written last. To *pin* a backup
-//! protects it from retention while a client reads it, see [`pins`].
-//!
-//! Within an archive, *newest* means the highest revision, and then the latest start. Backups of different archives are
-//! ordered as their manifests record, and otherwise by time.
+//! A Cluster that is deleted and created again gets a new UID, so one name can have several archives. A `uid` argument
+//! selects among them, and `None` means this cluster unless a method says otherwise.
 
 pub(crate) mod activity;
 pub(crate) mod both;

@@ -2,7 +2,7 @@
 //!
 //! It chooses the data ([`choice`]), checks that the old cluster has stopped ([`silence`]), and reads the spec and the
 //! Secrets that were saved with the backup ([`saved`]). It then prints a Namespace, the Secrets, and a Cluster whose
-//! `spec.restore` names that data. *Notes* for the user go to standard error.
+//! `spec.restore` names that data. Notes for the user go to standard error.
 //!
 //! It only reads the store, downloads no database, and prints nothing until every check has passed. With `--check` it
 //! prints only the notes. `plan.manifest` is not a Kubernetes manifest, but the description of the chosen backup.
@@ -41,7 +41,6 @@ const NEXT_STEPS: &str = "to check the result, and before Helm or Git takes the 
 
 pub(crate) async fn run(args: ExportArgs) -> anyhow::Result<()> {
     rehearsal::check_flags(&args)?;
-    // The manifests go to a file or to standard output, or nowhere with `--check`.
     let sink = Sink::of(&args)?;
     let url = config::location(&args.store)?;
     let access_key = args.with_store_credentials.then(|| store::access_key(&url)).transpose()?;
@@ -173,7 +172,6 @@ fn build(
             rehearsal::isolate(&mut spec, &location);
             notes.extend(rehearsal::certificates_note(&spec, namespace, cluster));
         }
-        // Lists the objects that the spec refers to, but that are not exported.
         notes.extend(references::missing(&spec, &manifests.secret_names()));
         if args.trust_store {
             notes.extend(fields_to_review(&spec));

@@ -14,12 +14,6 @@
 //!
 //! [`destination`] and [`archive_choice`] choose the archive, [`records`] writes the results into a manifest, and
 //! [`succession`] later compares the data of two histories.
-//!
-//! - An *archive* is the folder with the backups of one UID. The UID is that of a Cluster, is chosen by the user, or is
-//!   *derived* from etcd's cluster ID. An archive's *newest* backup has the highest revision, and then the latest start.
-//! - The *first store* gets the backups, and the *copy* is an optional second store that mirrors them.
-//! - The *change log* stores etcd's writes between backups, in uninterrupted *runs* that consist of *pieces*.
-//! - A *history* is one etcd for as long as its revisions continue. A restore or a loss of data begins a new history.
 
 pub(crate) mod ancestry;
 pub(crate) mod archive_choice;

@@ -5,6 +5,21 @@
 //! ```text
 //! process > controllers > apply > status > observe > sidecar > certificates > resources > record > spec > k8s
 //! ```
+//!
+//! # Terms
+//!
+//! The section "Terms" of `crates/archive/src/lib.rs` defines the terms for what is stored, such as manifest, change
+//! log and pin.
+//!
+//! - The *record* is the operator's memory in a Cluster's status.
+//! - An *order* is a backup that the operator has requested and waits for, before a recovery, a hibernation or a
+//!   rollout goes on. The record has its ID. The sidecar's API calls it a request.
+//! - A restore *in place* replaces the data of a running cluster. Its *request* is an `EtcdRestore`. Its data is
+//!   *external* if it is from another cluster or location.
+//! - The *restore server* is a temporary backup sidecar for one restore. It reads the data that the cluster's own
+//!   sidecar cannot serve: external data, another cluster's backups, or the copy of a running etcd.
+//! - In a *rebuild*, a new Cluster with `spec.restore.ifNoBackup` replaces a lost one of the same name. It decides by
+//!   the *survey*, the restore server's report on all that the stores hold under that name, for each UID.
 
 pub mod apply;
 pub mod certificates;

@@ -1,4 +1,4 @@
-//! Chooses the folder of a new backup within its *archive*, which holds the backups of one cluster.
+//! Chooses the folder of a new backup within its archive.
 //!
 //! A folder is named after the second in which its backup starts, or the next free second. So backups in quick
 //! succession get folders that are ahead of the clock, and retention can delete such a folder before its second is

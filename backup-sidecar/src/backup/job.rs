@@ -3,9 +3,6 @@
 //! One call is one attempt. It ends with every byte stored and the manifest committed, or with a backup that no list
 //! shows. A backup that is read back is committed before that check, so it stays listed if the check fails. The
 //! scheduler decides when to start and when to retry.
-//!
-//! An *order* is a request for a backup outside the schedule. It comes from the operator, a user, or the *change log*,
-//! which stores etcd's writes and needs a backup to start from.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -80,10 +80,9 @@ pub(super) async fn count_keys(manifest: &mut Manifest, source: &ReachableMember
     }
 }
 
-/// Ties the backup to the change log, which stores etcd's writes between backups. The position names the log's newest
-/// run and its last stored revision up to that of the backup, with a digest of the run's changes up to there. A restore
-/// uses it to choose the changes of this backup's history. `None` if that run starts later or cannot be read in time.
-/// The backup is valid without a position.
+/// Ties the backup to the change log. The position names the log's newest run and its last stored revision up to that
+/// of the backup, with a digest of the run's changes up to there. A restore uses it to choose the changes of this
+/// backup's history. `None` if that run starts later or cannot be read in time. The backup is valid without a position.
 pub(super) async fn log_position(
     store: &dyn Store,
     archive: &ArchivePath,

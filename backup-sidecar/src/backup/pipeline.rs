@@ -98,7 +98,6 @@ pub(crate) async fn stream(
     progress: &Progress,
     rate: Option<Rate>,
 ) -> Result<Streamed, StreamError> {
-    // `check` sends bytes to the checking thread, and `checking` is that thread's join handle.
     let (check, checking) = Check::start();
     let (chunks, waiting) = mpsc::channel(CHUNKS_WAITING);
     // Without an encryptor, the chunks pass unchanged.

@@ -1,8 +1,7 @@
 //! Takes one backup: chooses a member, skips or refuses the backup if need be, uploads the snapshot, and commits the
 //! manifest.
 //!
-//! An *archive* is the folder with the backups of one UID. The *change log* stores etcd's writes between backups, and
-//! requests a backup when it needs one to start from. At each `fault::point`, tests can inject a crash.
+//! At each `fault::point`, tests can inject a crash.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -169,9 +168,9 @@ impl EtcdBackup {
             // The same warnings as for an unchanged etcd, and one if the local clock differs from the store's.
             earlier::warn(&store, &archive, before, Some(&manifest)).await
         };
-        // A backup that may become the only copy of the data is *read back*: downloaded and checked. But without an
-        // operator, `BeforeRecovery` and `Final` come from the command `once`, which deletes no member afterwards, and
-        // whose credentials need not allow reading.
+        // A backup that may become the only copy of the data is read back. But without an operator, `BeforeRecovery`
+        // and `Final` come from the command `once`, which deletes no member afterwards, and whose credentials need not
+        // allow reading.
         let skips_read_back =
             !operator.runs_process && matches!(job.reason, Reason::BeforeRecovery | Reason::Final);
         let verified = if Handling::of(job.reason).is_read_back && !skips_read_back {
@@ -238,7 +237,6 @@ impl EtcdBackup {
         progress: &Progress,
     ) -> Result<Written, StreamError> {
         let mut listing = BackgroundListing::start(&store, archive);
-        // The attempt is the new backup's reserved folder, through which its objects are written.
         let attempt = folder::reserve(&store, archive, &mut listing).await?;
         fault::point("after-attempt");
         let lock_until = self.lock.and_then(|lock| attempt.start().checked_add(lock).ok());
@@ -267,7 +265,6 @@ impl EtcdBackup {
             spec: self.cluster_info.read().await.spec,
         });
         manifest::count_keys(&mut manifest, source).await;
-        // The position ties the backup to the change log that continues it.
         let (log_position, before) =
             tokio::join!(manifest::log_position(&*store, archive, &manifest), listing.finish());
         manifest.log = log_position;

@@ -37,8 +37,7 @@ pub(crate) async fn run(
     }
 }
 
-/// Warns if a backup's *attachments*, the small files such as Secrets that are stored beside it, cannot be read. The
-/// backup stays good, because its data can be restored.
+/// Warns if a backup's attachments cannot be read. The backup stays good, because its data can be restored.
 async fn warn_of_attachments(store: &dyn Store, archive: &ArchivePath, id: BackupId) {
     // Attachments are encrypted, so they cannot be checked without a key.
     if store.keys().is_empty() {

@@ -1,17 +1,14 @@
-//! Reads the first store, to which the sidecar writes, and its optional copy as if they were one store.
+//! Reads the first store and its optional copy as if they were one store.
 //!
 //! The first store may hold newer data than the copy, so nothing is answered while it fails. The copy supplies what is
 //! missing or damaged in the first store. [`preference`] decides which store supplies a backup, and [`piece`] does so for
 //! the change log. The HTTP routes apply these decisions through [`Stores`], and the commands through
 //! [`combined_store`].
 //!
-//! The change log consists of *runs* (unbroken recordings of etcd's changes), which are stored as objects called
-//! *pieces*. A [`Step`] names one piece of one run. A `uid` argument selects one of the clusters that have had this
-//! name. Unless a method says otherwise, `None` means this cluster. *Newest first* means by revision within one
-//! cluster. Between clusters it means by time, unless their manifests record another order.
+//! A `uid` argument selects one of the clusters that have had this name. Unless a method says otherwise, `None` means
+//! this cluster.
 //!
-//! An *archive* is the folder with one cluster's backups and change log. A `ClusterArchive` reads it in one store, so
-//! returning one tells the caller which store to read.
+//! A `ClusterArchive` reads an archive in one store, so returning one tells the caller which store to read.
 //!
 //! [`is_absent`] means that an object or its bucket does not exist. [`empty_if_gone`] treats a missing bucket as empty,
 //! so that the other store can still answer.
@@ -167,7 +164,7 @@ impl<'a> Stores<'a> {
         Ok((in_copy, copy))
     }
 
-    /// Plans from the copy when the first store lists an object but does not return it, as in an *archive tier* such as
+    /// Plans from the copy when the first store lists an object but does not return it, as in an archive tier such as
     /// S3 Glacier.
     ///
     /// The copy may lag behind, and must not silently supply older data. So this returns `None` unless the copy reaches
@@ -213,9 +210,9 @@ impl<'a> Stores<'a> {
         } else {
             with_timeout(LIST_TIMEOUT, "listing the copy", listing).await.unwrap_or_default()
         };
-        // The writer merges small pieces into larger ones. `without_false_merges` drops a damaged merged piece whose
-        // parts are still listed, so that the parts are used. It does not read the pieces in `verified`.
-        // The copy's pieces were verified when they were copied, and replace damaged ones of the first store.
+        // `without_false_merges` drops a damaged merged piece whose parts are still listed, so that the parts are used.
+        // It does not read the pieces in `verified`. The copy's pieces were verified when they were copied, and replace
+        // damaged ones of the first store.
         let mut verified = copied.iter().flat_map(steps).collect();
         let mut runs = Vec::new();
         let archive = self.first.archive_of(uid)?;

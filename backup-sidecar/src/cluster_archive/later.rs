@@ -1,8 +1,7 @@
 //! Finds *later data*: writes that earlier clusters of this name have left in the stores, and that are newer than the
 //! data with which this cluster has started. The operator reports them, because the user may have restored too little.
 //!
-//! An *archive* is the folder with the backups and the change log of one cluster UID. The stores are the first store
-//! and its optional copy. [`Origin`] is the operator's account of where this cluster's data came from.
+//! [`Origin`] is the operator's account of where this cluster's data came from.
 
 #[cfg(test)]
 mod tests;
@@ -199,7 +198,6 @@ impl Candidate<'_> {
         let inventory = &self.overview.inventory;
         let backed_up = inventory.backups_of(&self.archive).map(|backup| backup.id.revision());
         let pieces = inventory.runs_of(&self.archive).iter().flat_map(|stored| &stored.run.pieces);
-        // The log is stored as objects called pieces. An empty piece has no changes.
         let logged = pieces.filter(|piece| !piece.name.is_empty()).map(|piece| piece.name.last);
         backed_up.chain(logged).max().unwrap_or_default()
     }

@@ -1,7 +1,4 @@
 //! Reads the change log of this cluster, or with a `uid`, that of an earlier cluster of the same name.
-//!
-//! The change log consists of *runs* (unbroken recordings of etcd's changes), which are stored as objects called
-//! *pieces*.
 
 use archive::{
     Result,

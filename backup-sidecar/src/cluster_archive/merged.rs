@@ -1,9 +1,6 @@
 //! Tells the merged pieces of a change log from their parts.
 //!
-//! The change log consists of *runs* (unbroken recordings of etcd's changes), which are stored as objects called
-//! *pieces*. A piece's name has its first and last revision, and a [`Step`] names a piece together with its run. An
-//! *empty* piece has no changes, and only shows that the log was running. Its `last` is `first - 1`, so it covers no
-//! other piece.
+//! An empty piece's `last` is `first - 1`, so it covers no other piece.
 //!
 //! The sidecar merges many small pieces, the *parts*, into one piece, and deletes the parts later. Until then, a
 //! listing has both.

@@ -1,10 +1,7 @@
 //! Checks that a store has the objects that a recovery needs, with the right sizes.
 //!
 //! A recovery restores the newest backup that is not known to be damaged (`catalog.latest()`), and replays the change
-//! log after it. The change log consists of *runs* (unbroken recordings of etcd's changes), which are stored as objects
-//! called *pieces*. A [`Step`] names a piece together with its run. An [`Inventory`] is the listing of one store. An
-//! *archive* is the folder with the backups and the change log of one cluster UID. The sidecar writes to the *first*
-//! store, and may mirror it to a second one, the *copy*.
+//! log after it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

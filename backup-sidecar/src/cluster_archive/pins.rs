@@ -19,7 +19,7 @@ use crate::clock::Clock;
 /// object, so for them the pin lasts 24 hours from its last renewal, not from the last read.
 const RECORD_INTERVAL: Duration = Duration::from_hours(6);
 
-/// The pins that this process has set, by archive (the folder of one cluster UID) and backup.
+/// The pins that this process has set, by archive and backup.
 #[derive(Debug)]
 pub(super) struct Pins {
     clock: Clock,
@@ -73,7 +73,6 @@ impl Pins {
         catalogue::pin(store, archive, id, self.clock.now()).await
     }
 
-    /// The pinned backups of this archive.
     pub(super) fn of(&self, archive: &ArchivePath) -> BTreeSet<BackupId> {
         let pins = self.pins.lock().unwrap_or_else(PoisonError::into_inner);
         let recent = pins.iter().filter(|((other, _), pin)| other == archive && is_recent(pin));

@@ -1,7 +1,7 @@
 //! Reads the Cluster's spec that was saved with a backup.
 //!
-//! An unencrypted backup has the spec in its *manifest*, the JSON object that describes the backup. Manifests are never
-//! encrypted, so an encrypted backup has the spec among its *attachments*, the encrypted files beside its data.
+//! An unencrypted backup has the spec in its manifest. Manifests are never encrypted, so an encrypted backup has the
+//! spec among its attachments.
 
 use std::time::Duration;
 
@@ -24,7 +24,6 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns the backup's spec as JSON, or `None` if it has none that can be parsed.
 pub(crate) async fn read(store: &dyn Store, backup: &Manifest) -> Result<Option<Value>> {
-    // The manifest lists the names of the attachments.
     let attached = Extensions::of(backup).attachments;
     if !attached.valid().is_some_and(|index| index.files.contains_key(SPEC)) {
         return Ok(backup.spec.clone());
@@ -47,8 +46,7 @@ pub(crate) async fn add_client_settings(
     let id = selected.backup.id.parse()?;
     let uid = Some(selected.backup.cluster_uid.as_str());
     let reading = async {
-        // `holder` is the store that supplies the backup: the first store, or the copy, which is the optional second
-        // store. If reading from it fails, try the copy.
+        // If reading from the store that supplies the backup fails, try the copy.
         let preferred = read_from(stores.holder(id, uid).await?, id, uid).await;
         let Some(copy) = stores.copy.filter(|_| preferred.is_err()) else { return preferred };
         match read_from(copy.open()?, id, uid).await {

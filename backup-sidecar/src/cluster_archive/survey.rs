@@ -2,10 +2,7 @@
 //! whether a new Cluster with `spec.restore.ifNoBackup` restores, starts empty or waits.
 //!
 //! A list of backups cannot prove that a store is empty: it ignores a missing bucket, a failing copy, and data without
-//! a *manifest*, the description that completes a backup. So the survey lists all objects.
-//!
-//! An *archive* is the folder with the backups and the change log of one cluster UID. The change log consists of *runs*
-//! (unbroken recordings of etcd's changes), which are stored as objects called *pieces*.
+//! a manifest. So the survey lists all objects.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -117,7 +114,6 @@ pub(crate) async fn survey(
         }
         _ => None,
     };
-    // Attachments are files and Secrets that are stored with a backup, beside the database.
     let attached = selected.and_then(|backup| backup.attachments.as_ref());
     let archives: BTreeSet<_> =
         listed.iter().flat_map(|store| store.inventory.archives.keys()).collect();
@@ -175,7 +171,7 @@ fn unrestorable_data_time(
     let pieces = runs.flat_map(|stored| &stored.run.pieces).map(|piece| piece.name);
     let without_manifest = stores.iter().flat_map(|store| &store.contents.incomplete).copied();
     let Some(backup_start) = newest_backup_start else {
-        // An empty piece has no changes. It only shows that the log was running.
+        // An empty piece only shows that the log was running.
         let changes = pieces.filter(|piece| !piece.is_empty()).map(|piece| piece.time);
         return changes.chain(without_manifest).max();
     };

@@ -1,7 +1,4 @@
 //! The flags of `export`, which prints the manifests that rebuild a lost Cluster from its store.
-//!
-//! The *backup key* encrypts the backups. Each backup can carry that key, encrypted for an *escrow key* that the user
-//! keeps elsewhere. A backup's *attachments* are the spec and the Secrets that were saved with it.
 
 use std::path::PathBuf;
 

@@ -1,12 +1,8 @@
 //! Chooses the data for `export`: the cluster's UID, its encryption keys, the backup and the revision. It follows the
 //! rules of the operator, which will restore that data.
 //!
-//! An *archive* is the folder with the backups and the change log of one cluster UID. A name has several archives if
-//! its Cluster was created again, as when Argo CD or Flux creates an empty Cluster after a loss. A *plan* names the
-//! backup and the logged changes that lead to a revision.
-//!
-//! With *escrow*, each backup carries its cluster's key file, encrypted for an *escrow key*. If the user passes that
-//! key, the encryption keys are *recovered* from the backups.
+//! A name has several archives if its Cluster was created again, as when Argo CD or Flux creates an empty Cluster after
+//! a loss.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -47,7 +43,6 @@ pub(super) struct ChosenData {
     pub warnings: Vec<String>,
 }
 
-/// The store, and the name that is looked for in it.
 struct NameInStore<'a> {
     args: &'a ExportArgs,
     url: &'a StoreUrl,
@@ -69,11 +64,9 @@ pub(super) async fn choose(args: &ExportArgs, url: &StoreUrl) -> anyhow::Result<
     let archives = listing.backups.iter().map(|backup| &backup.archive);
     let archives: BTreeSet<_> = archives.filter(|archive| unkeyed.selects(archive)).collect();
     let Some(first) = archives.first() else {
-        // The message also suggests flags that would find backups.
         let why = with_directions(unkeyed).why_empty().await;
         bail!("{why}; to see which clusters it holds, run `list` with only --store");
     };
-    // The ring has the keys that the user has passed, or those that were recovered from each archive.
     let mut ring = KeyRing::new(&key_source, &args.key_id, &*name.store, &listing).await?;
     if !target.is_latest() {
         // An older backup may need a key that a rotation has since removed.
@@ -94,7 +87,6 @@ pub(super) async fn choose(args: &ExportArgs, url: &StoreUrl) -> anyhow::Result<
     }
     // Only a printed Cluster restores data. If the user wants only Secrets or the key, the moment need not be exact.
     if args.wants_cluster() {
-        // This refuses a plan that ends before the requested moment, unless that is allowed.
         exactness.check(&plan)?;
     }
     // If the keys had to be recovered from an older backup, a real run only warns, because they have opened this data.

@@ -1,11 +1,8 @@
 //! Obtains the keys that decrypt the backups of each cluster UID.
 //!
-//! The user passes either the *key file* with those keys, or an *escrow key*. With escrow, each backup carries the key
-//! file, encrypted for the escrow key. Anybody who can write to the store could forge such a file, so it must contain a
-//! *noted* key: a key whose ID the user has written down earlier, and passes with `--key-id`.
-//!
-//! An *archive* is the folder with the backups and the change log of one cluster UID. Its backups are listed *newest*
-//! first, which means by revision and then by start time.
+//! The user passes either the key file, or an escrow key, which *recovers* the key file that a backup carries. Anybody
+//! who can write to the store could forge such a file, so it must contain a *noted* key: a key whose ID the user has
+//! written down earlier, and passes with `--key-id`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,8 +1,6 @@
 //! Sorts the clusters that have had the name into those that share the encryption keys of the cluster that `export` has
 //! chosen, and newer clusters that do not. A newer cluster is typically an empty one that Argo CD or Flux has created
 //! after the loss.
-//!
-//! An *archive* is the folder with the backups and the change log of one cluster UID.
 
 use archive::{catalogue, inventory::Listing, layout::ArchivePath, store::Store};
 use archive_reader::internal::Judge;
@@ -98,8 +96,6 @@ async fn has_another_key(archive: &ArchivePath, store: &dyn Store, listing: &Lis
 
 /// Returns the highest revision in the archive's backups and change log.
 fn last_revision(archive: &ArchivePath, listing: &Listing) -> u64 {
-    // The log is stored as runs of objects called pieces, whose names have their revisions. An empty piece has no
-    // changes.
     let runs = listing.archives.get(archive).into_iter().flat_map(|contents| &contents.runs);
     let names = runs.flat_map(|stored| &stored.run.pieces).map(|piece| piece.name);
     let logged = names.filter(|name| !name.is_empty()).map(|name| name.last);

@@ -1,8 +1,7 @@
 //! Reads the Cluster's spec and Secrets that were saved with its backups, for `export`.
 //!
-//! A backup's *manifest* is the JSON object that describes it. An encrypted backup also has *attachments*: files with
-//! the spec and with each entry of the saved Secrets, such as `secrets/root/password`. Messages call them
-//! "attached files".
+//! An encrypted backup's attachments are files with the spec and with each entry of the saved Secrets, such as
+//! `secrets/root/password`. Messages call them "attached files".
 //!
 //! If the user restores an earlier moment, two backups matter. The passwords must match the users in the *restored*
 //! backup. The certificates, stores and volumes must be those that were last in use, so they come from the *newest*

@@ -2,8 +2,7 @@
 //! would split their clients.
 //!
 //! The check covers all *related* clusters: the chosen cluster, and those of its name that the same keys open, such as
-//! an earlier rebuild. [`Activity`] judges each of them by its *archive*, the folder with its backups and the pieces
-//! (stored objects) of its change log.
+//! an earlier rebuild. [`Activity`] judges each of them by its archive.
 
 use std::fmt;
 

@@ -1,7 +1,7 @@
 //! Turns the `--store` URL of `export` into the `spec.restore.location` from which the new cluster restores.
 //!
-//! The saved backup policy names up to two stores: the *first store*, to which the sidecar writes, and its *copy*. The
-//! URL may be either of them, or neither.
+//! The saved backup policy names up to two stores, the first store and its copy. The URL may be either of them, or
+//! neither.
 
 use api::restored;
 use api::v1beta1::{AzureSource, BackupPolicy, ClaimSource, GcsSource, RestoreLocation, S3Source};

@@ -1,13 +1,13 @@
 //! Builds the [`Ancestry`] record in the manifest of a Cluster's new backup.
 //!
-//! A Cluster that is created again keeps its name but gets a new UID, and each UID has its own *archive* (folder of
-//! backups). The record says which other UIDs' data the Cluster has (*ancestors*), and which data the user has given up
-//! (*declined*). It is made from the [`Provenance`], in which the operator reports how the Cluster started and the
-//! user's *choices*: restores in place, and annotations that decline data.
+//! A Cluster that is created again keeps its name but gets a new UID, and so a new archive. The record says which other
+//! UIDs' data the Cluster has (*ancestors*), and which data the user has given up (*declined*). It is made from the
+//! [`Provenance`], in which the operator reports how the Cluster started and the user's *choices*: restores in place,
+//! and annotations that decline data.
 //!
-//! Usually the record repeats that of the last backup. If a store does not answer, the record is *provisional*, and the
-//! next backup completes it. The *copy*, the optional second store, must answer only if the first store has neither a
-//! record nor another UID's backups.
+//! Usually the record repeats that of the last backup. If a store does not answer, the record is provisional, and the
+//! next backup completes it. The copy must answer only if the first store has neither a record nor another UID's
+//! backups.
 
 use std::time::Duration;
 

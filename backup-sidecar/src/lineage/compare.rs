@@ -102,8 +102,8 @@ async fn is_encrypted(store: &dyn Store, backup: &catalogue::Listed) -> archive:
     }
 }
 
-/// Warns if the present keys cannot decrypt the newest backup, or if that backup has an escrow key (a second way to
-/// decrypt it) and new backups will not. Both may be intended, but are more often a wrong file or a forgotten flag.
+/// Warns if the present keys cannot decrypt the newest backup, or if that backup has an escrow key and new backups will
+/// not. Both may be intended, but are more often a wrong file or a forgotten flag.
 async fn warn_of_other_keys(store: &dyn Store, newest: &catalogue::Listed) {
     match catalogue::read(store, &newest.archive, newest.id).await {
         Err(error) if error.reason() == "KeyMissing" => tracing::warn!(
@@ -154,8 +154,7 @@ pub(crate) async fn why_behind_log(
 }
 
 /// Explains how etcd is behind the last of the `runs` that have its cluster ID. A new backup would join that run's
-/// *history* (one etcd between two restores), and a restore never applies the runs of another history or cluster ID
-/// to it.
+/// history, and a restore never applies the runs of another history or cluster ID to it.
 pub(super) async fn why_behind_runs(
     runs: &[log::Run],
     member: &ReachableMember,

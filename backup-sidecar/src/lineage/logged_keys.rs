@@ -25,7 +25,6 @@ use snapshot::{Record, build};
 use super::compare::readable;
 use super::log_end::last_changes::pieces_before;
 
-/// The most pieces that are read.
 const MOST_PIECES: usize = 16;
 /// Fewer are read if they are larger than this, because the caller waits for them and holds them in memory.
 const ENOUGH_BYTES: u64 = 4 << 20;

@@ -1,4 +1,4 @@
-//! Decides which *archive* (the folder `NAMESPACE/NAME/UID` in a store) gets a cluster's backups.
+//! Decides which archive gets a cluster's backups.
 //!
 //! Within an archive the highest revision is the newest backup. So an etcd that was restored to an earlier revision and
 //! has kept its cluster ID needs another archive. A UID that is derived from the cluster ID then gets a *generation*:

@@ -1,7 +1,7 @@
 //! Builds the [`Lineage`] record of a new backup: which history the backup belongs to, and which ones came before.
 //!
 //! A backup that continues the previous one repeats its record. Otherwise it begins a new history, and
-//! [`super::succession`] compares the data later. If etcd or a store does not answer, the record is *provisional*, and
+//! [`super::succession`] compares the data later. If etcd or a store does not answer, the record is provisional, and
 //! the next backup asks again. For a managed etcd, only its own archive in the first store counts.
 //!
 //! A catalog lists backups newest first. Between archives, that goes by what the manifests record, or else by clocks.

@@ -1,8 +1,8 @@
 //! Decides whether a new etcd has the data of the etcds that were backed up under its name before.
 //!
-//! A *history* is one etcd for as long as its revisions continue. A backup's [`Lineage`] lists the earlier histories,
-//! newest first. A *review* compares the *newcomer*, which is the last backup of the present history, with each of
-//! them. It stores each [`Verdict`] as a [`Marker`] object in the *archive*, the folder with the backups of one UID.
+//! A backup's [`Lineage`] lists the earlier histories, newest first. A *review* compares the *newcomer*, which is the
+//! last backup of the present history, with each of them. It stores each [`Verdict`] as a [`Marker`] object in the
+//! archive.
 //!
 //! An earlier history is *settled* if the newcomer was restored from it, if it was empty, or if the user has accepted
 //! its loss. Until then its data is kept, and a problem is reported. The *real data* is what etcd held before such a
@@ -85,7 +85,7 @@ impl Review<'_> {
             failure.unwrap_or_default(),
             self.archive.cluster(),
             oldest.flags(),
-            // With `is_elsewhere`, `oldest` says that its backups are in the copy, the optional second store.
+            // With `is_elsewhere`, `oldest` says that its backups are in the copy.
             if oldest.is_elsewhere { "that store".to_owned() } else { self.store.name() },
         );
         Some(BackupError::new(UNRELATED_ETCD, message))

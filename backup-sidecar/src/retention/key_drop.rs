@@ -66,7 +66,6 @@ impl StoreFlags {
         Self(format!("--store {}{}", quoted(url), key_flag.unwrap_or_default()))
     }
 
-    /// The command that verifies one backup.
     pub(crate) fn verify_command(&self, manifest: &Manifest) -> String {
         let cluster = &manifest.cluster;
         let [namespace, name, uid] =

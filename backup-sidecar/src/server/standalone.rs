@@ -6,9 +6,8 @@
 //!    └─────────────────────── etcd was restored or replaced ──────────────────────────┘
 //! ```
 //!
-//! An *archive* is the folder with the backups of one UID, and a restored etcd usually gets a new one. A *session* runs
-//! the same parts as the operator's sidecar: the scheduler takes backups, the *change log* stores etcd's writes between
-//! them, and the *copy* mirrors both to a second store. Every call to etcd only reads.
+//! A *session* backs up etcd into one archive, with the same parts as the operator's sidecar. A restored etcd usually
+//! gets a new archive. Every call to etcd only reads.
 
 mod archive_choice;
 mod crash_loop;

@@ -124,7 +124,6 @@ async fn end_remaining(ctx: &Context, uid: &str) {
     .await;
 }
 
-/// A connection to the member in this pod.
 async fn connect(ctx: &Context, pod: &Pod) -> Option<MemberClient> {
     let name = ClusterName {
         namespace: pod.namespace()?,

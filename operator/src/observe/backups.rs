@@ -1,9 +1,5 @@
 //! Reads a cluster's backups from its backup sidecar, and converts them to the planner's [`Archive`].
 //!
-//! An *order* is a backup that the operator has requested and waits for, before a recovery, a hibernation or a
-//! rollout goes on. The sidecar's API calls it a *request*. The *record* is the operator's memory in the Cluster's
-//! status, and has the ID of that order.
-//!
 //! A background task polls each sidecar, and most reconciles use its last *report*. The list is fetched directly
 //! only while an order is open, or if [`needs_fresh_list`] says so.
 
@@ -137,7 +133,6 @@ fn last_report(report: &SidecarReport, uid: &str) -> Result<ClusterBackups, Stri
     Ok(backups_of_cluster(&list.backups, uid))
 }
 
-/// The backups of one cluster.
 #[derive(Debug)]
 struct ClusterBackups {
     usable: Vec<BackupRef>,

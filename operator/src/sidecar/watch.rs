@@ -186,7 +186,6 @@ impl SidecarWatch {
     }
 }
 
-/// The task of one watch.
 struct WatchTask {
     key: ClusterKey,
     report: Arc<Mutex<SidecarReport>>,

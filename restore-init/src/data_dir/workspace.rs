@@ -106,7 +106,6 @@ impl Workspace {
         self.folder.join(DATA)
     }
 
-    /// The path of the database in that directory.
     pub(crate) fn database(&self) -> PathBuf {
         self.data().join("member").join("snap").join("db")
     }

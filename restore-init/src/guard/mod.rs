@@ -32,7 +32,6 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use config::Config;
 
-/// The decision of the guard.
 #[derive(Debug)]
 pub(crate) enum GuardDecision {
     /// etcd may start; with the reason.

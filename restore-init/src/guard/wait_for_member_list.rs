@@ -43,14 +43,12 @@ pub(crate) struct Listed {
     pub others: Vec<String>,
 }
 
-/// The result of one poll.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum PollResult {
     /// A list contains this member.
     Listed(Listed),
     /// No list contains this member. With the peer URLs in the last list.
     NotListed(Vec<String>),
-    /// No member answered.
     NoAnswer,
 }
 

@@ -4,7 +4,6 @@ use std::path::{Path, PathBuf};
 
 use super::error::Error;
 
-/// Makes `path` and its parents.
 pub(super) fn make_dir(path: impl AsRef<Path>) -> Result<(), Error> {
     std::fs::create_dir_all(&path).map_err(Error::file("make the folder", path))
 }

@@ -1,5 +1,4 @@
-//! Tells which backups and pieces (stored objects of the change log) a restore from the copy would lack. The copy
-//! mirrors the *first store*, to which the sidecar writes.
+//! Tells which backups and pieces a restore from the copy would lack.
 //!
 //! A higher revision alone does not show later data, because after a reverted volume it may belong to the history that
 //! etcd has left. So whatever was already stored when the restored backup began does not count.

@@ -1,4 +1,4 @@
-//! Reads a piece (a stored object) of the change log from the first store, or from the copy if that has a better one.
+//! Reads a piece of the change log from the first store, or from the copy if that has a better one.
 
 use archive::{Result, inventory::Usability};
 use bytes::Bytes;

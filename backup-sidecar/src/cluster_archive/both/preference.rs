@@ -61,9 +61,8 @@ pub(super) fn merge_backups(first: Catalog, copied: Result<Catalog>) -> Result<V
     Ok(newest_first(rows, |row| &row.backup))
 }
 
-/// Merges the change logs of both stores. Each run (an unbroken recording of changes) gets the pieces (stored objects)
-/// of both. If both stores have the run's description, `info`, the copy's is used, because the first store may have
-/// been overwritten.
+/// Merges the change logs of both stores. Each run gets the pieces of both. If both stores have the run's description,
+/// `info`, the copy's is used, because the first store may have been overwritten.
 pub(super) fn merge_runs(first: Vec<Run>, copied: Vec<Run>) -> Vec<Run> {
     let mut all: BTreeMap<_, _> = first.into_iter().map(|run| (run.id, run)).collect();
     for Run { id, info, pieces } in copied {

@@ -1,5 +1,5 @@
-//! Finds what a command reads from the copy (the second store) although the first store has it too: the backups that
-//! are damaged in the first store, and the pieces (stored objects) of the change log that are recorded as damaged there.
+//! Finds what a command reads from the copy although the first store has it too: the backups that are damaged in the
+//! first store, and the pieces of the change log that are recorded as damaged there.
 //!
 //! No database is downloaded for this. Damage shows in a manifest, in a size, or in the record that a verification has
 //! left in the store.
@@ -25,7 +25,6 @@ use super::preference::{empty_if_gone, is_better};
 pub(crate) struct Substitutes {
     /// The backups, by their folders.
     by_key: BTreeMap<Key, Substitute>,
-    /// The pieces, each with its archive.
     pieces: BTreeSet<(ArchivePath, Step)>,
 }
 

@@ -1,7 +1,6 @@
 //! Reads the last changes of the stored change log, as the positions from which etcd can be asked to resend them.
 //!
-//! A [`Position`] is a revision with a hash of all changes up to it. A [`Step`] names a piece and its run. The *tip* is
-//! the last piece with changes.
+//! The *tip* is the last piece with changes.
 
 use std::collections::VecDeque;
 

@@ -1,7 +1,7 @@
 //! Asks etcd to resend the last changes of the change log, and compares them with the log.
 //!
-//! A [`Position`] is a revision with a hash of all changes up to it. So etcd has made the same changes if they lead from
-//! one of the log's positions to its end.
+//! A [`Position`] has a hash of all changes up to its revision, so etcd has made the same changes if they lead from one
+//! of the log's positions to its end.
 //!
 //! After a compaction at revision N, etcd can still be read at N and watched from N. That is *the compacted revision*.
 

@@ -1,4 +1,4 @@
-//! Asks whether an earlier etcd still runs, after a new etcd (the *newcomer*) was backed up under the same name.
+//! Asks whether an earlier etcd still runs, after a new etcd was backed up under the same name.
 //!
 //! A member that does not answer counts as stopped, because a disaster looks the same.
 

@@ -50,7 +50,6 @@ pub(crate) enum Act {
     Store(Duration),
     /// Finds no change.
     Unchanged,
-    /// Fails.
     Fail(BackupError),
     /// Never ends and makes no progress.
     Hang,
@@ -331,7 +330,6 @@ impl World {
         })
     }
 
-    /// Lets time pass.
     pub(crate) async fn pass(&self, time: Duration) {
         tokio::time::sleep(time).await;
     }

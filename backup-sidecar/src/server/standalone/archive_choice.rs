@@ -1,4 +1,4 @@
-//! Waits for etcd and the store, and chooses the *archive*: the folder, named by a UID, that gets the backups.
+//! Waits for etcd and the store, and chooses the archive that gets the backups.
 
 use std::sync::Arc;
 use std::time::Duration;

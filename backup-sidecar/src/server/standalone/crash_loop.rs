@@ -1,5 +1,4 @@
-//! Reports a service that keeps crashing before it has backed up a change of etcd's users or of the *attached files*,
-//! which the user stores with each backup, for example by `--attach`.
+//! Reports a service that keeps crashing before it has backed up a change of etcd's users or of the attachments.
 //!
 //! Such a change is normally reported if no backup has it after some minutes. But a new process gets time for its
 //! backup, so a process that dies during each backup would never report it. Each of those attempts has left a folder in
@@ -38,7 +37,6 @@ pub(super) async fn watch(shared: &SharedState, clock: Clock) -> Infallible {
         let evidence = status.protection.and_then(|it| it.evidence).unwrap_or_default();
         // Each field says since when the newest backup has lacked such a change. The older change counts.
         let changed = evidence.users_changed.into_iter().chain(evidence.files_changed).min();
-        // The start of the backup with the highest revision, among those that are readable and not known to be damaged.
         let newest = shared.newest_good().map(|backup| backup.id.start());
         // Attempts count from the change or from that backup, whichever is later, because the list of attempts also
         // has the finished backups. Any attempt after that counts as a crash, even one that stored an unusable backup.
@@ -60,7 +58,6 @@ pub(super) async fn watch(shared: &SharedState, clock: Clock) -> Infallible {
         }
         match problem {
             Some(problem) => {
-                // `breaks` records the check as failed, and `holds` records it as passed.
                 let is_new_problem = shared.checks.breaks(Subject::Restarts, &problem);
                 if is_new_problem {
                     tracing::warn!(reason = problem.reason, "{problem}");

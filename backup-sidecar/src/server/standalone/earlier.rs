@@ -1,8 +1,7 @@
 //! Applies retention to the archives that `serve --standalone` no longer writes.
 //!
-//! An *archive* is the folder of one UID, with its backups and its change log, which consists of *runs* of *pieces*.
 //! After a restore the service moves to a new archive, the *current* one. The old one is *retired*, and holds the
-//! writes that the restore undid. The *first store* gets the backups, and the *copy* mirrors them.
+//! writes that the restore undid.
 //!
 //! The service puts a marker into each archive that it writes. A marked archive is retired by the first marker that
 //! another archive gets after this one's last write. So an archive that only the commands `follow` or `once` have
@@ -84,7 +83,6 @@ impl RetiredArchives {
         keep: Option<SignedDuration>,
         now: Timestamp,
     ) -> Result<Self> {
-        // `keyed` is the store together with its encryption keys, if there are any.
         let store = first.keyed();
         let mut marked = BTreeMap::new();
         // The service only uses UIDs that are derived from etcd's cluster ID, which have this prefix.
@@ -137,7 +135,6 @@ impl RetiredArchives {
         inventory: &Inventory,
         mut rules: Rules,
     ) -> Result<()> {
-        // A good backup is readable, and has no known damage.
         let has_current_backup =
             inventory.backups_of(current.path()).any(|backup| backup.is_good());
         // Reading the store's clock needs a write, so first check whether anything has expired by the local time, which
@@ -155,7 +152,6 @@ impl RetiredArchives {
             log.delete(store, archive).await?;
             tracing::info!(%archive, "the change log from before a restore has expired");
         }
-        // Deletes the backups that the decision does not keep.
         let pruned = carry_out(store, inventory, &decision, rules.store_time).await?;
         pruned.failed.into_iter().next().map_or(Ok(()), |(_, error)| Err(error))
     }

@@ -1,7 +1,6 @@
 //! Polls etcd to report its state, and to notice that it was restored or replaced.
 //!
-//! Its backups may then belong into another *archive*, the folder of one UID. The *change log*, which stores etcd's
-//! writes between backups, notices most restores too, but it is optional.
+//! Its backups may then belong into another archive. The change log notices most restores too, but it is optional.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Watches the *attachments*, the files from `--attach` that are stored with each backup.
+//! Watches the attachments, the files from `--attach`.
 //!
 //! If etcd belongs to a Kubernetes that encrypts Secrets at rest, they can be read after a restore only with the API
 //! server's encryption configuration. So this module also checks that this file is attached and can decrypt a sample.
@@ -75,7 +75,7 @@ pub(super) async fn watch(
 /// Takes a backup at shutdown if a file has changed. Otherwise a restore would combine the latest data, from the change
 /// log, with the old file.
 pub(super) async fn store_changes(backup: &EtcdBackup, cluster: ClusterId, shared: &SharedState) {
-    // Without a good backup, one that is neither damaged nor unreadable, there is no old file that a restore could use.
+    // Without a good backup, there is no old file that a restore could use.
     let Some((newest, archive)) = shared.newest_good().zip(shared.archive.get()) else { return };
     let files = backup.attachments.read().await;
     // A change of the encryption key counts as a difference too. A file that only the backup has does not, because a
@@ -150,7 +150,6 @@ fn why_unreadable(keys: &AtRest, secret: &KeyValue) -> Option<String> {
 /// or the read fails for any reason.
 async fn first_secrets(options: &Options) -> Option<Vec<KeyValue>> {
     let any_cluster_id = None;
-    // `Window` is the HTTP/2 flow-control window of the connections.
     let members = options.members.find(any_cluster_id, Window::default()).await.ok()?;
     // `pages` makes linearizable reads, which a learner refuses.
     let member = members.iter().find(|member| !member.status.is_learner)?;

@@ -1,7 +1,7 @@
 //! Derives the problems in the status of `serve --standalone`.
 //!
 //! [`judge`] decides whether a recovery would work now, by the same rules as for the operator's Clusters. It returns
-//! each obstacle as a [`Gap`]. This module prepares its input. The *change log* stores etcd's writes between backups.
+//! each obstacle as a [`Gap`]. This module prepares its input.
 
 use std::time::Duration;
 

@@ -1,9 +1,8 @@
 //! Collects the status and the metrics of `serve --standalone`, for the health port.
 //!
-//! The process runs one *session* at a time, which backs up etcd into one *archive* (the folder of one UID). Its tasks
-//! report *checks*, one for each [`Subject`]. A check is unknown after `begin`, and then either holds or is broken. The
-//! status combines the checks with the scheduler's state. It lists an unknown check as pending, which can become a
-//! problem if the check stays unknown.
+//! A session's tasks report *checks*, one for each [`Subject`]. A check is unknown after `begin`, and then either holds
+//! or is broken. The status combines the checks with the scheduler's state. It lists an unknown check as pending, which
+//! can become a problem if the check stays unknown.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -47,8 +46,7 @@ struct Content {
     problem_metric: Family<Vec<(&'static str, String)>, Gauge>,
 }
 
-/// The restarts of the session after *provisional* backups, which could not tell which etcd came before them because
-/// etcd or a store did not answer.
+/// The restarts of the session after provisional backups.
 #[derive(Clone, Copy)]
 struct Retries {
     last: Instant,
@@ -113,8 +111,8 @@ impl Reporter {
     ) {
         let mut content = self.lock();
         content.health = health(registry, metrics, &content.problem_metric);
-        // These check that etcd has the earlier etcd's data, that the newest backup has the current attachments (files
-        // and Secrets that are stored with it), and that Kubernetes could decrypt its restored Secrets.
+        // These check that etcd has the earlier etcd's data, that the newest backup has the current attachments, and
+        // that Kubernetes could decrypt its restored Secrets.
         for subject in [Subject::Succession, Subject::Attachments, Subject::AtRest] {
             content.checks.begin(subject);
         }

@@ -1,8 +1,7 @@
 //! Takes the scheduler's backups, with the precautions that an etcd without an operator needs.
 //!
-//! Such an etcd can be restored or replaced at any time, which begins a new *history*. A runner serves one *session*:
-//! the time in which backups go into one *archive*, the folder of one UID. The *change log* stores etcd's writes
-//! between backups, and *follows* etcd once it has checked that etcd continues what is stored.
+//! Such an etcd can be restored or replaced at any time, which begins a new history. A runner serves one session. The
+//! change log *follows* etcd once it has checked that etcd continues what is stored.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,7 +43,7 @@ pub(super) struct Runner {
     /// Done once a job of this session has stored a backup, or has found etcd unchanged. The checks of the other
     /// archives wait for this, and so do the backups that a changed attachment triggers.
     pub(super) first_success: Latch,
-    /// Wakes the task for the *review*, which checks whether this etcd has the data of the earlier histories.
+    /// Wakes the task for the review; see `lineage::succession`.
     pub(super) review_due: Arc<Notify>,
     pub(super) stop: CancellationToken,
 }

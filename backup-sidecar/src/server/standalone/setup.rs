@@ -1,7 +1,7 @@
 //! Checks the setup of `serve --standalone` for mistakes that would spoil a recovery:
 //!
 //! - The key file differs from the encryption keys that the process uses.
-//! - The *copy*, a second store for the backups, is missing or overlaps the first store.
+//! - The copy is missing or overlaps the first store.
 //! - etcd has keys in its v2 API, which snapshots do not include.
 //!
 //! The results go into the status as *evidence*, from which [`super::problems`] derives the problems.
@@ -57,7 +57,6 @@ async fn has_v2_keys(options: &Options) -> Option<bool> {
     }
     let mut discovered = options.members.clone();
     let any_cluster_id = None;
-    // `find` returns the members that answer. `Window` is the HTTP/2 window of the connections to them.
     discovered.endpoints = discovered
         .find(any_cluster_id, Window::default())
         .await

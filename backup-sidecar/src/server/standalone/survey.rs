@@ -1,11 +1,8 @@
-//! Checks and maintains the other archives with the cluster's name, in repeated *rounds*.
+//! Checks and maintains the other archives with the cluster's name, in repeated rounds.
 //!
-//! An *archive* is the folder with the backups of one UID, and a *session* writes one archive in the *first* store and
-//! in its optional *copy*. The other archives were *retired* after a restore, or belong to other clusters.
+//! Those were retired after a restore (see [`super::earlier`]), or belong to other clusters.
 //!
-//! A *history* is one etcd for as long as its revisions continue. An earlier history is *unsettled* while the present
-//! etcd is not known to have its data. A [`Review`] compares the two, and stores its verdict as a *marker* object. A
-//! backup is *provisional* if it could not tell which histories came before, because etcd or a store did not answer.
+//! A [`Review`] checks whether the present etcd has the data of the earlier histories.
 
 use std::slice;
 use std::sync::Arc;
@@ -155,7 +152,6 @@ impl<'a> Survey<'a> {
                        time; check the connection to the stores";
         let has_just_retried = self.reporter.is_retry_paused();
         if is_provisional && !has_just_retried {
-            // `begin` sets the check's result to unknown.
             return self.reporter.checks().begin(Subject::Predecessor);
         }
         self.reporter.report(

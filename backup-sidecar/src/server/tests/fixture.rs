@@ -35,7 +35,6 @@ pub(super) const CHECK_INTERVAL: Duration = Duration::ZERO;
 /// The name of the client that is served.
 pub(super) const CLIENT: &str = "kv-backup-client.shop.svc";
 
-/// A certificate authority (CA).
 pub(super) struct Authority(CertifiedIssuer<'static, KeyPair>);
 
 /// A certificate and its key in PEM.

@@ -104,7 +104,6 @@ fn joiner(cluster: &ValidatedCluster, number: u32) -> Pod {
     member_pod(cluster, number, &start, "init")
 }
 
-/// The values of a flag, in all containers.
 fn values<'a>(pod: &'a Pod, flag: &str) -> Vec<&'a str> {
     let spec = pod.spec.as_ref().unwrap();
     let containers = spec.containers.iter().chain(spec.init_containers.iter().flatten());

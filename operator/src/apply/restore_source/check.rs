@@ -1,9 +1,7 @@
-//! Selects and verifies the data that an `EtcdRestore` (the *request*) asks for, before the running cluster is
-//! touched.
+//! Selects and verifies the data that an `EtcdRestore` asks for, before the running cluster is touched.
 //!
-//! The cluster's backup sidecar reads all of the data: a backup, and the *change log* (the stored stream of etcd's
-//! writes) up to the target. *External* data, from another cluster or location, is read by the *restore server*, a
-//! temporary sidecar.
+//! The cluster's backup sidecar reads all of the data: a backup, and the change log up to the target. External data is
+//! read by the restore server.
 
 use std::sync::Arc;
 
@@ -94,7 +92,6 @@ pub async fn check(
     now: Timestamp,
 ) -> Result<SelectedData, CheckError> {
     let is_new = in_place::age(request, now) < GRACE_PERIOD;
-    // The query says which store and which data the request means.
     let query = query(cluster, request, ctx)
         .map_err(|why| if is_new { CheckError::Waiting(why) } else { CheckError::Refused(why) })?;
     refuse_future(request, query.target)?;
@@ -154,7 +151,6 @@ pub async fn check(
     }
     let backup = reference(stored);
     pins::pin(&server, &backup).await.map_err(CheckError::Waiting)?;
-    // Warn of differences between this cluster and the one that was backed up.
     let mut warnings = differences::warnings(cluster, &selected, Intent::Restore);
     warnings.extend(selected.warning.clone());
     let message = differences::with_warnings(checked.message, &warnings);

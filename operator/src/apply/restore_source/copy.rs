@@ -1,8 +1,8 @@
 //! Prepares the copy of a running etcd, the *source*, into a new cluster (`spec.adopt.mode: Copy`).
 //!
-//! The *restore server*, a temporary backup sidecar, takes one backup of the source, and the new cluster restores it.
-//! With `spec.adopt.freeze`, the source is first *frozen*: an etcd alarm makes it refuse writes, so that the copy
-//! misses none. The Cluster's status records the freeze, with the `spec.adopt` that asked for it.
+//! The restore server takes one backup of the source, and the new cluster restores it. With `spec.adopt.freeze`, the
+//! source is first *frozen*: an etcd alarm makes it refuse writes, so that the copy misses none. The Cluster's status
+//! records the freeze, with the `spec.adopt` that asked for it.
 //!
 //! `spec.copied()` is `spec.adopt` in this mode, and `current.copied` is what this reconcile has learned from the
 //! source. `frozen(cluster)` is the freeze that the status records.

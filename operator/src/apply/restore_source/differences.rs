@@ -22,9 +22,9 @@ pub(super) enum Intent {
     Restore,
 }
 
-/// Returns all findings for the backup that a rebuild would restore, or none if no backup is selected. The survey is
-/// the sidecar's report on the stores. It also says whether that backup is encrypted, and which Secrets are saved with
-/// the backup. A saved Secret is stored as files, its *attachments*.
+/// Returns all findings for the backup that a rebuild would restore, or none if no backup is selected. The survey says
+/// whether that backup is encrypted, and which Secrets are saved with the backup. A saved Secret is stored as
+/// attachments.
 pub(super) fn findings_for_survey(cluster: &Cluster, survey: &Survey) -> Vec<Finding> {
     let Selection::Found(selected) = &survey.selection else { return Vec::new() };
     let is_saved = |secret: &SavedSecret| {

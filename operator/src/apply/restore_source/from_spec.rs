@@ -1,13 +1,11 @@
-//! Selects the backup that a Cluster's spec names, and *pins* it, which keeps retention from deleting it.
+//! Selects the backup that a Cluster's spec names, and pins it.
 //!
-//! The *restore server* is a temporary backup sidecar that reads backups for one restore. It is asked in one of three
-//! ways:
+//! The restore server is asked in one of three ways:
 //!
 //! - Normally it selects what `spec.restore` names, or the backup that it took of a running etcd for `spec.adopt`.
-//! - In a *rebuild* (`spec.restore.ifNoBackup` is set), it reports all that the stores hold under the cluster's name,
-//!   and [`start`] decides whether to restore, to wait or to start empty.
-//! - In a *repeat*, the cluster has lost everything before its first backup. It gets the same data as in its
-//!   *origin*, the restore that created it.
+//! - In a rebuild (`spec.restore.ifNoBackup` is set), it reports all that the stores hold under the cluster's name, and
+//!   [`start`] decides whether to restore, to wait or to start empty.
+//! - In a repeat, it selects the same data as in the restore that created the cluster.
 
 use api::cluster::Cluster;
 use api::selection::Purpose;

@@ -1,9 +1,7 @@
-//! Finds the data of a restore *in place*, which replaces the data of a running cluster. An `EtcdRestore` *requests*
-//! it.
+//! Finds the data of a restore in place.
 //!
 //! The data is selected and checked before the cluster is touched, and then recorded in the Cluster's
-//! `status.inPlaceRestores`. It is *external* if it is from another cluster or location. A temporary backup sidecar,
-//! the *restore server*, then reads it in place of the cluster's own sidecar.
+//! `status.inPlaceRestores`.
 
 use api::cluster::Cluster;
 use api::v1beta1::{Backup, EtcdRestore, InPlaceRestoreStatus};

@@ -1,20 +1,20 @@
 //! Finds the data for each restore that does not simply use the cluster's newest backup.
 //!
-//! - A new cluster gets the data that `spec.restore` names, or a *copy* of a running etcd (`spec.adopt.mode: Copy`).
-//! - A restore *in place* gives a running cluster the data that an `EtcdRestore` names.
-//! - A *repeat* restores such data again, if the cluster loses everything before its first backup since that restore.
+//! - A new cluster gets the data that `spec.restore` names, or a copy of a running etcd (`spec.adopt.mode: Copy`).
+//! - A restore in place gives a running cluster the data that an `EtcdRestore` names.
+//! - A *repeat* restores such data again, if the cluster loses everything before its first backup since that restore,
+//!   which is its *origin*.
 //!
-//! The operator opens no store. It reads another cluster's backups through the *restore server*, a temporary backup
-//! sidecar:
+//! The operator opens no store. It reads another cluster's backups through the restore server:
 //!
 //! ```text
 //! spec.restore ──> query ──> restore server ──> its selection ──> RestoreSource
 //!                                └── the first member's restore-init downloads the backup from it
 //! ```
 //!
-//! The planner then *records* the backup in `status.restore`, and later reconciles keep to that backup. It is
-//! *pinned* meanwhile, which keeps retention from deleting it. `renew_pin` renews the pin of a backup that the spec has
-//! selected, and `needed_backup::pin` that of one of the cluster's own backups.
+//! The planner then records the backup in `status.restore`, and later reconciles keep to that backup. It is pinned
+//! meanwhile. `renew_pin` renews the pin of a backup that the spec has selected, and `needed_backup::pin` that of one
+//! of the cluster's own backups.
 
 pub mod check;
 mod copy;
@@ -91,9 +91,8 @@ async fn for_new_cluster(
     history: &mut History,
 ) -> (RestoreSource, Option<SelectedBackup>) {
     // The recorded backup can be replaced only until clients reach the cluster. A copy must be taken again if its
-    // source should be frozen (made to refuse writes) but is not, for example because a person has cleared the freeze:
-    // the source may have changed since. The same applies if the restore server's pod was replaced, because only that
-    // pod held the copy.
+    // source should be frozen but is not, for example because a person has cleared the freeze: the source may have
+    // changed since. The same applies if the restore server's pod was replaced, because only that pod held the copy.
     let must_select_again = !current.observed.has_served()
         && (spec_asks_for_other_data(&current.cluster, &ctx.memory.defaults)
             || copy::freeze_change(current) == Some(FreezeChange::Freeze)
@@ -106,7 +105,6 @@ async fn for_new_cluster(
         return (RestoreSource::ToFreeze(change == FreezeChange::Freeze), None);
     }
     let spec = &current.cluster.spec;
-    // `copied` is `spec.adopt` if its mode is `Copy`.
     let names_data = spec.restore.is_some() || spec.copied().is_some();
     // `starts_empty`: the status records that `ifNoBackup` has decided on an empty start for this spec.
     if !names_data || if_no_backup::starts_empty(&current.cluster) {

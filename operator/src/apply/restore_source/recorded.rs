@@ -1,10 +1,8 @@
 //! Looks after the backup that `status.restore` has recorded, until the first member has restored it.
 //!
-//! The backup stays *pinned*: a pin keeps retention from deleting it for a day, and a member may wait longer for a
-//! node. A backup must be selected again if the spec has changed, or if the recorded one was a temporary snapshot of a
-//! running etcd and is gone.
-//!
-//! The *restore server* is a temporary backup sidecar that reads backups for one restore.
+//! The backup's pin is renewed, because it lasts for a day, and a member may wait longer for a node. A backup must be
+//! selected again if the spec has changed, or if the recorded one was a temporary snapshot of a running etcd and is
+//! gone.
 
 use api::cluster::Cluster;
 use api::v1beta1::RestoreCause;

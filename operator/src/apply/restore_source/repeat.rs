@@ -1,8 +1,7 @@
 //! Selects the data that a cluster was created from, after it has lost everything before its own first backup.
 //!
-//! The cluster that was backed up may have newer backups by now. They are not used, because this cluster never had
-//! that data. The data is a backup and, optionally, part of the *change log*: the stored stream of etcd's writes
-//! after it.
+//! The cluster that was backed up may have newer backups by now. They are not used, because this cluster never had that
+//! data. The data is a backup and, optionally, part of the change log after it.
 
 use api::selection::Purpose;
 use api::v1beta1::LastRestoreStatus;

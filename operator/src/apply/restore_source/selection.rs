@@ -1,9 +1,8 @@
 //! Asks a backup sidecar which data a [`BackupQuery`] selects, and words the answer for the status.
 //!
-//! A query comes from `spec.restore` or from an `EtcdRestore`. It names a backup by its ID, or a *target*: a
-//! revision, a time or the latest data. The answer is a backup. It also has a [`RestorePoint`], the exact revision at
-//! which the restore ends, if the sidecar has looked the target up in the backups and the *change log* (the stored
-//! stream of etcd's writes). [`Selector`] has the rules.
+//! A query comes from `spec.restore` or from an `EtcdRestore`. It names a backup by its ID, or a *target*: a revision,
+//! a time or the latest data. The answer is a backup. It also has a [`RestorePoint`], the exact revision at which the
+//! restore ends, if the sidecar has looked the target up in the backups and the change log. [`Selector`] has the rules.
 
 #[cfg(test)]
 pub mod tests;

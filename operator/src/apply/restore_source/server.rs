@@ -1,8 +1,7 @@
 //! Decides when a cluster needs the restore server, and connects to it.
 //!
-//! The *restore server* is a temporary backup sidecar for data that the cluster's own sidecar cannot serve: another
-//! cluster's backups, or the copy of a running etcd. It runs in the cluster's namespace and serves only this cluster.
-//! It is configured from a [`BackupQuery`], which comes from an `EtcdRestore` or from the Cluster's spec.
+//! The server runs in the cluster's namespace and serves only this cluster. It is configured from a [`BackupQuery`],
+//! which comes from an `EtcdRestore` or from the Cluster's spec.
 
 use std::sync::Arc;
 

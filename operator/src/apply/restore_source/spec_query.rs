@@ -1,7 +1,7 @@
 //! Turns a Cluster's spec into a [`BackupQuery`], which says where the backups are and which one to restore.
 //!
-//! In a query, `place` has the store, an optional second store (the *copy*) and the Secret with the encryption key.
-//! `claim` names the PVC if the first store is a volume.
+//! In a query, `place` has the store, its optional copy and the Secret with the encryption key. `claim` names the PVC
+//! if the first store is a volume.
 
 use crate::apply::restore_source::volume::lacks_volume;
 use crate::apply::restore_source::{copy, in_place, start};

@@ -1,9 +1,8 @@
 //! Carries out `spec.restore.ifNoBackup`, with which one manifest both creates a cluster and rebuilds it after a
 //! loss.
 //!
-//! This module gathers the facts, and [`decision`] decides whether the new cluster restores, starts empty or waits.
-//! The main fact is the *survey*: a report on all that the stores hold under the cluster's name. It comes from the
-//! *restore server*, a temporary backup sidecar.
+//! This module gathers the facts, and [`decision`] decides whether the new cluster restores, starts empty or waits. The
+//! main fact is the restore server's survey of the stores.
 //!
 //! The planner sees a restore that waits, until it gets a backup or the status records an empty start.
 

@@ -1,7 +1,6 @@
 //! Detects that the PVC with the backups to restore is missing, and tells the user what to do.
 //!
-//! The *restore server* is a temporary backup sidecar that reads backups for one restore. Its pod mounts that PVC,
-//! and would stay pending for ever without it.
+//! The restore server's pod mounts that PVC, and would stay pending for ever without it.
 
 use api::labels;
 use api::v1beta1::RestoreLocation;

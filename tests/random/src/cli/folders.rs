@@ -19,7 +19,6 @@ pub fn files(folder: &Path) -> Vec<String> {
     found
 }
 
-/// Removes a folder if it exists.
 pub fn remove(folder: &Path) -> Result<()> {
     match fs::remove_dir_all(folder) {
         Err(error) if error.kind() != ErrorKind::NotFound => Err(error.into()),

@@ -1,13 +1,10 @@
 //! Decides whether a new cluster with `spec.restore.ifNoBackup` restores, starts empty or waits. Makes no calls.
 //!
 //! The new cluster may replace a lost one of the same name, the *source*. It must not silently start with less data
-//! than exists, or beside a source that is still running.
+//! than exists, or beside a source that is still running. Data without a manifest cannot be selected.
 //!
-//! - The [`Survey`] reports what the stores hold under the name, for each cluster UID, and which backup would be
-//!   restored.
-//! - A backup's *manifest* is the file that completes it. Data without a manifest cannot be selected.
-//! - The user *confirms* something by setting an annotation to this Cluster's UID, and makes a *choice* of data with
-//!   the annotation [`RESTORE_FROM`].
+//! The user *confirms* something by setting an annotation to this Cluster's UID, and makes a *choice* of data with the
+//! annotation [`RESTORE_FROM`].
 
 mod advice;
 mod waits;

@@ -1,8 +1,7 @@
-//! Tells from the stores whether the cluster that a new one replaces, the *source*, is still running. Makes no calls.
+//! Tells from the stores whether the cluster that a new one replaces is still running. Makes no calls.
 //!
-//! The [`Survey`] reports what the stores hold under the cluster's name, for each UID. A running cluster with a *change
-//! log* writes to the store at least every minute. Its *silence* is the time since the last such write. After
-//! [`STOPPED_AFTER`] it counts as stopped.
+//! A running cluster with a change log writes to the store at least every minute. Its *silence* is the time since the
+//! last such write. After [`STOPPED_AFTER`] it counts as stopped.
 
 use api::current::StartRecord;
 use api::internal::survey::{STOPPED_AFTER, Survey};

@@ -1,7 +1,4 @@
 //! The reasons for which a restore does not begin although its backup is selected.
-//!
-//! The *source* is the earlier cluster of the same name, whose data is restored. The user *confirms* something by
-//! setting an annotation to this Cluster's UID.
 
 use api::annotations::{ALLOW_PLAIN_CLIENTS, SOURCE_STOPPED};
 use api::internal::rebuild::{Finding, SecretSource};
