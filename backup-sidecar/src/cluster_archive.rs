@@ -83,7 +83,7 @@ pub(crate) struct Listing {
 }
 
 impl Listing {
-    /// Returns this cluster's newest backup that is neither damaged nor unreadable.
+    /// Returns this cluster's newest good backup.
     pub(crate) fn newest_good(&self) -> Option<&Arc<Backup>> {
         // This is the same test as `is_good`, because `damaged` also holds the reason why a backup is unreadable.
         self.own.iter().find(|backup| backup.stored.damaged.is_none())

@@ -28,7 +28,7 @@ impl NewBackup<'_> {
         let fingerprints = Box::pin(self.fingerprints()).await;
         let follows = match before {
             Some(before) => {
-                // `self.copy` is the optional second store. Its backups of other UIDs count as already stored too.
+                // The copy's backups of other UIDs count as already stored too.
                 let follows = earlier::follows(self.archive, before, self.copy, &lineage);
                 Field::Valid(Box::pin(follows).await)
             }

@@ -1,4 +1,4 @@
-//! The sidecar's access to the copy, the optional second store that gets all backups.
+//! The sidecar's access to the copy.
 //!
 //! The copy may be slow or down, and that must not hold up requests. So it is opened in the background, and its last
 //! list of backups is remembered.

@@ -102,8 +102,8 @@ pub(super) async fn until_replaced(
         }
         for _ in 0..READS {
             // Read this before etcd's state, or a backup that finishes in between would make etcd seem to have gone
-            // back. `recent_backup` is the archive's newest backup that is neither damaged nor unreadable. Without one
-            // the revision is 0, which etcd cannot be behind.
+            // back. `recent_backup` is the archive's newest good backup. Without one the revision is 0, which etcd
+            // cannot be behind.
             let backup_revision = shared.status.current().recent_backup.map_or(0, |it| it.revision);
             let Ok(present) = read(&member).await else {
                 outages.is_backup_due = true;

@@ -252,7 +252,7 @@ fn is_confirmed(status: &StandaloneStatus) -> bool {
     // `keys` names the keys in the key file and the missing ones. It is empty until the store has been listed.
     let are_keys_known = !status.encrypted || !protection.keys.is_empty();
     let has_keys = status.problems.iter().all(|problem| problem.reason != KEY_MISSING);
-    // `recent_backup` is the newest backup that is neither damaged nor unreadable, however old it is.
+    // `recent_backup` is the newest good backup, however old it is.
     status.sidecar.recent_backup.is_some() && is_copied && are_keys_known && has_keys
 }
 
