@@ -5,19 +5,14 @@
 //!
 //! # Terms
 //!
-//! The [`archive`] crate defines the terms for what is stored, such as archive, manifest, run, piece and pin.
+//! The [`archive`] crate defines the terms for what is stored, such as archive, copy, history, run and piece.
 //!
-//! - The *first store* gets the backups and the change log. The *copy* is an optional second store that mirrors it.
 //! - An archive's UID is that of a Cluster, is chosen by the user, or is *derived* from etcd's cluster ID.
-//! - Within an archive, the *newest* backup has the highest revision, and then the latest start. Backups of different
-//!   archives are ordered as their manifests record, and otherwise by time.
+//! - Backups of different archives are ordered as their manifests record, and otherwise by time.
 //! - A *good* backup is readable, and has no known damage.
-//! - A *history* is one etcd for as long as its revisions continue. A restore or a loss of data begins a new one.
 //! - A backup is *provisional* if it could not tell what came before it, because etcd or a store did not answer.
 //! - An *order* is a request for a backup outside the schedule. It comes from the operator, a user, or the change log,
 //!   which needs a backup to start from.
-//! - The *key file* has the keys that encrypt the backups. Each backup can carry that file, encrypted for an *escrow
-//!   key* that the user keeps elsewhere.
 
 mod backup;
 mod change_log;

@@ -1,7 +1,7 @@
 //! Reads the attachments, and decides when a change in them needs a new backup.
 //!
-//! Attachments are small files that are stored encrypted beside a backup: those from `--attach`, the cluster's Secrets,
-//! and the Cluster's spec. [`Files`] has their present content, and [`Attached`] is a manifest's list of them.
+//! They are the files from `--attach`, the cluster's Secrets, and the Cluster's spec. [`Files`] has their present
+//! content, and [`Attached`] is a manifest's list of them.
 
 use std::fs::{self, File};
 use std::io::{self, Read};

@@ -1,12 +1,10 @@
 //! Detects that etcd was emptied or replaced, by comparing some of its keys with the previous backup's manifest.
 //!
 //! If etcd continues a backup, that backup has each key that was created up to its revision. A key that breaks this
-//! rule is a *contradiction*. To test the rule, a manifest stores [`Fingerprints`]: hashes of a few keys with their
-//! values, and of many more with only their name and create revision (their *creation*).
+//! rule is a *contradiction*. To test the rule, a manifest stores [`Fingerprints`].
 //!
-//! A [`KeySample`] has all keys whose pseudo-random rank is below its *limit*, so two backups of one etcd sample mostly
-//! the same keys. Fingerprints *cover* a key if its rank is below their limit. Values and creations each have their own
-//! limit: `cover_value` tells whether a key's value can be checked, and `cover_name` whether at least its creation can.
+//! A [`KeySample`] selects keys by the same rank, so two backups of one etcd sample mostly the same keys. A key is
+//! *covered* if the fingerprints can check it.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;

@@ -72,7 +72,6 @@ impl LastChanges {
 /// All pieces that lead up to `tip` without a gap, last first, each with its stored size.
 pub(crate) fn pieces_before(tip: Step, runs: &[Run]) -> Vec<(Step, u64)> {
     let (mut found, mut first_revision) = (Vec::new(), tip.piece.first);
-    // An *origin* is the first of several runs that continue each other's hashes.
     let origin = log::origin(runs, tip.run);
     let linked = runs.iter().rev().filter(|run| log::origin(runs, run.id) == origin);
     let pieces = linked.flat_map(|run| run.pieces.iter().rev().map(|piece| (run.id, piece)));
