@@ -24,6 +24,7 @@ use self::site::{APPLY, Clients, MANUAL, Site};
 use crate::data::all_keys;
 use crate::forecast::forecasts;
 
+const RARE: &str = include_str!("../../../docs/rare.md");
 /// Words of the refusal of a source that has stored changes in the last three minutes.
 const RUNNING: &str = "may still be running";
 /// Makes `kubectl get` print the keys in their Secret.
@@ -168,7 +169,7 @@ async fn the_runbook_restores_a_backup_of_dfdbd306() -> Result<()> {
         let export =
             format!("etcd-backup-sidecar export {archive} --escrow-key escrow.txt --key-id {id}");
         site.refusal(&export, "has no saved spec").await?;
-        let steps = site.steps(MANUAL, "Backups without a spec")?;
+        let steps = site.steps(RARE, "Rebuild from backups without a spec")?;
         let steps = steps.replace("?region=", &format!("?endpoint={endpoint}&region="));
         let said = site.run(&steps.replace("e9beae56127359d8", id)).await?;
         let restore =
