@@ -1,4 +1,4 @@
-//! Checks that the runbook has an entry for every alert, and a remedy for every reason.
+//! Checks that the runbook has an entry for every alert, and that `docs/reasons.md` has a remedy for every reason.
 //!
 //! Reasons are strings in several crates, so they are read from the source.
 
@@ -10,6 +10,7 @@ use tests::localkube::workspace;
 use crate::links::files;
 
 const RUNBOOK: &str = include_str!("../../docs/runbook.md");
+const REASONS: &str = include_str!("../../docs/reasons.md");
 const REMEDY_TABLE: &str = "| Reason | What it means | What to do |";
 
 /// The code whose reasons reach a condition, an Event, an alert or the status of `serve --standalone`.
@@ -102,7 +103,7 @@ fn reasons(code: &[String]) -> BTreeSet<&str> {
 }
 
 fn reasons_with_a_remedy() -> BTreeSet<&'static str> {
-    let rows = between(RUNBOOK, REMEDY_TABLE, "\n\n").flat_map(|table| table.trim().lines());
+    let rows = between(REASONS, REMEDY_TABLE, "\n\n").flat_map(|table| table.trim().lines());
     let mut reasons = BTreeSet::new();
     for row in rows {
         let cells: Vec<_> = row.split('|').filter(|cell| !cell.trim().is_empty()).collect();
@@ -141,14 +142,14 @@ fn every_alert_links_to_an_entry_with_its_name_and_a_command() {
 }
 
 #[test]
-fn the_runbook_has_a_remedy_for_exactly_the_reasons_that_need_one() {
+fn the_manual_has_a_remedy_for_exactly_the_reasons_that_need_one() {
     let code = product_code();
     let harmless: BTreeSet<_> = NEED_NO_REMEDY.iter().flat_map(|names| names.split(' ')).collect();
     let needed = &reasons(&code) - &harmless;
     let documented = reasons_with_a_remedy();
 
     let missing = &needed - &documented;
-    assert!(missing.is_empty(), "add these to docs/runbook.md, or to NEED_NO_REMEDY: {missing:?}");
+    assert!(missing.is_empty(), "add these to docs/reasons.md, or to NEED_NO_REMEDY: {missing:?}");
     let unknown = &documented - &needed;
-    assert!(unknown.is_empty(), "remove these from docs/runbook.md, or update PLACES: {unknown:?}");
+    assert!(unknown.is_empty(), "remove these from docs/reasons.md, or update PLACES: {unknown:?}");
 }

@@ -49,14 +49,16 @@ scenarios!(backups, crash, members, quorum, space);
 
 #[test]
 fn every_block_of_commands_has_a_scenario() -> Result<()> {
-    let (page, outages) = (Page::read()?, Outages::read()?);
+    let outages = Outages::read()?;
+    let page = Page::read(&outages.repairs)?;
     ensure!(outages.scenarios.keys().eq(SCENARIOS), "outages.yaml has other scenarios");
     let steps = outages.scenarios.values().flat_map(|outage| &outage.steps);
     let pasted = steps.filter_map(|step| step.paste.as_ref());
     let covered: Vec<_> = pasted.map(|place| page.find(place)).collect::<Result<_>>()?;
     for (heading, file) in &outages.elsewhere {
         let code = read(&format!("tests/tests/scenarios/{file}"))?;
-        ensure!(code.contains(&format!("steps(RUNBOOK, {heading:?})")), "{file} lacks {heading}");
+        let source = if outages.repairs.contains(heading) { "RARE" } else { "RUNBOOK" };
+        ensure!(code.contains(&format!("steps({source}, {heading:?})")), "{file} lacks {heading}");
     }
     let missing: Vec<_> = page
         .blocks()
@@ -68,7 +70,7 @@ fn every_block_of_commands_has_a_scenario() -> Result<()> {
 
 /// A remedy that stands on two pages ends up differing between them.
 #[test]
-fn the_tables_of_reasons_leave_the_remedies_to_the_runbook() -> Result<()> {
+fn the_tables_of_the_status_page_have_no_remedies() -> Result<()> {
     let verbs =
         ["check", "correct", "create", "delete", "raise", "renew", "repair", "revert", "run"];
     let page = read("docs/status.md")?.to_lowercase().replace('[', "");
@@ -77,7 +79,7 @@ fn the_tables_of_reasons_leave_the_remedies_to_the_runbook() -> Result<()> {
         .flat_map(|row| row.split(['|', ';', '.', ',']))
         .filter(|clause| clause.split_whitespace().next().is_some_and(|word| verbs.contains(&word)))
         .collect();
-    ensure!(remedies.is_empty(), "move these from status.md to runbook.md: {remedies:#?}");
+    ensure!(remedies.is_empty(), "move these from status.md to reasons.md: {remedies:#?}");
     Ok(())
 }
 
@@ -87,7 +89,8 @@ fn read(path: &str) -> Result<String> {
 }
 
 async fn rehearse(name: &str, example: Example) -> Result<()> {
-    let (page, outages) = (Page::read()?, Outages::read()?);
+    let outages = Outages::read()?;
+    let page = Page::read(&outages.repairs)?;
     let outage = outages.scenarios.get(name).context("outages.yaml lacks this scenario")?;
     Sandbox::run(&format!("{name}-{example:?}").to_lowercase(), async |sandbox| {
         let mut bucket = Box::pin(create(sandbox, example, &outage.spec)).await?;

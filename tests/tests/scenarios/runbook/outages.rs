@@ -11,6 +11,8 @@ use super::page::{Page, Place};
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Outages {
+    /// The headings in `docs/rare.md` of the repairs that the runbook leads to.
+    pub(super) repairs: Vec<String>,
     /// Headings whose commands another scenario runs, with its file.
     pub(super) elsewhere: BTreeMap<String, String>,
     pub(super) scenarios: BTreeMap<String, Outage>,

@@ -1,4 +1,19 @@
 # How the runbook's commands are tested. outages.rs describes the fields, and checks.sh has the functions.
+repairs:
+  - A deletion hangs
+  - A volume holds other data
+  - Copy a member's database
+  - etcd has gone back
+  - Members added by hand
+  - Members have different data
+  - Members use an expired certificate
+  - Recover without a backup policy
+  - Split brain
+  - The backup volume is being deleted
+  - The backups were deleted
+  - The old members were deleted
+  - The status lists a removed voter
+
 elsewhere:
   If the zone had a majority: nodes/zone_loss.rs
   When the zone returns: nodes/zone_loss.rs
@@ -20,13 +35,13 @@ scenarios:
         prints: ["Conditions:", "[pod/etcd-operator-"]
       - paste: [Run etcdctl, endpoint status]
         prints: [kv-0000, kv-0001, kv-0002]
-      - paste: [Reasons, conditions]
+      - paste: [Reasons and Events, conditions]
         prints: [Available=True]
       - paste: [EtcdBackupUnknown, describe]
         prints: [kv-backup-sidecar-]
       - paste: [EtcdOperatorAbsent, leases]
         prints: [HOLDER]
-      - paste: [Changes are not being stored, BackupHealthy]
+      - paste: [Backups fail, BackupHealthy]
         prints: [backup]
       # Other scenarios share the nodes and the operator, so these only show what they would change.
       - paste: [A zone is down, delete pod]
@@ -61,7 +76,7 @@ scenarios:
         prints: [undeleted]
         until: manifests | grep -Ff deleted
 
-      # volumes/reverted.rs shows what these commands do to a store with two histories.
+      # volumes/reverted.rs shows what these commands do to a store with two timelines.
       - paste: [etcd has gone back, --name present]
         fill: {--backup present: --backup present --yes}
         until: equal "$(field .status.recoveries)" 1; has_greeting
@@ -84,13 +99,13 @@ scenarios:
           printf X | dd of="$wal" bs=1 conv=notrunc seek="$(grep -abo greeting "$wal" | head -1 | cut -d: -f1)"
           kubectl delete --now pod kv-0000
         until: test "$(kubectl get pod kv-0000 -o jsonpath='{.status.containerStatuses[0].restartCount}')" -ge 2
-      - paste: [The only member crashes, debug]
-      - paste: [The only member crashes, fetch]
+      - paste: [Copy a member's database, debug]
+      - paste: [Copy a member's database, fetch]
       - run: |
           root=$(! has_tls || echo ',"auth":{"rootSecret":"kv-root"}')
           echo "{\"apiVersion\":\"etcd.coreos.com/v1beta1\",\"kind\":\"Cluster\",\"metadata\":{\"name\":\"kv-new\"},\"spec\":$(field .spec)}" > copy.yaml
           kubectl patch --local -f copy.yaml --type=merge -o yaml -p "{\"spec\":{\"backup\":{\"pv\":{\"volumeSizeInMB\":64}}$root}}" > kv-new.yaml
-        paste: [The only member crashes, --from-file]
+        paste: [Copy a member's database, --from-file]
         fill: {snapshot.db: snapshot.db --yes}
         until: equal "$(kubectl etcd ctl kv-new -- get farewell h --print-value-only | xargs)" 'goodbye hello'
 
@@ -140,7 +155,7 @@ scenarios:
       - run: kubectl delete --now pvc/data-kv-0001 pod/kv-0001 pvc/data-kv-0002 pod/kv-0002
         paste: [Most nodes are dead, get nodes]
         prints: [kv-0000]
-      - paste: [Without a backup policy, snapshot save]
+      - paste: [Recover without a backup policy, snapshot save]
         until: etcd-backup-sidecar verify --file kv-0000.db; grep -q greeting kv-0000.db
       - run: |
           row=$(field '.status.memberStatuses[2]' | sed s/kv-0002/kv-0009/g)
@@ -176,21 +191,21 @@ scenarios:
           field .status.message | grep 'raise spec.etcd.quotaBackendBytes'
       - paste: [The database is full, usage]
         prints: [fill]
-      - paste: [The database is full, get pvc]
+      - paste: [A member's disk is full, volumeClaimTemplate]
+      - paste: [A member's disk is full, get pvc]
         prints: [data-kv-0000]
-      - paste: [The database is full, volumeClaimTemplate]
       # As in kind, these volumes cannot expand.
       - only: Readme
         until: reason_is StorageReady VolumeNotGrown
       - only: Readme
-        paste: [The database is full, delete pvc]
+        paste: [A member's disk is full, delete pvc]
         until: members_are kv-0001 kv-0002 kv-0003; kubectl get etcd kv | grep 3/3
       - only: Readme
-        paste: [The database is full, delete pvc]
+        paste: [A member's disk is full, delete pvc]
         fill: {kv-0000: kv-0001}
         until: members_are kv-0002 kv-0003 kv-0004; kubectl get etcd kv | grep 3/3
       - only: Readme
-        paste: [The database is full, delete pvc]
+        paste: [A member's disk is full, delete pvc]
         fill: {kv-0000: kv-0002}
         until: members_are kv-0003 kv-0004 kv-0005; kubectl get etcd kv | grep 3/3
       - paste: [The database is full, quotaBackendBytes]
@@ -199,3 +214,10 @@ scenarios:
           reason_is Degraded MembersHealthy
           head -c 1000000 /dev/zero | client put more
           has_greeting
+
+      - paste: [Backups fail, etcd backup]
+        until: reason_is BackupHealthy BackedUp
+      # This volume cannot expand either, so the step shows only that the change is accepted.
+      - only: Readme
+        paste: [The store is full, volumeSizeInMB]
+        until: equal "$(field .spec.backup.pv.volumeSizeInMB)" 20480
