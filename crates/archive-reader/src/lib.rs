@@ -13,6 +13,25 @@
 //! The crate prints nothing and reads no flags. It writes nothing into a store but pins, which keep retention away
 //! from a backup while it is read.
 //!
+//! # Terms
+//!
+//! The stored things, such as archives, runs, pieces and marks, are defined in [`archive`](archive#terms). This crate
+//! adds:
+//!
+//! - Data is *trusted* unless it is unsigned. It is *usable* (`is_good`) if it is also readable and not known to be
+//!   damaged. Only a usable backup is a sound base.
+//! - A *base* is a backup from which the change log is replayed.
+//! - A writer has *seen* as much of each archive as was stored when its backup began. The manifest records that, except
+//!   in earlier releases.
+//! - A cluster *inherits* the writes that it was restored with. The user *gives up* writes by declining them, as with
+//!   the annotations `decline-data` and `ignore-later-data`.
+//! - Clusters of one name are *concurrent* if they run at the same time.
+//! - An earlier history is *settled* if it was empty, if a restore has replaced it, or if the user has accepted its
+//!   loss. Until then users are warned, and it stays restorable.
+//!
+//! Other terms are defined by their types: the *held* data by [`Held`], *inexact* by [`RestorePlan::inexact`], and
+//! *newest* across archives by [`Catalog`].
+//!
 //! # Layers
 //!
 //! Each folder is a layer, and uses only those below it in this table. From `listing` upwards, each folder adds its

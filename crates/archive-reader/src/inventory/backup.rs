@@ -1,8 +1,8 @@
 //! Everything that is known about one backup without reading its data.
 //!
-//! The facts come from two sources. The *manifest* is the JSON object that describes the backup. The store's *listing*
-//! shows whether the data exists, and has the marks that were added later, such as the result of a verification. A
-//! backup that a sidecar lists over HTTP has only the facts in [`Backup::stored`].
+//! The facts come from its manifest and from the store's listing, which shows whether the data exists, and what was
+//! added later, such as the result of a verification. A backup that a sidecar lists over HTTP has only the facts in
+//! [`Backup::stored`].
 
 use api::sidecar::StoredBackup;
 use archive::{
@@ -121,7 +121,6 @@ impl Backup {
         let unreadable = Usability::of(error);
         let stored = StoredBackup {
             stored_size: listed.stored_size.unwrap_or_default(),
-            // `committed` is when the store received the manifest, by the store's clock.
             finish_time: listed.committed,
             verified: listed.verified,
             damaged: Some(error.to_string()),
@@ -193,7 +192,6 @@ impl Backup {
     /// Replaces the facts from the listing: known damage, the last verification, and whether it is marked to keep.
     /// Only for a backup from [`Self::new`], because it would erase the reason why a manifest cannot be read.
     pub(crate) fn with_listing(mut self, listed: Listed) -> Self {
-        // `flaw` describes the damage that the listing shows. It takes the size that the data should have.
         self.stored.damaged = listed.flaw(Some(self.stored.stored_size));
         self.stored.verified = listed.verified;
         self.stored.is_kept = listed.is_kept;

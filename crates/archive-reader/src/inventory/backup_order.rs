@@ -1,9 +1,8 @@
 //! Orders the backups of clusters that share a name, even if their clocks were wrong.
 //!
-//! Each cluster UID has its own folder, its *archive*. Within an archive the backup ID decides, which sorts by revision
-//! and then by start time. Between archives, revisions mean nothing. So each manifest records the newest backup that
-//! its writer has *seen* in each archive ([`Follows`]), and the new backup is later than all of those. Clocks decide
-//! only where these records leave a choice.
+//! Within an archive the backup ID decides, which sorts by revision and then by start time. Between archives, revisions
+//! mean nothing. So a backup is later than all that its writer has seen ([`Follows`]). Clocks decide only where these
+//! records leave a choice.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,6 @@
 //! The list of the selected clusters' backups, and the choice of the latest backup or of one by ID.
 //!
-//! An *archive* is the folder with the backups of one cluster UID. A backup's ID is unique only within its archive.
+//! A backup's ID is unique only within its archive.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,8 +11,8 @@ use crate::inventory::backup::{Backup, State};
 
 /// Backups, newest first.
 ///
-/// Within an archive, *newest* means the highest revision, and the time only breaks ties. Between archives, the
-/// manifests record which backup came first. Clocks decide only where those records leave a choice.
+/// Within an archive, that is the order of their IDs. Between archives, the manifests record which backup came first.
+/// Clocks decide only where those records leave a choice.
 #[derive(Clone, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub struct Catalog {

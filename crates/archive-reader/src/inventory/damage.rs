@@ -1,7 +1,4 @@
 //! Describes the damage that is known without reading any data, so that commands such as `prune` can warn of it.
-//!
-//! An *archive* holds the backups and the change log of one cluster UID. The log consists of *runs*, one for each time
-//! that its writer was started. A run has a description, `run.json`, and *pieces*, the objects with the changes.
 
 use archive::inventory::{Obstacle, Usability};
 
@@ -27,7 +24,6 @@ impl Inventory {
                 continue;
             }
             let log = format!("the change log of {archive} in {store}");
-            // `info_state` is the state of the run's `run.json`.
             for stored in
                 contents.runs.iter().filter(|stored| stored.info_state == Usability::Damaged)
             {

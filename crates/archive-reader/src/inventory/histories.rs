@@ -1,9 +1,7 @@
-//! Splits an *archive*, the backups and the change log of one cluster UID, into its histories.
+//! Splits an archive into its histories.
 //!
-//! A *history* is one etcd for as long as its revisions simply continue. A restore starts another history, in which the
-//! same revision may mean another change, so a backup may only be combined with the log of its own history.
-//!
-//! The log consists of *runs*, one for each time that its writer was started. *Pieces* are the objects of a run.
+//! After a restore the same revision may mean another change, so a backup may only be combined with the log of its own
+//! history.
 
 use std::collections::BTreeSet;
 
@@ -66,15 +64,13 @@ impl Inventory {
         if runs.is_empty() {
             return Vec::new();
         }
-        // A `snapshot` describes a backup to the timeline. A backup whose manifest cannot be read has none.
+        // A backup whose manifest cannot be read has no `snapshot`.
         let snapshots = self.backups_of(archive).filter_map(|backup| backup.snapshot()).collect();
-        // A `mark` only serves to find the revision at a given time.
         let logs = vec![Log { uid: archive.uid().to_owned(), runs, mark: None }];
         let history = |timeline: Timeline| {
             let ids: BTreeSet<_> = timeline.snapshots.iter().map(|snapshot| snapshot.id).collect();
             let backups = self.backups_of(archive).filter(|backup| ids.contains(&backup.id));
-            // A client *pins* a backup while it reads it. That only prevents deletion, and does not change what can be
-            // restored.
+            // A pin only prevents deletion, and does not change what can be restored.
             let bases = backups.map(|backup| backup.base_ignoring_pins()).collect();
             History { runs: timeline.logs.into_iter().flat_map(|log| log.runs).collect(), bases }
         };

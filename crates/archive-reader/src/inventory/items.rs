@@ -1,9 +1,4 @@
 //! Defines [`Inventory`], the list of what one store holds, and its simple lookups.
-//!
-//! An *archive* is the folder with the backups and the change log of one cluster UID. The change log consists of
-//! *runs*, one for each time that its writer was started. A run consists of *pieces*, objects with the changes of some
-//! revisions. A run is *unsigned* if it is unencrypted although encryption keys are in use, so that anybody could have
-//! written it. All other runs are *trusted*.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -52,7 +47,6 @@ impl Inventory {
 
     /// The last time at which a backup or piece was written. The store's clock shows at least this time.
     pub fn last_write(&self) -> Option<Timestamp> {
-        // `listed` has the facts from the store's listing, and `committed` is when the manifest was written.
         let backups = self.catalog.backups.iter().filter_map(|backup| backup.listed.as_ref());
         let runs = self.archives.values().flat_map(|contents| &contents.runs);
         let pieces = runs.flat_map(|stored| &stored.run.pieces).map(|piece| piece.modified);

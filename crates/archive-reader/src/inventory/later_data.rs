@@ -1,12 +1,8 @@
 //! Finds stored data that is later than the data of a restore, so that no restore silently leaves writes behind.
 //!
-//! The *held* data is what is about to be restored or served. It is compared with an *archive*: the backups and the
-//! change log of one cluster UID with the same cluster name. A backup's manifest records how far each archive went when
-//! the backup began, which is what its writer has *seen*. That record decides what is later. Without it the clocks
-//! decide, and because they may be wrong, a higher revision is reported too. Nothing here does I/O.
-//!
-//! A cluster *inherits* the writes that it was restored with. The user *gives up* writes by declining them, as with
-//! the annotations `decline-data` and `ignore-later-data`.
+//! The [`Held`] data is compared with each archive of its cluster name. What its writer has [seen](crate#terms) decides
+//! what is later. Without that record the clocks decide, and because they may be wrong, a higher revision is reported
+//! too.
 
 mod backups;
 mod branches;
@@ -92,8 +88,8 @@ fn later_in(compared: &ComparedArchive<'_>) -> Vec<Later> {
         }
         findings.extend(backup);
     }
-    // `is_irrelevant` considers neither unencrypted ("unsigned") changes while encryption keys are in use, nor backups
-    // without a manifest. So these are reported for every archive.
+    // `is_irrelevant` considers neither unsigned changes nor backups without a manifest. So these are reported for
+    // every archive.
     findings.extend(logs::later_unsigned_changes(compared));
     findings.extend(backups::later_incomplete_backup(compared));
     findings

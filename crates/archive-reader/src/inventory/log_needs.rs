@@ -1,16 +1,5 @@
 //! Decides which backups must stay for a change log to be restorable, and which parts of the log may be deleted.
 //!
-//! - An *archive* holds the backups and the change log of one cluster UID.
-//! - The log consists of *runs*, one for each time that its writer was started. A run has a description, `run.json`
-//!   (`info` in the code), and *pieces*, the objects with the changes.
-//! - A *base* is a backup from which the log can be replayed. A *range*, or stretch, is a series of revisions that can
-//!   all be restored that way.
-//! - A *history* is one etcd for as long as its revisions simply continue. A restore starts another history.
-//! - *Unsigned* data is unencrypted although encryption keys are in use. No restore with a key trusts it.
-//!
-//! A backup is *usable* (`is_good`), and as a base *sound*, unless it is damaged, unreadable or unsigned. `store_time`
-//! is the present time by the clock of the store.
-//!
 //! What cannot be read now may become readable with its key, so it is kept. It may also be forged or broken, so it
 //! never takes the place of something usable.
 
@@ -106,7 +95,6 @@ impl Inventory {
         let histories =
             [Pieces::Stored, Pieces::Usable].map(|pieces| self.histories(archive, pieces));
         let histories = histories.into_iter().flatten();
-        // Besides the gaps, `holes` returns the ranges between them. `begins` has the backups that a range needs.
         let stretches =
             histories.flat_map(|history| log::holes(&history.runs, &history.bases).stretches);
         stretches.flat_map(|stretch| stretch.begins).collect()

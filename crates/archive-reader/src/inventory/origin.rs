@@ -1,8 +1,7 @@
 //! Decides which of several earlier etcds of one name a restored etcd comes from. Pure.
 //!
-//! A *history* is one etcd for as long as its revisions simply continue. A new history is compared with each earlier
-//! one. The verdict `Restored` *settles* the earlier history and those in between: users are no longer warned that
-//! their data was left behind. `Unrelated` says that the new history lacks the earlier one's data, and settles nothing.
+//! A new history is compared with each earlier one. The verdict `Restored` [settles](crate#terms) the earlier history
+//! and those in between. `Unrelated` settles nothing.
 //!
 //! Comparing pairs is not enough. Suppose that etcd A loses its disk and starts empty as B, and that the application
 //! repeats its first writes. A restore of B then resembles A too, but lacks A's data and must not settle A.

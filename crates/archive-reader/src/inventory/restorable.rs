@@ -1,14 +1,7 @@
 //! Computes which revisions can be restored now, from the usable backups and the usable parts of the change log.
 //!
-//! - An *archive* holds the backups and the change log of one cluster UID.
-//! - The log consists of *runs*, one for each time that its writer was started. *Pieces* are the objects of a run.
-//! - A *history* is one etcd for as long as its revisions simply continue. A restore starts another history.
-//! - A *base* is a backup from which the log can be replayed.
-//! - [`log::holes`] divides a log into *stretches*, in which every revision can be restored, and the *holes* between
-//!   them. A [`Range`] is a stretch together with its archive.
-//!
-//! Data is *usable* if it is readable, not known to be damaged, and encrypted if keys are in use. `Pieces::Usable`
-//! leaves out the damaged pieces, and all pieces of a run that is not usable.
+//! [`log::holes`] divides a log into stretches and the holes between them. A [`Range`] is a stretch together with its
+//! archive. `Pieces::Usable` leaves out the damaged pieces, and all pieces of a run that is not [usable](crate#terms).
 
 use std::cmp::Reverse;
 
@@ -36,7 +29,6 @@ impl Inventory {
     /// backup cannot be used.
     pub fn latest_from(&self, backup: &Backup) -> Option<(u64, Vec<Step>)> {
         let runs = self.log_of(&backup.archive, Pieces::Usable);
-        // A `mark` only serves to find the revision at a given time.
         let logs = vec![Log { uid: backup.archive.uid().to_owned(), runs, mark: None }];
         let timeline = Timeline { snapshots: vec![backup.snapshot()?], logs };
         let choice = timeline.choose(Moment::Latest).ok()?;
@@ -49,7 +41,6 @@ impl Inventory {
         let stretches =
             histories.flat_map(|history| log::holes(&history.runs, &history.bases).stretches);
         let mut ranges: Vec<_> = stretches
-            // `first` and `last` are revisions, `from` and `to` their times, and `begins` has the bases that it needs.
             .map(|stretch| Range {
                 archive: archive.clone(),
                 first: stretch.first,

@@ -3,13 +3,6 @@
 //!
 //! The user's retention policy judges first. Then backups that it would delete are kept if data could be lost with
 //! them.
-//!
-//! An *archive* holds the backups and the change log of one cluster UID. A cluster name has several archives after a
-//! restore into a new cluster, or if clusters of that name are *concurrent*, which means that they run at the same
-//! time. A backup is *pinned* if the user has marked it to keep, or a client has read it in the last day.
-//!
-//! The catalog lists backups *newest* first: within an archive by revision and then by start, and between archives in
-//! the order in which they were taken.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

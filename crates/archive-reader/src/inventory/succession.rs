@@ -3,8 +3,6 @@
 //! If it was not, the earlier data was left behind, and users are warned. etcd's IDs cannot tell: an emptied etcd keeps
 //! them, and a restored one gets new ones. But a restore keeps each key's value and revisions, so two databases of one
 //! origin have the same changes up to the point at which they parted. This module compares a [`Sample`] of each.
-//!
-//! A *history* is one etcd for as long as its revisions simply continue.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 

@@ -1,11 +1,7 @@
 //! Finds the unencrypted backups that encrypted ones have replaced, so that retention may delete them.
 //!
-//! Once encryption keys are in use, unencrypted backups and change logs are *unsigned*: anybody could have written
-//! them, so no restore with a key uses them. Retention still protects them while they lead to later data than every
-//! usable backup. After that they are *superseded*, and expire by the retention policy.
-//!
-//! An *archive* holds the backups and the change log of one cluster UID. Backup IDs sort by revision, then by time.
-//! A backup is *usable* (`is_good`) if it is not unsigned, can be read, and has no known damage.
+//! No restore with a key uses [unsigned](archive#terms) backups and change logs. Retention still protects them while they
+//! lead to later data than every usable backup. After that they are *superseded*, and expire by the retention policy.
 
 use std::collections::BTreeSet;
 
@@ -23,7 +19,7 @@ use super::{
 impl Inventory {
     /// The unsigned backups of `archive` that a usable backup supersedes, in this archive or in that of the cluster
     /// which has replaced it. A backup in this archive must reach the end of the unsigned change log. One of the other
-    /// cluster must have *seen* that end and the newest unsigned backup: its manifest records them as earlier.
+    /// cluster must have seen that end and the newest unsigned backup: its manifest records them as earlier.
     pub(super) fn superseded(&self, archive: &ArchivePath) -> BTreeSet<BackupId> {
         // Leave out backups whose listing shows damage. An unsigned backup counts as "unread".
         let intact = self.backups_of(archive).filter(|backup| is_unread_but_may_be_intact(backup));
@@ -55,7 +51,6 @@ impl Inventory {
     /// `archive` itself, or if the cluster of `archive` ran at the same time as another one: a newer backup elsewhere
     /// then does not mean that it was replaced.
     fn seen_by_successor(&self, archive: &ArchivePath) -> Option<Seen> {
-        // The catalog is newest first. Between archives it goes by what each manifest `follows`, and otherwise by time.
         let newest = self.catalog.backups.iter().find(|backup| backup.is_good())?;
         if newest.archive == *archive || self.concurrent().contains(archive) {
             return None;

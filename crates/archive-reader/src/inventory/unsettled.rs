@@ -1,13 +1,7 @@
 //! Finds the data that was left behind when an etcd was emptied, reverted or replaced under the same cluster name.
 //!
-//! - A *history* is one etcd for as long as its revisions simply continue.
-//! - A backup's [`Lineage`] lists the earlier histories, newest first. The sidecar compares each with the new history,
-//!   and stores the [`Verdict`] as a [`Marker`].
-//! - An earlier history is *settled* if it was empty, if a restore has replaced it, or if the user has accepted its
-//!   loss. While it is *unsettled*, users are warned, and it stays restorable.
-//! - A backup is *provisional* if a store did not answer when it was taken, so that its lineage may be incomplete.
-//! - An *archive* holds the backups of one cluster UID, which may be of several histories. Backup IDs sort by revision,
-//!   then by start time. The *copy* is a second store to which backups are copied.
+//! A backup's [`Lineage`] lists the earlier histories. The sidecar compares each with the new history, and stores the
+//! [`Verdict`] as a [`Marker`], which may [settle](crate#terms) it. One archive may hold several histories.
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -1,11 +1,7 @@
 //! Lists the backups that a plan may start from, and reads no more manifests than its target needs.
 //!
-//! An *archive* holds the backups and the change log of one cluster UID. A cluster that was recreated under its name
-//! has several archives. A [`Row`] is a backup as a listing shows it, and a [`Catalog`] has backups with the details
-//! from their manifests. A `Committed` is a manifest with its digest.
-//!
-//! *Newest* means the highest revision within an archive. Between archives, rows are ordered by time, and a catalog
-//! corrects that with the order that the manifests record.
+//! Between archives, [`Row`]s are ordered by time, and a [`Catalog`] corrects that with the order that the manifests
+//! record.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -83,9 +79,7 @@ impl Reader {
     ) -> Result<Candidates> {
         if let Some(id) = target.backup {
             let mut named = self.named_candidate(archive, id).await?;
-            // With a named backup, `latest` means that backup plus the change log to its end.
             // A named backup can be restored without permission to list, so errors only leave the overview out.
-            // `names` lists the objects of all UIDs of the cluster's name, or returns `None` if the source cannot.
             if target.is_latest()
                 && let Ok(Some(listing)) = self.source.names().await
             {

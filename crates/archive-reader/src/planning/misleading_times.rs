@@ -1,8 +1,6 @@
 //! Removes the marks and backups from a timeline that would give a wrong answer for a time.
 //!
-//! A [`Timeline`] has the backups (`snapshots`) and change logs from which a restore chooses. The [`Catalog`] knows
-//! more about the same backups, such as when they finished. A *mark* is an entry of the change log that records etcd's
-//! revision at the time `answered`. `Log::mark` is a log's last mark up to the requested time.
+//! The [`Catalog`] knows more about the backups than a [`Timeline`] does, such as when they finished.
 
 use std::collections::BTreeSet;
 
@@ -46,8 +44,8 @@ pub(super) fn drop_backups_of_replacement(
     chosen: &Backup,
     revision: u64,
 ) {
-    // A lineage names the first backup of its etcd (`began`), and the etcds that came before it (`earlier`). A late
-    // `began` alone proves nothing: the same etcd starts a new lineage, without `earlier`, if a store fails to answer.
+    // A late `began` alone proves nothing: the same etcd starts a new lineage, without `earlier`, if a store fails to
+    // answer.
     let is_replacement = |lineage: &Lineage| {
         !lineage.earlier.is_empty() && lineage.began.start() > chosen.id.start()
     };

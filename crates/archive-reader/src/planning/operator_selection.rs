@@ -130,9 +130,8 @@ impl Catalog {
         selection.ok_or_else(|| Error::Unavailable("the selected backup is not listed yet".into()))
     }
 
-    /// Builds a selector for these backups, and tells it which are *unsigned*: not encrypted although keys are in use,
-    /// so that anybody could have written them. The selector does not let such a backup block a restore. Those in a copied
-    /// folder are treated alike, because they hold no data of this name.
+    /// Builds a selector for these backups, and tells it which are unsigned. The selector does not let such a backup
+    /// block a restore. Those in a copied folder are treated alike, because they hold no data of this name.
     fn selector(&self) -> Selector<'_> {
         // All these backups have the same cluster name.
         let cluster = self.backups.first().map_or("", |backup| backup.archive.cluster());
@@ -162,7 +161,6 @@ impl RestorePlan {
 /// which refuses it unless the `EtcdRestore` sets `allowInexact`.
 fn resolved_point(planned: Result<RestorePlan>, purpose: Purpose) -> Result<Option<RestorePoint>> {
     let is_not_in_log = match &planned {
-        // `is_marked` is false if the log has recorded no revision up to that time.
         Ok(plan) => matches!(plan.target.moment, Some(Moment::Time(_))) && !plan.is_marked,
         // `Reader::plan` reports a moment that cannot be restored as `NoBackup`. The callers of `select` convert that
         // to `NotFound` in the `plan` that they pass.

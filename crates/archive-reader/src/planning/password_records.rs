@@ -1,8 +1,7 @@
 //! Chooses where to look for signs that etcd had authentication enabled at the restored moment.
 //!
 //! Users and passwords are only in backups, so a backup from before authentication was enabled restores unprotected
-//! data. The change log records whether it is enabled, which lets a restore notice that. A *piece* is a stored object
-//! of the log, and a [`Step`] names one. A [`Choice`] is the backup (`snapshot`) and the pieces that a restore uses.
+//! data. The change log records whether it is enabled, which lets a restore notice that.
 
 use archive::log::Step;
 use archive::timeline::{Choice, Moment, Timeline};

@@ -1,7 +1,4 @@
 //! Decides whether a plan goes to the requested moment, falls back to an earlier one, or is refused.
-//!
-//! A [`Timeline`] has the backups (`snapshots`) and change logs to choose from, and a [`Choice`] is one backup plus the
-//! part of the log that leads to a revision.
 
 use archive::timeline::{Choice, Moment, Refusal, Timeline};
 
@@ -51,7 +48,6 @@ pub(super) fn reach(
             let (time, now) = (seconds(time), seconds(now()));
             (Moment::Latest, format!("{time} is in the future; it is {now} now"))
         }
-        // `before` is the nearest earlier revision that can be restored.
         (_, Err(Refusal::Revision { wanted, before: Some(before), .. })) if target.or_earlier => {
             let why = format!("no backup or change log has revision {wanted}");
             (Moment::Revision(*before), missing_after(*before, &why))
@@ -85,7 +81,6 @@ impl Reader {
             }
         }
         let hint = match refusal {
-            // `after` is the nearest later revision that can be restored.
             Refusal::Revision { wanted, after: None, .. } if UNIX_TIMES.contains(wanted) => {
                 format!(" (for a Unix time, write @{wanted})")
             }

@@ -1,7 +1,4 @@
 //! The request for a restore, [`Target`], and the backup and changes that fulfill it, [`RestorePlan`].
-//!
-//! An *archive* holds the backups and the change log of one cluster UID. A *piece* is a stored object of the change
-//! log. A *mark* is an entry in a piece that records etcd's revision at a time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -172,7 +169,6 @@ impl fmt::Display for RestorePlan {
         write!(f, "revision {} ", self.revision)?;
         // `file` is set if the data comes from a snapshot file, whose time is unknown.
         if let Some(file) = self.extensions.file.valid() {
-            // If the file packs several files, `entry_note` names the one that was read. Otherwise it is empty.
             write!(f, "of the file {:?}{}", file.name, file.entry_note())?;
             // An import compresses the file, so its manifest has encodings. A file that is read in place has none.
             let is_stored = !self.manifest.stored.encodings.is_empty();

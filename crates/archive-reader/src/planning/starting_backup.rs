@@ -37,8 +37,6 @@ impl Reader {
         moment: Moment,
         catalog: &Catalog,
     ) -> Result<StartingBackup> {
-        // `reach` asks the timeline. It may fall back to an earlier moment: for a time in the future, or if `target`
-        // allows that. `fit` says whether it did.
         let reached = reach(timeline, target, moment);
         let has_requested_revision = matches!(
             reached,

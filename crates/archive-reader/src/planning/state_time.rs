@@ -1,8 +1,4 @@
 //! Finds out when the planned data was the state of etcd.
-//!
-//! A [`Timeline`] has the backups (`snapshots`) and change logs to choose from, and a [`Choice`] is one backup plus the
-//! part of the log that leads to a revision. A *piece* is a stored object of the log, and records etcd's revision at
-//! regular times.
 
 use archive::layout::ArchivePath;
 use archive::log;
@@ -71,7 +67,6 @@ impl Reader {
         // A choice that cuts a later backup back to the revision has no pieces, so search the log for that revision.
         let step = choice.pieces.last().copied().or_else(|| {
             let runs = timeline.runs(choice.snapshot);
-            // `path` returns the pieces that lead from one revision to another.
             log::path(&runs, revision.saturating_sub(1), revision).ok()?.pop()
         })?;
         timeline::time_of(&*self.source.log(archive), step, revision).await.ok()

@@ -12,7 +12,6 @@ impl Reader {
         if plan.target.backup.is_some() {
             return None;
         }
-        // `coded_warnings` has all of the plan's warnings, each with its kind.
         // `later` is set if the warning is about stored data that is newer than the plan's. Such data does not count if
         // the user has excluded its cluster UID with `--uid`.
         let is_in_scope = |warning: &&Warning| {

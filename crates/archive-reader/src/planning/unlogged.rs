@@ -1,7 +1,5 @@
 //! Finds the periods in which no writer of the change log was running, but whose changes the next writer got from etcd.
 //! Those revisions can be restored, but all have the time of the restart.
-//!
-//! A *run* is what one writer has stored, in objects called *pieces*. A *mark* records etcd's revision at a time.
 
 use std::fmt;
 

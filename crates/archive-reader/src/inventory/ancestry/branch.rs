@@ -1,12 +1,6 @@
 //! Compares two clusters that have had one name: would a restore of one lose wanted writes of the other?
 //!
-//! Each cluster UID has an *archive* with its backups and its change log, which a [`Branch`] sums up. The backups
-//! record the cluster's ancestry.
-//!
-//! An [`Ancestry`] has three lists of cluster UIDs, each UID with a revision. The cluster has the writes of its
-//! *ancestors* up to that revision, and the user has given up the writes of the *declined* clusters up to that
-//! revision. `settled_up_to` returns the higher of a UID's revisions in these two lists, or `None` if it is in neither.
-//! The third list, `auth_revisions`, has the revision of an ancestor's users and roles, not of its keys.
+//! A [`Branch`] sums up the archive of one cluster, whose backups record its [`Ancestry`].
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -49,8 +43,6 @@ impl Branch {
         let branch_of = |archive: &ArchivePath| {
             let of_archive = || trusted.iter().filter(|backup| backup.archive == *archive);
             let backed_up = of_archive().map(|backup| backup.id.revision());
-            // A piece is a stored object of the change log. This takes each store's last one that has changes and is
-            // not unsigned.
             let pieces =
                 stores.iter().filter_map(|store| last_trusted_piece(store.runs_of(archive)));
             let records = of_archive().filter_map(|backup| backup.ancestry.as_ref());

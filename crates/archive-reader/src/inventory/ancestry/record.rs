@@ -1,10 +1,7 @@
 //! Computes the ancestry that a new backup records. A later restore uses it to choose among the clusters of one name.
 //!
-//! An [`Ancestry`] has three lists of cluster UIDs, each UID with a revision. The cluster has the writes of its
-//! *ancestors* up to that revision, and the user has given up the writes of the *declined* clusters up to that
-//! revision. `auth_revisions` has each source's counter of changes to users and roles, which etcd keeps apart from the
-//! revision of the keys. If a source later stores a higher count, this cluster lacks those changes. `raise` adds a
-//! cluster to a list, or raises its revision there.
+//! The [`Ancestry`] also has each source's counter of changes to users and roles. If a source later stores a higher
+//! count, this cluster lacks those changes.
 //!
 //! The inputs are the [`Provenance`], in which the operator tells how the Cluster got its data and what the user has
 //! chosen, and a [`Branch`] for each cluster of the name, which sums up its stored data.
@@ -27,14 +24,13 @@ pub struct AncestryWriter<'a> {
     /// How the Cluster got its data, and which data the user has given up.
     pub provenance: &'a Provenance,
     /// What the stores hold under the name. The cluster that was backed up last comes first, whatever its revision.
-    /// Clusters that only the optional second store (the *copy*) has follow those of the first store.
+    /// Clusters that only the copy has follow those of the first store.
     pub stored: &'a [Branch],
 }
 
 /// Whether `ancestry` has all choices that the user has made since the cluster's start. A provisional ancestry never
 /// counts, because a store did not answer when it was computed.
 pub fn is_recorded(provenance: &Provenance, ancestry: &Ancestry) -> bool {
-    // `reaches` is true if the list has the cluster, at this revision or a higher one.
     let is_ancestor = |data: &Data| reaches(ancestry.ancestors.get(&data.uid), data.revision);
     let is_declined = |data: &Data| reaches(ancestry.declined.get(&data.uid), data.revision);
     !ancestry.is_provisional
@@ -111,7 +107,6 @@ impl AncestryWriter<'_> {
         };
         // Whoever restores a cluster wants all of its data. `at_start` handles the exception, a rollback.
         let is_source = source.is_some_and(|source| source.uid == branch.uid);
-        // `others` is the user's decision about the other clusters of the name.
         match self.provenance.others {
             Others::Undecided => false,
             Others::Declined => !is_source,

@@ -1,9 +1,4 @@
 //! Finds backups that are later than the held data.
-//!
-//! The *held* data is what is about to be restored or served. It is compared with an *archive*: the backups and the
-//! change log of one cluster UID with the same cluster name. A backup's manifest records how far each archive went when
-//! the backup began, which is what its writer has *seen*. Manifests of earlier releases lack that record. Backup IDs
-//! sort by revision, then by start time, and an archive's *newest* backup always has its highest revision.
 
 use archive::{
     layout::{ArchivePath, BackupId},
@@ -87,7 +82,7 @@ fn may_be_running(
     other: &Backup,
     seen_by_other: BackupId,
 ) -> bool {
-    // A change log stores objects (pieces) even while etcd is idle. So if the log was still written when `other` began,
+    // A change log stores pieces even while etcd is idle. So if the log was still written when `other` began,
     // its end shows when the cluster stopped.
     let pieces = compared.runs().iter().flat_map(|stored| &stored.run.pieces);
     let log_end = pieces.map(|piece| piece.name.time).max();

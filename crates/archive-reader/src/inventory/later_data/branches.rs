@@ -1,10 +1,4 @@
 //! Finds writes of another cluster that the held data lacks, even if they are older than the held backup.
-//!
-//! The *held* data is what is about to be restored or served. It is compared with an *archive*: the backups and the
-//! change log of one cluster UID with the same cluster name.
-//!
-//! A [`Branch`] sums up the data of one cluster. Its *ancestry* records up to which revision it has the writes of other
-//! clusters, its *ancestors*, and up to which revision the user has *declined* (given up) their writes.
 
 use super::{
     compared_archive::ComparedArchive,

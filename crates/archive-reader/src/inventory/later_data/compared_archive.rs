@@ -1,8 +1,4 @@
 //! The input of every search for later data: the held data, and one archive in one store.
-//!
-//! The *held* data is what is about to be restored or served. It is compared with an *archive*: the backups and the
-//! change log of one cluster UID with the same cluster name. A backup's manifest records how far each archive went when
-//! the backup began, which is what its writer has *seen*.
 
 use archive::{inventory::StoredRun, layout::ArchivePath, manifest::Seen};
 
@@ -46,7 +42,6 @@ impl ComparedArchive<'_> {
     /// How far this archive went when the held backup began. `None` if that is unknown, so that the caller must compare
     /// clocks and revisions.
     pub(super) fn seen_by_held(&self) -> Option<Seen> {
-        // `follows` is the manifest's record of what its writer has seen.
         let recorded = self.held.follows.as_ref()?.seen(self.archive.uid());
         // An archive that the record omits counts as empty at that time (`Seen::default`), so its data counts as later
         // whatever the clocks say. Another cluster's archive may come from an earlier store that the writer has never

@@ -1,8 +1,4 @@
 //! The result of the search for later data, and the warning that users read.
-//!
-//! The *held* data is what is about to be restored or served. It is compared with an *archive*: the backups and the
-//! change log of one cluster UID with the same cluster name. An archive's *newest* backup has the highest revision, and
-//! time only breaks a tie.
 
 use std::fmt;
 

@@ -1,6 +1,4 @@
 //! Describes the data of a restore, so that [`later`](crate::later) can search the stores for anything later.
-//!
-//! An *archive* holds the backups and the change log of one cluster UID.
 
 use archive::{
     internal::Ancestry,

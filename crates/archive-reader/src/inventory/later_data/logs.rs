@@ -1,11 +1,4 @@
 //! Finds changes in a change log that are later than the held data.
-//!
-//! The *held* data is what is about to be restored or served. It is compared with an *archive*: the backups and the
-//! change log of one cluster UID with the same cluster name. A backup's manifest records how far each archive went when
-//! the backup began, which is what its writer has *seen*. The *held archive* is the one that the held data is from.
-//!
-//! A log consists of *runs*, whose objects are *pieces*. The name of a piece has its last revision (`last`) and its
-//! time. A run is *unsigned* if it is unencrypted although encryption keys are in use, and otherwise *trusted*.
 
 use archive::{inventory::Usability, log::PieceName};
 
@@ -17,7 +10,7 @@ use crate::inventory::items::{last_trusted_piece, last_unsigned_piece};
 
 /// Later changes in the runs that a restore would accept.
 pub(super) fn later_trusted_changes(compared: &ComparedArchive<'_>) -> Option<Later> {
-    // The *last* piece and the *newest* backup have the highest revision. Pieces without changes do not count.
+    // The last piece and the newest backup have the highest revision. Pieces without changes do not count.
     let piece = last_trusted_piece(compared.runs()).filter(|piece| is_later(compared, *piece))?;
     let is_unrecorded = !compared.is_held_archive() && compared.seen_by_held().is_none();
     let is_dated_later = compared.held.is_dated_before(piece.time);

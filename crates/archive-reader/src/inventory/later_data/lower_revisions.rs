@@ -1,9 +1,5 @@
 //! Finds data that was stored after the held data, but does not raise the highest revision of its archive.
 //!
-//! The *held* data is what is about to be restored or served. It is compared with an *archive*: the backups and the
-//! change log of one cluster UID with the same cluster name. A backup's manifest records how far each archive went when
-//! the backup began, which is what its writer has *seen*.
-//!
 //! An archive can continue with lower revisions when its etcd is emptied or restored: the sidecar's command `serve`
 //! keeps its UID then, and so does `once` if etcd's cluster ID is the same. The other searches miss that data, because
 //! they look only at the highest revision. Backup IDs, and so the "newest" backup, also go by revision. In contrast,

@@ -1,12 +1,4 @@
 //! Decides whether a choice is exactly what was asked for. Pure functions of the timeline.
-//!
-//! A [`Timeline`] has the backups (`snapshots`) and change logs to choose from, and a [`Choice`] is one backup plus the
-//! part of the log that leads to a revision. An *archive* holds the backups and the change log of one cluster UID. The
-//! change log consists of *runs*, one for each start of a writer, and a run consists of stored objects called *pieces*.
-//! A piece's name has its `last` revision and the `time` of its end, and an *empty* piece has no changes. A *mark* is
-//! an entry of the change log that records etcd's revision at the time `answered`. `Log::mark` is a log's last mark up
-//! to the requested time. A *history* is one etcd between two restores, and `Timeline::runs` returns the runs of a
-//! backup's history.
 
 use std::collections::BTreeSet;
 

@@ -1,10 +1,4 @@
 //! Names the stored data that is later than a plan for `latest`.
-//!
-//! A plan is *inexact* if it may not restore exactly what was requested, and then needs the user's consent. An
-//! *archive* holds the backups and the change log of one cluster UID. [`Held`] describes the planned data for the
-//! comparison. [`LaterKind::Concurrent`] is data of another cluster that ran under the same name at the same time.
-//!
-//! A target for `latest` may also name a backup. It then means that backup and all logged changes that follow it.
 
 use std::sync::Arc;
 
@@ -28,7 +22,6 @@ impl Reader {
         overview: &Inventory,
         already_reported: &Catalog,
     ) {
-        // `unmentioned` returns what is later than the plan, except the backups in its last argument.
         for later in self.unmentioned(&Held::of_plan(plan), overview, already_reported) {
             // A user who names a backup has already chosen between concurrent clusters.
             let names_backup = plan.target.backup.is_some();
@@ -56,7 +49,6 @@ impl Reader {
         if plan.target.backup.is_some() {
             return;
         }
-        // The namesakes are the backups of those other UIDs.
         let backups = match self.source.namesakes().await {
             Ok(backups) => backups,
             Err(error) => return plan.warn(Code::Unchecked, not_searched(&error)),

@@ -1,11 +1,9 @@
 //! Warns if a plan may be of another etcd than the user means.
 //!
 //! Several etcds may have been backed up under one name, for example if one lost its disk and started empty. A backup's
-//! *lineage* identifies its etcd by that etcd's first backup (`began`), and lists the [`Earlier`] etcds, newest first,
-//! each with its last backup. A [`Verdict`] says whether the etcd has an earlier one's data. It is stored after the
-//! backup, so the [`Inventory`] of the store may know verdicts that a manifest lacks. An earlier etcd is *unsettled*
-//! until it is known to have been empty, a restore has replaced it, or the user has accepted its loss. A lineage is
-//! *provisional* if etcd or a store did not answer during the backup, and it then never counts as settled.
+//! lineage lists the [`Earlier`] ones. A [`Verdict`] on them is stored after the backup, so the [`Inventory`] of the
+//! store may know verdicts that a manifest lacks. A lineage is provisional if etcd or a store did not answer during the
+//! backup, and it then never counts as [settled](crate#terms).
 
 use archive::layout::OUTSIDE_KUBERNETES;
 use archive::lineage::{Earlier, Verdict};

@@ -1,8 +1,4 @@
 //! Names the newer backups that a plan has passed over.
-//!
-//! The [`Catalog`] lists backups newest first, which within one archive means by revision. [`passed_over`] words why
-//! one was skipped. A plan is *inexact* if it may not restore exactly what was requested, and then needs the user's
-//! consent.
 
 use std::sync::Arc;
 

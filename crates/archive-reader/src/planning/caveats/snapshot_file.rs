@@ -1,8 +1,7 @@
 //! Says what is unknown about data that comes from a snapshot file.
 //!
 //! Such a file, for example from `etcdctl snapshot save`, is either read in place or was imported as a backup. Its
-//! manifest then has the field `file`. A plan is *inexact* if it may not restore exactly what was requested, and then
-//! needs the user's consent.
+//! manifest then has the field `file`.
 
 use archive::timeline::Moment;
 
@@ -17,8 +16,6 @@ pub(crate) fn note(plan: &mut RestorePlan, source: &dyn ArchiveSource) {
     let Some(file) = plan.extensions.file.valid() else { return };
     // The backup is dated by the import or by the file's modification, and the data may be much older.
     plan.time = None;
-    // `caveat` has what the manifest records, such as a CORRUPT alarm or a missing checksum. For a file that is read in
-    // place, `source.warnings()` names the accompanying data that is not restored, such as unreadable files.
     for text in file.caveat().into_iter().chain(source.warnings()) {
         plan.warn(Code::SnapshotFile, text);
     }
@@ -30,7 +27,6 @@ pub(crate) fn note(plan: &mut RestorePlan, source: &dyn ArchiveSource) {
         plan.inexact =
             Some(format!("a snapshot file records no times, so the state at {wanted} is unknown"));
     }
-    // `source.inexact()` is set if a file that is read in place is damaged so that its last changes may be missing.
     let reasons = source.inexact().into_iter().chain(plan.inexact.take());
     plan.inexact = reasons.reduce(|all, next| format!("{all}; {next}"));
 }

@@ -1,9 +1,7 @@
 //! Checks whether a folder that the store could not list may hide data that a plan should have used.
 //!
-//! An *archive* holds the backups and the change log of one cluster UID. It has a folder for each backup and for each
-//! *run*, which is the part of the log that one writer stored. The folders are named after their starts, so their keys
-//! sort by time. A plan is *inexact* if it may not restore exactly what was requested, and then needs the user's
-//! consent.
+//! An archive has a folder for each backup and for each run. The folders are named after their starts, so their keys
+//! sort by time.
 
 use archive::{key::Key, layout::ArchivePath, log::Run, timeline::Moment};
 use jiff::Timestamp;

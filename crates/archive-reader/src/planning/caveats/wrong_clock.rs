@@ -5,11 +5,6 @@
 //! - The [`Catalog`] lists backups newest first: by revision within a UID, and by [`Follows`] between UIDs.
 //! - [`Backup::taken_by`] is the start, or the store's time of the manifest if that is earlier.
 //! - A manifest's [`Follows`] records what was already stored when the backup began.
-//!
-//! The change log consists of *runs*, one for each start of a writer, and a run consists of stored objects called
-//! *pieces*. A *mark* is an entry of the change log with etcd's revision, from a read that began at `asked` and ended
-//! at `answered`. `Log::mark` is a log's last mark up to the requested time. A plan is *inexact* if it may not restore
-//! exactly what was requested, and then needs the user's consent.
 
 use std::sync::Arc;
 
@@ -150,7 +145,6 @@ fn is_logged(timeline: &Timeline, plan: &RestorePlan, wanted: Timestamp) -> bool
 /// its pieces would otherwise never decrease.
 fn jump_back_in_run(run: &Run) -> Option<Timestamp> {
     let mut names: Vec<_> = run.pieces.iter().map(|listed| listed.name).collect();
-    // A piece's name has its `last` revision, and the `time` of its last mark.
     names.sort_unstable_by_key(|name| (name.last, name.time));
     let mut highest_time = run.id.start();
     let mut jumped_from = None;
