@@ -1,7 +1,8 @@
 //! Finds the unencrypted backups that encrypted ones have replaced, so that retention may delete them.
 //!
 //! No restore with a key uses [unsigned](archive#terms) backups and change logs. Retention still protects them while
-//! they lead to later data than every usable backup. After that they are *superseded*, and expire by the retention policy.
+//! they lead to later data than every usable backup. After that they are *superseded*, and expire by the retention
+//! policy.
 
 use std::collections::BTreeSet;
 
