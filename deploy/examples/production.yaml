@@ -19,7 +19,7 @@ stringData:
 apiVersion: etcd.coreos.com/v1beta1
 kind: Cluster
 metadata:
-  name: production
+  name: kv
   annotations:
     # Kubernetes refuses to delete this Cluster, once you have applied deploy/deletion-protection.yaml.
     etcd.coreos.com/deletion-protection: "true"
