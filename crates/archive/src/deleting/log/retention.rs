@@ -91,11 +91,11 @@ pub fn needed(bases: &[Base], now: Timestamp, keep: SignedDuration) -> Vec<Base>
     let (mut needed, mut last) = (vec![first], first);
     let mut awaits_order = false;
     for base in later {
-        let is_far = needed.last().is_some_and(|from| from.is_far(base, keep));
-        if is_far && needed.last() != Some(&last) {
+        let is_too_far = needed.last().is_some_and(|kept| kept.is_too_far_from(base, keep));
+        if is_too_far && needed.last() != Some(&last) {
             needed.push(last);
         }
-        if last.is_closed_by(base) || (awaits_order && base.users_changed.is_some()) {
+        if last.predates_auth_in(base) || (awaits_order && base.users_changed.is_some()) {
             needed.push(*base);
             awaits_order = base.users_changed.is_none();
         }

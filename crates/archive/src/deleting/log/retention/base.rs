@@ -37,13 +37,13 @@ pub struct Base {
 impl Base {
     /// Whether authentication is off in this backup and on in `later`. A restore from this backup is refused for
     /// revisions after authentication was enabled.
-    pub(super) fn is_closed_by(&self, later: &Self) -> bool {
+    pub(super) fn predates_auth_in(&self, later: &Self) -> bool {
         later.auth_enabled && !self.auth_enabled
     }
 
-    /// Whether a backup must stay between these two. `time` is how long the log is kept.
-    pub(super) fn is_far(&self, later: &Self, time: SignedDuration) -> bool {
-        let part = (time / PARTS).max(SHORTEST_PART);
+    /// Whether a backup must stay between these two. `retention` is how long the log is kept.
+    pub(super) fn is_too_far_from(&self, later: &Self, retention: SignedDuration) -> bool {
+        let part = (retention / PARTS).max(SHORTEST_PART);
         later.revision.saturating_sub(self.revision) > LONGEST
             || later.start.duration_since(self.start) > part
     }
