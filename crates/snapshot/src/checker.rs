@@ -13,11 +13,12 @@ mod children;
 mod content;
 mod note;
 mod notes;
+mod overflow;
 mod pages;
 mod records;
 mod run;
 mod scan;
-mod spread;
+mod streamed_leaf;
 pub(crate) mod structure;
 mod tree;
 

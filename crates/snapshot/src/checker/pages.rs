@@ -11,7 +11,7 @@ use super::{
     notes::Notes,
     records::records,
     run::Run,
-    spread::OverflowPages,
+    overflow::OverflowPages,
 };
 use crate::{
     error::{Error, Flaw, Result},
@@ -30,7 +30,7 @@ pub(super) struct Pages {
     pub(super) shared: Shared,
     pub(super) sample: KeySample,
     families: Families,
-    spread: OverflowPages,
+    unfinished: OverflowPages,
     content: Content,
     note: Vec<u8>,
     children: Vec<Child>,
@@ -57,15 +57,16 @@ impl Pages {
         if page < 2 {
             return Ok(());
         }
-        if !self.spread.is_empty() {
-            let mut spread = std::mem::take(&mut self.spread);
-            for whole in spread.push(bytes, &mut self.sample) {
-                self.note_whole(whole.page, whole.header, &whole.bytes)?;
+        if !self.unfinished.is_empty() {
+            let mut unfinished = std::mem::take(&mut self.unfinished);
+            unfinished.push(bytes, &mut self.sample);
+            for complete in unfinished.take_complete_pages() {
+                self.note_whole(complete.page, complete.header, &complete.bytes)?;
             }
-            for (page, overflow, result) in spread.records() {
-                self.note_records(page, overflow, result)?;
+            for leaf in unfinished.take_finished_leaves() {
+                self.note_records(leaf.page, leaf.overflow, leaf.summary)?;
             }
-            self.spread = spread;
+            self.unfinished = unfinished;
         }
         match Header::of(bytes).filter(|header| header.id == u64::from(page)) {
             Some(header) => self.begin(page, header, bytes),
@@ -96,7 +97,7 @@ impl Pages {
                 self.note_flaw(page, Flaw::Overflow)
             }
             Ok((kind, slots)) => {
-                if self.spread.begin(page, header, kind, slots, bytes, length) {
+                if self.unfinished.begin(page, header, kind, slots, bytes, length) {
                     return Ok(());
                 }
                 self.note_flat(page, note::UNREAD)
@@ -215,7 +216,7 @@ impl Pages {
         self.notes.memory()
             + self.shared.memory()
             + self.families.memory()
-            + self.spread.memory()
+            + self.unfinished.memory()
             + scratch
     }
 }
