@@ -12,4 +12,6 @@ pub(crate) mod judge;
 #[doc(hidden)]
 pub(crate) mod limits;
 pub(crate) mod rules;
+mod sidecar_limits;
+mod standalone_limits;
 pub(crate) mod timing;

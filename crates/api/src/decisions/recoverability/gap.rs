@@ -28,7 +28,7 @@ pub enum Rule {
     Stores,
 }
 
-/// Why a recovery would fail, or lose data.
+/// Why a recovery would fail, or lose data: a broken [`Rule`]. It is unrelated to a gap in the change log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Gap {

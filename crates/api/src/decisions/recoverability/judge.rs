@@ -2,10 +2,10 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::case::Case;
+use super::case::{Case, Writer};
 use super::gap::{Gap, Rule};
-use super::limits;
 use super::rules::{self, GRACE};
+use super::{sidecar_limits, standalone_limits};
 use crate::names::condition::reason::{self, NOT_RECOVERABLE};
 use crate::sidecar_protocol::checks::{Check, Finding};
 use crate::sidecar_protocol::report::{CheckResults, StoreState};
@@ -31,18 +31,17 @@ pub fn judge(mut case: Case<'_>, now: Timestamp) -> Recoverability {
         case.before = case.before.filter(|reason| lasting.contains(reason));
     }
     let checks = case.report.checks.all();
-    let lags = [
-        limits::failing(&case),
-        limits::lost(&case, now),
-        limits::log_behind(&case, now),
-        limits::copy_behind(&case, now),
-    ];
+    let exceeded = match case.writer {
+        Writer::Standalone => standalone_limits::exceeded(&case, now),
+        Writer::Sidecar(members) => sidecar_limits::exceeded(&case, members, now),
+    };
+    let lags = [exceeded.failing, exceeded.lost, exceeded.log_behind, exceeded.copy_behind];
     case.facts.known.extend(lags.into_iter().flatten());
     let mut gaps: Vec<_> = checks.iter().filter_map(broken).collect();
     gaps.extend(rules::known(case.report, &case.facts));
     let is_explained = gaps.iter().any(|gap| gap.is_reported && gap.rule <= Rule::Keys);
     gaps.extend(rules::in_evidence(case.report, &case.facts, is_explained, now));
-    gaps.extend(limits::too_old(&case, now));
+    gaps.extend(exceeded.too_old);
     let is_reported = |gap: &Gap| gap.is_reported || was_reported(gap, case.before);
     let (mut problems, mut pending): (Vec<_>, Vec<_>) = gaps.into_iter().partition(is_reported);
     problems.sort_by_key(only_waits);
