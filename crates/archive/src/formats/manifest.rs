@@ -22,7 +22,7 @@ use crate::{
 };
 
 pub(crate) mod ancestry;
-mod creations;
+mod bloom_filter;
 pub(crate) mod extensions;
 pub(crate) mod fingerprints;
 pub(crate) mod follows;

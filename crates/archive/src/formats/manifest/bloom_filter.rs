@@ -1,10 +1,10 @@
-//! A Bloom filter of the keys in a backup, each with its create revision. Pure.
+//! A Bloom filter of keys, each with its create revision. Pure.
 //!
-//! It may claim a key that the backup lacks, but never denies one that the backup has. Its bits depend on a MAC and are
-//! part of the stored format, so no library's hashing is used.
+//! It may claim a key that was not added, but never denies one that was. Its bits depend on a MAC and are part of the
+//! stored format, so no library's hashing is used.
 
 use serde::{Deserialize, Serialize};
-use snapshot::internal::{KeySample, rank};
+use snapshot::internal::KeySample;
 
 use crate::base::digest::Digest;
 
@@ -12,15 +12,12 @@ use crate::base::digest::Digest;
 const DIGITS_PER_KEY: usize = 3;
 const MIN_DIGITS: usize = 128;
 
+/// The bits, as hexadecimal digits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Creations {
-    /// The filter has all keys with a lower [`rank`].
-    limit: u64,
-    /// Hexadecimal digits.
-    filter: String,
-}
+#[serde(transparent)]
+pub(super) struct BloomFilter(String);
 
-impl Creations {
+impl BloomFilter {
     /// `None` if `hash` fails.
     pub(super) fn of(sample: &KeySample, hash: impl Fn(&[u8]) -> Option<Digest>) -> Option<Self> {
         let length = (sample.creations().len() * DIGITS_PER_KEY).max(MIN_DIGITS);
@@ -30,29 +27,24 @@ impl Creations {
                 *digits.get_mut(index)? |= bit;
             }
         }
-        let filter =
+        let text =
             digits.into_iter().map(|digit| char::from_digit(digit, 16)).collect::<Option<_>>()?;
-        Some(Self { limit: sample.limit(), filter })
+        Some(Self(text))
     }
 
-    pub(super) fn cover(&self, name: &[u8], revision: u64) -> bool {
-        rank(name, revision) < self.limit
-    }
-
-    /// Whether the backup certainly has no such key.
-    pub(super) fn lack(
+    /// Whether the key was certainly not added. False if `hash` fails.
+    pub(super) fn rules_out(
         &self,
         name: &[u8],
         revision: u64,
         hash: impl Fn(&[u8]) -> Option<Digest>,
     ) -> bool {
-        let digits = self.filter.as_bytes();
+        let digits = self.0.as_bytes();
         let is_clear = |(index, bit): (usize, u32)| {
             let digit = digits.get(index).and_then(|digit| char::from(*digit).to_digit(16));
             digit.is_some_and(|digit| digit & bit == 0)
         };
-        self.cover(name, revision)
-            && positions(name, revision, digits.len(), hash).into_iter().flatten().any(is_clear)
+        positions(name, revision, digits.len(), hash).into_iter().flatten().any(is_clear)
     }
 }
 
