@@ -5,7 +5,39 @@
 //! `docs/architecture.md`: a plan has at most one step, the membership is changed only when etcd has confirmed it, and
 //! data that may be the last copy is never deleted.
 //!
-//! A member is known by its number: `<cluster>-0007` is `7`. The operator makes names and URLs from it.
+//! # Terms
+//!
+//! ## Members
+//!
+//! - A *managed* member was added by the operator. It is known by its *number*, which is also that of its pod and its
+//!   volume: `<cluster>-0007` is `7`. Any other member is *unmanaged*. An *old* member is an unmanaged one of a running
+//!   etcd that the Cluster adopts (`spec.adopt`).
+//! - The *first member* starts an etcd cluster alone, empty or from a backup. The others join it later.
+//! - A pod is *marked* with an annotation once its member holds data. The *guard*, an init container, then refuses to
+//!   start etcd on an empty directory. A volume's mark is [`MemberVolume::holds`].
+//! - A member is *healthy* if its etcd answers and follows the leader, and its pod is not *about to end*. A deleted pod
+//!   is about to end only once its `preStop` hook no longer keeps etcd running. Until then its member is *leaving*.
+//! - A member whose volume outlives its pod *returns*: it gets a new pod and keeps its identity. A member that is
+//!   *replaced* is removed from etcd, and a new one, its *successor*, takes its place.
+//! - A node is *away* while it is not Ready, so its pods may still run.
+//!
+//! ## Changes
+//!
+//! - The *record* ([`Record`]) is the part of the status in which the operator keeps its state.
+//! - A member's *revision* ([`MemberRevision`]) is its image and its pod template, as in a `StatefulSet`. It is
+//!   unrelated to etcd's revisions. The *template* is a hash of the settings that cannot change in a running pod.
+//! - A member's *mode* is where it keeps its data, and whether it uses TLS.
+//! - A *rollout* ([`Rollout`]) brings the members to a new revision, one at a time.
+//!
+//! ## Data
+//!
+//! - A cluster *has served* once clients may have written to it, see [`Observed::has_served`].
+//! - A *recovery* restores a cluster whose quorum is lost for good, or whose members the operator has stopped. A
+//!   *survivor* is a managed member from before the recovery that may still hold data.
+//! - A *hibernation* stops all members and keeps their data. A *restore in place* takes a running cluster back to
+//!   earlier data.
+//! - A *freeze* is an alarm by which the operator makes etcd refuse writes.
+//! - An *order* asks the backup sidecar for one backup, under an ID that makes the request safe to repeat.
 //!
 //! # Layers
 //!

@@ -1,13 +1,8 @@
 //! Finds the revision that etcd had at a time, and the time of a revision.
 //!
-//! A *mark* is an entry of the change log that records etcd's revision at a time. It comes from a linearizable read,
-//! which was `asked` at one time and `answered` at another. The change log consists of *runs*, one for each start of a
-//! writer, and a run consists of stored objects called *pieces*. A piece's name has its revisions and the second of its
-//! last mark.
-//!
 //! The writer's clock may have jumped. So the log is searched by [`Stretch`], a part of a run whose times never
-//! decrease, and the resulting mark is compared with other marks: a higher revision never has an earlier time unless a
-//! clock was wrong. A [`Sample`] collects the marks that were read.
+//! decrease, and the resulting [mark](crate#terms) is compared with other marks: a higher revision never has an earlier
+//! time unless a clock was wrong. A [`Sample`] collects the marks that were read.
 
 use std::cmp::Reverse;
 

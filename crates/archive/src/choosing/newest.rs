@@ -4,8 +4,6 @@
 //! revisions, its earlier backups still count as newer. Between archives, such as those of a cluster before and after a
 //! restore, revisions cannot be compared, and a listing shows only times.
 //! `archive_reader` corrects this order with what the manifests record, see [`crate::manifest::Follows`].
-//!
-//! An *archive* holds the backups and the change log of one cluster UID.
 
 use std::collections::BTreeMap;
 

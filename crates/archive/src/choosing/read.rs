@@ -1,8 +1,4 @@
 //! Builds the input of a timeline from change logs and manifests.
-//!
-//! The change log consists of *runs*, one for each start of a writer, and a run consists of stored objects called
-//! *pieces*. The writer regularly merges small pieces into one and deletes them. A *mark* is an entry of the change log
-//! that records etcd's revision at a time. An *archive* holds the backups and the change log of one cluster UID.
 
 use super::{
     marks,

@@ -28,8 +28,7 @@ pub enum Refusal {
         /// When the first backup was taken.
         first: Timestamp,
     },
-    /// The change log has a hole at the requested time, ended earlier, or has no undamaged backup to start from. A
-    /// *mark* is an entry of the log that records etcd's revision at a time.
+    /// The change log has a hole at the requested time, ended earlier, or has no undamaged backup to start from.
     #[error("the change log does not reach {wanted}; the last time before it is {last}")]
     NoMark {
         /// The requested time.

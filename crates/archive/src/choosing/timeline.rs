@@ -12,17 +12,7 @@
 //! A time is first resolved to a revision, in [`by_time`]. Revisions are comparable only within one [`history`], which
 //! a restore of etcd ends.
 //!
-//! The change log consists of *runs*, one for each start of a writer, and a run consists of stored objects called
-//! *pieces*. A [`Step`] names a piece and its run. A run may continue an earlier run without a gap, and the first run
-//! of such a sequence is the *origin* of them all. A backup is *sound* if no damage is known.
-//!
-//! A [`Snapshot`] describes a backup. Its `run` is the run that was being written during the backup, if the manifest
-//! names one. Its `continuing_runs` are the runs that may continue it. A run of another origin is left out if it ended
-//! before the origin of `run` began, because a restore may have undone its changes. A *hole* is a gap in the log's
-//! revisions.
-//!
-//! Backup IDs sort by revision, then by start time. Within one cluster UID, *newest* and *older* refer to that order.
-//! `self.runs(backup)` has all runs of the backup's history.
+//! The crate defines the [terms](crate#terms).
 
 use super::{moment::Moment, refusal::Refusal};
 use crate::formats::log::{self, Step};

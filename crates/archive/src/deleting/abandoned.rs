@@ -64,7 +64,6 @@ impl Abandoned {
         self.folders.iter().flat_map(|one| &one.keys)
     }
 
-    /// One of the folders.
     fn any_folder(&self) -> Option<Key> {
         let of_uploads = self.uploads.iter().filter_map(|upload| upload.key.folder());
         self.folders.iter().map(|one| one.folder.clone()).chain(of_uploads).next()

@@ -67,7 +67,6 @@ pub struct Report {
     pub lost: Vec<(ArchivePath, BackupId)>,
 }
 
-/// Selects archives.
 type Selection<'a> = &'a (dyn Fn(&ArchivePath) -> bool + Sync);
 
 /// Reports what [`undelete`] would do. Changes nothing.

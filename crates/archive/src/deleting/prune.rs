@@ -24,7 +24,6 @@ use crate::{
 
 /// Backups in a group. In a small group little time passes between the last check of a backup and its deletion.
 const GROUP_SIZE: usize = 100;
-/// Groups that are deleted concurrently.
 const CONCURRENT_GROUPS: usize = 4;
 /// Backups of a group that are checked concurrently.
 const CONCURRENT_CHECKS: usize = 16;

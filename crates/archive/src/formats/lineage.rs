@@ -1,8 +1,8 @@
 //! Which etcd a backup is from, and which ones were backed up under the same name before it.
 //!
-//! A *history* is one etcd for as long as its revisions simply continue. The first backup of a history lists the
-//! earlier ones in its manifest. Whether it has their data is decided afterwards, so that no backup waits for that. Each
-//! [`Verdict`] is stored as a [`Marker`], and later manifests repeat it.
+//! The first backup of a [history](crate#terms) lists the earlier ones in its manifest. Whether it has their data is
+//! decided afterwards, so that no backup waits for that. Each [`Verdict`] is stored as a [`Marker`], and later
+//! manifests repeat it.
 
 use std::collections::BTreeSet;
 

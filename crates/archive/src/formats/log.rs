@@ -1,4 +1,4 @@
-//! The change log: every change of an etcd cluster, in the order in which etcd made them.
+//! The stored format of the [change log](crate#the-change-log).
 //!
 //! ```text
 //! <prefix>/v1/<namespace>/<cluster>/<uid>/log/<UTC start>-<8 random hex digits>/
@@ -6,9 +6,8 @@
 //!     000000000001e241-000000000001e2b0-20261122T164911Z.gz  first and last revision, time of the last mark
 //! ```
 //!
-//! A *run* is everything that one writer writes from its start to its end. A *piece* is one object of a run. A *mark*
-//! is a time and etcd's revision at that time. Each object is written once. A piece without changes has
-//! `first = last + 1` and only advances the time. Where pieces overlap, the one that reaches furthest is read.
+//! Each object is written once. An empty piece has `first = last + 1`. Where pieces overlap, the one that reaches
+//! furthest is read.
 //!
 //! A piece is gzip of one protobuf message, which `gunzip -c PIECE | protoc --decode_raw` shows:
 //!

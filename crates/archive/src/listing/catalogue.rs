@@ -5,9 +5,8 @@
 //! prevent the others from being listed. Lists are *newest first*: by revision within an archive, and by time between
 //! archives.
 //!
-//! An *archive* holds the backups and the change log of one cluster UID. Each backup has a folder there, named after
-//! its start, and is *committed* once its manifest is written. A *verification* reads a backup back, and stores
-//! `Verified` or `Damaged` in that folder. A *restore drill* tries to restore it, and stores `Proven` or `Disproven`.
+//! Each backup has a folder in its archive, named after its start. There a verification stores `Verified` or `Damaged`,
+//! and a drill stores `Proven` or `Disproven`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -30,7 +29,6 @@ use crate::{
     stores::{Entry, Span, Store},
 };
 
-/// Manifests that are read concurrently.
 const CONCURRENT_READS: usize = 32;
 /// The content of a pin, the object `wanted-<UTC>.json`. Only its name matters.
 pub(crate) const WANTED: &[u8] = b"{}\n";

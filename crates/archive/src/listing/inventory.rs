@@ -1,11 +1,6 @@
 //! Sorts everything below a folder into archives, backups and runs, from one listing.
 //!
 //! Nothing is left out because it cannot be used. `archive_reader::Inventory` adds the manifests.
-//!
-//! An *archive* holds the backups and the change log of one cluster UID. The change log consists of *runs*, one for
-//! each start of a writer, and a run consists of stored objects called *pieces*. An *empty* piece has no changes, and
-//! only records that time has passed. If the store was opened with encryption keys, objects that are not encrypted are
-//! *unsigned*: anybody could have written them, so restores ignore them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,7 +41,7 @@ pub struct Listing {
     pub archives: BTreeMap<ArchivePath, Contents>,
 }
 
-/// What an archive holds besides its *committed* backups, which are those with a manifest.
+/// What an archive holds besides its committed backups.
 #[derive(Clone, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub struct Contents {

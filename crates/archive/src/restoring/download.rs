@@ -161,7 +161,6 @@ pub fn prove(manifest: &Manifest, raw_sha256: Digest) -> Result<()> {
     Err(check::other_digest(&format!("backup {}", manifest.id), "decoded"))
 }
 
-/// An object of a store.
 struct Object {
     store: Arc<dyn Store>,
     key: Key,

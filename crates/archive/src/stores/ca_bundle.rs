@@ -13,7 +13,6 @@ use rustls::{
 
 use crate::error::{Error, Result};
 
-/// The variable with the path of a CA bundle.
 pub(super) const VARIABLE: &str = "AWS_CA_BUNDLE";
 
 /// CA certificates in PEM. Not empty, and without invalid certificates, because they cause a panic in the client of

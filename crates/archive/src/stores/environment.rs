@@ -91,9 +91,7 @@ impl Environment {
 pub(crate) struct Profile {
     pub(super) env: Environment,
     pub(super) name: String,
-    /// The file `credentials`.
     pub(crate) credentials: AwsFile,
-    /// The file `config`.
     pub(crate) config: AwsFile,
 }
 

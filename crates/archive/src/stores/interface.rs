@@ -22,7 +22,6 @@ use crate::{
 pub const PART: usize = 8 << 20;
 /// Parts that one upload sends concurrently, while the next part is filled.
 pub const PARTS_IN_FLIGHT: usize = 2;
-/// Objects that are deleted concurrently.
 const CONCURRENT_DELETIONS: usize = 32;
 
 /// An object as a list shows it.

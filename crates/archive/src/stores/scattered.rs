@@ -31,7 +31,6 @@ impl ScatteredParts {
     }
 }
 
-/// The number of bytes in a part.
 pub(super) fn length(part: &[Bytes]) -> usize {
     part.iter().map(Bytes::len).sum()
 }

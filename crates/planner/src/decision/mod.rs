@@ -1,7 +1,4 @@
 //! The planner's entry point: chooses the rules that apply to a cluster.
-//!
-//! A *restore in place* takes a running cluster back to earlier data. A *hibernation* stops all members and keeps their
-//! data. A cluster *has served* once it may hold clients' data.
 
 mod without_certificates;
 
@@ -33,8 +30,7 @@ pub fn plan_with(
         return Plan::wait(Phase::Failed, Requeue::AtRest, why);
     }
     let inputs = Inputs::new(desired, observed, circumstances, now);
-    // `blocked` is what the user must fix before a new cluster can start. A cluster that has served is still repaired,
-    // and a paused one reports the pause.
+    // A cluster that has served is still repaired although it is `blocked`, and a paused one reports the pause.
     let mut plan = match &circumstances.blocked {
         Some(why) if !observed.has_served() && !desired.paused => {
             Plan::wait(Phase::Failed, Requeue::AtRest, why)
@@ -109,8 +105,6 @@ fn plan_restore_or_hibernation(inputs: Inputs<'_>) -> Plan {
 /// Plans for a cluster whose members should run: starts a new cluster, or maintains one that has served.
 fn plan_members(inputs: Inputs<'_>) -> Plan {
     let Inputs { desired, observed, .. } = inputs;
-    // `trusted_membership` is the member list if a quorum of this cluster has confirmed it, and otherwise says why
-    // there is none.
     match (observed.trusted_membership(), observed.has_served()) {
         // A running etcd that is copied must first be frozen or unfrozen. `restore::begin` plans that step.
         (_, false) if matches!(observed.source, RestoreSource::ToFreeze(_)) => {

@@ -57,7 +57,6 @@ fn resumes_writes(step: &Step, is_stopping: bool) -> bool {
 /// container has failed. A rollback after a timeout is not, since the operator may only be unable to reach the member.
 /// Nor is a recovery, whose end the operator could not see.
 fn needs_no_answer(step: &Step, observed: &Observed) -> bool {
-    // A member's `revision` is its image and pod template, and `change` is an unconfirmed change of that image.
     let has_failed = |number: &u32| {
         let change = observed.revisions.get(number).and_then(|revision| revision.change.as_ref());
         change.is_some_and(|change| change.failure.is_some())

@@ -12,8 +12,7 @@ use crate::values::plan::{Phase, Plan, Requeue};
 const READY: PodState = PodState::AuthRequired { ready: true };
 
 /// Asks the user for credentials if the quorum only seems to be missing: a majority of the voters is ready, but refuses
-/// the operator. `loss.voters` counts all voters of the last confirmed membership, and `loss.left` has the numbers of
-/// those that the operator added and that may still have their data.
+/// the operator.
 pub(crate) fn wait_if_quorum_refuses(
     desired: &Desired,
     observed: &Observed,

@@ -1,8 +1,4 @@
 //! [`ClusterView`] answers questions about a cluster whose quorum has confirmed its member list.
-//!
-//! A *managed* member was added by the operator, and has a number. An *old* member belongs to a running etcd that the
-//! Cluster adopts (`spec.adopt`). A *template* is the hash of the pod settings that cannot change in a running pod. A
-//! member's *mode* is its storage and its use of TLS.
 
 use std::collections::BTreeSet;
 
@@ -46,7 +42,6 @@ impl<'a> ClusterView<'a> {
         self.members.members.iter()
     }
 
-    /// The members that the operator added.
     pub(crate) fn managed(&self) -> impl Iterator<Item = &'a Member> + use<'a> {
         self.all().filter(|member| member.number.is_some())
     }
@@ -112,7 +107,6 @@ impl<'a> ClusterView<'a> {
         self.voters().filter(|voter| self.is_healthy(voter)).count()
     }
 
-    /// Whether the healthy voters are a quorum.
     pub(crate) fn has_healthy_quorum(&self) -> bool {
         self.healthy_voters() >= quorum(self.voters().count())
     }
@@ -132,7 +126,6 @@ impl<'a> ClusterView<'a> {
         voters > 1 && left >= needed
     }
 
-    /// Whether a CORRUPT alarm names this member.
     pub(crate) fn is_corrupt(&self, member: &Member) -> bool {
         let mut alarms = self.observed.space.alarms.iter();
         alarms.any(|alarm| alarm.member == member.id && alarm.kind == AlarmKind::Corrupt)
@@ -190,8 +183,8 @@ fn needs_new_template(view: &ClusterView<'_>, number: u32) -> bool {
 }
 
 fn has_other_template(view: &ClusterView<'_>, number: u32) -> bool {
-    // A member's `revision` is its pod's image and template, not etcd's counter. The template comes from an annotation
-    // of the pod. Without one there is nothing to compare, so the member counts as up to date.
+    // The template comes from an annotation of the pod. Without one there is nothing to compare, so the member counts
+    // as up to date.
     let revision = view.observed.revisions.get(&number);
     let template = revision.and_then(|revision| revision.template.as_ref());
     template.is_some_and(|template| template != template_for_new_pods(view.desired, view.observed))

@@ -63,7 +63,6 @@ pub fn list(names: &[String]) -> String {
 fn wait_reason(observed: &Observed, number: u32) -> WaitReason<'_> {
     let volume = observed.volumes.get(&number);
     let Some(pod) = observed.pods.get(&number) else { return without_pod(observed, number) };
-    // `node_away` is set if every node that can use the volume is not ready or is gone.
     let is_volume_unreachable = volume.is_some_and(|volume| volume.node_away.is_some());
     match (&pod.node, &pod.state) {
         (_, PodState::Pending(_)) if !pod.is_about_to_end() && is_volume_unreachable => {
@@ -82,7 +81,6 @@ fn wait_reason(observed: &Observed, number: u32) -> WaitReason<'_> {
             "pending: its pod was created from an earlier spec",
             "pending: their pods were created from an earlier spec",
         ),
-        // The guard, an init container, still holds etcd back.
         (_, PodState::Gated) => WaitReason::Text("starting", "starting"),
         (_, PodState::CrashLooping(_)) => {
             WaitReason::Text("crash-looping; see its log", "crash-looping; see their logs")

@@ -1,12 +1,6 @@
 //! Says what is wrong with a member, and whether that cause has a remedy of its own. `deadline.rs` covers all causes.
 //!
-//! A member whose volume outlives its pod *returns*: it gets a new pod and keeps its identity. A member that is
-//! *replaced* is removed from etcd, and a new one joins. A node is *away* while it is not Ready, so its pods may still
-//! run. A *rollout* gives the members a new image or pod template, one at a time.
-//!
-//! `member.healthy` only means that its etcd answers and follows the leader. A pod is `shutting_down` if its node shuts
-//! down or someone other than the operator has deleted it, while its `preStop` hook still keeps etcd running. It is
-//! *about to end* once nothing holds it back any more. A volume is `terminating` as soon as its PVC is deleted.
+//! The crate defines the [terms](crate#terms).
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -105,7 +99,6 @@ impl ClusterView<'_> {
     /// Whether the pod has a new image with which the container has not started yet. The pod's state then still
     /// describes the old image.
     fn image_is_changing(&self, member: &Member) -> bool {
-        // These revisions describe each member's image and pod template. They are not etcd's revisions.
         let revision = member.number.and_then(|number| self.observed.revisions.get(&number));
         revision.and_then(|revision| revision.change.as_ref()).is_some_and(|change| !change.started)
     }
@@ -117,7 +110,6 @@ impl ClusterView<'_> {
         let uses_spec_template =
             template_for_new_pods(self.desired, self.observed) == self.desired.template;
         let rollout = self.observed.record.rollout.as_ref();
-        // `rolling`: the preparation is over, and members are being changed. `stopped`: why the new image has failed.
         let is_active =
             |rollout: &&Rollout| rollout.rolling && rollout.stopped.is_none() && uses_spec_template;
         let rollout = rollout.filter(is_active);
@@ -149,7 +141,6 @@ impl ClusterView<'_> {
             return Some(MemberHealth::Waiting(why.into()));
         }
         let waits = matches!(pod.state, PodState::Pending(_)) && !pod.is_about_to_end();
-        // `node_away` is the time since which no node that can use the volume has been ready.
         let since = volume.node_away.filter(|_| waits)?;
         // A volume's node has as much time to return as a pod's node.
         Some(self.replace_after_timeout(since, VOLUME_UNREACHABLE.into()))
@@ -227,7 +218,6 @@ impl ClusterView<'_> {
             PodState::Outdated => MemberHealth::Waiting(
                 "its pod is pending and was created from an earlier spec".into(),
             ),
-            // An init container still holds etcd back.
             PodState::Gated => MemberHealth::Waiting("its pod is starting".into()),
             PodState::AuthRequired { .. } => MemberHealth::Waiting(AUTH_REQUIRED.into()),
             PodState::Unlabelled => MemberHealth::Waiting(UNLABELLED.into()),
@@ -291,8 +281,7 @@ pub(crate) fn return_step(observed: &Observed, number: u32, now: Timestamp) -> O
     observed.volumes.get(&number).filter(|volume| !volume.terminating)?;
     let Some(pod) = observed.pods.get(&number) else {
         let last_node = observed.record.members.get(&number).map(|recorded| &recorded.node);
-        // `still_running` has the members that answer at their last address, as after a forced deletion of the pod.
-        // The operator checks that only while no quorum answers.
+        // The operator fills `still_running` only while no quorum answers.
         let may_run = matches!(last_node, Some(NodeState::Away(_)))
             || observed.still_running.contains(&number);
         return (!may_run).then_some(ReturnStep::CreatePod);

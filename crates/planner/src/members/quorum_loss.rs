@@ -4,10 +4,6 @@
 //! gone, or when its guard found no data. It is never gone while its etcd answers without a pod, or while its PVC
 //! exists, even an empty one: a person may still put the data back. Every other pod or volume that may hold data is a
 //! survivor. That includes learners and those that the record does not know, since it may be a few steps behind.
-//!
-//! The *record* is the last confirmed membership, as kept in the status. An *unmanaged* member was not added by the
-//! operator. A pod is *marked* with an annotation once its member holds data. The *guard*, an init container, then
-//! refuses to start etcd on an empty directory.
 
 use std::cmp::Reverse;
 
@@ -34,7 +30,7 @@ pub(crate) struct QuorumLoss {
     pub(crate) is_presumed: bool,
     /// The managed members that may hold data. Unlike `left`, this includes learners and unrecorded members.
     pub(crate) survivors: Vec<Survivor>,
-    /// The unmanaged members. Each counts as *left*, and so may hold data, until a person declares it lost.
+    /// Each may hold data until a person declares it lost.
     pub(crate) unmanaged: UnmanagedMembers,
 }
 
@@ -116,7 +112,6 @@ impl QuorumLoss {
         for (&number, volume) in
             observed.volumes.range(..first_restored).filter(|(number, _)| is_orphaned(number))
         {
-            // `holds` is the ID of the etcd cluster whose data is on the volume.
             if volume.holds.is_some() && volume.holds == observed.record.cluster_id {
                 loss.add_survivor(observed, number, is_voter);
             }

@@ -1,8 +1,7 @@
 //! Decides whether a member may be removed from etcd, and which member leads afterwards.
 //!
-//! A member is *healthy* if its etcd answers and its pod is not about to end. It may still have a problem, such as a
-//! node that is not Ready, or a deleted pod whose `preStop` hook keeps etcd running. Only members that the operator
-//! added have a `number`.
+//! A healthy member may still have a problem, such as a node that is not Ready, or a deleted pod whose `preStop` hook
+//! keeps etcd running.
 
 use jiff::SignedDuration;
 
@@ -48,8 +47,8 @@ impl<'a> ClusterView<'a> {
             && self.voters().filter(is_fine).count() >= quorum(voters)
     }
 
-    /// Whether the member is healthy and its pod and node have no problem. An `Unmanaged` member, which the operator
-    /// did not add, only needs to be healthy.
+    /// Whether the member is healthy and its pod and node have no problem. An unmanaged member only needs to be
+    /// healthy.
     fn has_no_problem(&self, member: &Member) -> bool {
         let is_fine =
             matches!(self.health(member), MemberHealth::Healthy | MemberHealth::Unmanaged);

@@ -1,7 +1,4 @@
 //! Compares what a member runs with what it should run.
-//!
-//! A member's *revision* is its image and its pod template. In it, `reports` is the version that etcd itself reports,
-//! and `change` is set from a change of the image until the operator has confirmed that it works.
 
 use crate::members::cluster_view::{ClusterView, is_outdated};
 use crate::members::health::MemberHealth;

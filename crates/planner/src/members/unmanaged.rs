@@ -1,4 +1,4 @@
-//! Accounts for *unmanaged* members, which the operator did not add, while no quorum answers.
+//! Accounts for unmanaged members while no quorum answers.
 //!
 //! The operator sees no pod of theirs. So it cannot tell whether they are gone or how much data they have, and they may
 //! even hold the quorum and serve. Each counts as *left*, with its vote and its data, until a person declares it lost
@@ -59,7 +59,6 @@ impl UnmanagedMembers {
         self.0.iter().filter(|member| member.is_lost && member.is_voter).map(UnmanagedMember::name)
     }
 
-    /// The names of the members that are left.
     pub(crate) fn names(&self) -> Vec<String> {
         self.left().map(UnmanagedMember::name).collect()
     }

@@ -29,7 +29,6 @@ pub(crate) fn plan(inputs: Inputs<'_>, why: &str) -> Plan {
     if let Some(plan) = rollout::fail_template_without_quorum(inputs, Phase::NoQuorum) {
         return plan;
     }
-    // Give a member a new pod on its volume. `NO_RESTORE` says that no member belongs to a restore under way.
     if let Some(plan) = return_on_volume::without_quorum(inputs, NO_RESTORE) {
         return plan;
     }
@@ -48,7 +47,7 @@ pub(crate) fn plan(inputs: Inputs<'_>, why: &str) -> Plan {
 }
 
 /// Records the etcd cluster ID from the only volume, if the status has none. The same step records that the cluster has
-/// *served*, which means that it may hold data.
+/// served.
 ///
 /// A new cluster's first member may lose its pod after the ID was noted on its PVC (`holds`), but before it reached the
 /// status. The member can restart on that volume only once the two agree.
@@ -68,18 +67,15 @@ fn record_served(observed: &Observed) -> Option<Plan> {
 /// and that data may be newer than any backup, so a person decides.
 fn only_member_crashes(inputs: Inputs<'_>, loss: &QuorumLoss) -> Option<String> {
     let Inputs { desired, observed, now, .. } = inputs;
-    // `voters` counts the voters of the last confirmed membership, including those that are gone.
     if loss.voters != 1 {
         return None;
     }
-    // `left` has the voters that may still have their data.
     let [number] = loss.left.as_slice() else { return None };
     let PodState::CrashLooping(since) = observed.pods.get(number)?.state else { return None };
     let (namespace, name) = (&desired.cluster.namespace, desired.cluster.member(*number));
     let has_volume = observed.volumes.contains_key(number);
     let problem = format!("the only member {name} keeps crashing");
     let place = if has_volume { "volume" } else { "pod" };
-    // `newest` is the usable backup with the highest revision.
     let no_refused_backups = BTreeSet::new();
     let Some(backup) = observed.archive.newest(&no_refused_backups) else {
         return Some(if matches!(observed.archive, Archive::Unknown(_)) {

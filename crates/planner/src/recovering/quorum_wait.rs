@@ -1,7 +1,4 @@
 //! Writes the status message while no quorum answers, but enough voters may still return.
-//!
-//! In a [`QuorumLoss`], `left` and `gone` list, by member number, the voters that may still have their data and
-//! those that do not. `voters` is a count. `unmanaged` members were not added by the operator.
 
 use crate::members::authentication;
 use crate::members::descriptions::describe_members;

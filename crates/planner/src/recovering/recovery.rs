@@ -4,14 +4,8 @@
 //! is restored. A cluster without a backup of its own is restored from the one that it began with. If there is none,
 //! nothing is changed. The recovery is recorded, and `restore` goes on from there.
 //!
-//! A *survivor* is a member that the operator added and that may still hold data. Its `position` is its revision and
-//! Raft index. It has none, and counts as `unreachable`, if it does not answer or still sees a leader. An *unmanaged*
-//! member was not added by the operator, and may hold data until the user declares it lost.
-//!
-//! `observed.archive` has the cluster's own backups. Its `backups()` are only the usable ones, and the *newest* has the
-//! highest revision. `observed.source` is the result of looking for the backup that the cluster began with. The
-//! functions of `unusable_backups` look at the unusable backups that are newer than a chosen one, or with `None` at all
-//! of them.
+//! A survivor has no `position`, and counts as `unreachable`, if it does not answer or still sees a leader. An
+//! unmanaged member may hold data until the user declares it lost.
 
 use std::collections::BTreeSet;
 
@@ -233,7 +227,6 @@ fn first_stage(
             desired.cluster.member(survivor.number),
             survivor.position.unwrap_or_default().revision
         );
-        // `order` counts how often this backup was requested again.
         return Some((RestoreStage::Saving { survivor: survivor.number, order: 0 }, how));
     }
     let (backup, which) = match observed.archive.newest(&refused_ids(observed)) {
@@ -329,7 +322,6 @@ fn refused_ids(observed: &Observed) -> BTreeSet<String> {
 
 /// Whether the quorum is lost, and a person has yet to approve the recovery.
 pub fn recovery_needs_approval(desired: &Desired, observed: &Observed) -> bool {
-    // `NO_RESTORE` says that no member belongs to a restore under way, so none is left out.
     let loss = QuorumLoss::of(desired, observed, NO_RESTORE);
     loss.is_lost() && why_approval_is_needed(desired, &loss).is_some()
 }

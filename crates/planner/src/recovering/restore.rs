@@ -3,13 +3,7 @@
 //! Old pods are deleted first, one at a time. A survivor is deleted only while a backup holds all of its data. No
 //! client reaches the first member before the restore is finished, so it may be recreated until then.
 //!
-//! The *first member* starts a new etcd cluster, which the others join later. A *survivor* is an old member that may
-//! still hold data. Members numbered from `restore.first` on were created by the restore. A pod is *marked* once its
-//! member has held data. Its *guard*, an init container, then refuses to start etcd on an empty directory.
-//!
-//! The cause `Manual` means `spec.restore`. The other cause is a *recovery*: from a lost quorum, or after the operator
-//! has stopped all members for a hibernation or a restore in place. In the record, `saved` is the backup of the old
-//! members' data, if one was taken, and `refused` has the IDs of the backups that have failed to restore.
+//! The crate defines the [terms](crate#terms).
 
 mod cleanup;
 mod context;
@@ -83,7 +77,6 @@ pub(crate) fn plan(inputs: Inputs<'_>, restore: &Restore) -> Plan {
         return plan;
     }
     match &restore.stage {
-        // The member `survivor` is being backed up. `order` counts how often that backup was requested again.
         RestoreStage::Saving { survivor, order } => {
             let saving = SurvivorOrder { survivor: *survivor, order: *order };
             save_survivor::plan(inputs, restore, saving)

@@ -8,12 +8,10 @@
 //!
 //! A member does not answer while it is defragmented. So only one member is defragmented at a time, and only while all
 //! are healthy and caught up, no member joins and no image is changed. The leader hands over leadership and comes last.
-//! Nothing is recorded: after a restart the operator decides from the sizes of the databases. `observed.space` has
-//! those sizes, the alarms, and the running or failed *task*, which is a compaction or a defragmentation.
+//! Nothing is recorded: after a restart the operator decides from the sizes of the databases.
 //!
-//! A rule's [`Decision`] is a step with its message, `Ok(None)` if there is nothing to do, or `Err` with what it waits
-//! for. An `Err` does not stop the planner's other rules. Its text becomes part of the status message if none of them
-//! has a step.
+//! A wait here does not stop the planner's other rules. Its text becomes part of the status message if none of them has
+//! a step.
 
 mod defragment;
 mod full;
@@ -41,9 +39,7 @@ pub(crate) fn clear_old_alarm(view: &ClusterView<'_>) -> Option<PlannedStep> {
         // etcd reports member 0 when it does not know the member. That alarm stays, as it may be a present member's.
         alarm.member != 0 && view.all().all(|member| member.id != alarm.member)
     };
-    // A freeze is an alarm by which the operator makes etcd refuse writes. It is not in `alarms`: `frozen` has the
-    // members that have applied it. On etcd 3.5, clearing NOSPACE lets writes through despite a freeze, so NOSPACE
-    // stays until the freeze is over.
+    // On etcd 3.5, clearing NOSPACE lets writes through despite a freeze, so NOSPACE stays until the freeze is over.
     let is_frozen = !view.observed.space.frozen.is_empty();
     let mut old = view.observed.space.alarms.iter().filter(is_of_removed_member);
     let alarm = *old.find(|alarm| !is_frozen || alarm.kind != AlarmKind::NoSpace)?;
@@ -72,7 +68,6 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     if !may_be_defragmented(view) {
         return Ok(None);
     }
-    // `data_loss_bug` is `Some` if the member's etcd version can lose data when it is defragmented.
     let is_due = |number, database: &Database| {
         is_fragmented(database, view.now) && data_loss_bug(view, number).is_none()
     };
@@ -182,7 +177,6 @@ fn is_healthy(view: &ClusterView<'_>, member: &Member) -> bool {
 
 /// Whether the member is known to be at most [`MAX_LAG`] Raft entries behind the leader.
 fn has_caught_up(view: &ClusterView<'_>, member: &Member) -> bool {
-    // `revisions` has each member's image, pod template and lag. These are not etcd's revisions.
     let revision = member.number.and_then(|number| view.observed.revisions.get(&number));
     revision.and_then(|revision| revision.lag).is_some_and(|lag| lag <= MAX_LAG)
 }

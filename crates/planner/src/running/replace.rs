@@ -1,8 +1,6 @@
 //! Replaces members that do not come back, and deletes pods and volumes that no member uses.
 //!
-//! Each rule returns a step with its message. A pod is *marked* once its member has held data. On a volume, `holds` is
-//! that mark. Only `managed` members, those that the operator added, are replaced. Each has a *number*, which is also
-//! that of its pod and its volume.
+//! Only managed members are replaced.
 
 use crate::members::cluster_view::{ClusterView, differs_from_new_pods};
 use crate::members::deadline::Prospect;
@@ -87,7 +85,7 @@ fn reason(pod: &MemberPod) -> &'static str {
             "its node is unreachable and it has not joined"
         }
         // Such a pod would normally be waiting to join, unless its `--initial-cluster` no longer matches the
-        // membership. `Gated` means that an init container still holds etcd back.
+        // membership.
         (PodRole::Joiner(_), PodState::Pending(_) | PodState::Gated, _) => {
             "it has not joined yet, and its --initial-cluster flag is out of date"
         }

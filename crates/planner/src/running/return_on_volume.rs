@@ -2,9 +2,6 @@
 //!
 //! For etcd such a member was only down, so the membership does not change and no quorum is needed. A pod that may
 //! still run on a node that is not Ready is not started elsewhere.
-//!
-//! A pod is *marked* with an annotation once its member holds data. The *guard*, an init container, then refuses to
-//! start etcd on an empty directory. On a volume, `holds` is the ID of the etcd cluster whose data it has.
 
 use std::collections::BTreeSet;
 
@@ -27,7 +24,6 @@ pub(crate) fn step(view: &ClusterView<'_>) -> Option<PlannedStep> {
     let member = view.managed().find(is_to_return)?;
     let number = member.number?;
     let volume = view.observed.volumes.get(&number)?;
-    // The numbers of all voters and learners that the operator added.
     let initial = view.numbers();
     // Never `None`: the health is `Return` only if there is such a step, so `find` has skipped members without one.
     let next_step = return_step(view.observed, number, view.now)?;
@@ -54,12 +50,10 @@ pub(crate) fn without_quorum(inputs: Inputs<'_>, first_restored: u32) -> Option<
     // A voter has had data, even if its volume does not record that yet.
     let marked = is_voter || volume.holds.is_some();
     let (step, why) = build_step(desired, observed, next_step, number, initial, marked);
-    // `record.restore` is set only while a restore is under way.
     let phase = if record.restore.is_some() { Phase::Recovering } else { Phase::NoQuorum };
     Some(Plan::act(phase, step, why))
 }
 
-/// Whether the volume belongs to the recorded cluster.
 fn belongs_to_cluster(observed: &Observed, number: u32, volume: &MemberVolume) -> bool {
     let record = &observed.record;
     match volume.holds {

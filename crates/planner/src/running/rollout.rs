@@ -11,15 +11,8 @@
 //! goes back ([`roll_back`]). The spec may change meanwhile ([`change_target`]). All that an operator needs after a
 //! restart is in the record.
 //!
-//! The *record* is kept in the Cluster's status. A member's *revision* is its image and its pod template. A rollout
-//! whose images `from` and `to` are equal changes only the pods. A rule's [`Decision`] is a step with its message,
-//! `Ok(None)` if there is nothing to do, or `Err` with what it waits for. A rollout changes only the `managed` members,
-//! which are those that the operator added.
-//!
-//! A revision's `change` is set when the member's image is changed, and cleared once it has caught up with the leader.
-//! [`Target::to`] is the image that the members should run. It is `None` if no image is to change, as when etcd cannot
-//! go to the spec's version. A rollout notes the members that were rolled back and are tried `again`, those that are
-//! `replaced` because the new image does not start on their data, and the one whose pod it is `recreating`.
+//! A rollout changes only managed members. A revision's `change` is set when the member's image is changed, and cleared
+//! once it has caught up with the leader.
 
 mod failure;
 mod next;
@@ -132,7 +125,6 @@ pub(crate) fn phase(view: &ClusterView<'_>, phase: Phase) -> Phase {
             || revision(view, member).is_some_and(|revision| revision.change.is_some())
     };
     let is_healthy = |member: &Member| view.health(member) == MemberHealth::Healthy;
-    // `being_replaced` is the member that stays until a new one, which joins as a learner, has taken its place.
     let is_replaced = being_replaced(view).is_some();
     let is_joining = |member: &Member| is_replaced && member.learner;
     let has_full_size =

@@ -1,7 +1,4 @@
 //! Removes members when the spec asks for fewer.
-//!
-//! A rule's [`Decision`] is a step with its message, `Ok(None)` if there is nothing to do, or `Err` with what it waits
-//! for.
 
 use std::cmp::Reverse;
 
@@ -67,9 +64,6 @@ pub(crate) fn is_too_many(view: &ClusterView<'_>) -> bool {
 
 /// Ranks a member for removal. `None` for a healthy leader that is expected to stay, since a follower can go instead.
 fn rank(view: &ClusterView<'_>, member: &Member) -> Option<RemovalRank> {
-    // `is_healthy` says that the member answers now, and that its pod is not about to end. It stays true while the
-    // `preStop` hook of a deleted pod keeps etcd running (`is_leaving`). `health` says whether the member must be
-    // replaced: now (`Replace`), or at a deadline (`ReplaceAt`).
     let is_healthy = view.is_healthy(member);
     match view.health(member) {
         MemberHealth::Replace(_) if !is_healthy => Some(RemovalRank::DownForGood),

@@ -3,14 +3,8 @@
 //! The pod's name must be published before etcd knows the member. The leader connects to a new member at once, and a
 //! name that does not resolve stays so for as long as DNS caches that (`docs/architecture.md`).
 //!
-//! A waiting pod is `Gated`: an init container holds etcd back until its member is added. Its `initial` membership,
-//! etcd's `--initial-cluster`, is fixed when it is created. A pod is *marked* once its member has held data. A rule's
-//! [`Decision`] is a step with its message, `Ok(None)` if there is nothing to do, or `Err` with what it waits for.
-//!
-//! [`wanted_members`] is the spec's size, plus one while a member waits for the *successor* that takes its place. Only
-//! members that the operator has added have a `number`. A member has `started` once its etcd has run.
-//! `view.all()` has every voter and learner. `view.count()` leaves out the *old* members, which an etcd that is being
-//! adopted had before.
+//! An init container holds a waiting pod's etcd back until its member is added (`Gated`). The pod's `--initial-cluster`
+//! is fixed when it is created.
 
 use std::collections::BTreeSet;
 
@@ -124,7 +118,6 @@ fn add_learner(view: &ClusterView<'_>, waiting: &BTreeSet<u32>) -> Option<Planne
 fn etcd_accepts_learner(view: &ClusterView<'_>) -> bool {
     let voters = view.voters().count();
     // A single voter is exempt, or the cluster could never grow.
-    // `healthy_voters` counts those that answer, unless their pod is about to end.
     voters == 1 || view.healthy_voters() >= quorum(voters + 1)
 }
 

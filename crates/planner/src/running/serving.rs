@@ -14,10 +14,7 @@
 //! - Databases are defragmented before a rollout of a new image or pod template begins, because a rollout postpones
 //!   that unless a database is full.
 //!
-//! A pod is *marked* with an annotation once its member holds data. The *guard*, an init container, then refuses to
-//! start etcd on an empty directory. A *managed* member was added by the operator. An *old* member belongs to a running
-//! etcd that the Cluster adopts. Old members are left out of `view.count()` and `view.voters_toward_size()`, but
-//! `view.all()`, `view.voters()` and `view.healthy_voters()` include them.
+//! The crate defines the [terms](crate#terms).
 
 use crate::members::cluster_view::ClusterView;
 use crate::members::deadline::{Exception, Prospect};
@@ -42,13 +39,11 @@ pub(crate) fn plan(inputs: Inputs<'_>, members: &Members) -> Plan {
     let Inputs { desired, observed, .. } = inputs;
     let view = ClusterView::of(inputs, members);
     let phase = phase(&view);
-    // `is_running` says that a maintenance task, such as a defragmentation, is in progress.
     let is_healthy = phase == Phase::Running && !maintenance::is_running(&view);
     // Correct the phase for the status: a member that is being defragmented is no reason for `Healing`, and a rollout
     // shows as `Upgrading`.
     let phase = rollout::phase(&view, maintenance::phase(&view, phase));
     let mut waits = problems(&view);
-    // A rule's `Err` says what it waits for. Collect that, and go on to the next rule.
     let mut step_of = |decision: Decision| {
         decision.unwrap_or_else(|why| {
             waits.push(why);
@@ -121,7 +116,6 @@ fn mark(view: &ClusterView<'_>) -> Option<PlannedStep> {
         let pod = view.pod(member).filter(|pod| !pod.is_about_to_end() && !pod.shutting_down);
         let volume = member.number.and_then(|number| view.observed.volumes.get(&number));
         let volume = volume.filter(|volume| !volume.terminating);
-        // A volume's mark is `holds`: the ID of the etcd cluster whose data it has.
         pod.is_some_and(|pod| !pod.marked) || volume.is_some_and(|volume| volume.holds.is_none())
     };
     let member = view.managed().filter(|member| member.started).find(is_unmarked)?;
@@ -132,7 +126,6 @@ fn mark(view: &ClusterView<'_>) -> Option<PlannedStep> {
 /// Promotes a healthy learner, if another voter is wanted and the healthy voters would then be a quorum. It waits
 /// if the promotion would hold up another learner that can join in a moment.
 fn promote(view: &ClusterView<'_>) -> Option<PlannedStep> {
-    // `wanted_members` is `spec.size`, plus one while a member waits for its successor.
     let has_enough_voters = view.voters_toward_size() >= wanted_members(view);
     let would_lack_quorum = view.healthy_voters() + 1 < quorum(view.voters().count() + 1);
     if has_enough_voters || would_lack_quorum || scale_up::should_delay_promotion(view) {

@@ -5,11 +5,7 @@
 //! removed. A member with a volume returns on it. It ends as soon as the others hold a quorum without it, so several
 //! pods that are deleted together end one after the other.
 //!
-//! Such a member is *leaving*, and still counts as healthy. Its pod is `shutting_down` while the hook holds it, and
-//! *about to end* once it is released. The new member is the *successor*.
-//!
-//! While a running etcd is being adopted, its original members vote too. `is_old` is true for those, and
-//! `voters_toward_size` counts all other voters.
+//! Such a member is [leaving](crate#terms), and still counts as healthy.
 
 use std::collections::BTreeSet;
 
@@ -111,7 +107,7 @@ fn others_have_quorum(view: &ClusterView<'_>, member: &Member) -> bool {
 /// Whether a new member has waited too long for a node.
 fn is_successor_unschedulable(view: &ClusterView<'_>) -> bool {
     let members = view.numbers();
-    // `revisions` describes each pod, not etcd's revisions. A new pod is one that etcd does not list as a member yet.
+    // A new pod is one that etcd does not list as a member yet.
     let mut new = view.observed.revisions.iter().filter(|(number, _)| !members.contains(number));
     new.any(|(_, revision)| {
         let unschedulable = revision.unschedulable.as_ref();

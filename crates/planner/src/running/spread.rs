@@ -25,7 +25,6 @@ pub(crate) fn step(view: &ClusterView<'_>, is_healthy: bool) -> Option<PlannedSt
     let member = moving(view)?;
     let voters = view.voters().count();
     if !keeps_volume(view, member) {
-        // `has_caught_up` requires a healthy, ready member that is at most `MAX_LAG` Raft entries behind the leader.
         let has_data = |other: &Member| other.id == member.id || has_caught_up(view, other);
         // An extra voter is the replacement, or remains after `spec.size` was lowered. Either way this member can go.
         let is_replaced = voters > view.desired.size && view.keeps_quorum_without(member);

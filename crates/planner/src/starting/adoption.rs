@@ -4,12 +4,6 @@
 //! new members beside them. The operator otherwise never removes a member that it did not add, but `spec.adopt` permits
 //! it for these. The new members are the `managed` ones, and during an adoption every other member counts as old.
 //! If the user removes `spec.adopt` meanwhile, none counts as old, so none is removed.
-//!
-//! A member is `healthy` if it answers and follows the leader. `view.is_healthy` also requires that its pod, if it has
-//! one, is not about to end.
-//!
-//! A rule's [`Decision`] is a step with its message, `Ok(None)` if there is nothing to do, or `Err` with what it waits
-//! for.
 
 use jiff::SignedDuration;
 
@@ -50,7 +44,6 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     if !view.is_adopting() {
         return Ok(None);
     }
-    // Only members that the operator added have a number.
     if view.all().all(|member| member.number.is_some()) {
         let why = "the adopted etcd cluster now has only new members";
         return Ok(Some((Step::SaveRecord(RecordChange::AdoptionFinished), why.to_owned())));
@@ -62,7 +55,6 @@ pub(crate) fn next(view: &ClusterView<'_>) -> Decision {
     // An old member that does not answer is removed first, because that costs no healthy vote.
     old.sort_by_key(|member| (member.healthy, member.id));
     let (Some(member), Some(leader)) = (old.first(), view.members.leader) else { return Ok(None) };
-    // `Stay` holds until the user sets `spec.adopt.removeOldMembers`.
     if view.desired.adopts == Some(OldMembers::Stay) {
         return Err(advice_while_old_members_stay(view, &old));
     }

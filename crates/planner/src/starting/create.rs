@@ -2,9 +2,6 @@
 //!
 //! The cluster holds no data yet, so a first member that hangs is deleted with its volume. etcd never starts again when
 //! it was killed between creating its log and its first save (seen with 3.6: `switched to configuration voters=()`).
-//!
-//! The first member starts etcd alone, and the others join it later. A pod is *marked* with an annotation once its
-//! member holds data. The *guard*, an init container, then refuses to start etcd on an empty directory.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -119,7 +116,6 @@ pub(crate) fn why_cannot_start(
     // Only a `Seed` starts empty. A restored member reads its data first, which may take long.
     let is_empty = pod.role == PodRole::Seed;
     let hangs_after = if is_empty { HANGS_AFTER } else { desired.replace_after };
-    // A node is `Gone` if it was deleted or has the out-of-service taint, and `Away` if it is only not ready.
     match (&pod.node, &pod.state) {
         (NodeState::Gone, _) => Some("its node is gone"),
         (NodeState::Away(since), _) if has_lasted(*since, desired.replace_after) => {

@@ -1,8 +1,8 @@
 //! `spec.hibernated`: stops all members, and later brings the cluster back with the same data.
 //!
 //! Members with volumes lose only their pods, and restart on their volumes. Without volumes the data is lost with the
-//! pods. So etcd is first *frozen*, which makes it refuse writes, and a last backup is stored, from which the cluster
-//! is later restored. If the user cancels while enough members still run, ending the freeze is enough.
+//! pods. So etcd is first frozen, and a last backup is stored, from which the cluster is later restored. If the user
+//! cancels while enough members still run, ending the freeze is enough.
 //!
 //! The status records the progress. `begin` creates the record. `save` stores the backup and sets `ending`, which means
 //! that the members may now be stopped. `stop_members` deletes the pods, and `wake` brings the cluster back.
@@ -46,7 +46,6 @@ pub(crate) fn plan(
     // `view` exists only with a quorum. `Ok(None)` leaves the cluster to the ordinary plan, and `Err` says why the
     // hibernation cannot begin.
     let planned = match (&observed.record.hibernation, &view) {
-        // `served` means that the status records that the cluster has started, and so may hold data.
         (None, Some(view)) if desired.hibernated && observed.record.served => {
             begin(view, purpose, preflight).map(Some)
         }
@@ -102,7 +101,6 @@ fn report_as_waking(desired: &Desired, observed: &Observed, purpose: Purpose, pl
     if !is_returning || plan.phase != Phase::NoQuorum {
         return plan;
     }
-    // `returning` is the phrase with which messages say that the cluster is coming back.
     let message = format!("{}: {}", purpose.returning(), plan.message);
     Plan { phase: purpose.phase(), message, ..plan }
 }

@@ -5,9 +5,6 @@
 //! can be given up. Then the cluster returns as from any hibernation, with all of its data: on the old volumes if enough
 //! of them are left ([`kept_volumes`]), and otherwise from the last backup.
 //!
-//! The *target* is the backup that the user asked for. A *frozen* etcd refuses writes. The *first member* is restored
-//! alone, and the others join it later. `preflight` says whether Kubernetes would accept its pod and PVC.
-//!
 //! Two restores can be in the status. `recorded`, an `InPlaceRestore`, is the whole operation. `restore`, a `Restore`,
 //! exists only while a recovery is under way, such as the one that restores the target.
 
@@ -97,7 +94,6 @@ fn obstacle(inputs: Inputs<'_>) -> Option<String> {
     if desired.hibernated || record.hibernation.is_some() {
         return Some("the cluster hibernates".into());
     }
-    // `served` means that the status records that the cluster has started, and so may hold data.
     let is_in_service = record.served && record.restore.is_none();
     // The member list, if a quorum of this cluster has confirmed it.
     let Some(members) = observed.trusted_membership().ok().filter(|_| is_in_service) else {
@@ -210,7 +206,6 @@ fn why_give_up(inputs: Inputs<'_>, recorded: &InPlaceRestore, stage: Stage<'_>) 
         // All pods are going away. Giving up would not help, because going back needs new pods too.
         Stage::Stopping { .. } => None,
         Stage::RestoringTarget { restore, .. } => {
-            // `failing` says why the first member has failed several times to restore its data.
             let why = in_place.failing.clone().or_else(|| why_no_first_member(observed, preflight));
             why.or_else(|| why_target_failed(inputs, restore, recorded))
         }
@@ -228,13 +223,11 @@ fn why_no_first_member(observed: &Observed, preflight: &Preflight) -> Option<Str
     if !kept_volumes::are_quorum(observed) {
         return None;
     }
-    // `unbound` says why the new PVC was not bound in time.
     preflight.why_no_new_member().or_else(|| preflight.unbound.clone())
 }
 
 /// Why the restore waits no longer for the present data to be stored.
 fn why_saving_failed(observed: &Observed, waited: SignedDuration) -> Option<String> {
-    // `order` is the state of the operator's request for the last backup.
     let (limit, why) = match &observed.archive {
         Archive::NoPolicy => return Some("spec.backup was removed".into()),
         Archive::Unknown(why) => {

@@ -3,9 +3,8 @@
 //! No dry run shows whether a new PVC will get a volume. So the old volumes stay until the restored member serves, and
 //! a restore that is given up returns to them. One is deleted earlier only to make room in a quota.
 //!
-//! A restore in place stops all members, and restores earlier data into a new member. Members numbered from
-//! `restore.first` on were created by the restore. The stop is recorded as a [`Hibernation`], whose `backup` holds the
-//! data from before the restore, and is passed in as `saved`. `record.members` are still the old members.
+//! The stop of the members is recorded as a [`Hibernation`], whose `backup` holds the data from before the restore, and
+//! is passed in as `saved`. `record.members` are still the old members.
 
 use jiff::SignedDuration;
 
@@ -37,10 +36,8 @@ pub(crate) fn restore_beside(inputs: Inputs<'_>, restore: &Restore, saved: &Back
     without_old_volumes.volumes.retain(|number, _| *number >= restore.first);
     let plan = restore::plan(Inputs { observed: &without_old_volumes, ..inputs }, restore);
     let creates = plan.step.as_ref().is_some_and(Step::creates_member);
-    // `no_room_since` is set while the quota has no room for the new PVC. The time restarts whenever a PVC is gone.
     let Some(since) = preflight.no_room_since.filter(|_| creates) else { return plan };
     let has_created_nothing = observed.next_number() == Some(restore.first);
-    // `has_volume` is false once a PVC is being deleted.
     let has_deleted_nothing =
         observed.record.members.keys().all(|number| has_volume(observed, *number));
     let has_had_time = now.duration_since(since) >= RECOUNTED_AFTER;

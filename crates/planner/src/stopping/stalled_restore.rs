@@ -1,7 +1,6 @@
 //! Gives up a restore in place that is stuck while the old members still have a quorum.
 //!
-//! Such a restore makes etcd refuse writes, stores a last backup (`saved`), stops the members, and then restores
-//! earlier data. Giving up before the members have stopped lets clients write again.
+//! Giving up before the members have stopped lets clients write again.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -55,7 +54,6 @@ fn overdue(
     // `finished` comes from the sidecar's clock, which may be behind. The wait cannot have begun before the restore
     // did.
     let waited = now.duration_since(saved.finished.max(recorded.began));
-    // `archive` is the sidecar's list of backups. `Known` means that the sidecar has answered.
     match &observed.archive {
         Archive::NoPolicy => Some("spec.backup was removed".into()),
         Archive::Unknown(why) => (waited >= SIDECAR_TIMEOUT)

@@ -1,7 +1,6 @@
 //! The backups of a cluster, as the backup sidecar lists them.
 //!
-//! An *order* asks the backup sidecar for one backup, under an ID that makes the request safe to repeat. [`OrderState`]
-//! is the sidecar's answer, and [`OrderStep`] is what to do about it.
+//! [`OrderState`] is the sidecar's answer to an [order](crate#terms), and [`OrderStep`] is what to do about it.
 
 use std::collections::BTreeSet;
 

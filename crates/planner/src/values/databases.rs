@@ -23,8 +23,7 @@ pub struct DatabaseState {
     pub databases: BTreeMap<u32, Database>,
     /// The active alarms. A CORRUPT alarm names the member whose data differs from the majority's.
     pub alarms: BTreeSet<Alarm>,
-    /// The members that have applied a freeze, an alarm by which the operator makes etcd refuse writes. They hold every
-    /// write made before it.
+    /// The members that have applied a freeze. They hold every write made before it.
     pub frozen: BTreeSet<u32>,
     /// The members' data differs and no majority holds the same, so it is unknown which member is corrupt.
     pub is_disputed: bool,

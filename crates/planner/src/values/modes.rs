@@ -1,5 +1,5 @@
-//! A member's *mode*: where it keeps its data, and whether it uses TLS. The operator restarts or replaces, one at a
-//! time, the members whose mode differs from the spec's.
+//! The members' [modes](crate#terms). The operator restarts or replaces, one at a time, the members whose mode differs
+//! from the spec's.
 
 use std::collections::BTreeMap;
 

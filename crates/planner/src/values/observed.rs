@@ -1,8 +1,4 @@
 //! What the operator observed of a cluster: the record in its status, its pods, its etcd membership, its backups.
-//!
-//! A member that the operator added is *managed*, and is known by the number in its name. A cluster *has served* once
-//! clients may have written to it. A pod is *marked* with an annotation once its member holds data. The *guard*, an
-//! init container, then refuses to start etcd on an empty directory.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,7 +36,7 @@ pub struct Observed {
     pub source: RestoreSource,
     /// The running etcd cluster that a new Cluster takes over, or why it cannot. None if it was not asked for.
     pub running: Option<Result<RunningCluster, String>>,
-    /// The image and pod template of each member, by number. These are not etcd's revisions.
+    /// The image and pod template of each member, by number.
     pub revisions: BTreeMap<u32, MemberRevision>,
     /// The members' databases.
     pub space: DatabaseState,
@@ -66,7 +62,6 @@ impl Observed {
     /// [`Self::has_traces`] still show that.
     pub fn has_served(&self) -> bool {
         let recorded = self.record.served || self.record.cluster_id.is_some();
-        // `backups()` has only this cluster's usable backups, and is empty while the sidecar does not answer.
         let is_stored = !self.archive.backups().is_empty();
         let is_on_a_volume = self.volumes.values().any(|volume| volume.holds.is_some());
         recorded

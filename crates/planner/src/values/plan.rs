@@ -1,7 +1,4 @@
 //! The planner's output: at most one [`Step`] for the operator to take, and what the status says.
-//!
-//! The *record* is the part of the status in which the operator keeps its state. A pod is *marked* with an annotation
-//! once its member holds data. The *guard*, an init container, then refuses to start etcd on an empty directory.
 
 use std::collections::BTreeSet;
 

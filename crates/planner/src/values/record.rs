@@ -1,7 +1,4 @@
 //! What the status records. The operator writes it before it acts, so that it can continue after a restart.
-//!
-//! An *order* asks the backup sidecar for one backup, under an ID that makes the request safe to repeat. A *rollout*
-//! gives the members a new image or pod template, one at a time. An *unmanaged* member was not added by the operator.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -144,8 +141,7 @@ pub enum RestoreCause {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[expect(clippy::large_enum_variant, reason = "there is at most one in a cluster")]
 pub enum RestoreStage {
-    /// A survivor, which is a member that still has data after the quorum was lost, is being backed up. Nothing is
-    /// deleted yet.
+    /// A survivor is being backed up. Nothing is deleted yet.
     Saving {
         /// The survivor's number.
         survivor: u32,

@@ -1,7 +1,4 @@
-//! The *revision* of a member is its image and its pod template, as in a `StatefulSet`. It is unrelated to etcd's
-//! revisions of keys.
-//!
-//! A [`Rollout`] brings all members to a new revision, one at a time.
+//! The [revision](crate#terms) of a member, and the rollout that changes it.
 
 use std::collections::BTreeSet;
 
@@ -67,8 +64,8 @@ pub struct StartFailure {
     pub why: String,
     /// Since when.
     pub since: Timestamp,
-    /// etcd started and then exited, the guard (an init container) has failed, or the node has forbidden the pod. A
-    /// rollout then does not wait before it blames the template. Otherwise a container could not be started.
+    /// etcd started and then exited, the guard has failed, or the node has forbidden the pod. A rollout then does not
+    /// wait before it blames the template. Otherwise a container could not be started.
     pub ended: bool,
 }
 

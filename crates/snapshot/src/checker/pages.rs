@@ -49,7 +49,6 @@ impl Pages {
         self.next
     }
 
-    /// Takes the next page.
     pub(super) fn push(&mut self, bytes: &[u8]) -> Result<()> {
         let page = self.next;
         self.next = self.next.saturating_add(1);

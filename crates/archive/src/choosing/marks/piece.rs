@@ -1,5 +1,4 @@
-//! Reads the marks of one *piece*, which is a stored object of the change log. A *mark* is an entry of the change log
-//! that records etcd's revision at a time.
+//! Reads the marks of one piece.
 
 use crate::{
     base::retry::retry,

@@ -1,9 +1,6 @@
 //! Collects the marks that are read to resolve one requested time, and finds jumps of the writer's clock in them.
 //!
-//! A *mark* is an entry of the change log that records etcd's revision at a time. It comes from a linearizable read,
-//! which was `asked` at one time and `answered` at another. The change log consists of *runs*, one for each start of a
-//! writer, and a run consists of stored objects called *pieces*. A piece's name has its revisions and the second of its
-//! last mark. Two marks *contradict* each other if the higher revision has the earlier time.
+//! Two marks contradict each other if the higher revision has the earlier time.
 
 use std::collections::{BTreeMap, btree_map::Entry};
 

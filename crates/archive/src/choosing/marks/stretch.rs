@@ -1,9 +1,4 @@
 //! Splits a change log wherever the writer's clock went back, so that each part can be searched by time.
-//!
-//! The change log consists of *runs*, one for each start of a writer, and a run consists of stored objects called
-//! *pieces*. A *mark* is an entry of the change log that records etcd's revision at a time. A piece's name has its
-//! `first` and `last` revision and the `time` of its last mark. An *empty* piece has no changes: it shows that etcd was
-//! still at revision `last`.
 
 use std::cmp::Reverse;
 

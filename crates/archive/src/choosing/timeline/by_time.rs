@@ -1,9 +1,6 @@
 //! Chooses the data for a time: the last mark or the last backup before that time, whichever is newer.
 //!
-//! A *mark* is an entry of the change log that records etcd's revision at the time `mark.answered`. The timeline
-//! was read for the requested time, so each `Log::mark` is that log's last mark up to then. An *archive* holds the
-//! backups and the change log of one cluster UID. A *run* is the part of a log that one writer stored from its start to
-//! its end. A *history* is one etcd between two restores, and a backup is *sound* if no damage is known.
+//! The timeline was read for the requested time, so each `Log::mark` is that log's last mark up to then.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -80,7 +77,6 @@ impl Timeline {
         let Some(log) = self.logs.iter().find(|log| log.uid == snapshot.uid) else { return false };
         let Some((cluster, mark)) = log.mark else { return false };
         let mark_run = log.run_with_mark(cluster, &mark);
-        // `steps` lists the run's stored objects, its *pieces*, and `last` is a piece's last revision.
         let ends_at_mark = |run: &Run| {
             Some(run.id) == mark_run && steps(run).all(|step| step.piece.last <= mark.revision)
         };

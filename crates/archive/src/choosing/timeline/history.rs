@@ -1,13 +1,7 @@
 //! Groups a timeline into histories, and chooses within one of them.
 //!
-//! A *history* is one etcd for as long as its revisions simply continue, so a revision number means one state only
-//! within a history. A restore of etcd starts another history. Usually etcd then has another cluster ID. If it keeps
-//! its ID, the next run records the restore in `is_other_history`.
-//!
-//! The change log consists of *runs*, one for each start of a writer, and a run consists of stored objects called
-//! *pieces*. A run may continue an earlier run without a gap, and the first run of such a sequence is the *origin* of
-//! them all. A backup is *sound* if no damage is known. Backup IDs sort by revision, then by start time, and *newest*,
-//! *earlier* and *later* backups refer to that order. A `Snapshot` is a backup as the timeline describes it.
+//! A restore of etcd starts another [history](crate#terms). Usually etcd then has another cluster ID. If it keeps its
+//! ID, the next run records the restore in `is_other_history`.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +24,6 @@ pub(super) struct HistoryId<'a> {
     first_run: Option<RunId>,
 }
 
-/// The backups and runs of one history.
 pub(super) struct History<'a> {
     pub(super) snapshots: Vec<&'a Snapshot>,
     pub(super) runs: Vec<Run>,
@@ -104,7 +97,6 @@ impl Timeline {
 }
 
 impl<'a> History<'a> {
-    /// The newest backup up to this revision.
     pub(super) fn newest_backup_until(&self, revision: u64) -> Option<&'a Snapshot> {
         let before = self.snapshots.iter().filter(|backup| backup.id.revision() <= revision);
         before.copied().max_by_key(|backup| backup.id)
@@ -180,7 +172,6 @@ impl<'a> History<'a> {
         let before = self.newest_backup_until(wanted)?;
         let last = before.id.revision();
         match log::path(&before.continuing_runs(&self.runs), last, wanted) {
-            // `first` is the first revision that the log lacks.
             Err(log::Error::Gap { first, .. }) => Some(first.saturating_sub(1)),
             _ => Some(last),
         }

@@ -1,10 +1,4 @@
 //! The input and the result of choosing the data for a restore.
-//!
-//! An *archive* holds the backups and the change log of one cluster UID. The change log consists of *runs*, one for
-//! each start of a writer, and a run consists of stored objects called *pieces*. A run may continue an earlier run
-//! without a gap, and the first run of such a sequence is the *origin* of them all. A *mark* is an entry of the change
-//! log that records etcd's revision at a time. It comes from a read of etcd, which was `asked` at one time and
-//! `answered` at another.
 
 use std::cmp::Reverse;
 

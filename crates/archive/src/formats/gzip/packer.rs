@@ -166,7 +166,6 @@ impl fmt::Debug for Packer {
     }
 }
 
-/// The error for a failed compression.
 pub(super) fn failed(error: &dyn ToString) -> Error {
     Error::Other { what: "compressing".to_owned(), detail: error.to_string() }
 }

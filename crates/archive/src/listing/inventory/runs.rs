@@ -1,9 +1,4 @@
 //! Collects the runs of a change log from a listing, and finds out whether a restore can use each.
-//!
-//! The change log consists of *runs*, one for each start of a writer, and a run consists of stored objects called
-//! *pieces*. A run's `run.json` holds its `info`: the etcd cluster, and the run that it continues. If the store was
-//! opened with encryption keys, objects that are not encrypted are *unsigned*: anybody could have written them, so
-//! restores ignore them.
 
 use std::collections::BTreeMap;
 

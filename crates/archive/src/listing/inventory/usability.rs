@@ -1,7 +1,4 @@
 //! Whether a stored backup or run can be used, and if not, why.
-//!
-//! A *run* is the part of a change log that one writer stored from its start to its end. *Keys* are the encryption
-//! keys, which also sign what is stored.
 
 use crate::error::Error;
 

@@ -1,9 +1,7 @@
 //! Reconstructs a lost `run.json` ([`RunInfo`]), so that its run can still be restored.
 //!
-//! The change log consists of *runs*, one for each start of a writer, and a run consists of stored objects called
-//! *pieces*. `run.json` names the run's etcd cluster and the earlier run that it continues. The header of every piece
-//! repeats the cluster ID, and has the [`Position`] before its first change: a revision, and the running hash of all
-//! changes up to it. A `Place` is such a position together with the ID of its run.
+//! `run.json` names the run's etcd cluster and the earlier run that it continues. The header of every piece repeats the
+//! cluster ID, and has the [`Position`] before its first change.
 
 use super::source::{self, Source};
 use crate::{
@@ -48,7 +46,6 @@ async fn infer_info(
     // Readers compare only the etcd cluster ID, so the namespace and the name are placeholders.
     let archive = ArchivePath::new(OUTSIDE_KUBERNETES, "unknown", uid)?;
     let mut info = RunInfo::new(run.id, &archive, cluster);
-    // `after` is etcd's revision before the run's first change.
     info.after = Some(start.revision);
     // A run that continues no other starts its hash from its own ID. With any other hash, assume that it continues the
     // last earlier run of this etcd that was at the same revision. A piece starts out at revision `first - 1`.

@@ -1,8 +1,7 @@
 //! Lists the runs and pieces of a change log. It does not list the backups, which are below `snapshots/`.
 //!
-//! The change log consists of *runs*, one for each start of a writer, and a run consists of stored objects called
-//! *pieces*. Below the log's folder, a run has the keys `<run ID>/<piece name>`, and `<run ID>/run.json` ([`INFO`]),
-//! which describes it. Other keys are ignored. An *archive* holds the backups and the change log of one cluster UID.
+//! Below the log's folder, a run has the keys `<run ID>/<piece name>`, and `<run ID>/run.json` ([`INFO`]), which
+//! describes it. Other keys are ignored.
 
 use std::collections::BTreeMap;
 

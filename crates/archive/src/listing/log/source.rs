@@ -1,8 +1,4 @@
 //! Where a change log is read: a store, or a server that reads one.
-//!
-//! The change log consists of *runs*, one for each start of a writer, and a run consists of stored objects called
-//! *pieces*. A [`Step`] names a piece and its run. An *archive* holds the backups and the change log of one cluster
-//! UID.
 
 use std::sync::Arc;
 

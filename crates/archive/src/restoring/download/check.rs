@@ -134,7 +134,6 @@ impl Count {
     }
 }
 
-/// The error for a wrong digest.
 pub(super) fn other_digest(what: &str, which: &str) -> Error {
     Error::damaged(what, format!("the SHA-256 of what was {which} does not match its manifest"))
 }

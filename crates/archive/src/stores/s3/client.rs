@@ -161,7 +161,6 @@ fn check_sdk_variables() -> Result<()> {
     Ok(())
 }
 
-/// The configuration of credentials providers.
 fn provider_config(
     shared: &SdkConfig,
     http: Option<&SharedHttpClient>,

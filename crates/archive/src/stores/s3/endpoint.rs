@@ -56,7 +56,6 @@ pub(super) fn region(settings: &Settings, profile: &Profile) -> Result<Option<St
     }
 }
 
-/// The region that an answer contains.
 pub(super) fn region_in(answer: &HttpResponse) -> Option<&str> {
     let body = || std::str::from_utf8(answer.body().bytes()?).ok();
     let in_body = || Some(body()?.split_once("<Region>")?.1.split_once("</Region>")?.0);

@@ -1,9 +1,7 @@
 //! Deletes old pods and volumes during a restore, one at a time.
 //!
-//! A *survivor* is an old member that may still hold data. It is deleted only while the backup `saved` holds all of
-//! that data. Its `position` is its revision and Raft index, or `None` if it does not answer or still sees a leader.
-//! The cause `Manual` means `spec.restore` of a new cluster, which has no survivors. Members numbered from
-//! `restore.first` on were created by the restore. A pod is *marked* once its member has held data.
+//! A survivor is deleted only while the backup `saved` holds all of its data. `spec.restore` of a new cluster (the
+//! cause `Manual`) has no survivors.
 
 use crate::members::descriptions::describe_members;
 use crate::members::quorum_loss::{QuorumLoss, Survivor};
@@ -51,7 +49,6 @@ pub(crate) fn remove_old_members(restoring: RestoreContext<'_>) -> Option<Plan> 
         return finish_cleanup(restoring);
     }
     let loss = QuorumLoss::of(desired, observed, restore.first);
-    // `is_lost` means that a majority of the voters is gone. "It" in the message is the quorum.
     if !loss.is_lost() {
         let why = "the recovery is waiting, because it may come back";
         return Some(wait_for_quorum(desired, observed, &loss, why));
@@ -110,7 +107,6 @@ fn delete_survivor(restoring: RestoreContext<'_>, loss: &QuorumLoss, saved: &Bac
     let unreachable =
         staying().filter(|survivor| survivor.position.is_none()).map(|survivor| survivor.number);
     let unreachable: Vec<u32> = unreachable.collect();
-    // `unmanaged.are_left()` means that a member which the operator did not add may still hold data.
     if !unreachable.is_empty() || loss.unmanaged.are_left() {
         return wait(format!(
             "recovering: newer data than backup {} may still exist, so nothing is deleted until {}",
@@ -161,8 +157,8 @@ fn is_being_deleted(observed: &Observed, number: u32) -> bool {
 /// Deletes a volume without data that no pod uses, also that of an earlier first member.
 fn delete_empty_volume(restoring: RestoreContext<'_>) -> Option<Plan> {
     let Inputs { desired, observed, .. } = restoring.inputs;
-    // `holds` is the ID of the etcd cluster whose data is on the volume. A recorded member's volume may have data
-    // before that ID is noted, but it counts as a survivor, and none is left by now.
+    // A recorded member's volume may have data before `holds` is set, but it counts as a survivor, and none is left by
+    // now.
     let (&number, _) = observed.volumes.iter().find(|(number, volume)| {
         !volume.terminating && volume.holds.is_none() && !observed.pods.contains_key(number)
     })?;

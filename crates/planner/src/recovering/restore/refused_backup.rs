@@ -1,9 +1,7 @@
-//! Decides what follows when a pod *refuses* a backup: it reports that the backup cannot be restored.
+//! Decides what follows when a pod reports that its backup cannot be restored.
 //!
 //! A recovery falls back to the next older backup. But if the surviving members were backed up (`saved`), only a backup
 //! with all of that data will do. `spec.restore` (the cause `Manual`) never falls back, since the user chose the data.
-//!
-//! `Archive::backups` has only the usable backups. The *newest* has the highest revision, and time only breaks a tie.
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,4 @@
-//! The first stage of a recovery: backs up a *survivor*, a member that still has data after the quorum was lost.
-//! Nothing is deleted before that.
-//!
-//! An *order* asks the backup sidecar for one backup, under an ID that makes the request safe to repeat.
+//! The first stage of a recovery: backs up a survivor. Nothing is deleted before that.
 
 use jiff::SignedDuration;
 
@@ -30,7 +27,6 @@ pub(crate) struct SurvivorOrder {
 /// starts over.
 pub(crate) fn plan(inputs: Inputs<'_>, restore: &Restore, saving: SurvivorOrder) -> Plan {
     let Inputs { desired, observed, now, .. } = inputs;
-    // Members numbered below `restore.first` are those from before this recovery.
     let loss = QuorumLoss::of(desired, observed, restore.first);
     // Enough old voters may be left for a quorum after all. The caller cancels the recovery once they have one.
     if !loss.is_lost() {
@@ -113,8 +109,8 @@ fn choose_backup(
     saving: SurvivorOrder,
     saved: &BackupRef,
 ) -> Plan {
-    // `leaderless` has the revision and Raft index of each member that answers without a leader. If it lacks the
-    // survivor, the recovery can safely go on: a survivor is deleted only while a backup holds all of its data.
+    // If `leaderless` lacks the survivor, the recovery can safely go on: a survivor is deleted only while a backup
+    // holds all of its data.
     if observed.leaderless.get(&saving.survivor).is_some_and(|held| !saved.contains(*held)) {
         return order_again(
             restore,
@@ -123,8 +119,7 @@ fn choose_backup(
         );
     }
     let cluster_id = observed.record.cluster_id;
-    // `refused` has the backups that have failed to restore. `None` means that `saved` is among them, and that no other
-    // backup holds as much.
+    // `None` means that `saved` has failed to restore, and that no other backup holds as much.
     let Some(backup) = observed.archive.with_most_data(saved, cluster_id, &restore.refused) else {
         return order_again(
             restore,

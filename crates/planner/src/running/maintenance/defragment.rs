@@ -43,7 +43,6 @@ pub(super) fn data_loss_bug<'a>(
     view: &ClusterView<'a>,
     number: u32,
 ) -> Option<(&'a Version, &'static str)> {
-    // A member's revision is its image and its pod template here, not etcd's counter.
     let revision = view.observed.revisions.get(&number)?;
     // Prefer the version that etcd reports to the one in its image's tag.
     let version = revision.reports.as_ref().unwrap_or(&revision.image.version);

@@ -2,9 +2,6 @@
 //!
 //! An alarm that is cleared too early returns with the next write. So the alarm stays until all databases have room
 //! again. Where defragmentation cannot make room, a person has to delete keys or raise the quota.
-//!
-//! A rule's [`Decision`] is a step with its message, `Ok(None)` if there is nothing to do, or `Err` with what it waits
-//! for.
 
 use jiff::SignedDuration;
 
@@ -142,7 +139,6 @@ fn revision_to_compact(view: &ClusterView<'_>) -> Option<i64> {
     let space = &view.observed.space;
     let revision = match view.desired.auto_compaction {
         AutoCompaction::Off => None,
-        // `past` is the newest revision that is older than the period.
         AutoCompaction::Periodic(_) => space.past,
         AutoCompaction::Revision(kept) => space.revision.checked_sub(kept.max(0)),
     };

@@ -13,15 +13,6 @@
 //!
 //! `replaceAfter` is [`Desired::replace_after`]. If both are new, the image is blamed first and rolled back in the same
 //! pod. If the pod still fails, the template is blamed.
-//!
-//! A member's *revision* is its image and its pod template. Its `change` describes a change of the image that is not
-//! confirmed yet: `from` is the image before, `started` says that the container has restarted since, and `back` that
-//! the change is a rollback. A recreated pod has a `change` even if its image stays, and `from` is then that same
-//! image. A pod *is interrupted* if its node is not ready, or if it is about to end.
-//!
-//! `change.failure` says why the container does not run since the change of its image. `revision.failure` says why the
-//! pod has not started, whatever the cause. Both set the flag `ended` if etcd started and then exited.
-//! `revision.failure` also sets it if the guard (an init container) has failed, or the node has forbidden the pod.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -88,7 +79,6 @@ impl<'a> ChangedMember<'a> {
             PodState::Running { since, .. } => change.since.max(since),
             _ => change.since,
         };
-        // The version that the member's etcd reports. `is_of` says whether a version fits an image's tag.
         let reports = revision.reports.as_ref();
         // An answer before the restart, or with the old version, may come from the previous container.
         let is_other = |version: &&Version| {
@@ -199,8 +189,6 @@ pub(super) fn blocked_by(
     now: Timestamp,
 ) -> Option<(u32, String)> {
     let rollout = observed.record.rollout.as_ref();
-    // A pod can hold up only a rollout that is past its preparation (`rolling`), and that no failed image has
-    // `stopped`. `recreating` is the number of the member whose turn it is to get a new pod.
     let recreating =
         rollout.filter(|rollout| rollout.rolling && rollout.stopped.is_none())?.recreating?;
     if template_for_new_pods(desired, observed) != desired.template {
@@ -228,7 +216,6 @@ pub(super) fn blocked_by(
 
 /// Whether the pod has been unschedulable for long enough to report it.
 fn is_late(unschedulable: &Unschedulable, now: Timestamp) -> bool {
-    // `kept_apart_from` counts the nodes that only anti-affinity rules out.
     let is_kept_apart = unschedulable.kept_apart_from > 0;
     let limit = if is_kept_apart { ANTI_AFFINITY_AFTER } else { UNSCHEDULABLE_AFTER };
     now.duration_since(unschedulable.since) >= limit

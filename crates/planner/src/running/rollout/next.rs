@@ -10,14 +10,6 @@
 //!
 //! Kubernetes can also change the resources of a running pod. The operator does not use that: some nodes refuse it, and
 //! a lower memory limit is often refused.
-//!
-//! A member's *revision* is its image and its pod template. A *successor* is the new member that takes an old one's
-//! place. A rule's [`Decision`] is a step with its message, `Ok(None)` if there is nothing to do, or `Err` with what it
-//! waits for.
-//!
-//! A [`Rollout`] leads `from` one image `to` another, or to the same if only the pods change. It is `rolling` once its
-//! preparation is over, and `stopped` once the new image has failed. `recreating` is the member whose turn it is to get
-//! a new pod or a successor. *Managed* members are those that the operator has added, and only they have a `number`.
 
 use crate::members::cluster_view::{ClusterView, has_volume, is_outdated, needs_successor};
 use crate::members::revisions::{

@@ -3,10 +3,6 @@
 //! A kubelet stops the old container before it pulls the new image. So a separate pod first pulls the image on the
 //! member's node, and runs `etcd --version`. If Kubernetes refuses that pod, the rollout goes on without it after a
 //! minute: a member that does not start is rolled back.
-//!
-//! A member's *revision* is its image and its pod template. An *order* asks the backup sidecar for one backup, under an
-//! ID that makes the request safe to repeat. A rule's [`Decision`] is a step with its message, `Ok(None)` if there is
-//! nothing to do, or `Err` with what it waits for.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -45,7 +41,6 @@ pub(crate) fn image_to_pull(view: &ClusterView<'_>) -> Option<ImageToPull> {
 /// skipped while its etcd does not report the version of its present image, because the upgrade was checked only from
 /// that version.
 fn next_to_upgrade<'a>(view: &ClusterView<'a>, rollout: &Rollout) -> Option<&'a Member> {
-    // `managed` has the voters and learners that the operator added.
     let pending = view.managed().filter(|member| has_other_image(view, member, &rollout.to));
     let pending = pending.filter(|member| runs_its_image(view, member));
     pending.min_by_key(|member| (Some(member.id) == view.members.leader, member.number))
@@ -116,7 +111,6 @@ fn back_up_and_start(view: &ClusterView<'_>, rollout: &Rollout) -> Decision {
             why,
         )))
     };
-    // `wants_backup` is false if the version stays, the backup is recorded, or the rollout is already `rolling`.
     if !rollout.wants_backup() {
         return start_rolling(rollout.clone());
     }
@@ -132,7 +126,7 @@ fn back_up_and_start(view: &ClusterView<'_>, rollout: &Rollout) -> Decision {
     let retry = OrderRetry { after: Some(ORDER_AGAIN_AFTER), until: None };
     match OrderStep::next(Some(order), &retry, view.now) {
         OrderStep::Order => {
-            // With `member: None`, the sidecar chooses the member. `order_id` is `Some` while a backup is wanted.
+            // With `member: None`, the sidecar chooses the member.
             let to_step = |id| {
                 (
                     Step::OrderBackup { id, member: None },

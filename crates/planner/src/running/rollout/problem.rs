@@ -1,7 +1,4 @@
 //! Explains why a rollout is stuck, and whether only a person can help.
-//!
-//! A *rollout* gives the members a new image or pod template, one at a time. It is `stopped` once its image has failed.
-//! If the template fails, new pods get the last good one.
 
 use jiff::Timestamp;
 
@@ -26,16 +23,13 @@ pub fn rollout_problem(desired: &Desired, observed: &Observed, now: Timestamp) -
 /// Waiting for a node, a volume or an image does not count. Nor does a stopped rollout whose spec has changed since,
 /// because it is about to start over.
 pub fn rollout_needs_user(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
-    // The spec is unchanged if it still asks for the rollout's image and template. A `None` counts as unchanged:
-    // `target(..).to`, the image that the members should run now, is `None` if the wanted version is unknown, and
-    // `rollout.template` is `None` in records of earlier releases.
+    // A `None` counts as unchanged: `target(..).to` is `None` if the wanted version is unknown, and `rollout.template`
+    // is `None` in records of earlier releases.
     let has_stopped = observed.record.rollout.as_ref().is_some_and(|rollout| {
         rollout.stopped.is_some()
             && target(desired, observed).to.is_none_or(|to| to == rollout.to)
             && rollout.template.as_ref().is_none_or(|template| *template == desired.template)
     });
-    // `pod_refusal` is why the API server has recently refused a pod. `blocked_by` finds the member whose new pod holds
-    // up the rollout. `refusal_needs_user` is false for a cause that may pass, such as a full quota.
     let is_refused = observed.pod_refusal.as_deref().is_some_and(refusal_needs_user)
         && blocked_by(desired, observed, now).is_some();
     has_stopped || is_refused || failed_template(desired, observed).is_some()
@@ -65,8 +59,6 @@ pub(super) fn problem(desired: &Desired, observed: &Observed, now: Timestamp) ->
     if let Some((number, why)) = blocked_by(desired, observed, now) {
         return Some(format!("{name} is waiting: {}", advice(desired, observed, number, &why)));
     }
-    // `rolling` means that the preparation is over, and members are being changed. "It" in the message is the member
-    // whose node cannot pull the image, which `pull_problem` reports.
     let consequence =
         if rollout.rolling { "it is not changed until then" } else { "no member was changed" };
     let why = pull_problem(desired, observed, now)?;
@@ -87,8 +79,6 @@ fn advice(desired: &Desired, observed: &Observed, number: u32, why: &str) -> Str
     let Some(old) = recreating.filter(is_other_with_pod) else {
         return format!("{new} is down ({why}) and no other member is changed: correct spec.pod");
     };
-    // `revisions` describes each member's pod, not etcd's revisions. `kept_apart_from` counts the nodes that only
-    // anti-affinity rules out.
     let unschedulable =
         observed.revisions.get(&number).and_then(|revision| revision.unschedulable.as_ref());
     let remedy = if !has_volume(observed, number) {

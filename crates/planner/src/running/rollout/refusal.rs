@@ -11,7 +11,7 @@ pub fn refusal_needs_user(message: &str) -> bool {
         && !transient.iter().any(|words| message.contains(words))
 }
 
-/// What was refused, and why. A *claim* is a PVC. `Claim` and `Pod` stand for all other reasons.
+/// What was refused, and why. `Claim` and `Pod` stand for all other reasons.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Refused {
     ClaimOverQuota,

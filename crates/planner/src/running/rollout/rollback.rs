@@ -10,15 +10,6 @@
 //! version to 3.5, which looks like a downgrade. So a member that exits goes back to 3.6 and is tried once more. If it
 //! exits again, a new member replaces it, or the rollout stops if there are fewer than three voters.
 //! (etcd 3.6.16 `server/etcdserver/apply/uber_apply.go` and `server.go`, `ForceSnapshot`.)
-//!
-//! A member's *revision* is its image and its pod template. In the recorded rollout, `again` has the members that get a
-//! second attempt, `replaced` those that failed it, and `stopped` the reason why the rollout has failed.
-//! `rolling` means that the preparation is over and members are being changed, and `recreating` is the member that gets
-//! a new pod.
-//!
-//! A [`ChangedMember`] has a new image that has yet to prove that it works. Its `change.failure` is a failure that was
-//! observed, while its method `failure` also counts a timeout or a wrong version. A failure has `ended` set if etcd
-//! started and then exited. `again` on a change or a step marks the second attempt.
 
 use jiff::Timestamp;
 
@@ -81,7 +72,6 @@ pub(crate) fn roll_back_without_quorum(inputs: Inputs<'_>, loss: &QuorumLoss) ->
     } else {
         let name = desired.cluster.member(restarting_member(observed, modes)?);
         let recreating = || format!("recreating the pod of {name} from the new template");
-        // If the rollout is blocked, `problem` says why.
         problem(desired, observed, now).unwrap_or_else(recreating)
     };
     (loss.voters <= 2).then(|| Plan::wait(Phase::Upgrading, Requeue::Soon, message))
@@ -157,8 +147,6 @@ fn is_from_3_6_to_3_7(rollout: &Rollout) -> bool {
 /// Records that the spec's template has failed, if a member is missing because of it. A member may have lost its pod
 /// after the spec was changed, so this does not depend on a rollout.
 pub(crate) fn fail_template(view: &ClusterView<'_>) -> Option<PlannedStep> {
-    // `voters_toward_size` leaves out the old members of an etcd that the Cluster is adopting (`spec.adopt`). They
-    // vote, but do not count toward `spec.size`.
     let has_full_size = view.voters_toward_size() >= view.desired.size;
     // A pod beyond the full size, which has no member in etcd, counts as missing if its etcd exits. Otherwise it would
     // be created again and again.

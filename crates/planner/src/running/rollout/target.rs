@@ -3,11 +3,6 @@
 //! While a rollout is under way, another version must be reachable from where the rollout began. Otherwise the rollout
 //! is finished first. The user can revert to the old minor version as long as one voter runs it: etcd raises the
 //! cluster version only when all voters run the new one.
-//!
-//! A *rollout* changes the members from the image `from` to the image `to`. It is `rolling` once members are being
-//! changed, and `stopped` if the new image has failed. A member's *revision* has the `image` of its pod and the version
-//! that its etcd `reports`. A cluster has *served* once it may hold data. `record.served` is the status's record of
-//! that, and `has_served` also counts other signs of data, such as backups.
 
 use crate::values::desired::Desired;
 use crate::values::observed::{Membership, Observed};
@@ -121,7 +116,6 @@ fn image_of_others(desired: &Desired, observed: &Observed) -> Option<Image> {
 /// The lowest image of a later minor version than `version` that a member runs. An image counts only once the member's
 /// etcd reports its version.
 fn lowest_above(observed: &Observed, version: &Version) -> Option<Image> {
-    // `is_of` compares two versions, but accepts a suffix that only the image's tag has, as in `3.6.16-r1`.
     let above = observed.revisions.values().filter(|revision| {
         let image = &revision.image;
         let reports = &revision.reports;

@@ -1,8 +1,6 @@
 //! Checks that no write is missing from the last backup before all members stop.
 //!
-//! A *freeze* is an alarm by which the operator makes etcd refuse writes. It travels through the Raft log, so a member
-//! that has applied it has all earlier writes. A member is `healthy` if it answers and follows the leader.
-//! `view.is_healthy` also requires that its pod is not about to end.
+//! A [freeze](crate#terms) travels through the Raft log, so a member that has applied it has all earlier writes.
 
 use crate::members::cluster_view::ClusterView;
 use crate::values::backups::BackupRef;
@@ -45,7 +43,6 @@ pub(super) fn holds_all(
         .auth_revision
         .zip(databases.auth_revision)
         .is_none_or(|(recorded, current)| recorded >= current);
-    // `databases.revision` is the highest revision that any member reports.
     is_same_cluster && backup.revision >= databases.revision && has_current_users
 }
 

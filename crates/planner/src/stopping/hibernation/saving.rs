@@ -1,8 +1,7 @@
 //! The first half of a hibernation or a restore in place: records that all members will stop, and stores a last backup.
 //!
-//! Unless volumes preserve the data, that backup must hold every write, so etcd is frozen first. A *freeze* is an alarm
-//! by which the operator makes etcd refuse writes. An *order* asks the backup sidecar for one backup, under an ID that
-//! makes the request safe to repeat. Setting `ending` in the record allows the members to stop.
+//! Unless volumes preserve the data, that backup must hold every write, so etcd is frozen first. Setting `ending` in
+//! the record allows the members to stop.
 
 use jiff::SignedDuration;
 
@@ -28,7 +27,6 @@ pub(crate) fn obstacle(view: &ClusterView<'_>) -> Option<String> {
     if view.is_adopting() {
         return Some("the adopted etcd still has old members".into());
     }
-    // `count` is the number of all voters and learners, and `managed` has those that the operator added.
     if view.managed().count() < view.count() {
         return Some(
             "a member was added by hand, and the operator cannot stop it: remove it".into(),
@@ -152,7 +150,7 @@ pub(super) fn save(
 /// Ends the freeze while the last backup has to wait. `None` if there is no freeze, or if the healthy voters that are
 /// not shutting down are no quorum, because new writes could then be lost.
 fn unfreeze(view: &ClusterView<'_>, purpose: Purpose, why: &str) -> Option<Plan> {
-    // `frozen` has the members that have applied the freeze. Unlike for `is_frozen`, one is enough here.
+    // Unlike for `is_frozen`, one member that has applied the freeze is enough here.
     if view.observed.space.frozen.is_empty() || !has_staying_quorum(view) {
         return None;
     }

@@ -2,8 +2,6 @@
 //!
 //! The status records both as a [`Hibernation`]. If that has a `backup`, the cluster will depend on the backup, which
 //! is therefore checked again before each member stops. Otherwise the data stays on the volumes.
-//!
-//! A *freeze* is an alarm by which the operator makes etcd refuse writes.
 
 use std::collections::BTreeSet;
 
@@ -35,7 +33,7 @@ pub(super) fn stop_members(
     if let Some(backup) = hibernation.backup.as_ref().filter(|_| running().next().is_some()) {
         // `holds` looks only at usable backups, so a damaged one counts as missing.
         let is_stored = observed.archive.holds(backup);
-        // `Known` means that the sidecar has listed the store. Without that list, the backup may still exist.
+        // Without the sidecar's list of the store, the backup may still exist.
         let is_gone = matches!(observed.archive, Archive::Known { .. }) && !is_stored;
         // A person may have ended the freeze, so that clients have written since.
         // `accepts_writes` looks for a voter that answers and is not frozen. `holds_all` checks that the backup has
@@ -57,13 +55,12 @@ pub(super) fn stop_members(
                 backup.id
             ));
         }
-        // `frozen` has the members that confirm the freeze. Without any, a quorum that the operator cannot reach may be
-        // accepting writes that the backup lacks.
+        // If no member confirms the freeze, a quorum that the operator cannot reach may be accepting writes that the
+        // backup lacks.
         if observed.space.frozen.is_empty() && may_have_quorum(observed) {
             return wait("no member is stopped until one confirms that etcd is frozen".into());
         }
     }
-    // `has_volume` is false for a volume that is being deleted.
     let may_stop = |number: &&u32| hibernation.backup.is_some() || has_volume(observed, **number);
     if let Some(number) = running().find(may_stop) {
         // A restore in place keeps the volumes, to return to them if it fails. `DeletePod` also deletes the volume,

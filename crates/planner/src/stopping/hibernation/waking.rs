@@ -1,8 +1,7 @@
 //! Brings the members back after a hibernation, or after a restore in place that was given up.
 //!
 //! If the record has a `backup`, the members lose their data when they stop, and that backup holds all of it. It is not
-//! needed while a quorum keeps running. Without a `backup`, the members still have their data. A *freeze* is an
-//! alarm by which the operator makes etcd refuse writes.
+//! needed while a quorum keeps running. Without a `backup`, the members still have their data.
 
 use super::freeze::{has_answered, has_staying_quorum};
 use super::purpose::{Purpose, is_on_volumes};
