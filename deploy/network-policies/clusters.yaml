@@ -1,5 +1,5 @@
 # For a namespace with clusters: kubectl apply -n NAMESPACE -f clusters.yaml
-# docs/production.md#network says who talks to whom.
+# docs/network.md#network-policies says who talks to whom.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

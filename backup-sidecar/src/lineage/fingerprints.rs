@@ -140,7 +140,7 @@ impl SampledKeys {
         // the database file and have been deleted before that backup, so etcd must confirm it. Keys that have changed
         // since are also read again, at the previous backup's revision, so that their values can be compared.
         let is_suspect = |&(name, created): &(&[u8], u64)| {
-            created <= revision && stored.lack(name, created, hash)
+            created <= revision && stored.rule_out_creation(name, created, hash)
         };
         let suspects: Vec<_> =
             self.sample.creations().filter(is_suspect).take(MOST_READ_KEYS).collect();
@@ -154,10 +154,10 @@ impl SampledKeys {
         // writes into every empty etcd. So only compared values count. Normal churn replaces keys, but keeps their
         // number.
         if key_count(new) < key_count(previous).div_ceil(2) {
-            let is_covered = |name: &[u8], created| stored.cover_value(name, created);
+            let is_covered = |name: &[u8], created| stored.can_check_value(name, created);
             return self.find_uncovered(client, revision, is_covered).await;
         }
-        let is_covered = |name: &[u8], created| stored.cover_name(name, created);
+        let is_covered = |name: &[u8], created| stored.can_check_creation(name, created);
         // Nothing contradicts the fingerprints, so each covered key that is old enough counts as a match.
         let matching: BTreeSet<_> = read
             .live

@@ -66,8 +66,10 @@ fn its_fingerprints_match_its_keys_and_no_others() {
         };
         assert_eq!(stored.contradict(3, &[key], hash), is_foreign, "{name}={value} at {revision}");
     }
-    assert!(!stored.lack(b"/fig", 2, hash) && !stored.lack(b"/plum", 3, hash));
-    assert!(stored.lack(b"/pear", 2, hash));
+    assert!(
+        !stored.rule_out_creation(b"/fig", 2, hash) && !stored.rule_out_creation(b"/plum", 3, hash)
+    );
+    assert!(stored.rule_out_creation(b"/pear", 2, hash));
 }
 
 #[test]

@@ -2,6 +2,10 @@
 //!
 //! Only what can happen a limited number of times counts as progress, so no loop keeps the clock from running out: a
 //! measure reaches a new maximum, a cause ends for the first time, or one of a few attempts is still moving.
+//!
+//! The clock starts again when the spec changes, or if the operator restarts before it has run out. It does not run
+//! while the cluster is paused. Unless something else is missing, it does not run either while the cluster is
+//! hibernated, waits for `adopt.removeOldMembers`, or waits until a member's `replaceAfter` is over.
 
 use std::collections::{BTreeSet, HashMap};
 use std::mem::{replace, take};

@@ -2,7 +2,8 @@
 //!
 //! After nodes were drained one after the other, or a member was replaced while its node was down, one node often has
 //! the majority. The scheduler has the last word. A member for which it found no better node gets an annotation that
-//! says so, and the next try comes hours later.
+//! says so, and the next try comes hours later. If a member with a volume restarts on its old node, that try treats
+//! the volume as one that cannot follow it.
 
 #[cfg(test)]
 mod tests;

@@ -26,7 +26,7 @@ const BASE_BYTES: u64 = 256 << 20;
 const LOG_BYTES: u64 = 4 << 30;
 /// By how much a change log typically shrinks in the store.
 const COMPRESSION: u64 = 4;
-/// The memory that etcd needs in addition to its database, as docs/production.md advises for members.
+/// The memory that etcd needs in addition to its database, as docs/pods.md advises for members.
 const BASE_MEMORY: u64 = 512 << 20;
 
 /// One drill.

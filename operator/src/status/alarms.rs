@@ -66,7 +66,7 @@ fn remedy(current: &ClusterState, corrupt: &[Alarm]) -> String {
     }
     format!(
         "no healthy majority shows which copy is right, so nothing is deleted: compare them with {}, and follow \
-         docs/runbook.md#members-have-different-data",
+         docs/rare.md#members-have-different-data",
         etcdctl_command(&current.name, "endpoint hashkv --cluster")
     )
 }

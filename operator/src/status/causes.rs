@@ -271,7 +271,7 @@ impl Situation<'_> {
             }
             Exception::DisputedData => Some(format!(
                 "{planned}; its data may be the last copy, so it is not replaced: follow \
-                 docs/runbook.md#members-have-different-data"
+                 docs/rare.md#members-have-different-data"
             )),
             Exception::Unmanaged if self.is_adopting() => None,
             Exception::Unmanaged => {

@@ -10,7 +10,7 @@ const METRICS: &str = concat!(include_str!("../metrics.rs"), include_str!("../me
 const CONDITIONS: &str = include_str!("../../../crates/api/src/names/condition.rs");
 const DASHBOARD: &str = include_str!("../../../deploy/monitoring/dashboard.json");
 const MONITORING: &str = include_str!("../../../docs/metrics.md");
-const STATUS: &str = include_str!("../../../docs/status.md");
+const REASONS: &str = include_str!("../../../docs/reasons.md");
 
 /// Errors whose reasons become reasons of the condition `BackupHealthy`.
 const ERRORS: [&str; 2] = [
@@ -153,7 +153,7 @@ fn every_event_has_a_line_in_the_docs() {
     }
     assert!(names.len() > 25, "the reasons are written in another form now: {names:?}");
     for name in names {
-        assert!(STATUS.contains(&format!("`{name}`")), "{name} is not in the docs");
+        assert!(REASONS.contains(&format!("`{name}`")), "{name} is not in the docs");
     }
 }
 
@@ -162,13 +162,13 @@ fn every_reason_of_a_condition_has_a_line_in_the_docs() {
     let reasons = CONDITIONS.split("pub mod reason").nth(1).unwrap();
     let names = reasons.split("&str = \"").skip(1).filter_map(|rest| rest.split('"').next());
     for name in names {
-        assert!(STATUS.contains(&format!("`{name}`")), "{name} is not in the docs");
+        assert!(REASONS.contains(&format!("`{name}`")), "{name} is not in the docs");
     }
 }
 
 #[test]
 fn every_reason_for_which_backups_fail_has_a_line_in_the_docs() {
-    let (_, section) = STATUS.split_once("### Why backups fail").unwrap();
+    let (_, section) = REASONS.split_once("### Backups fail").unwrap();
     let section = section.split("\n##").next().unwrap();
     for code in ERRORS {
         let reasons = code.split("fn reason(").nth(1).unwrap().split("\n    }\n").next().unwrap();

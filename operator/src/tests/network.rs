@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 const CLUSTERS: &str = include_str!("../../../deploy/network-policies/clusters.yaml");
 const OPERATOR: &str = include_str!("../../../deploy/network-policies/operator.yaml");
 const DEPLOYMENT: &str = include_str!("../../../deploy/base/deployment.yaml");
-const DOCS: &str = include_str!("../../../docs/production.md");
+const DOCS: &str = include_str!("../../../docs/network.md");
 
 /// Pods that the operator creates.
 const MEMBER: &str =

@@ -74,6 +74,15 @@ async fn a_sync_of_a_manifest_without_annotations_keeps_the_patches_of_a_move() 
 }
 
 #[test]
+fn the_example_for_git_only_adds_a_restore_to_the_production_example() -> Result<()> {
+    let mut from_git = paused_example("from-git.yaml")?;
+    let spec = from_git["spec"].as_object_mut().context("no spec")?;
+    spec.remove("restore").context("no restore")?;
+    ensure!(from_git == paused_example("production.yaml")?, "the examples differ: {from_git}");
+    Ok(())
+}
+
+#[test]
 fn the_crds_and_the_examples_with_their_volumes_are_never_pruned() -> Result<()> {
     let mut kept = documents(&std::fs::read_to_string(deploy("install.yaml"))?)?;
     kept.retain(|it| it["kind"] == "CustomResourceDefinition");

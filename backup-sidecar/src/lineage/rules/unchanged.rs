@@ -1,4 +1,7 @@
 //! Would a new backup add nothing to the newest one? In doubt it would add something, which only costs a backup.
+//!
+//! With a change log, a restart leaves such doubt if etcd has users while authentication is off, or if it has no
+//! operator and its encrypted log has no changes yet.
 
 use super::{Evidence, Rule};
 use crate::lineage::operator::Operator;

@@ -113,7 +113,7 @@ async fn deleting_the_only_backup_on_purpose_is_no_loss_but_brings_another() {
     assert_eq!(world.store_check().deleted_revision, None);
 }
 
-/// `docs/limits.md` gives this number.
+/// `docs/rare.md` gives this number.
 #[tokio::test(start_paused = true)]
 async fn between_two_backups_the_store_gets_two_requests_every_45_seconds() {
     let mut world = World::new();

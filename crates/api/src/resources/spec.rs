@@ -105,6 +105,9 @@ pub struct ClusterSpec {
     /// Labels, annotations and node selection also apply to the backup sidecar. Before the operator deletes a healthy
     /// member's pod, it tries the next pod with a dry run. The member keeps its pod while a quota, a policy or a
     /// webhook refuses the new one, or while that webhook is down. The status message quotes the API server's error.
+    ///
+    /// If a changed pod does not start, all new pods get the last settings that worked, until pod or etcd changes
+    /// again. A cluster that has never reached its size has no such settings, and waits for a correction.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod: Option<PodPolicy>,
 

@@ -131,7 +131,7 @@ fn learners_do_not_count_as_voters() {
 }
 
 /// The operator was killed, or the quorum was lost, between a promotion and the write of the status. A person who
-/// corrects the status ends the wait (docs/runbook.md).
+/// corrects the status ends the wait (docs/rare.md).
 #[test]
 fn a_voter_that_the_status_lists_as_a_learner_is_waited_for() {
     let known = |voter: bool| {

@@ -9,9 +9,9 @@ use super::{
     content::{Content, Shared},
     note::{self, Leaf},
     notes::Notes,
+    overflow::OverflowPages,
     records::records,
     run::Run,
-    overflow::OverflowPages,
 };
 use crate::{
     error::{Error, Flaw, Result},

@@ -13,7 +13,7 @@ pub(super) fn note(lost: &LostBackups) -> String {
     };
     format!(
         "{backups} {BACKUPS_DISAPPEARED}{}: find out what deletes them, such as a lifecycle rule. To undelete \
-         them in a bucket with versioning, see docs/runbook.md#the-backups-were-deleted",
+         them in a bucket with versioning, see docs/rare.md#the-backups-were-deleted",
         seconds(lost.noticed).0
     )
 }

@@ -21,7 +21,7 @@ use crate::installation::parents;
 use crate::shell::{Shell, commands, steps};
 
 const PAGE: &str = include_str!("../../../../docs/move.md");
-const RUNBOOK: &str = include_str!("../../../../docs/runbook.md");
+const RARE: &str = include_str!("../../../../docs/rare.md");
 
 /// The command of the manual that a subchart's user replaces with an upgrade.
 const STOP_OLD_MEMBERS: &str = "kubectl scale statefulset etcd --replicas=0";
@@ -73,7 +73,7 @@ async fn a_subchart_moves_by_the_commands_of_the_manual_and_keeps_its_quorum() -
 #[ignore = "runs with --all"]
 async fn the_runbook_recovers_a_migration_whose_old_members_were_deleted() -> Result<()> {
     Sandbox::run("move-early", async |sandbox| {
-        let commands = steps(RUNBOOK, "The old members were deleted")?;
+        let commands = steps(RARE, "The old members were deleted")?;
         let old = OldEtcd::start(sandbox, api::image::DEFAULT_VERSION, None).await?;
         let adopt = json!({"endpoints": old.urls(1), "removeOldMembers": false});
         let claim = json!({"spec": {"resources": {"requests": {"storage": "1Gi"}}}});

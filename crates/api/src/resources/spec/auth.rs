@@ -17,6 +17,9 @@ pub struct AuthPolicy {
     /// If the source had authentication but no such user, it gets no role. If the data already has a user of the new
     /// name, that user loses the roles that the old one lacks, provided that this field is set within an hour of the
     /// restore.
+    ///
+    /// If authentication was already on, as after a migration, the operator takes a backup so that a recovery has the
+    /// clients' user. The condition AuthReady waits for that backup, unless backups are suspended or failing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
 

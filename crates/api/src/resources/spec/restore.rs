@@ -19,6 +19,10 @@ pub struct RestorePolicy {
     /// the name in this namespace, the one that existed at the target is used, or else the last one that was not
     /// declined. If that may have less history than an earlier one, the restore waits until you choose one with
     /// location.uid.
+    ///
+    /// The restore also waits if it cannot tell which cluster existed at the target. A declined cluster is used only if
+    /// you ask for its UID, one of its backups or revisions, or a time before the first backup of the cluster that
+    /// declined it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
@@ -43,7 +47,8 @@ pub struct RestorePolicy {
     /// The revision or time to restore. Default: the newest.
     ///
     /// If that moment is not stored, the last restorable one before it is used. Cannot be combined with backup. A
-    /// time in the future stays refused until you change the spec.
+    /// time in the future stays refused until you change the spec. Without a target, the restore waits for you to
+    /// choose a backup if the last changes are only in a damaged one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<RestoreTarget>,
 
@@ -67,6 +72,11 @@ pub struct RestorePolicy {
     ///
     /// The cluster waits while a store fails, a key is missing, kept volumes may be newer, or the original may still be
     /// running. A wrong prefix looks like a first installation, so change the value to Wait after the first backup.
+    ///
+    /// If several clusters had the name, the one that has all stored writes that you have not declined is restored. If
+    /// there is none, the cluster waits for your choice. Backups that do not record what their cluster began from are
+    /// selected as for backupClusterName. If the backup volume is gone, the copy is restored. Without spec.version,
+    /// the cluster gets the etcd version of the backup.
     ///
     /// backupClusterName must be the cluster's own name. Cannot be combined with target, keepRevisions or
     /// backup.cleanupBackupsOnClusterDelete. StartEmpty needs a bucket, as the store or as its copy.

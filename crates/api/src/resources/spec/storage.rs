@@ -59,6 +59,10 @@ pub struct ClaimSpec {
     pub access_modes: Vec<String>,
 
     /// The StorageClass. Default: the default class. A change replaces the members one at a time.
+    ///
+    /// Naming the class that the volumes already have by default replaces no member. The field cannot be removed once
+    /// a volume holds data, because a lost Helm value would then replace all volumes. To go back to the default
+    /// class, name it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(length(max = 253)))]
     pub storage_class_name: Option<String>,

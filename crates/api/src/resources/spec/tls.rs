@@ -17,6 +17,8 @@ pub struct TlsPolicy {
     /// One self-signed certificate can serve for all three Secrets if you also put it under ca.crt. The reason
     /// CertificateEnding appears three weeks before a certificate expires, or in the last quarter of a lifetime under
     /// three months. Members that were created on etcd 3.5 get new pods once all of them run 3.6.
+    ///
+    /// After a CA is renewed with the same key, the reason stays until every member has a new pod.
     #[serde(rename = "static", default, skip_serializing_if = "Option::is_none")]
     pub static_tls: Option<StaticTls>,
 
