@@ -11,8 +11,8 @@
 //! - Backups of different archives are ordered as their manifests record, and otherwise by time.
 //! - A *good* backup is readable, and has no known damage.
 //! - A backup is *provisional* if it could not tell what came before it, because etcd or a store did not answer.
-//! - An *order* is a request for a backup outside the schedule. It comes from the operator, a user, or the change log,
-//!   which needs a backup to start from.
+//! - Orders ask for a backup outside the schedule. They come from the operator, a user, or the change log, which needs
+//!   a backup to start from.
 
 mod backup;
 mod change_log;

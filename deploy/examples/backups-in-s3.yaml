@@ -1,5 +1,5 @@
-# Backups every hour into a bucket, at Amazon or at any store that speaks S3 (here SeaweedFS). Fill in
-# the keys and the endpoint; leave endpoint out for Amazon.
+# Backups every hour into a bucket, at Amazon or at any store that speaks S3 outside this Kubernetes.
+# Fill in the keys and the endpoint; leave endpoint out for Amazon.
 # This example shows only the backup policy. For real data, start from production.yaml.
 apiVersion: v1
 kind: Secret
@@ -27,7 +27,7 @@ spec:
     s3:
       bucket: etcd-backups
       prefix: production
-      endpoint: http://seaweedfs.storage.svc:8333
+      endpoint: https://minio.example.com:9000
       region: us-east-1
       credentialsSecret: backup-credentials
     schedule: "0 * * * *"

@@ -9,11 +9,10 @@
 //! # Terms
 //!
 //! The section "Terms" of `crates/archive/src/lib.rs` defines the terms for what is stored, such as manifest, change
-//! log and pin.
+//! log and pin. That of `crates/planner/src/lib.rs` defines the record and an order.
 //!
-//! - The *record* is the operator's memory in a Cluster's status.
-//! - An *order* is a backup that the operator has requested and waits for, before a recovery, a hibernation or a
-//!   rollout goes on. The record has its ID. The sidecar's API calls it a request.
+//! - A recovery, a hibernation or a rollout waits for its order, whose ID is in the record. The sidecar's API calls an
+//!   order a request.
 //! - A restore *in place* replaces the data of a running cluster. Its *request* is an `EtcdRestore`. Its data is
 //!   *external* if it is from another cluster or location.
 //! - The *restore server* is a temporary backup sidecar for one restore. It reads the data that the cluster's own

@@ -90,9 +90,9 @@ impl<'a> Stores<'a> {
 
     /// Selects the backup and the pieces that restore `target`. Without a UID, all clusters of the name count.
     ///
-    /// The copy is asked if the first store lacks the data, or has an *inexact* plan, which ends before the target. If
-    /// the copy then fails, that is an error even with an inexact plan at hand, because the copy may have the missing
-    /// data. Any other error of the first store is returned, unless `plan_around_archive_tier` applies.
+    /// The copy is asked if the first store lacks the data, or has an inexact plan. If the copy then fails, that is an
+    /// error even with an inexact plan at hand, because the copy may have the missing data. Any other error of the
+    /// first store is returned, unless `plan_around_archive_tier` applies.
     pub(crate) async fn plan(self, target: Target, uid: Option<&str>) -> Result<RestorePlan> {
         self.plan_with_store(target, uid).await.map(|(plan, _)| plan)
     }

@@ -4,7 +4,7 @@
 //! `secrets/root/password`. Messages call them "attached files".
 //!
 //! If the user restores an earlier moment, two backups matter. The passwords must match the users in the *restored*
-//! backup. The certificates, stores and volumes must be those that were last in use, so they come from the *newest*
+//! backup. The certificates, stores and volumes must be those that were last in use, so they come from the newest
 //! backup.
 
 use std::collections::BTreeMap;

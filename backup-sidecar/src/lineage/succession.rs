@@ -4,9 +4,9 @@
 //! last backup of the present history, with each of them. It stores each [`Verdict`] as a [`Marker`] object in the
 //! archive.
 //!
-//! An earlier history is *settled* if the newcomer was restored from it, if it was empty, or if the user has accepted
-//! its loss. Until then its data is kept, and a problem is reported. The *real data* is what etcd held before such a
-//! loss. A review reads stored backups, so it can be repeated at any time after a failure or a crash.
+//! Until an earlier history is [settled](archive_reader#terms), its data is kept, and a problem is reported. The
+//! *real data* is what etcd held before it lost that history. A review reads stored backups, so it can be repeated at
+//! any time after a failure or a crash.
 
 mod probe;
 
