@@ -89,8 +89,8 @@ mod tests {
 
     #[tokio::test]
     async fn cpu_time_excludes_other_running_children() {
-        let mut busy = command("timeout");
-        busy.args(["0.5", "sh", "-c", "while :; do :; done"]);
+        let mut busy = command("sh");
+        busy.args(["-c", "while :; do :; done"]);
         let mut shell = command("sh");
         shell.args(["-c", "i=0; while [ $i -lt 200000 ]; do i=$((i+1)); done"]);
         let child = busy.spawn().unwrap();
