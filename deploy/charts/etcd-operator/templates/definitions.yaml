@@ -89,6 +89,8 @@ spec:
                       Certificates that you issue and renew, in Secrets.
 
                       One self-signed certificate can serve for all three Secrets if you also put it under ca.crt. The reason CertificateEnding appears three weeks before a certificate expires, or in the last quarter of a lifetime under three months. Members that were created on etcd 3.5 get new pods once all of them run 3.6.
+
+                      After a CA is renewed with the same key, the reason stays until every member has a new pod.
                     properties:
                       member:
                         description: Secrets of the members.
@@ -237,6 +239,8 @@ spec:
                       True: the operator turns authentication on. Clients then need the certificate, or the user and password, in the Secret CLUSTER-connection. A change from true to false turns it off. If unset, the operator does not change it.
 
                       The clients' user is CLUSTER-client. After a restore under another name, it gets the roles of OLDNAME-client. If the source had authentication but no such user, it gets no role. If the data already has a user of the new name, that user loses the roles that the old one lacks, provided that this field is set within an hour of the restore.
+
+                      If authentication was already on, as after a migration, the operator takes a backup so that a recovery has the clients' user. The condition AuthReady waits for that backup, unless backups are suspended or failing.
                     type: boolean
                   rootSecret:
                     description: |-
@@ -1100,6 +1104,8 @@ spec:
                   Settings and placement of the members' pods. A change recreates the pods one at a time. Labels and annotations change in place.
 
                   Labels, annotations and node selection also apply to the backup sidecar. Before the operator deletes a healthy member's pod, it tries the next pod with a dry run. The member keeps its pod while a quota, a policy or a webhook refuses the new one, or while that webhook is down. The status message quotes the API server's error.
+
+                  If a changed pod does not start, all new pods get the last settings that worked, until pod or etcd changes again. A cluster that has never reached its size has no such settings, and waits for a correction.
                 properties:
                   affinity:
                     description: >-
@@ -2591,12 +2597,10 @@ spec:
                     maxLength: 253
                     type: string
                   backupClusterName:
-                    description: >-
-                      The cluster whose newest backup is restored. A recreated cluster can use its
-                      own name. If several clusters had the name in this namespace, the one that existed
-                      at the target is used, or else the last one that was not declined. If that may
-                      have less history than an earlier one, the restore waits until you choose one with
-                      location.uid.
+                    description: |-
+                      The cluster whose newest backup is restored. A recreated cluster can use its own name. If several clusters had the name in this namespace, the one that existed at the target is used, or else the last one that was not declined. If that may have less history than an earlier one, the restore waits until you choose one with location.uid.
+
+                      The restore also waits if it cannot tell which cluster existed at the target. A declined cluster is used only if you ask for its UID, one of its backups or revisions, or a time before the first backup of the cluster that declined it.
                     maxLength: 48
                     type: string
                     x-kubernetes-validations:
@@ -2609,6 +2613,8 @@ spec:
                       What a new cluster does if no store holds anything under its name: StartEmpty or Wait. With either value, spec.restore can stay in Git, and restores the latest data whenever the Cluster is recreated.
 
                       The cluster waits while a store fails, a key is missing, kept volumes may be newer, or the original may still be running. A wrong prefix looks like a first installation, so change the value to Wait after the first backup.
+
+                      If several clusters had the name, the one that has all stored writes that you have not declined is restored. If there is none, the cluster waits for your choice. Backups that do not record what their cluster began from are selected as for backupClusterName. If the backup volume is gone, the copy is restored. Without spec.version, the cluster gets the etcd version of the backup.
 
                       backupClusterName must be the cluster's own name. Cannot be combined with target, keepRevisions or backup.cleanupBackupsOnClusterDelete. StartEmpty needs a bucket, as the store or as its copy.
                     enum:
@@ -2859,7 +2865,7 @@ spec:
                     description: |-
                       The revision or time to restore. Default: the newest.
 
-                      If that moment is not stored, the last restorable one before it is used. Cannot be combined with backup. A time in the future stays refused until you change the spec.
+                      If that moment is not stored, the last restorable one before it is used. Cannot be combined with backup. A time in the future stays refused until you change the spec. Without a target, the restore waits for you to choose a backup if the last changes are only in a damaged one.
                     properties:
                       revision:
                         description: A revision of the cluster that was backed up.
@@ -3035,7 +3041,10 @@ spec:
                                 type: object
                             type: object
                           storageClassName:
-                            description: "The StorageClass. Default: the default class. A change replaces the members one at a time."
+                            description: |-
+                              The StorageClass. Default: the default class. A change replaces the members one at a time.
+
+                              Naming the class that the volumes already have by default replaces no member. The field cannot be removed once a volume holds data, because a lost Helm value would then replace all volumes. To go back to the default class, name it.
                             maxLength: 253
                             type: string
                         type: object
