@@ -56,6 +56,7 @@ impl Api {
             .route("/v1/backups/{id}", get(backups::one).delete(backups::delete))
             // The stored file, which is not decrypted. Supports one range and `If-Range`. The `ETag` is its SHA-256.
             .route("/v1/backups/{id}/data", get(backups::data).head(backups::data))
+            // The backup's manifest.
             .route("/v1/backups/{id}/manifest", get(backups::manifest))
             // Protects the backup from retention, or lifts that protection (204).
             .route("/v1/backups/{id}/keep", put(backups::keep).delete(backups::keep))

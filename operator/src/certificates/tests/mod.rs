@@ -163,7 +163,7 @@ async fn an_authority_gives_way_only_to_one_that_every_member_trusts_since_its_s
 async fn an_authority_that_members_trust_is_never_created_again() {
     let table = FakeApiServer::default();
     let error = ensure(&table, &["a,b".to_owned()], clock::now()).await.err().unwrap();
-    assert!(error.to_string().contains("put it back"), "{error}");
+    assert!(error.to_string().contains("restore it"), "{error}");
     assert_eq!(table.changes(), Vec::<String>::new());
 }
 
