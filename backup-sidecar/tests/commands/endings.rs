@@ -12,6 +12,7 @@ async fn last_line(archive: &Archive, line: &str) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs script"]
 async fn the_last_line_is_the_result() {
     let (archive, far) = (Archive::golden(), Archive::in_a_folder());
     let file = archive.scratch("kv.db").display().to_string();

@@ -45,6 +45,7 @@ async fn without_a_terminal_the_question_is_printed_and_the_choice_must_be_passe
 }
 
 #[tokio::test]
+#[ignore = "needs script"]
 async fn on_a_terminal_only_the_name_of_a_choice_is_an_answer() {
     let mock = serving(&waiting()).await;
     for (typed, words) in [("\n", "no choice"), ("\u{4}", "no choice"), ("y\n", "not offered")] {
@@ -58,6 +59,7 @@ async fn on_a_terminal_only_the_name_of_a_choice_is_an_answer() {
 }
 
 #[tokio::test]
+#[ignore = "needs script"]
 async fn a_question_that_changes_while_it_is_asked_is_not_answered() {
     for (pointer, value, words) in [
         (format!("{QUESTION}/id"), json!("next"), "the question has changed"),
