@@ -7,6 +7,8 @@ new-wording:
     The printed commands name the resource clusters.etcd, and a stored key that may be forged is no longer named.
   etcd-backup-sidecar::commands exporting::passwords_are_from_the_restored_backup_and_keys_from_the_newest:
     A stored key that may be forged is no longer named.
+  etcd-backup-sidecar::commands exporting::a_wrong_key_or_an_altered_attachment_is_refused:
+    A stored key that may be forged is no longer named.
 
 # The previous release's result was wrong. The upgrade notes say what users must do.
 corrected-result: {}
