@@ -147,6 +147,22 @@ async fn an_emptied_etcd_is_reported_and_the_earlier_data_stays_until_it_is_acce
     }
 }
 
+/// Takes a backup under another UID after each one of the service, until it reports `SharedName`. Its own backups end
+/// that problem, and it takes two at its start if the copy has data that the first store lacks.
+async fn back_up_as_another_cluster(scene: &Scene, running: &Standalone) {
+    let own = running.uid().await;
+    let mut seen = Vec::new();
+    until("SharedName", async || {
+        let manifests = files(&scene.archive, &own, "manifest-");
+        if manifests != seen {
+            scene.archive.take(&scene.cluster, &["--uid=other"]).await;
+            seen = manifests;
+        }
+        running.status().await.problems.into_iter().find(|it| it.reason == "SharedName")
+    })
+    .await;
+}
+
 #[tokio::test]
 #[ignore = "needs etcd"]
 async fn the_copy_keeps_the_earlier_data_if_the_first_store_has_lost_manifests() {
@@ -181,13 +197,8 @@ async fn the_copy_keeps_the_earlier_data_if_the_first_store_has_lost_manifests()
         copy.age(72);
         let in_first_store = log_files(&scene.archive);
         let running = Standalone::start(&scene, WITH_LOG, &flags).await;
-        // A backup of the service that came after the other one would end `SharedName`.
-        let own = running.uid().await;
-        let has_backup = async || files(&scene.archive, &own, "manifest-").pop();
-        until("the service has a backup", has_backup).await;
-        // Only a later round can notice this backup, so the report shows that the first round has applied retention.
-        scene.archive.take(&scene.cluster, &["--uid=other"]).await;
-        running.reports("SharedName").await;
+        // Only a later round can notice the other backup, so the report shows that the first round has applied retention.
+        back_up_as_another_cluster(&scene, &running).await;
         running.stop().await;
         assert_eq!(log_files(&scene.archive), in_first_store);
         assert_eq!(earlier_value(&copy, &message).await, "real", "{message}");
@@ -223,6 +234,8 @@ async fn one_backup_of_the_right_etcd_ends_all_warnings_about_another() {
     let (scene, other) = tokio::join!(Scene::new(), Scene::new());
     scene.put("real").await;
     let running = Standalone::start(&scene, WITH_LOG, &[]).await;
+    // The service's first backup would end the problem if it came after the other one.
+    until("the service has a backup", async || scene.backups().await.pop()).await;
     scene.archive.take(&other.cluster, &[]).await;
     running.reports("SharedName").await;
     fetch_strictly(&scene.archive).await.fails(1);
