@@ -19,6 +19,7 @@ use crate::clock;
 use crate::error::Error;
 use crate::k8s::delete::remove;
 use crate::k8s::objects::{DeleteOptions, Objects};
+use crate::observe::kubelet_message::why_waiting;
 use crate::observe::nodes::{Nodes, by_pod};
 use crate::observe::scheduler_message::without_preemption;
 use crate::resources::sidecar::container::COPY;
@@ -320,10 +321,8 @@ fn pod_problem(pod: &Pod) -> Option<String> {
         return Some(why);
     }
     let container = status.container_statuses.iter().flatten().next()?;
-    let waiting = container.state.as_ref()?.waiting.as_ref()?;
-    let words = [waiting.reason.as_deref(), waiting.message.as_deref()];
-    let words = words.into_iter().flatten().collect::<Vec<_>>().join(": ");
-    Some(format!("{words}{}", volume(pod).filter(|_| !has_started(pod)).unwrap_or_default()))
+    let why = why_waiting(container)?;
+    Some(format!("{why}{}", volume(pod).filter(|_| !has_started(pod)).unwrap_or_default()))
 }
 
 /// Why the copy of a running etcd has failed last.

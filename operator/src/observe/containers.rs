@@ -6,6 +6,7 @@ use planner::{NOT_STARTED, StartFailure};
 
 use crate::k8s::containers::{ETCD_CONTAINER, GUARD_CONTAINER, container};
 use crate::observe::etcd_log;
+use crate::observe::kubelet_message::why_waiting;
 
 /// Reasons for which a kubelet refuses a pod on every node (`pkg/kubelet/sysctl` and
 /// `pkg/security/apparmor` of Kubernetes).
@@ -86,9 +87,8 @@ fn last_end(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
 /// The reason and the message with which Kubernetes does not start this container.
 pub fn not_started(container: &ContainerStatus) -> Option<String> {
     let waiting = container.state.as_ref()?.waiting.as_ref()?;
-    let reason = waiting.reason.as_deref().filter(|reason| NOT_STARTED.contains(reason))?;
-    let words = [Some(reason), waiting.message.as_deref()];
-    Some(words.into_iter().flatten().collect::<Vec<_>>().join(": "))
+    let reason = waiting.reason.as_deref()?;
+    why_waiting(container).filter(|_| NOT_STARTED.contains(&reason))
 }
 
 /// How etcd last ended in this pod, if it did.

@@ -7,6 +7,7 @@ use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodStatus};
 use kube::ResourceExt;
 
 use crate::k8s::containers::DRILL_CONTAINER;
+use crate::observe::kubelet_message::why_waiting;
 use crate::observe::scheduler_message::without_preemption;
 
 /// A pod that has not started by then gives up its turn.
@@ -71,10 +72,12 @@ fn cause(status: &PodStatus) -> Option<String> {
         .flatten()
         .find(|it| it.type_ == "PodScheduled" && it.status != "True");
     let of_container = || {
-        containers(status).filter_map(|it| it.state.as_ref()).find_map(|state| {
-            let failed = state.terminated.as_ref().filter(|it| it.exit_code != 0);
-            let waiting = state.waiting.as_ref().map(|it| [&it.reason, &it.message]);
-            let words = failed.map(|it| [&it.reason, &it.message]).or(waiting)?;
+        containers(status).find_map(|container| {
+            let ended = container.state.as_ref()?.terminated.as_ref();
+            let Some(failed) = ended.filter(|it| it.exit_code != 0) else {
+                return why_waiting(container);
+            };
+            let words = [&failed.reason, &failed.message];
             Some(words.into_iter().flatten().map(|it| it.trim()).collect::<Vec<_>>().join(": "))
         })
     };

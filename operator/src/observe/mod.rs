@@ -27,6 +27,7 @@ pub mod foreign_services;
 pub mod history;
 pub mod in_place;
 pub mod known_user;
+pub mod kubelet_message;
 pub mod last_address;
 pub mod last_authentication;
 pub mod later_data;

@@ -8,6 +8,7 @@ use k8s_openapi::api::core::v1::{ContainerState, ContainerStateTerminated, Conta
 use planner::PodState;
 
 use crate::k8s::containers::{RESTORE_CONTAINER, container};
+use crate::observe::kubelet_message::why_waiting;
 
 /// The pod's state until its data is restored; none after that.
 ///
@@ -21,7 +22,7 @@ pub fn state(restore: &ContainerStatus) -> Option<PodState> {
     }
     // The report of an earlier run does not say why the last one ended.
     let ended = [now, last].into_iter().flatten().find_map(|state| state.terminated.as_ref());
-    let Some(ended) = ended else { return Some(PodState::Pending(beginning(now))) };
+    let Some(ended) = ended else { return Some(PodState::Pending(beginning(restore))) };
     let report = report(ended);
     if let Some(report) = report.as_ref().filter(|report| is_refusal(report)) {
         return Some(PodState::RestoreRefused(report.message.clone()));
@@ -96,14 +97,12 @@ fn without_report(ended: &ContainerStateTerminated) -> String {
     format!("it exited without a message ({reason}, exit code {})", ended.exit_code)
 }
 
-fn beginning(state: Option<&ContainerState>) -> String {
-    if state.is_some_and(|state| state.running.is_some()) {
+fn beginning(restore: &ContainerStatus) -> String {
+    if restore.state.as_ref().is_some_and(|state| state.running.is_some()) {
         return "its backup is being fetched, checked and restored".into();
     }
-    let waiting = state.and_then(|state| state.waiting.as_ref());
-    let words = waiting.map(|waiting| [waiting.reason.as_deref(), waiting.message.as_deref()]);
-    let words: Vec<&str> = words.into_iter().flatten().flatten().collect();
-    if words.is_empty() { "the restore is starting".into() } else { words.join(": ") }
+    let why = why_waiting(restore).filter(|why| !why.is_empty());
+    why.unwrap_or_else(|| "the restore is starting".into())
 }
 
 fn exit_code(state: &ContainerState) -> Option<i32> {

@@ -7,6 +7,7 @@ use planner::PodState;
 use crate::k8s::containers::{
     CRASH_LOOP, ETCD_CONTAINER, GUARD_CONTAINER, RESTORE_CONTAINER, container,
 };
+use crate::observe::kubelet_message::why_waiting;
 use crate::observe::pod_image::image_change;
 use crate::observe::pods::{foreign_data, restore};
 use crate::observe::scheduler_message::without_preemption;
@@ -74,10 +75,7 @@ fn waiting_or_failing(container: &ContainerStatus, since: Timestamp) -> PodState
         Some(waiting) if waiting.reason.as_deref() == Some(CRASH_LOOP) => {
             PodState::CrashLooping(since)
         }
-        Some(waiting) => {
-            let words = [waiting.reason.as_deref(), waiting.message.as_deref()];
-            PodState::Pending(words.into_iter().flatten().collect::<Vec<_>>().join(": "))
-        }
+        Some(_) => PodState::Pending(why_waiting(container).unwrap_or_default()),
         // Kubernetes reports the back-off only for a container that ends repeatedly.
         None => {
             let code =
