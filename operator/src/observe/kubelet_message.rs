@@ -15,12 +15,18 @@ pub fn why_waiting(container: &ContainerStatus) -> Option<String> {
     Some([reason, message.as_deref()].into_iter().flatten().collect::<Vec<_>>().join(": "))
 }
 
-/// The kubelet and the container runtime wrap the cause in up to four layers,
-/// each of which names the image again.
+/// The kubelet and containerd wrap the cause in up to four layers, each of which names the image
+/// again. Only known layers are removed, because a cause can name the image too.
 fn pull_failure(image: &str, message: &str) -> String {
-    let around_image = message.rsplit_once(image).filter(|_| !image.is_empty());
-    let Some((_, rest)) = around_image else { return message.to_owned() };
-    match rest.trim_start_matches(['"', ':', ' ']) {
+    let layers = [
+        format!("Back-off pulling image \"{image}\""),
+        format!("failed to pull and unpack image \"{image}\""),
+        format!("failed to resolve reference \"{image}\""),
+    ];
+    let innermost = layers.iter().rev().find_map(|layer| message.split_once(layer));
+    let inside = innermost.map_or(message, |(_, rest)| rest.trim_start_matches([':', ' ']));
+    match inside.strip_prefix(&format!("{image}: ")).unwrap_or(inside) {
+        cause if cause == message => message.to_owned(),
         "" => format!("cannot pull the image {image}"),
         cause => format!("cannot pull the image {image}: {cause}"),
     }
@@ -53,8 +59,10 @@ mod tests {
         ];
         let unreachable =
             "Head \"https://mirror.example/v2/etcd/manifests/v3.6.99\": dial tcp: i/o timeout";
+        let denied = format!("pull access denied for {IMAGE}, repository does not exist");
+        let unsigned = format!("no valid signature for {IMAGE}");
         for reason in PULL_FAILURES {
-            for cause in ["not found", "401 Unauthorized", unreachable] {
+            for cause in ["not found", "401 Unauthorized", unreachable, &denied, &unsigned] {
                 for outermost in 0..layers.len() {
                     let message = layers[outermost..].concat() + cause;
                     let expected = format!("{reason}: cannot pull the image {IMAGE}: {cause}");
@@ -73,6 +81,8 @@ mod tests {
     #[test]
     fn other_messages_stay_whole() {
         assert_eq!(why("ErrImagePull", "pull QPS exceeded"), "ErrImagePull: pull QPS exceeded");
+        let denied = format!("access denied for \"{IMAGE}\": ask the administrator");
+        assert_eq!(why("ErrImagePull", &denied), format!("ErrImagePull: {denied}"));
         let absent = format!("Container image \"{IMAGE}\" is not present");
         assert_eq!(why("ErrImageNeverPull", &absent), format!("ErrImageNeverPull: {absent}"));
     }
