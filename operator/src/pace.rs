@@ -37,7 +37,6 @@ pub struct Pace {
 
 /// Counts a cluster as waiting, as long as this exists.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Waiting;
 
 impl Pace {

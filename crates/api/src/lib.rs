@@ -37,7 +37,6 @@
 mod compat;
 mod decisions;
 mod init_protocol;
-#[doc(hidden)]
 pub mod internal;
 mod names;
 mod public;

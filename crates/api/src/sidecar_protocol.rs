@@ -5,27 +5,21 @@
 
 pub mod attachments;
 pub(crate) mod backups;
-#[doc(hidden)]
 pub(crate) mod checks;
-#[doc(hidden)]
 pub(crate) mod client_settings;
 pub(crate) mod config;
 pub mod corruption;
 pub(crate) mod error;
 pub mod evidence;
-#[doc(hidden)]
 pub(crate) mod key_drop;
 pub mod later_data;
 pub(crate) mod moments;
 pub(crate) mod orders;
 pub mod paths;
-#[doc(hidden)]
 pub mod provenance;
-#[doc(hidden)]
 pub(crate) mod report;
 pub(crate) mod selection;
 pub mod standalone;
 pub(crate) mod status;
-#[doc(hidden)]
 pub mod survey;
 pub mod users;

@@ -64,7 +64,6 @@
 mod base;
 mod compat;
 pub mod input;
-#[doc(hidden)]
 pub mod internal;
 mod inventory;
 mod listing;

@@ -31,7 +31,6 @@ pub(crate) type OnProgress<'a> = &'a (dyn Fn(u64, u64) + Sync);
 
 /// A backup in a source's list.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 #[expect(clippy::large_enum_variant, reason = "all rows of a source have the same variant")]
 pub enum Row {
     /// Only its objects are known. The reader reads the manifest if it needs more.

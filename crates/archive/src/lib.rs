@@ -89,7 +89,6 @@ mod compat;
 mod deleting;
 pub mod error;
 mod formats;
-#[doc(hidden)]
 pub mod internal;
 mod listing;
 mod public;

@@ -10,7 +10,6 @@ use crate::text::decode;
 const MAX_SIZE: u64 = 16 << 20;
 
 /// The content of a configuration file. It may be secret, so it does not implement `Debug`.
-#[non_exhaustive]
 pub struct TextFile(Vec<u8>);
 
 impl TextFile {

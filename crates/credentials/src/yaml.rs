@@ -8,7 +8,6 @@ const MAX_ALIASED_ITEMS: usize = 10_000;
 
 /// Why a text cannot be parsed.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum YamlError {
     /// The aliases expand too far.
     #[error(
@@ -17,7 +16,6 @@ pub enum YamlError {
     Aliases,
     /// The syntax or a type is wrong.
     #[error("{message}")]
-    #[non_exhaustive]
     Invalid {
         /// The parser's message. It may quote a secret from the text.
         message: String,

@@ -18,7 +18,6 @@ pub use label::KeyLabel;
 
 /// The keys of an API server's encryption configurations. The default has no configuration. Clones are cheap.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct AtRest {
     /// `None` without a configuration.
     keys: Option<Arc<[Key]>>,
@@ -26,7 +25,6 @@ pub struct AtRest {
 
 /// Why a value cannot be decrypted. The text contains neither a secret nor a part of the value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum DecryptError {
     /// No configuration was given.
     #[error("the value is encrypted at rest with the {0}; pass --encryption-config")]

@@ -16,7 +16,6 @@ impl KeyError {
 
 /// Why an age file cannot be opened.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum ForeignError {
     /// It is not encrypted to any key.
     #[error("it needs a passphrase")]

@@ -31,7 +31,6 @@ const HEADER_END: &[u8] = b"\n--- ";
 
 /// Why a file cannot be read.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum OpenError {
     /// It may be intact.
     #[error("it needs the key {0}")]

@@ -7,7 +7,6 @@ use crate::error::Error;
 
 /// What a role may do with a range of keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Grant {
     /// As in `authpb.Permission`: 0 is read, 1 is write, and 2 is both.
     pub kind: i32,

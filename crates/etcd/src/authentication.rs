@@ -27,7 +27,6 @@ pub enum Login {
 
 /// The kind of token that a member issues for a password.
 #[derive(Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Token {
     /// A random text that every member remembers.
     Simple,

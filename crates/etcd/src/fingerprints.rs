@@ -22,7 +22,6 @@ const LONGEST_PAUSE: Duration = Duration::from_millis(4);
 /// Stands for a key with all that etcd stores about it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Fingerprint {
     /// The key's name.
     #[serde(serialize_with = "to_base64", deserialize_with = "from_base64")]
@@ -48,7 +47,6 @@ impl From<KeyValue> for Fingerprint {
 /// The fingerprints of consecutive keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Fingerprints {
     /// The ID of the etcd cluster, in hexadecimal.
     pub cluster_id: String,

@@ -59,7 +59,6 @@ pub use v2::has_v2_keys;
 pub use watch::{AuthState, KeyChange, MAX_BEHIND, Moment, Revision, Watch, WatchEnd};
 
 /// What only the crates of this workspace use. It may change in any release.
-#[doc(hidden)]
 pub mod internal {
     pub use crate::kv::{count_locally, read_locally};
     pub use crate::pages::current_revision;

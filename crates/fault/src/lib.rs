@@ -13,7 +13,6 @@
 
 #[cfg(debug_assertions)]
 mod armed;
-#[doc(hidden)]
 pub mod internal;
 mod points;
 mod variable;

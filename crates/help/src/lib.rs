@@ -21,7 +21,6 @@ pub use check::faults;
 pub use parse::parse;
 
 /// What only the crates of this workspace use. It may change in any release.
-#[doc(hidden)]
 pub mod internal {
     pub use crate::parse::parse_with_tips;
 }

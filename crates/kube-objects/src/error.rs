@@ -2,7 +2,6 @@
 
 /// Why a value cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum Error {
     /// The value has none of Kubernetes' formats.
     #[error("the value is not a Kubernetes object")]

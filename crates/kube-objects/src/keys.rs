@@ -10,7 +10,6 @@
 
 /// The keys of one object or of several.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Keys {
     pub(crate) start: String,
     pub(crate) rest: Rest,

@@ -11,7 +11,6 @@ const ACCOUNT_UID: &str = "kubernetes.io/service-account.uid";
 
 /// Identifies an object within a namespace. What is not stored is empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Identity {
     /// The API group; empty for the core group.
     pub group: String,
@@ -25,7 +24,6 @@ pub struct Identity {
 
 /// The part of an object that decides whether Kubernetes keeps it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Metadata {
     /// The object itself.
     pub identity: Identity,

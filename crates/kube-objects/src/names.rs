@@ -8,7 +8,6 @@ use crate::resources::Resource;
 
 /// Where names are looked up. Cluster-scoped types ignore it, as in kubectl.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Namespaces {
     /// Only cluster-scoped types can be named.
     Unspecified,
@@ -20,7 +19,6 @@ pub enum Namespaces {
 
 /// Why a name has no keys.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum NameError {
     /// The argument is neither `TYPE` nor `TYPE/NAME`.
     #[error("invalid object name {0:?}; write TYPE or TYPE/NAME, such as secrets or secret/db")]
@@ -44,7 +42,6 @@ pub enum NameError {
 
 /// The resource types of one API server, and the namespaces in which names are looked up.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Names {
     /// Starts and ends with a slash.
     prefix: String,

@@ -22,7 +22,6 @@ const DELETION_FIELDS: [u64; 3] = [2, 1, 9];
 
 /// A Kubernetes object.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Object {
     /// As the API server returns it, in the API version in which it is stored.
     pub json: Value,

@@ -21,7 +21,6 @@ pub struct Order {
 
 /// When an object is written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Turn {
     /// The number of objects that are written before it.
     pub position: usize,

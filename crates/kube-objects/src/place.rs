@@ -14,7 +14,6 @@ static RENAMED: LazyLock<Vec<Resource>> = LazyLock::new(|| {
 
 /// The parts of an object's key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Place<'a> {
     path: &'a str,
     /// `None` for a cluster-scoped object.

@@ -20,7 +20,6 @@ const CLUSTER_NAME: (&str, u64) = ("meta.k8s.io/v1.ObjectMeta", 15);
 
 /// A stored field that is missing from the JSON, because the schema does not have it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct UnknownField {
     /// The message that has it, such as `.spec.containers[0]`; `.` for the object itself.
     pub path: String,

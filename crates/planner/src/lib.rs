@@ -67,7 +67,6 @@
 
 mod compat;
 mod decision;
-#[doc(hidden)]
 pub mod internal;
 mod members;
 mod recovering;

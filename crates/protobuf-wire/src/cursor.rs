@@ -4,7 +4,6 @@ use prost::encoding::decode_varint;
 
 /// Reads bytes in order, never beyond the end. After a failed read, the position is unspecified.
 #[derive(Debug, Clone, Copy)]
-#[non_exhaustive]
 pub struct Cursor<'a> {
     rest: &'a [u8],
 }

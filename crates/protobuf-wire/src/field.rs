@@ -8,7 +8,6 @@ const LONGEST_VARINT: usize = 10;
 
 /// Why a field cannot be read. The text is about the message that contains it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum Error {
     /// The bytes end within the field.
     #[error("it is truncated")]
@@ -23,7 +22,6 @@ pub enum Error {
 
 /// What to do if the tenth byte of a varint sets bits beyond the 64th. An eleventh byte is always an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Overflow {
     /// Fail with [`Error::Overflow`].
     Refuse,
@@ -33,7 +31,6 @@ pub enum Overflow {
 
 /// The content of a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Wire<'a> {
     /// An integer, a boolean or an enum.
     Varint(u64),
@@ -56,7 +53,6 @@ impl<'a> Wire<'a> {
 
 /// The start of a field: its tag, and its varint or length.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct Header {
     /// The number of the field.
     pub field: u64,

@@ -7,7 +7,6 @@
 mod calendar;
 mod error;
 mod fields;
-#[doc(hidden)]
 pub mod internal;
 #[cfg(test)]
 mod tests;

@@ -102,7 +102,6 @@ impl SidecarClient {
 
     /// The other clusters of the name that keep a rebuild from restoring this one. A sidecar without the route names
     /// none, and does not choose by ancestry either.
-    #[doc(hidden)]
     pub async fn other_data(&self) -> Result<Vec<Rival>, SidecarError> {
         match self.read(Method::GET, "/v1/other-data?export=true", None, LOG).await {
             Err(SidecarError::Refused { reason, .. }) if reason == "NoRoute" => Ok(Vec::new()),
@@ -217,7 +216,6 @@ impl SidecarClient {
     }
 
     /// What each store holds under the cluster's name, and the selection for a new cluster.
-    #[doc(hidden)]
     pub async fn survey(&self, moment: &str, uid: Option<&str>) -> Result<Survey, SidecarError> {
         let path = format!("/v1/survey/{moment}?uid={}", uid.unwrap_or_default());
         self.read(Method::GET, &path, None, LOG).await

@@ -6,7 +6,6 @@ use reqwest::StatusCode;
 
 /// Errors of calls to the backup sidecar.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum SidecarError {
     /// The client certificate cannot be used.
     #[error("the client certificate cannot be used ({0}); delete its Secret to have it recreated")]

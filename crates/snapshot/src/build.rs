@@ -58,7 +58,6 @@ pub struct Rebuilt {
 
 /// The database after [`append`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Appended {
     /// The size of the file, which has no trailing digest.
     pub size: u64,

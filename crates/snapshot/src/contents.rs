@@ -47,7 +47,6 @@ pub struct Member {
 
 /// What a snapshot has beyond its [`Contents`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-#[non_exhaustive]
 pub struct Details {
     /// The alarms in the database.
     pub alarms: Vec<Alarm>,

@@ -7,7 +7,6 @@ use std::path::Path;
 
 /// How far the delta snapshots in a folder or an archive reach.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Deltas {
     /// The last revision of any of them, or `None` if there are none.
     pub last: Option<u64>,

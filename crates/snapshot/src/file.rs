@@ -27,7 +27,6 @@ pub fn is_database(head: &[u8]) -> bool {
 
 /// One of the two transactions that a member's own file describes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Transaction {
     /// The newest that has a meta page.
     Newest,
@@ -52,7 +51,6 @@ pub struct FileReader<R> {
 
 /// The result for an undamaged file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct CheckedFile {
     /// Of the pages, followed by [`Self::digest`].
     pub checked: Checked,

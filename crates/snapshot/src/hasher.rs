@@ -11,7 +11,6 @@ use sha2::{Digest as _, Sha256};
 
 /// Computes a SHA-256 from pieces.
 #[derive(Clone)]
-#[non_exhaustive]
 pub struct Hasher(Library);
 
 #[derive(Clone)]

@@ -30,7 +30,6 @@ mod error;
 mod facts;
 mod file;
 mod hasher;
-#[doc(hidden)]
 pub mod internal;
 mod key_sample;
 mod layout;

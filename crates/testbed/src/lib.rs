@@ -24,7 +24,6 @@ mod compat;
 mod endless;
 mod etcdctl;
 mod forward_proxy;
-#[doc(hidden)]
 pub mod internal;
 pub mod kubeadm;
 pub mod member;
@@ -74,7 +73,6 @@ macro_rules! on_each_version {
 
 /// Like [`on_each_version`], for a test that does not depend on the version. CI runs it on the default version. The
 /// others are in a module `with_all`, whose tests run only with `cargo xtask test --all`.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! on_default_version {
     ($($name:ident),+ $(,)?) => { $(

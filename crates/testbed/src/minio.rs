@@ -19,7 +19,6 @@ const REGION: &str = "us-east-1";
 
 /// What a bucket does with deleted objects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Bucket {
     Plain,
     Versioned,

@@ -36,7 +36,6 @@ type Connection = BufReader<TlsStream<TcpStream>>;
 type Requests = Arc<Mutex<Vec<Request<Vec<u8>>>>>;
 
 /// Accepts connections until it is dropped.
-#[non_exhaustive]
 pub struct FakeSidecar {
     pub address: SocketAddr,
     requests: Requests,

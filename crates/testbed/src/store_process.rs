@@ -22,7 +22,6 @@ pub(crate) struct StoreProcess {
 
 /// The answer to a request.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Reply {
     pub status: u16,
     /// The headers, in lower case.

@@ -6,7 +6,6 @@
 //! certificate if the bundle holds the same bytes. The name, the validity period and the proof of the private key are
 //! checked as for any other certificate.
 
-#[doc(hidden)]
 pub mod internal;
 #[cfg(test)]
 mod tests;

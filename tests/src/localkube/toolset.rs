@@ -45,7 +45,6 @@ pub enum Etcd {
 
 /// The versions of Kubernetes that the tests run on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Kubernetes {
     /// The oldest version that we promise, from conda-forge.
     Oldest,

@@ -21,7 +21,6 @@ const MEMBERS: usize = 3;
 
 /// How the old etcd is set up.
 #[derive(Clone, Copy)]
-#[non_exhaustive]
 pub struct OldEtcdSetup<'a> {
     /// The version of etcd.
     pub version: &'a str,

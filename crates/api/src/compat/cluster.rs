@@ -11,7 +11,6 @@ use crate::resources::status::ClusterStatus;
 /// An etcd cluster.
 #[derive(Clone, Debug, PartialEq, Deserialize, Resource)]
 #[resource(inherit = super::spec::Cluster)]
-#[non_exhaustive]
 pub struct Cluster {
     /// Its name, labels and annotations.
     pub metadata: ObjectMeta,

@@ -11,7 +11,6 @@ use crate::sidecar_protocol::status::{ProtectionReport, SidecarStatus};
 
 /// A recovery would work now.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Proof {
     /// What it would restore. `None` without evidence, and for a cluster that never had a backup.
     pub plan: Option<Plan>,

@@ -13,13 +13,10 @@
 //! process reports changed users and attached files without waiting for its own backup. For that, the store must show
 //! two unfinished backups from the last hour, one of them at least 7 minutes old.
 
-#[doc(hidden)]
 pub(crate) mod case;
 pub(crate) mod facts;
 pub(crate) mod gap;
-#[doc(hidden)]
 pub(crate) mod judge;
-#[doc(hidden)]
 pub(crate) mod limits;
 pub(crate) mod rules;
 mod sidecar_limits;

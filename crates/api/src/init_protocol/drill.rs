@@ -14,7 +14,6 @@ pub const COPY: &str = "copy";
 /// The result of a drill.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-#[non_exhaustive]
 pub struct DrillReport {
     /// The result in one word.
     pub result: DrillResult,
@@ -48,7 +47,6 @@ pub struct DrillReport {
 
 /// The result of a drill in one word.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum DrillResult {
     /// The data was restored and is correct.
     Proven,
@@ -87,7 +85,6 @@ impl DrillResult {
 /// What has made a drill fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub enum Blame {
     /// The stored bytes of the backup are not those that were written.
     Bytes,
@@ -101,7 +98,6 @@ pub enum Blame {
 /// The body of `PUT /v1/backups/ID/drill`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "verdict", rename_all = "camelCase")]
-#[non_exhaustive]
 pub enum Verdict {
     /// The backup has passed a drill from this store.
     Proven,

@@ -12,7 +12,6 @@ use super::status::ClusterStatus;
 /// An etcd cluster.
 #[derive(Clone, Debug, PartialEq, Deserialize, Resource)]
 #[resource(inherit = cluster_definition::Cluster)]
-#[non_exhaustive]
 pub struct Cluster {
     /// Its name, labels and annotations.
     pub metadata: ObjectMeta,

@@ -62,7 +62,6 @@ use super::spec::restore_source::{RestoreLocation, RestoreTarget};
         printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
     )
 )]
-#[non_exhaustive]
 pub struct EtcdRestoreSpec {
     /// Name of the cluster, in the same namespace. The cluster needs spec.backup.
     #[cfg_attr(feature = "crd", schemars(length(min = 1, max = 48)))]
@@ -110,7 +109,6 @@ pub struct EtcdRestoreSpec {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
-#[non_exhaustive]
 pub struct EtcdRestoreStatus {
     /// Pending: waits for its turn or for the cluster. Checking: the requested data is being read, and nothing was
     /// changed. Saving: writes are refused while the present data is backed up. Restoring: the members are being
@@ -181,7 +179,6 @@ pub struct EtcdRestoreStatus {
 /// The progress of a restore in place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
-#[non_exhaustive]
 pub enum EtcdRestorePhase {
     /// Waits for its turn or for the cluster.
     Pending,
@@ -228,7 +225,6 @@ impl EtcdRestorePhase {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
-#[non_exhaustive]
 pub struct SelectedData {
     /// The backup from which the restore begins.
     pub backup: PinnedBackup,
@@ -259,7 +255,6 @@ impl SelectedData {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
-#[non_exhaustive]
 pub struct InPlaceRestoreStatus {
     /// Name of the EtcdRestore.
     pub name: String,

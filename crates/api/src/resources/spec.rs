@@ -42,7 +42,6 @@ use super::rules;
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::SPEC)))]
-#[non_exhaustive]
 pub struct ClusterSpec {
     /// Number of members, 1 to 7. 3 members tolerate the loss of one, 5 of two. An even number tolerates no more than
     /// the odd number below it. Members are added and removed one at a time.

@@ -32,7 +32,6 @@ use super::etcd_restore::InPlaceRestoreStatus;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
-#[non_exhaustive]
 pub struct ClusterStatus {
     /// The state in one word.
     ///

@@ -27,7 +27,6 @@ const JWT_FILE: &str = "key";
 
 /// A Secret that `includeSecrets` saves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum SavedSecret {
     /// The CA of clients and servers, with `TLS.auto`.
     ClientCa,
@@ -44,7 +43,6 @@ impl SavedSecret {
     pub const ALL: [Self; 4] = [Self::ClientCa, Self::Root, Self::Connection, Self::Jwt];
 
     /// The Secret's name. `None` if a cluster with this spec has no such Secret.
-    #[doc(hidden)]
     pub fn name_in(self, cluster: &str, spec: &ClusterSpec) -> Option<String> {
         match self {
             Self::ClientCa => spec.tls.as_ref()?.auto.as_ref().map(|_| objects::client_ca(cluster)),
@@ -63,7 +61,6 @@ impl SavedSecret {
     }
 
     /// The entries of the Secret, each with the name of its attachment.
-    #[doc(hidden)]
     pub fn entries_in(self, spec: &ClusterSpec) -> Vec<(String, String)> {
         let jwt = spec.etcd.as_ref().and_then(|etcd| etcd.jwt.as_ref());
         let entry = |file: &str| match jwt {
@@ -75,7 +72,6 @@ impl SavedSecret {
 
     /// The Secret in the form in which a new cluster takes it over, without a namespace. `read` returns an attachment
     /// by its name. `None` if the backup has nothing of this Secret.
-    #[doc(hidden)]
     pub fn rebuild_for(
         self,
         cluster: &str,

@@ -49,7 +49,6 @@ pub struct ClusterIdentity {
 /// configuration and DNS take up to a minute to show that.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Announcement {
     /// The hexadecimal ID that etcd has for the new cluster. It replaces the one in the configuration.
     pub etcd_cluster_id: String,

@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 
 /// A member of etcd. `GET /v1/live/members` lists the voters that answer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct NamedMember {
     /// Its ID in hexadecimal, as etcdctl prints it.
     pub id: String,
@@ -27,7 +26,6 @@ impl NamedMember {
 /// A backup that was taken from a corrupt member. `GET /v1/suspects` lists them, newest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-#[non_exhaustive]
 pub struct SuspectBackup {
     /// The backup's ID.
     pub id: String,

@@ -9,7 +9,6 @@ use super::key_drop::KeyDropReport;
 /// The field `protection.evidence` of the sidecar's status.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-#[non_exhaustive]
 pub struct Evidence {
     /// What the first store has. Absent until it has been checked.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -47,10 +46,8 @@ pub struct Evidence {
     /// Set if a recovery from the copy would use data that the first store lacks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub only_in_copy: Option<OnlyInCopy>,
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub checks: Option<Checks>,
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key_drop: Option<Box<KeyDropReport>>,
 }
@@ -58,7 +55,6 @@ pub struct Evidence {
 /// Data that the first store has lost. If etcd was rolled back with that store, it is of an abandoned history.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-#[non_exhaustive]
 pub struct OnlyInCopy {
     /// Its last revision.
     pub revision: i64,
@@ -69,7 +65,6 @@ pub struct OnlyInCopy {
 /// The result of a check of the first store.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-#[non_exhaustive]
 pub struct StoreCheck {
     /// What a recovery would restore. Absent without a usable backup.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -99,7 +94,6 @@ pub struct StoreCheck {
 /// The data that a recovery would restore.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-#[non_exhaustive]
 pub struct Plan {
     /// The ID of the backup.
     pub backup: String,
@@ -114,7 +108,6 @@ pub struct Plan {
 /// A Secret that backups should include.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-#[non_exhaustive]
 pub struct MissingSecret {
     /// Its name.
     pub name: String,

@@ -7,7 +7,6 @@ use crate::resources::spec::exhaustive_restore::RestorePolicy;
 /// The data that a cluster has started with. The default is no data.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-#[non_exhaustive]
 pub struct Origin {
     /// The UID of the cluster that the data came from, whatever its name.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -29,7 +28,6 @@ pub struct Origin {
 /// The answer.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-#[non_exhaustive]
 pub struct Comparison {
     /// The earlier clusters of the name that have later data, the newest first.
     pub later: Vec<LaterArchive>,
@@ -43,7 +41,6 @@ pub struct Comparison {
 /// The stored data of one earlier cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-#[non_exhaustive]
 pub struct LaterArchive {
     /// The cluster's UID.
     pub cluster_uid: String,

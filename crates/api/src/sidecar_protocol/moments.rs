@@ -21,7 +21,6 @@ pub struct RestorePoint {
 /// A restore point whose data was read and found intact: the answer to `GET /v1/moments/MOMENT/check`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct CheckedPoint {
     /// The backup and the revision.
     #[serde(flatten)]

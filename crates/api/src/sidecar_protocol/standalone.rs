@@ -19,7 +19,6 @@ pub const UNRELATED_ETCD: &str = "UnrelatedEtcd";
 /// The answer to `GET` [`STATUS_PATH`]. It contains no secrets.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-#[non_exhaustive]
 pub struct StandaloneStatus {
     /// Whether etcd, the stores and the keys have worked since the process started.
     pub ready: bool,
@@ -53,7 +52,6 @@ pub struct StandaloneStatus {
 /// The protected etcd.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-#[non_exhaustive]
 pub struct EtcdSummary {
     /// The version of one member.
     pub version: String,

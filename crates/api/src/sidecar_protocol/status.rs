@@ -49,7 +49,6 @@ pub struct SidecarStatus {
 /// The state of the encryption keys and of the copy.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-#[non_exhaustive]
 pub struct ProtectionReport {
     /// The keys in the key file, then the missing ones. Empty without encryption, and until the store is listed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -80,7 +79,6 @@ pub struct ProtectionReport {
 /// Backups that something other than the sidecar has deleted from the first store.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-#[non_exhaustive]
 pub struct LostBackups {
     /// When the sidecar noticed it.
     pub noticed: Timestamp,
@@ -93,7 +91,6 @@ pub struct LostBackups {
 /// The state of the copy.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-#[non_exhaustive]
 pub struct CopyReport {
     /// The IDs of its good backups, newest first. Absent until it has been listed.
     #[serde(skip_serializing_if = "Option::is_none")]

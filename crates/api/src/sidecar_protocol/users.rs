@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 /// The users and roles of an etcd or a backup, without passwords.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-#[non_exhaustive]
 pub struct UsersAndRoles {
     /// Whether authentication is on.
     pub auth_enabled: bool,

@@ -69,7 +69,6 @@ pub fn printable(value: &[u8]) -> String {
 /// A key in JSON: `key` as [`show_key`] gives it, and `keyBase64` if that text is not the key itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct KeyName {
     /// For people.
     pub key: String,

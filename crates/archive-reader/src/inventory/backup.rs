@@ -24,7 +24,6 @@ use jiff::Timestamp;
 
 /// A stored backup.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct Backup {
     /// The folder of its cluster UID in the store.
     pub archive: ArchivePath,
@@ -63,7 +62,6 @@ pub struct Backup {
 
 /// Whether a backup can be restored, as far as is known without reading its data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum State<'a> {
     /// No damage is known.
     Good,

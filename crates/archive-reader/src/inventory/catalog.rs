@@ -14,7 +14,6 @@ use crate::inventory::backup::{Backup, State};
 /// Within an archive, that is the order of their IDs. Between archives, the manifests record which backup came first.
 /// Clocks decide only where those records leave a choice.
 #[derive(Clone, Debug, Default, PartialEq)]
-#[non_exhaustive]
 pub struct Catalog {
     /// All backups, including damaged ones.
     pub backups: Vec<Arc<Backup>>,

@@ -16,7 +16,6 @@ use crate::inventory::catalog::Catalog;
 
 /// The selected archives of one store. Each backup and each run has one [`Usability`].
 #[derive(Clone, Debug, Default, PartialEq)]
-#[non_exhaustive]
 pub struct Inventory {
     /// The name of the store in messages, such as `the bucket backups`.
     pub store: String,

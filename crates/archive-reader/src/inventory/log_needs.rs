@@ -18,7 +18,6 @@ use crate::inventory::backup::Backup;
 
 /// How much of a change log must stay restorable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum LogRule {
     /// Every revision that its stored pieces reach. For callers that do not know the log's retention.
     Stored,

@@ -6,7 +6,6 @@ use serde::Serialize;
 
 /// Consecutive revisions of one etcd, each of which can be restored from a backup and the changes after it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Range {
     /// The folder of the cluster, with its backups and its change log.
     #[serde(skip)]

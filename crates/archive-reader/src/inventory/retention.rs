@@ -22,7 +22,6 @@ use crate::inventory::backup::Backup;
 
 /// The settings and the times with which retention decides.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Rules {
     /// How many backups are kept.
     pub policy: Policy,
@@ -43,7 +42,6 @@ pub struct Rules {
 
 /// Until when the store locks a backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum LockRule {
     /// As its manifest says.
     Manifest,
@@ -87,7 +85,6 @@ impl Rules {
 
 /// The verdict on every backup of an inventory.
 #[derive(Clone, Debug, Default, PartialEq)]
-#[non_exhaustive]
 pub struct Decision {
     /// Newest first. The archives of concurrent clusters follow one after the other.
     pub verdicts: Vec<(Arc<Backup>, Verdict)>,

@@ -37,7 +37,6 @@ impl Default for Thresholds {
 
 /// Hashes of the oldest changes and keys of one database. The caller sets the fields that are visible to it.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Sample {
     /// How many keys exist at its last revision.
     pub keys: u64,

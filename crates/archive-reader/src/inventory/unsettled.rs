@@ -17,7 +17,6 @@ use crate::inventory::backup::Backup;
 
 /// An earlier history that is still stored. Its text completes a sentence about the later etcd.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Unsettled {
     /// Its archive.
     pub archive: ArchivePath,

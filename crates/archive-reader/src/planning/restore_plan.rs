@@ -20,7 +20,6 @@ use crate::planning::warning::{Code, Warning};
 
 /// The data that is asked for. The default is the latest.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Target {
     /// Only this backup may be used, even if it is known to be damaged.
     pub backup: Option<BackupId>,
@@ -45,7 +44,6 @@ impl Target {
 
 /// The backup and the part of the change log that restore a [`Target`].
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct RestorePlan {
     /// What was asked for.
     pub target: Target,
@@ -55,7 +53,6 @@ pub struct RestorePlan {
     pub manifest: Manifest,
     /// The fields that later releases added to the manifest, parsed. Whoever replaces `manifest` must replace them too.
     /// Only for our own crates. Boxed, because many futures hold a plan.
-    #[doc(hidden)]
     pub extensions: Box<Extensions>,
     /// The SHA-256 of the manifest's bytes.
     pub digest: Digest,

@@ -40,7 +40,6 @@ impl Reader {
 
     /// Like [`Self::plan`], for a caller that knows the archive of the target's backup. Two archives may have
     /// a backup of the same ID.
-    #[doc(hidden)]
     pub async fn plan_in(
         &self,
         archive: Option<&ArchivePath>,

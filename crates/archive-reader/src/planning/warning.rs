@@ -6,7 +6,6 @@ use crate::inventory::later_data::{Later, LaterKind};
 
 /// The kind of a warning. `--json` shows these names, so they never change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Code {
     /// The data is not exactly that of the requested moment.
     Inexact,
@@ -45,7 +44,6 @@ pub enum Code {
 
 /// One warning.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Warning {
     /// Its kind.
     pub code: Code,

@@ -23,7 +23,6 @@ const SHOWN_KEYS: usize = 10;
 /// What happened to a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum Kind {
     /// It did not exist before.
     Created,
@@ -57,7 +56,6 @@ impl Kind {
 
 /// One change of one key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Change {
     /// What happened.
     pub change: Kind,
@@ -79,7 +77,6 @@ impl Change {
 
 /// A revision near a moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Around {
     /// Its first changes.
     pub changes: Vec<Change>,

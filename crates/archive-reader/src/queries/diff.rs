@@ -14,7 +14,6 @@ const KINDS: [Kind; 4] = [Kind::Created, Kind::Changed, Kind::Deleted, Kind::Rep
 
 /// How a key differs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Difference {
     /// What happened to it.
     pub change: Kind,

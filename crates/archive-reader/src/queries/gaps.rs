@@ -10,7 +10,6 @@ const LONGEST_PAUSE: i64 = 120;
 
 /// A time in which the change log is incomplete.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Gap {
     /// What is wrong.
     pub kind: GapKind,
@@ -25,7 +24,6 @@ pub struct Gap {
 /// Why the change log is incomplete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum GapKind {
     /// No piece has these revisions.
     Missing,

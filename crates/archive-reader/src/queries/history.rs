@@ -24,7 +24,6 @@ use crate::sources::{OnProgress, Row};
 
 /// What [`Reader::history`] reports, oldest first.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Event {
     /// The next changes come from this source.
     Reading {

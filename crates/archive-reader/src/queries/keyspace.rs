@@ -16,7 +16,6 @@ pub struct Keyspace(Database<File>);
 
 /// The last change of a key, without the value.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct KeyRow {
     /// Its `value` is empty.
     pub record: Record,

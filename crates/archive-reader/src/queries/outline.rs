@@ -27,7 +27,6 @@ use crate::sources::Row;
 
 /// The backups and change logs of one cluster name. No piece is read for it.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Outline {
     /// The backups.
     pub catalog: Catalog,
@@ -39,7 +38,6 @@ pub struct Outline {
 
 /// A revision in one history. After a restore, a revision number alone may stand for two changes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Point {
     /// The name of the history, which stays the same in later outlines.
     pub history: String,
@@ -190,7 +188,6 @@ impl Outline {
     }
 
     /// The archive that has this point.
-    #[doc(hidden)]
     pub fn archive_of(&self, point: &Point) -> Result<&ArchivePath> {
         Ok(&self.history(&point.history)?.archive)
     }

@@ -23,7 +23,6 @@ const LONGEST_KEY: usize = 4 << 10;
 
 /// What changed below a prefix.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct ChangedKeys {
     /// All changes, also those in no listed group.
     pub total: Tally,
@@ -35,7 +34,6 @@ pub struct ChangedKeys {
 
 /// A number of changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Tally {
     /// Keys that were created or changed.
     pub writes: u64,
@@ -48,7 +46,6 @@ pub struct Tally {
 /// One key, or several with a common prefix.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct KeyGroup {
     /// The key or the prefix, as [`show_key`] gives it.
     pub path: String,

@@ -26,7 +26,6 @@ pub struct KeySizes {
 
 /// The sizes of a whole database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Totals {
     /// Its pages.
     pub space: Space,

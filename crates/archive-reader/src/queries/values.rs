@@ -7,7 +7,6 @@ use crate::queries::keyspace::Keyspace;
 
 /// The last change of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct KeyValue {
     /// The key.
     pub key: Vec<u8>,
@@ -19,7 +18,6 @@ pub struct KeyValue {
 
 /// The last change of each key. A deleted key has its deletion, unless etcd has compacted it.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Values(Entries);
 
 impl Keyspace {

@@ -21,7 +21,6 @@ const SHOWN: usize = 50;
 
 /// The changes of a key around a point.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Versions {
     /// Oldest first.
     pub versions: VecDeque<Version>,
@@ -35,7 +34,6 @@ pub struct Versions {
 
 /// One change of a key, without the value.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Version {
     /// The change.
     #[serde(flatten)]

@@ -23,7 +23,6 @@ const MAX_WAITING: usize = 4;
 
 /// The result of a verification.
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum Finding {
     /// Every byte is as the manifest says.
     Good {

@@ -23,7 +23,6 @@ use crate::sources::OnProgress;
 
 /// The result of reading the change log after a backup.
 #[derive(Debug, Default)]
-#[non_exhaustive]
 pub struct LogFinding {
     /// The last revision that was read, or that can be restored if there is a problem.
     pub until: u64,

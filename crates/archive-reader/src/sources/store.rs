@@ -26,7 +26,6 @@ const MAX_DIRECTIONS: usize = 5;
 
 /// Selects archives. `None` matches every value.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Scope {
     /// The Kubernetes namespace.
     pub namespace: Option<String>,

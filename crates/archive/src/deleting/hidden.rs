@@ -57,7 +57,6 @@ async fn count_backups(store: &dyn Store, folder: &Key, count: &mut u64) -> Resu
 
 /// What [`find`] has found, or [`undelete`] has brought back.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Report {
     /// The backups.
     pub backups: Vec<(ArchivePath, BackupId)>,

@@ -8,7 +8,6 @@ use crate::error::{Error, Result};
 
 /// The stages between raw bytes and stored bytes: gzip, and then age if the backup is encrypted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Encoding {
     pub(crate) is_encrypted: bool,
 }

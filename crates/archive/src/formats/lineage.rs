@@ -23,7 +23,6 @@ const MAX_SETTLED: usize = 4;
 
 /// The history of a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Lineage {
     /// The history's first backup with this record.
     pub began: BackupId,
@@ -40,7 +39,6 @@ pub struct Lineage {
 
 /// An earlier history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Earlier {
     /// The UID of its archive.
     pub uid: String,
@@ -60,7 +58,6 @@ pub struct Earlier {
 /// How a history relates to an earlier one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum Verdict {
     /// It was restored from the earlier one, or reverted to a state of it.
     Restored,
@@ -91,7 +88,6 @@ impl Verdict {
 
 /// A stored verdict. Its name says everything, so a listing is enough to read it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub struct Marker {
     /// [`Lineage::began`].
     pub began: BackupId,

@@ -98,7 +98,6 @@ pub struct Manifest {
 
 /// The keys of an encrypted backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Encryption {
     /// The key to which the data is encrypted, and which has signed the manifest.
     pub key: KeyId,
@@ -109,7 +108,6 @@ pub struct Encryption {
 
 /// The object `key.age`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Escrowed {
     /// The hashes of the recipients that can decrypt it.
     pub recipients: Vec<String>,
@@ -130,7 +128,6 @@ impl Encryption {
 /// The snapshot file that a backup was made from. The time of its data is unknown, and its etcd cluster ID is 0.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct ImportedFile {
     /// The file's name, without its folder.
     pub name: String,

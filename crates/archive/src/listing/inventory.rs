@@ -33,7 +33,6 @@ const CONCURRENT_ARCHIVES: usize = 4;
 
 /// The selected archives of one store.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Listing {
     /// The backups that have a manifest, newest first: by revision within an archive, and by time between archives.
     pub backups: Vec<Listed>,
@@ -43,7 +42,6 @@ pub struct Listing {
 
 /// What an archive holds besides its committed backups.
 #[derive(Clone, Debug, Default, PartialEq)]
-#[non_exhaustive]
 pub struct Contents {
     /// The starts of the backups that have data but no manifest. Their state is [`Usability::Incomplete`].
     pub incomplete: Vec<Timestamp>,

@@ -105,7 +105,6 @@ pub struct Unfinished {
 
 /// An object that a plain deletion has hidden in a bucket with versioning. Its bytes are still stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Hidden {
     /// Its key.
     pub key: Key,

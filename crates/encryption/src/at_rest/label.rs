@@ -10,7 +10,6 @@ const LONGEST_NAME: usize = 256;
 
 /// The provider and key with which a value is encrypted at rest.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[non_exhaustive]
 pub struct KeyLabel {
     /// Such as `aescbc` or `kms`.
     pub provider: String,

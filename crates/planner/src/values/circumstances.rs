@@ -9,7 +9,6 @@ use crate::values::record::InPlaceRestore;
 /// What the operator knows besides the spec and [`crate::Observed`]. The default is a cluster with nothing unusual, so
 /// new inputs of the planner belong here.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Circumstances {
     /// The requested and the recorded restore in place, which takes a running cluster back to earlier data.
     pub in_place: InPlace,
@@ -24,16 +23,13 @@ pub struct Circumstances {
     /// Certificates that cannot be used.
     pub certificates: Option<UnusableCertificates>,
     /// The members' storage and TLS.
-    #[doc(hidden)]
     pub modes: Modes,
     /// How long members have been down.
-    #[doc(hidden)]
     pub healing: Healing,
 }
 
 /// Whose certificates cannot be used, and why.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum UnusableCertificates {
     /// Those of the members, so a member that starts would not come up.
     OfMembers(String),
@@ -52,7 +48,6 @@ impl UnusableCertificates {
 
 /// What the operator knows about restores in place. The default is a cluster without any.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct InPlace {
     /// The restore that a user asks for, once its target was checked. A recorded restore is given up unless this
     /// has its ID.

@@ -7,7 +7,6 @@ use jiff::Timestamp;
 
 /// What would keep a cluster from coming back after all members have stopped. The default has no obstacle.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Preflight {
     /// Why Kubernetes refuses the next member's pod or PVC, even allowing for the quota that the present members will
     /// free.

@@ -4,7 +4,6 @@ use crate::values::names::ClusterName;
 
 /// A recovery that waits for the annotation [`crate::APPROVAL`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct RecoveryQuestion {
     /// Why the operator does not decide by itself.
     pub problem: String,

@@ -62,7 +62,6 @@ pub struct Hibernation {
 /// A restore of a running cluster to an earlier moment. It runs as a `Hibernation` that stops the members, followed by
 /// a `Restore` of `target`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[non_exhaustive]
 pub struct InPlaceRestore {
     /// The identity of the request, which is carried out once.
     pub id: String,

@@ -31,7 +31,6 @@ const REMOVED: &[u8] = b"members_removed";
 
 /// The members of a cluster that begins with restored data, as one of them sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct NewCluster {
     /// The ID of the member that gets the data directory.
     own: u64,

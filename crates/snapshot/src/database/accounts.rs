@@ -16,7 +16,6 @@ const ROLES: &[u8] = b"authRoles";
 
 /// All users and roles, without passwords.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Accounts {
     /// The name of each user, and its roles.
     pub users: Vec<(String, Vec<String>)>,
@@ -26,7 +25,6 @@ pub struct Accounts {
 
 /// What a role may do with a range of keys.
 #[derive(Clone, PartialEq, Eq, Message)]
-#[non_exhaustive]
 pub struct Grant {
     /// 0 is read, 1 is write, and 2 is both.
     #[prost(int32, tag = "1")]

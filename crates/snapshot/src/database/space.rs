@@ -16,7 +16,6 @@ const REVISION_KEY: usize = 17;
 
 /// The pages of a database, in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Space {
     /// All pages: etcd's `dbSize`.
     pub size: u64,
@@ -34,7 +33,6 @@ pub struct Space {
 
 /// The room that one revision of a key takes in its page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct RecordSize<'a> {
     /// The key.
     pub key: &'a [u8],

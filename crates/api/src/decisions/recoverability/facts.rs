@@ -6,7 +6,6 @@ use super::gap::Gap;
 
 /// The default knows nothing, and excuses nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Facts {
     /// The gaps that the caller has found itself.
     pub known: Vec<Gap>,
@@ -24,7 +23,6 @@ pub struct Facts {
 
 /// A state that was reported as stored.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Reported {
     /// Its revision.
     pub revision: i64,

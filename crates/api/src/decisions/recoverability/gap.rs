@@ -6,7 +6,6 @@ use crate::sidecar_protocol::error::ApiError;
 
 /// What must hold for the data that a recovery would use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Rule {
     /// It belongs to the history that etcd serves.
     History,
@@ -30,7 +29,6 @@ pub enum Rule {
 
 /// Why a recovery would fail, or lose data: a broken [`Rule`]. It is unrelated to a gap in the change log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Gap {
     /// The rule that is broken.
     pub rule: Rule,

@@ -18,7 +18,6 @@ const LOG_GAP: SignedDuration = SignedDuration::from_mins(2);
 
 /// The backups of all clusters of one name.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Selector<'a> {
     /// The name, for messages.
     pub cluster: &'a str,

@@ -11,7 +11,6 @@ use crate::resources::rules;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
-#[non_exhaustive]
 pub struct JwtPolicy {
     /// Secret with the private key that signs the tokens. Every member mounts it, so it must exist as long as the
     /// cluster does.
@@ -49,7 +48,6 @@ impl JwtPolicy {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
-#[non_exhaustive]
 pub enum SignMethod {
     /// RSA PKCS #1 with SHA-256.
     #[default]

@@ -13,7 +13,6 @@ use crate::resources::rules;
 #[serde(rename_all = "camelCase", default)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::ENCRYPTION)))]
-#[non_exhaustive]
 pub struct EncryptionPolicy {
     /// Up to four age public keys (age1…) whose secret keys you keep outside Kubernetes. Each backup contains the
     /// cluster's key file, encrypted to them, so any one of them can recover it.
@@ -50,7 +49,6 @@ pub struct EncryptionPolicy {
 #[serde(rename_all = "camelCase", default)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::COPY)))]
-#[non_exhaustive]
 pub struct CopyPolicy {
     /// A bucket in Amazon S3 or a compatible store, with the same fields as spec.backup.s3.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -76,7 +74,6 @@ pub struct CopyPolicy {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
-#[non_exhaustive]
 pub struct DrillPolicy {
     /// When to run drills, in the same form and time zone as spec.backup.schedule. Default: daily, at a time derived
     /// from the cluster's UID.

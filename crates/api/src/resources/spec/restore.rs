@@ -13,7 +13,6 @@ use crate::resources::rules;
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::RESTORE)))]
-#[non_exhaustive]
 pub struct RestorePolicy {
     /// The cluster whose newest backup is restored. A recreated cluster can use its own name. If several clusters had
     /// the name in this namespace, the one that existed at the target is used, or else the last one that was not
@@ -87,7 +86,6 @@ pub struct RestorePolicy {
 /// What a new cluster does if its stores hold nothing under its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
-#[non_exhaustive]
 // In the CRD, this description would replace that of the field.
 #[cfg_attr(feature = "crd", schemars(description = ""))]
 pub enum IfNoBackup {

@@ -10,7 +10,6 @@ use crate::resources::rules;
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::TLS)))]
-#[non_exhaustive]
 pub struct TlsPolicy {
     /// Certificates that you issue and renew, in Secrets.
     ///
@@ -46,7 +45,6 @@ pub struct TlsPolicy {
 /// Whether the client port also serves plain HTTP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
-#[non_exhaustive]
 // In the CRD, this description would replace that of the field.
 #[cfg_attr(feature = "crd", schemars(description = ""))]
 pub enum PlainClients {

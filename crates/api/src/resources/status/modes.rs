@@ -6,7 +6,6 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
-#[non_exhaustive]
 pub struct MemberModes {
     /// The least secure mode that a member may have: Plain, Both or Secure.
     pub least_secure: TlsMode,
@@ -26,7 +25,6 @@ pub struct MemberModes {
 /// What a member serves.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
-#[non_exhaustive]
 pub enum TlsMode {
     /// Only HTTP.
     #[default]

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
-#[non_exhaustive]
 pub struct KeyStatus {
     /// The key's ID. It reveals nothing about the key.
     pub id: String,
@@ -24,7 +23,6 @@ pub struct KeyStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
-#[non_exhaustive]
 pub struct CopyStatus {
     /// Number of good backups in the copy.
     pub backups: i64,
@@ -40,7 +38,6 @@ pub struct CopyStatus {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
-#[non_exhaustive]
 pub struct DrillStatus {
     /// first or copy.
     pub store: String,

@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
-#[non_exhaustive]
 pub struct Question {
     /// Changes whenever the choices change, or what they give up.
     pub id: String,
@@ -24,7 +23,6 @@ pub struct Question {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
-#[non_exhaustive]
 pub struct Choice {
     /// The argument of kubectl etcd resolve. No two choices in a status have the same name.
     pub name: String,

@@ -10,7 +10,6 @@ use super::question::Question;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
-#[non_exhaustive]
 pub struct Records {
     /// The highest revision that was reported as stored since the last restore. It is updated whenever the status
     /// changes for another reason.
@@ -82,7 +81,6 @@ pub struct Records {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
-#[non_exhaustive]
 pub struct FailedJoin {
     /// Its name.
     pub member: String,
@@ -95,7 +93,6 @@ pub struct FailedJoin {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
-#[non_exhaustive]
 pub struct SeenRevision {
     /// The revision.
     pub revision: i64,
@@ -108,7 +105,6 @@ pub struct SeenRevision {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
-#[non_exhaustive]
 pub struct LostChanges {
     /// When the recovery finished.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -126,7 +122,6 @@ pub struct LostChanges {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
-#[non_exhaustive]
 pub struct BackupFailure {
     /// Why the last one failed.
     pub reason: String,
@@ -141,7 +136,6 @@ pub struct BackupFailure {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
-#[non_exhaustive]
 pub struct CredentialsRecord {
     /// Changes with the user or the password. Testing a guess against it requires access to their Secret.
     pub fingerprint: String,
@@ -154,7 +148,6 @@ pub struct CredentialsRecord {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
-#[non_exhaustive]
 pub struct DroppedChanges {
     /// When the recovery finished.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -170,7 +163,6 @@ pub struct DroppedChanges {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
-#[non_exhaustive]
 pub struct StartRecord {
     /// When a listing first showed recent writes of another cluster with this name.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -190,7 +182,6 @@ pub struct StartRecord {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
-#[non_exhaustive]
 pub struct LaterRecord {
     /// The UID of that cluster.
     pub cluster_uid: String,
@@ -202,7 +193,6 @@ pub struct LaterRecord {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
-#[non_exhaustive]
 pub struct RestoredInPlace {
     /// The name of the EtcdRestore.
     pub name: String,

@@ -9,7 +9,6 @@ use crate::sidecar_protocol::moments::RestorePoint;
 /// The selected data, or why there is none.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "result", rename_all = "camelCase")]
-#[non_exhaustive]
 pub enum Selection {
     /// This data is meant.
     Found(Box<Selected>),
@@ -37,7 +36,6 @@ pub enum Selection {
 /// The data that a restore means.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Selected {
     /// The backup from which the restore begins.
     pub backup: StoredBackup,
@@ -53,11 +51,9 @@ pub struct Selected {
     /// The UIDs of the other clusters of the name that have backups.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub other_uids: Vec<String>,
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clients: Option<ClientSettings>,
     /// Set if this cluster was selected as the last of its name, but does not have all the data.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
 }

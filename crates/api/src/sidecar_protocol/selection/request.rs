@@ -4,7 +4,6 @@ use jiff::Timestamp;
 
 /// What a restore asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Wanted<'a> {
     /// The newest data.
     Latest,
@@ -18,7 +17,6 @@ pub enum Wanted<'a> {
 
 /// What the data is selected for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Purpose {
     /// `spec.restore` of a Cluster, or the copy of a running etcd.
     NewCluster,

@@ -7,7 +7,6 @@ use jiff::Timestamp;
 
 /// Stored data that [`Held`](crate::Held) lacks. It displays as a warning that says how to select that data.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Later {
     /// The name of the store that has it.
     pub store: String,
@@ -25,7 +24,6 @@ pub struct Later {
 
 /// The kinds of [`Later`] data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum LaterKind {
     /// A later backup.
     Backup(BackupId),

@@ -12,7 +12,6 @@ use crate::inventory::backup::Backup;
 
 /// The data that is about to be restored or served.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Held {
     /// Its archive. It is compared only with archives of the same namespace and cluster name.
     pub archive: ArchivePath,

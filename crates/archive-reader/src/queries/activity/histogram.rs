@@ -7,7 +7,6 @@ use crate::queries::outline::{Piece, revision_count};
 
 /// Counts in buckets of equal length.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Histogram {
     /// The keys that were created or changed.
     pub writes: Vec<u64>,

@@ -17,7 +17,6 @@ const LONGEST_NAME: usize = 4 << 10;
 /// The largest groups of some keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct SizeGroups {
     /// All of the keys.
     pub selected: Sizes,
@@ -32,7 +31,6 @@ pub struct SizeGroups {
 /// One key, or several with a common prefix or name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct SizeGroup {
     /// As [`show_key`] gives it. `None` for the keys that have no name.
     pub name: Option<String>,

@@ -7,7 +7,6 @@ use serde::Serialize;
 /// The room that some keys take.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Sizes {
     /// The keys that are not deleted.
     pub keys: u64,

@@ -8,7 +8,6 @@ use crate::sources::OnProgress;
 
 /// What happens to keys with leases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Leased {
     /// They stay.
     Keep,
@@ -19,7 +18,6 @@ pub enum Leased {
 }
 
 /// Where and how a database is written.
-#[non_exhaustive]
 pub struct Destination<'a> {
     /// An existing folder without the files named below. The caller removes it.
     pub folder: &'a Path,

@@ -7,7 +7,6 @@ use archive::timeline::OtherUsers;
 /// A checked database in the format of `etcdctl snapshot save`; but see
 /// [`Destination::append_up_to`](crate::Destination::append_up_to).
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct DatabaseFile {
     /// The file.
     pub path: PathBuf,

@@ -6,7 +6,6 @@ use crate::base::error::{Error, Result};
 
 /// Work without CPU use or I/O for this long is assumed to wait for a hung disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct StallTimeout(pub Duration);
 
 impl Default for StallTimeout {

@@ -6,7 +6,6 @@ use encryption::{KeyError, Keys};
 
 /// How to open a snapshot file.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct FileOptions {
     /// For a file in age format. An error is reported only for such a file.
     pub keys: Result<Keys, KeyError>,

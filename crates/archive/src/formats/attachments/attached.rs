@@ -8,7 +8,6 @@ use crate::base::digest::Digest;
 
 /// What a manifest records about the attachments of its backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Attached {
     /// The SHA-256 of `files.age`.
     pub sha256: Digest,

@@ -22,7 +22,6 @@ pub struct Follows(BTreeMap<String, Seen>);
 
 /// The end of one archive.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Seen {
     /// Its newest backup, if it had one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -42,7 +41,6 @@ pub struct Seen {
 
 /// The date and the revision in the name of a backup or a piece.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Dated {
     /// By the clock of its writer.
     pub time: Timestamp,
@@ -64,7 +62,6 @@ impl From<PieceName> for Dated {
 
 /// The end of a change log. Runs sort in the order in which they began, whatever the clocks say.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct LogEnd {
     /// The last run.
     pub run: RunId,

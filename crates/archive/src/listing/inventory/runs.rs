@@ -24,7 +24,6 @@ const CONCURRENT_READS: usize = 16;
 
 /// A run of a change log, and its state.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct StoredRun {
     /// The run. If its `run.json` cannot be read, its `info` is inferred from its first piece. An unsigned run has no
     /// `info`, and the `info` of a run whose key is missing is not authenticated.

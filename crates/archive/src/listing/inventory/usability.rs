@@ -22,7 +22,6 @@ pub enum Usability {
 
 /// What keeps an item from being read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Obstacle {
     /// It needs another key.
     KeyMissing,
