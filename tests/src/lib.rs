@@ -7,7 +7,6 @@
 
 pub mod api_server;
 pub mod command;
-mod compat;
 pub mod keys;
 pub mod localkube;
 pub mod plugin;

@@ -10,101 +10,6 @@ use crate::manifests::fields::anchor;
 /// Its tests name pages that do not exist.
 const MADE_UP: &str = "xtask/src/test/sources.rs";
 
-/// The links in the messages, help, CRDs, charts, alerts, examples and API docs of all releases up to eb67677e. If such a
-/// page or section moves, a pointer stays. Add the new links of each release.
-const RELEASED: &[&str] = &[
-    "architecture.md",
-    "archive-format.md",
-    "backup-api.md",
-    "backups.md",
-    "backups.md#results-of-drills",
-    "benchmarks.md",
-    "command-line.md",
-    "command-line.md#an-unrelated-etcd",
-    "commands.md",
-    "commands.md#etcd-backup-sidecar-diff",
-    "commands.md#etcd-backup-sidecar-get",
-    "commands.md#etcd-backup-sidecar-history",
-    "commands.md#etcd-backup-sidecar-keys",
-    "commands.md#etcd-backup-sidecar-put-back",
-    "commands.md#etcd-backup-sidecar-usage",
-    "compatibility.md",
-    "development.md",
-    "existing-etcd.md",
-    "existing-etcd.md#troubleshooting",
-    "existing-etcd.md#what-to-keep",
-    "fields.md",
-    "install.md",
-    "install.md#pull-secrets",
-    "kubeadm.md",
-    "kubeadm.md#before-you-start",
-    "kubeadm.md#on-a-new-machine",
-    "limits.md",
-    "limits.md#an-emptied-etcd",
-    "metrics.md",
-    "monitoring.md",
-    "monitoring.md#alerts",
-    "move.md",
-    "network.md",
-    "operations.md",
-    "operations.md#add-volumes-or-change-their-class",
-    "operations.md#when-a-member-does-not-come-back",
-    "pods.md",
-    "production.md",
-    "production.md#network",
-    "rebuild.md",
-    "rebuild.md#after-the-rebuild",
-    "rebuild.md#go-back-to-a-moment-before-the-loss",
-    "rebuild.md#hand-the-cluster-back",
-    "rebuild.md#rebuild-from-git",
-    "rebuild.md#two-clusters-have-written-under-one-name",
-    "restore.md#several-clusters-had-the-name",
-    "runbook.md",
-    "runbook.md#a-member-is-down",
-    "runbook.md#changes-are-not-being-stored",
-    "runbook.md#etcd-has-gone-back",
-    "runbook.md#etcdbackupoverdue",
-    "runbook.md#etcdbackupunknown",
-    "runbook.md#etcdcertificateending",
-    "runbook.md#etcdcertificateunusable",
-    "runbook.md#etcdchangelogbehind",
-    "runbook.md#etcdclusterdegraded",
-    "runbook.md#etcdclusterdown",
-    "runbook.md#etcdclusterrecovered",
-    "runbook.md#etcdclusterunrecoverable",
-    "runbook.md#etcddatabasenearlyfull",
-    "runbook.md#etcdexternalbackupabsent",
-    "runbook.md#etcdexternalbackupold",
-    "runbook.md#etcdexternalbackupproblem",
-    "runbook.md#etcdexternalchangelogfailing",
-    "runbook.md#etcdexternalcopybehind",
-    "runbook.md#etcdexternaldrillfailing",
-    "runbook.md#etcdlaterdata",
-    "runbook.md#etcdoperatorabsent",
-    "runbook.md#etcdoperatorfailing",
-    "runbook.md#etcdrestoreunproven",
-    "runbook.md#etcdupgradestopped",
-    "runbook.md#etcduserunusable",
-    "runbook.md#etcdvolumeunfit",
-    "runbook.md#if-git-has-created-an-empty-cluster",
-    "runbook.md#no-usable-backup",
-    "runbook.md#runbook",
-    "runbook.md#the-backup-volume-is-being-deleted",
-    "runbook.md#the-backup-volume-is-unreachable",
-    "runbook.md#the-database-is-nearly-full",
-    "runbook.md#the-old-members-were-deleted",
-    "runbook.md#the-operator-is-locked-out",
-    "status.md",
-    "status.md#backuphealthy",
-    "status.md#conditions",
-    "status.md#degraded",
-    "status.md#later-data",
-    "storage.md#later-data",
-    "tls.md",
-    "tls.md#turn-tls-on",
-    "tls.md#your-own-certificates",
-];
-
 pub(crate) fn files(folder: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
     let skipped = ["target", ".git", "node_modules"];
@@ -145,12 +50,4 @@ fn every_link_leads_to_an_existing_page_and_section() {
     }
     assert!(count > 200, "only {count} links were found");
     assert!(broken.is_empty(), "{broken:#?}");
-}
-
-#[test]
-fn the_links_that_releases_print_still_work() {
-    let docs = workspace().join("docs");
-    let broken: Vec<_> =
-        RELEASED.iter().filter(|link| !leads_somewhere(&docs, &docs, link)).collect();
-    assert!(broken.is_empty(), "keep these pages and headings, at least as pointers: {broken:#?}");
 }

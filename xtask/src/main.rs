@@ -25,6 +25,7 @@ mod kube_schema;
 #[cfg(test)]
 mod links;
 mod manifests;
+mod names;
 mod page;
 mod previous_release;
 #[cfg(test)]
@@ -80,6 +81,8 @@ enum Task {
         /// Three numbers, such as 1.2.3
         version: String,
     },
+    /// Store the names that the reference shows, so that CI notices if a later release drops one
+    RecordRelease,
     /// Generate the schema of Kubernetes' built-in kinds, from the version in tests/programs/kubernetes
     KubeSchema,
     /// Write the vendored files of the history page, and check the types, lints and unit tests of its scripts
@@ -111,6 +114,7 @@ async fn main() -> ExitCode {
         Task::Test(options) => Box::pin(test::run(options)).await,
         Task::Manifests { check } => manifests::run_all(check).await.map(done),
         Task::SetVersion { version } => version::run(&version).map(done),
+        Task::RecordRelease => names::record().map(done),
         Task::KubeSchema => Box::pin(kube_schema::run()).await.map(done),
         Task::Page { check } => Box::pin(page::run(check, &Progress::new())).await.map(done),
     };

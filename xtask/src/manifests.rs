@@ -11,6 +11,7 @@ mod files;
 mod kustomize;
 mod metrics;
 mod reference;
+mod registered;
 mod routes;
 #[cfg(test)]
 mod tests;
@@ -56,12 +57,16 @@ pub(crate) fn run(check: bool) -> Result<()> {
     write_or_compare(&deploy, chart::files(&deploy)?, check)?;
     write_or_compare(
         &docs(),
-        vec![(fields::PAGE, fields::page()?), (routes::PAGE, routes::page()?)],
+        vec![
+            (fields::PAGE, fields::page()?),
+            (routes::PAGE, routes::page()?),
+            (metrics::PAGE, metrics::page()?),
+        ],
         check,
     )
 }
 
-/// Like [`run`], but also runs Helm for the steps of a restore, and builds the binaries for the pages about commands and metrics.
+/// Like [`run`], but also runs Helm for the steps of a restore, and builds the binaries for the page about commands.
 pub(crate) async fn run_all(check: bool) -> Result<()> {
     run(check)?;
     let mut build = command("cargo");
@@ -89,10 +94,7 @@ async fn restore_steps(check: bool) -> Result<()> {
 }
 
 async fn pages_from(binaries: &Path) -> Result<Vec<File>> {
-    Ok(vec![
-        (reference::COMMANDS, reference::commands(binaries).await?),
-        (metrics::PAGE, metrics::page(binaries).await?),
-    ])
+    Ok(vec![(reference::COMMANDS, reference::commands(binaries).await?)])
 }
 
 fn docs() -> PathBuf {

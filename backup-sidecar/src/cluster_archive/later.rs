@@ -140,7 +140,7 @@ async fn may_have_had_same_restore(
             candidate.overview.store.committed(backup.id, Some(candidate.archive.uid())).await?;
         let restore = committed.manifest.spec.and_then(|spec| spec.get("restore").cloned());
         let restore = restore.and_then(|json| serde_json::from_value::<RestorePolicy>(json).ok());
-        if restore.as_ref() == Some(chosen) {
+        if restore.map(RestorePolicy::without_fallback).as_ref() == Some(chosen) {
             return Ok(true);
         }
     }

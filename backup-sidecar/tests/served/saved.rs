@@ -3,8 +3,10 @@
 use std::fs;
 use std::path::Path;
 
-use api::proof::{Facts, prove};
-use api::sidecar::SidecarStatus;
+use api::internal::{Case, Members, Report, Writer, judge};
+use api::proof::{Facts, Rule};
+use api::sidecar::{ApiError, SidecarStatus};
+use api::v1beta1::BackupPolicy;
 use axum::http::Method;
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -14,6 +16,21 @@ use crate::{
     harness::{Archive, add_key},
     sidecar::Site,
 };
+
+/// What the operator reports once every delay has passed. A check that has not finished yet is left out.
+fn first_problem(status: &SidecarStatus) -> Option<ApiError> {
+    let case = Case {
+        report: &Report::from(status.clone()),
+        policy: &BackupPolicy::default(),
+        facts: Facts::default(),
+        writer: Writer::Sidecar(Members::Running),
+        last_success: None,
+        deadline: None,
+        before: None,
+    };
+    let mut problems = judge(case, Timestamp::MAX).problems.into_iter();
+    problems.find(|gap| gap.rule != Rule::Keys).map(|gap| gap.problem)
+}
 
 fn unsaved(status: &SidecarStatus) -> Option<&str> {
     status.protection.as_ref()?.unsaved.as_deref()
@@ -99,9 +116,8 @@ async fn a_deleted_secret_is_reported_with_the_last_backup_that_has_it() {
     fs::remove_dir_all(secrets.join("client-ca")).unwrap();
     assert_eq!(site.get("/v1/backupnow").await.status, 200);
 
-    let gaps = |status: &SidecarStatus| prove(status, &Facts::default(), Timestamp::MAX).err();
-    let status = site.wait("the Secret is missed", |status| gaps(status).is_some()).await;
-    let problem = gaps(&status).unwrap().remove(0).problem;
+    let status = site.wait("the Secret is missed", |status| first_problem(status).is_some()).await;
+    let problem = first_problem(&status).unwrap();
     assert_eq!(problem.reason, "SecretsNotSaved");
     assert!(
         problem.message.contains(&format!("kv-client-ca is missing; backup {first}")),

@@ -34,7 +34,6 @@
 //! Export a new type in `public.rs` or `internal.rs`. A released struct can gain a field only if it is
 //! `#[non_exhaustive]`. After a change in `resources`, run `cargo xtask manifests`.
 
-mod compat;
 mod decisions;
 mod init_protocol;
 pub mod internal;

@@ -17,7 +17,7 @@ pub use crate::sidecar_protocol::{
 pub mod cluster {
     #[cfg(feature = "crd")]
     pub use crate::resources::cluster::Cluster;
-    pub use crate::resources::spec::ClusterSpec;
+    pub use crate::resources::cluster::ClusterSpec;
     pub use crate::resources::spec::restore::{IfNoBackup, RestorePolicy};
     pub use crate::resources::spec::tls::{PlainClients, TlsPolicy};
 }
@@ -27,7 +27,7 @@ pub mod cluster {
 /// The `Cluster` here lacks the newer fields of the spec. Use the one in [`crate::cluster`].
 pub mod current {
     #[cfg(feature = "crd")]
-    pub use crate::compat::cluster::Cluster;
+    pub use crate::resources::cluster::Cluster;
     pub use crate::resources::status::ClusterStatus;
     pub use crate::resources::status::legacy;
     pub use crate::resources::status::modes::{MemberModes, TlsMode};
@@ -44,7 +44,6 @@ pub mod current {
 /// that only it knows, and [`prove`](crate::proof::prove) returns a proof or the gaps. Missing evidence is no gap
 /// there, so `BackupHealthy` is stricter.
 pub mod proof {
-    pub use crate::compat::proof::{Proof, prove, unsaved_users};
     pub use crate::decisions::recoverability::facts::{Facts, Reported};
     pub use crate::decisions::recoverability::gap::{Gap, Rule};
     pub use crate::decisions::recoverability::rules::v2_keys_message;
@@ -52,7 +51,6 @@ pub mod proof {
 
     /// How old the newest backup may become.
     pub mod backup_age {
-        pub use crate::compat::backup_age::deadline;
         pub use crate::decisions::recoverability::timing::age_limit as limit;
     }
 }
@@ -84,12 +82,10 @@ pub mod sidecar {
 /// `Cluster`, `ClusterSpec`, `ClusterStatus`, `RestorePolicy` and `TlsPolicy` lack the newer fields here. Use those in
 /// [`crate::cluster`] and [`crate::current`].
 pub mod v1beta1 {
-    #[cfg(feature = "crd")]
-    pub use crate::compat::spec::Cluster;
-    pub use crate::compat::spec::ClusterSpec;
-    pub use crate::compat::status::ClusterStatus;
-    pub use crate::compat::tls::TlsPolicy;
+    pub use crate::resources::cluster::ClusterSpec;
     pub use crate::resources::backup::{BackupPhase, BackupSpec, BackupStatus, DeletionPolicy};
+    #[cfg(feature = "crd")]
+    pub use crate::resources::cluster::Cluster;
     pub use crate::resources::etcd_restore::{
         EtcdRestorePhase, EtcdRestoreSpec, EtcdRestoreStatus, InPlaceRestoreStatus, SelectedData,
     };
@@ -100,11 +96,11 @@ pub mod v1beta1 {
     pub use crate::resources::spec::etcd::{
         AutoCompaction, CompactionMode, EtcdPolicy, EtcdSettings,
     };
-    pub use crate::resources::spec::exhaustive_restore::RestorePolicy;
     pub use crate::resources::spec::jwt::{JwtPolicy, SignMethod};
     pub use crate::resources::spec::pod::{EtcdVariable, PodPolicy};
     pub use crate::resources::spec::protection::{CopyPolicy, DrillPolicy, EncryptionPolicy};
     pub use crate::resources::spec::recovery::{QuorumLossPolicy, RecoveryPolicy};
+    pub use crate::resources::spec::restore::RestorePolicy;
     pub use crate::resources::spec::restore_source::{ClaimSource, RestoreLocation, RestoreTarget};
     pub use crate::resources::spec::retention::Retention;
     pub use crate::resources::spec::self_hosted::SelfHostedPolicy;
@@ -116,7 +112,9 @@ pub mod v1beta1 {
         AzureSource, GcsSource, ObjectLock, ObjectLockMode, PvSource, S3Source,
         ServerSideEncryption, StorageType,
     };
+    pub use crate::resources::spec::tls::TlsPolicy;
     pub use crate::resources::spec::tls::{AutoTls, MemberSecrets, StaticTls};
+    pub use crate::resources::status::ClusterStatus;
     pub use crate::resources::status::adoption::{AdoptionStatus, FrozenSource, OldMemberStatus};
     pub use crate::resources::status::backup_service::{
         BackupServiceStatus, ChangeLogStatus, FinalBackupStatus, LogHoleStatus, RecentBackupStatus,

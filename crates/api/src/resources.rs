@@ -1,4 +1,4 @@
-//! The custom resources `Cluster`, `Backup` and `EtcdRestore`, with all fields of today's CRDs.
+//! The custom resources `Cluster`, `Backup` and `EtcdRestore`.
 //!
 //! `cluster.rs` joins a Cluster's `spec` and `status`. `rules` has what admission checks, and `crd` generates the CRDs.
 //! `kubectl explain` prints the documentation of each field, so it addresses the person who writes a manifest.
@@ -6,10 +6,7 @@
 #![allow(clippy::doc_markdown, reason = "kubectl explain prints the documentation as it is")]
 
 pub(crate) mod backup;
-#[cfg(feature = "crd")]
 pub(crate) mod cluster;
-#[cfg(feature = "crd")]
-mod cluster_definition;
 #[cfg(feature = "crd")]
 pub mod crd;
 pub mod duration;

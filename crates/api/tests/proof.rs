@@ -1,10 +1,12 @@
-//! The proof: named situations, and what holds for every combination of them.
+//! Whether a recovery would work: named situations, and what holds for every combination of them.
 
 #![cfg(test)]
 
 use api::evidence::{Evidence, MissingSecret, Plan, StoreCheck};
-use api::proof::{Facts, Gap, Reported, Rule, pause_after, prove, unsaved_users};
+use api::internal::{Members, Report, Writer, judge};
+use api::proof::{Facts, Gap, Reported, Rule, pause_after};
 use api::sidecar::{ApiError, SidecarStatus};
+use api::v1beta1::BackupPolicy;
 use jiff::Timestamp;
 use proptest::prelude::*;
 use proptest::sample::subsequence;
@@ -63,7 +65,17 @@ impl Case {
     }
 
     fn gaps(&self, now: i64) -> Vec<Gap> {
-        prove(&self.status, &self.facts, second(now)).err().unwrap_or_default()
+        let case = api::internal::Case {
+            report: &Report::from(self.status.clone()),
+            policy: &BackupPolicy::default(),
+            facts: self.facts.clone(),
+            writer: Writer::Sidecar(Members::Running),
+            last_success: None,
+            deadline: None,
+            before: None,
+        };
+        let verdict = judge(case, second(now));
+        [verdict.problems, verdict.pending].concat()
     }
 
     fn is_green(&self, now: i64) -> bool {
@@ -98,7 +110,7 @@ const FAULTS: &[Fault] = &[
 #[rustfmt::skip]
 const HARMLESS: &[(&str, Change)] = &[
     ("nothing is wrong", |_| {}),
-    ("the sidecar is of an earlier release", |it| { it.report(27); it.status.protection = None; }),
+    ("the sidecar is read-only", |it| { it.report(27); it.status.protection = None; }),
     ("the sidecar has just started", |it| { it.report(27); it.evidence().store = None; }),
     ("there never was a backup", |it| *it.store() = StoreCheck::default()),
     ("the user has deleted the newest backup", |it| { it.report(27); it.store().deleted_revision = Some(27); }),
@@ -141,14 +153,6 @@ fn a_key_that_is_in_the_file_but_not_loaded_asks_for_a_restart() {
     let case = Case { status: serde_json::from_value(status).unwrap(), ..Case::default() };
     let ApiError { reason, message } = case.gaps(0).remove(0).problem;
     assert!(reason == "KeyMissing" && message.contains("restart"), "{message}");
-}
-
-#[test]
-fn the_evidence_alone_shows_unsaved_users() {
-    let mut case = Case::healthy();
-    assert_eq!(unsaved_users(case.evidence()), None);
-    case.evidence().users_changed = Some(second(0));
-    assert_eq!(unsaved_users(case.evidence()).unwrap().due, Some(second(420)));
 }
 
 #[test]

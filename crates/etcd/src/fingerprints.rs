@@ -65,7 +65,7 @@ impl MemberClient {
     ///
     /// With `until`, reads only keys before it. etcd counts all keys in the range of each request, and applies no write
     /// meanwhile. So a caller that can tell where the page ends should say so.
-    pub async fn fingerprints_before(
+    pub async fn fingerprints(
         &self,
         from: &[u8],
         until: Option<&[u8]>,

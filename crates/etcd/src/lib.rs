@@ -15,7 +15,6 @@
 mod accounts;
 mod authentication;
 mod client;
-mod compat;
 mod connection;
 mod endpoint;
 mod error;

@@ -1,6 +1,6 @@
 //! Decides what an etcd cluster needs next.
 //!
-//! [`plan_with`] is a pure function of the spec, the observations and the time. It has no client, no clock and no randomness,
+//! [`plan`] is a pure function of the spec, the observations and the time. It has no client, no clock and no randomness,
 //! so the property tests and the model in `tests/` check the function that the operator runs. It keeps the safety rules of
 //! `docs/architecture.md`: a plan has at most one step, the membership is changed only when etcd has confirmed it, and
 //! data that may be the last copy is never deleted.
@@ -62,10 +62,9 @@
 //!   place in the ordered list in `running/serving.rs`. Rules that must work without a quorum take `Inputs`.
 //! - **An unhealthy member** needs no rule: `members/deadline.rs` replaces it, and lists the exceptions. A reason to
 //!   replace it sooner goes into `members/health.rs`.
-//! - **An input** is a field of [`Circumstances`], because the released [`Desired`] and [`Observed`] cannot grow.
+//! - **An input** is a field of [`Circumstances`] unless it belongs to the spec or to what is observed.
 //!   `values/inputs.rs` carries it to the rules.
 
-mod compat;
 mod decision;
 pub mod internal;
 mod members;
@@ -75,8 +74,7 @@ mod starting;
 mod stopping;
 mod values;
 
-pub use compat::*;
-pub use decision::{plan, plan_with};
+pub use decision::plan;
 pub use members::cluster_view::template_for_new_pods;
 pub use members::quorum_loss::{approval, is_all_lost};
 pub use running::rollout::{image_for_new_pods, rollout_problem, version_refusal};

@@ -264,7 +264,7 @@ impl SidecarClient {
 
     /// Like [`Self::live`], from one of [`Self::live_members`], and only keys before `until`. A sidecar of an earlier
     /// release ignores that bound.
-    pub async fn live_of_before<T: DeserializeOwned>(
+    pub async fn live_of<T: DeserializeOwned>(
         &self,
         from: &[u8],
         until: Option<&[u8]>,

@@ -3,7 +3,6 @@
 //! The crate knows nothing about stores, so that the operator can use it.
 
 mod calls;
-mod compat;
 mod connection;
 mod error;
 mod poll;

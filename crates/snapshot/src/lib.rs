@@ -22,7 +22,6 @@
 mod alarm;
 pub mod build;
 mod checker;
-mod compat;
 mod contents;
 mod database;
 mod deltas;

@@ -20,7 +20,6 @@ mod alone;
 pub mod azurite;
 pub mod canned;
 pub mod cluster;
-mod compat;
 mod endless;
 mod etcdctl;
 mod forward_proxy;
@@ -37,8 +36,6 @@ pub mod tls;
 mod waiting;
 
 pub use alone::alone;
-#[allow(deprecated, reason = "this is where it is exported")]
-pub use compat::PATIENCE;
 pub use endless::endless;
 pub use noise::noise;
 pub use waiting::{DEADLINE, TIMEOUT, eventually, until, within};

@@ -130,7 +130,7 @@ mod tests {
             observed: Observed::default(),
             chosen: None,
             restore_request: None,
-            way: planner::Preflight::default(),
+            preflight: planner::Preflight::default(),
             healing: planner::internal::Healing::default(),
             replication: BTreeMap::new(),
             move_limits: crate::resources::placement::NodeLimits::default(),

@@ -130,7 +130,7 @@ pub async fn decide(
         current: &current,
         init_image: &ctx.init_image,
     };
-    current.way = Box::pin(check.run(&report, &mut history.no_room, now())).await;
+    current.preflight = Box::pin(check.run(&report, &mut history.no_room, now())).await;
     let (mut plan, prospects) = plan(&cluster, &current, now());
     let must_choose_history = open_choice.is_some();
     let of_plan = match open_choice.filter(|_| awaits_archive(&plan)) {
@@ -211,7 +211,7 @@ fn plan(
 ) -> (Plan, Vec<Prospect>) {
     let circumstances = circumstances(cluster, current, now);
     let (desired, observed) = (&cluster.desired, &current.observed);
-    let plan = planner::plan_with(desired, observed, &circumstances, now);
+    let plan = planner::plan(desired, observed, &circumstances, now);
     (plan, planner::internal::prospects(desired, observed, &circumstances, now))
 }
 
@@ -225,7 +225,7 @@ fn circumstances(
     all.in_place = in_place::read(current, now);
     all.modes = cluster.modes.clone();
     all.healing = current.healing.clone();
-    all.way = current.way.clone();
+    all.preflight = current.preflight.clone();
     all.healing.foreign_data = foreign_data::numbers(&current.pods);
     all.failed_copy = freeze::problem(&current.cluster).map(|problem| problem.message);
     all.blocked = cluster.blocked().map(|problem| problem.message.clone());

@@ -199,7 +199,7 @@ pub async fn read(
         observed,
         chosen: None,
         restore_request,
-        way: planner::Preflight::default(),
+        preflight: planner::Preflight::default(),
         healing: planner::internal::Healing::default(),
         replication: BTreeMap::new(),
         move_limits: crate::resources::placement::NodeLimits::default(),

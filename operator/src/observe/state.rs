@@ -50,7 +50,7 @@ pub struct ClusterState {
     /// The `EtcdRestore` that concerns the cluster now.
     pub restore_request: Option<Arc<EtcdRestore>>,
     /// Whether members that stop could be created again.
-    pub way: planner::Preflight,
+    pub preflight: planner::Preflight,
     /// How long members have been down.
     pub healing: Healing,
     /// How many bytes the leader has sent to members that catch up, by member number.

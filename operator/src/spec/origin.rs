@@ -56,7 +56,8 @@ pub fn start(cluster: &Cluster) -> Start {
             origin.cluster_uid = uid_in(&last.backup.location);
             origin.backup = Some(last.backup.id.clone());
             origin.revision = last.up_to.unwrap_or(last.backup.revision);
-            origin.chosen = cluster.spec.restore.clone().filter(is_chosen).map(|it| it.released());
+            let chosen = cluster.spec.restore.clone().filter(is_chosen);
+            origin.chosen = chosen.map(RestorePolicy::without_fallback);
             origin.wants_latest = wants_latest(cluster);
         }
         (Some(_), _) => return Start::Forgotten,

@@ -178,7 +178,7 @@ pub(crate) mod tests {
             copied: None,
             chosen: None,
             restore_request: None,
-            way: planner::Preflight::default(),
+            preflight: planner::Preflight::default(),
             healing: planner::internal::Healing::default(),
             replication: BTreeMap::new(),
             move_limits: crate::resources::placement::NodeLimits::default(),

@@ -258,7 +258,7 @@ mod tests {
             copied: None,
             chosen: None,
             restore_request: None,
-            way: planner::Preflight::default(),
+            preflight: planner::Preflight::default(),
             healing: planner::internal::Healing::default(),
             replication: std::collections::BTreeMap::new(),
             move_limits: crate::resources::placement::NodeLimits::default(),

@@ -135,7 +135,7 @@ async fn plan(stage: &Stage) -> Plan {
         revisions,
         ..Observed::default()
     };
-    planner::plan(&spec.desired, &observed, stage.now())
+    planner::plan(&spec.desired, &observed, &planner::Circumstances::default(), stage.now())
 }
 
 #[tokio::test]

@@ -145,13 +145,12 @@ impl Live {
             }
             (Self::Sidecar(client), Address::Id | Address::Url(_)) => {
                 let member = &witness.member;
-                Box::pin(retry(|| client.live_of_before(from, until, revision, member))).await
+                Box::pin(retry(|| client.live_of(from, until, revision, member))).await
             }
             (Self::Members { .. }, Address::Url(url)) => {
                 let revision = i64::try_from(revision).unwrap_or(i64::MAX);
-                let reading = async {
-                    self.connect(url).await?.fingerprints_before(from, until, revision).await
-                };
+                let reading =
+                    async { self.connect(url).await?.fingerprints(from, until, revision).await };
                 Box::pin(reading).await.map_err(Failure::undecided(DOING))
             }
             (Self::Members { .. }, Address::Id | Address::Role { .. }) => {

@@ -1,4 +1,4 @@
-//! Reads from a crate's source which of its files import which, and where it deprecates items. Tests are left out.
+//! Reads from a crate's source which of its files import which. Tests are left out.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -13,26 +13,11 @@ pub(crate) type ModulePath = Vec<String>;
 /// is still a cycle.
 pub(crate) type Imports = BTreeMap<ModulePath, BTreeSet<ModulePath>>;
 
-/// What the rules need to know about a crate.
-pub(crate) struct Crate {
-    pub(crate) imports: Imports,
-    /// The modules that name an item of `compat`, unless they only re-export.
-    pub(crate) using_compat: Vec<ModulePath>,
-    /// The modules that declare a deprecated item.
-    pub(crate) deprecating: Vec<ModulePath>,
-}
-
-/// Whether this is the crate's `compat`, or a module in it.
-pub(crate) fn is_compat(module: &[String]) -> bool {
-    module.first().is_some_and(|name| name == "compat")
-}
-
 /// Reads the crate that has this `lib.rs` or `main.rs`.
-pub(crate) fn read(root: &Path) -> Crate {
+pub(crate) fn read(root: &Path) -> Imports {
     let mut source = Source::default();
     source.add(&[], &[], root, root.parent().unwrap(), &parse(root));
     let mut imports = Imports::new();
-    let (mut using_compat, mut deprecating) = (Vec::new(), Vec::new());
     for (name, module) in &source.0 {
         let targets = module.paths.iter().map(|path| source.follow(name, path, &[]).0);
         let files = targets.map(|target| source.0[&target].file.clone());
@@ -40,14 +25,8 @@ pub(crate) fn read(root: &Path) -> Crate {
             .entry(module.file.clone())
             .or_default()
             .extend(files.filter(|file| *file != module.file));
-        if module.has_code && module.paths.iter().any(|path| source.leads_to_compat(name, path)) {
-            using_compat.push(name.clone());
-        }
-        if module.deprecations.count > 0 {
-            deprecating.push(name.clone());
-        }
     }
-    Crate { imports, using_compat, deprecating }
+    imports
 }
 
 #[derive(Default)]
@@ -61,29 +40,6 @@ struct Module {
     paths: BTreeSet<Vec<String>>,
     /// The name and the path of each `use`. The name of a glob is `*`.
     uses: Vec<(String, Vec<String>)>,
-    /// The names that it defines.
-    names: BTreeSet<String>,
-    /// Whether it has any item besides `use` and `mod`.
-    has_code: bool,
-    deprecations: Deprecations,
-}
-
-/// Counts `#[deprecated]`, except on fields, variants and a trait's members, which cannot leave their definition.
-#[derive(Default)]
-struct Deprecations {
-    count: usize,
-}
-
-impl<'ast> Visit<'ast> for Deprecations {
-    fn visit_attribute(&mut self, attribute: &'ast Attribute) {
-        self.count += usize::from(attribute.path().is_ident("deprecated"));
-    }
-
-    fn visit_field(&mut self, _: &'ast syn::Field) {}
-
-    fn visit_variant(&mut self, _: &'ast syn::Variant) {}
-
-    fn visit_trait_item(&mut self, _: &'ast syn::TraitItem) {}
 }
 
 impl Source {
@@ -100,14 +56,8 @@ impl Source {
         for item in items.iter().filter(|item| !is_test(item)) {
             let Item::Mod(child) = item else {
                 module.visit_item(item);
-                module.deprecations.visit_item(item);
-                module.names.extend(name_of(item).map(ToString::to_string));
-                module.has_code |= !matches!(item, Item::Use(_));
                 continue;
             };
-            for attribute in &child.attrs {
-                module.deprecations.visit_attribute(attribute);
-            }
             let name = joined(name, &child.ident);
             let folder = folder.join(child.ident.to_string());
             if let Some((_, items)) = &child.content {
@@ -143,28 +93,6 @@ impl Source {
             }
         }
         (module, true)
-    }
-
-    /// Whether a path that is written in `start` names something in `compat`, directly or through a re-export.
-    fn leads_to_compat(&self, start: &[String], path: &[String]) -> bool {
-        let (module, _) = self.follow(start, path, &[]);
-        if is_compat(&module) {
-            return true;
-        }
-        // Each `use` in `start` is among its paths, and is checked on its own.
-        if module == start {
-            return false;
-        }
-        let first_item = (0..path.len()).find(|&end| !self.follow(start, &path[..=end], &[]).1);
-        let Some(name) = first_item.map(|index| &path[index]) else { return false };
-        self.0[&module].uses.iter().any(|(alias, used)| {
-            if alias == "*" {
-                let (from, _) = self.follow(&module, used, &[]);
-                is_compat(&from) && self.0[&from].names.contains(name)
-            } else {
-                alias == name && self.leads_to_compat(&module, used)
-            }
-        })
     }
 
     /// The module that `parent` declares or imports as `name`.
@@ -269,19 +197,6 @@ fn file_of(module: &ItemMod, parent: &Path, folder: &Path) -> PathBuf {
     }
     let beside = folder.with_extension("rs");
     if beside.exists() { beside } else { folder.join("mod.rs") }
-}
-
-fn name_of(item: &Item) -> Option<&syn::Ident> {
-    match item {
-        Item::Const(it) => Some(&it.ident),
-        Item::Enum(it) => Some(&it.ident),
-        Item::Fn(it) => Some(&it.sig.ident),
-        Item::Static(it) => Some(&it.ident),
-        Item::Struct(it) => Some(&it.ident),
-        Item::Trait(it) => Some(&it.ident),
-        Item::Type(it) => Some(&it.ident),
-        _ => None,
-    }
 }
 
 fn is_test(item: &Item) -> bool {

@@ -1,5 +1,4 @@
 //! Checks the order of layers, and that no files of any library or binary import one another in a cycle.
-//! It also checks that deprecated items are in `compat`, and that today's code does not import them.
 //! docs/architecture.md shows the same order.
 
 #![allow(
@@ -15,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use imports::{Crate, Imports, ModulePath, is_compat};
+use imports::{Imports, ModulePath};
 
 /// From the lowest to the highest: each imports only what stands before it.
 const OPERATOR: &[&str] = &[
@@ -88,27 +87,15 @@ const ARCHIVE: &[&str] = &[
     "restoring",
     "writing",
     "deleting",
-    "internal",
-    "public",
 ];
 
-const ARCHIVE_READER: &[&str] = &[
-    "base",
-    "inventory",
-    "sources",
-    "listing",
-    "planning",
-    "restoring",
-    "queries",
-    "input",
-    "internal",
-];
+const ARCHIVE_READER: &[&str] =
+    &["base", "inventory", "sources", "listing", "planning", "restoring", "queries", "input"];
 
 const PLANNER: &[&str] =
-    &["values", "members", "starting", "running", "recovering", "stopping", "decision", "internal"];
+    &["values", "members", "starting", "running", "recovering", "stopping", "decision"];
 
-const API: &[&str] =
-    &["names", "resources", "sidecar_protocol", "init_protocol", "decisions", "internal", "public"];
+const API: &[&str] = &["names", "resources", "sidecar_protocol", "init_protocol", "decisions"];
 
 const LAYERS: [(&str, &[&str]); 7] = [
     ("operator/src/main.rs", OPERATOR),
@@ -132,23 +119,16 @@ fn every_crate_keeps_its_layers_and_has_no_import_cycle() {
         let name = root.strip_prefix(workspace).unwrap().display().to_string();
         crates.insert(name, imports::read(&root));
     }
-    add_declarations(&mut crates.get_mut(PLANNER_ROOT).unwrap().imports);
+    add_declarations(crates.get_mut(PLANNER_ROOT).unwrap());
 
     let mut problems = Vec::new();
     let mut report = |root: &str, what: &str, found: Vec<String>| {
         problems.extend(found.iter().map(|import| format!("{root}: {what}: {import}")));
     };
     for (root, layers) in LAYERS {
-        report(root, "against the order of layers", against_layers(&crates[root].imports, layers));
+        report(root, "against the order of layers", against_layers(&crates[root], layers));
     }
-    for (root, source) in &crates {
-        let imports = &source.imports;
-        report(
-            root,
-            "only the root and modules of pure re-exports may import compat",
-            compat_users(source),
-        );
-        report(root, "move the deprecated items to src/compat.rs", misplaced_deprecations(source));
+    for (root, imports) in &crates {
         report(root, "in a cycle of files", in_cycles(imports));
         report(root, "in a cycle within a folder", in_cycles(&between_siblings(imports)));
     }
@@ -195,35 +175,15 @@ fn describe((from, to): (&ModulePath, &ModulePath)) -> String {
     format!("{} imports {}", module_name(from), module_name(to))
 }
 
-/// The modules of today's code that import `compat`.
-fn compat_users(source: &Crate) -> Vec<String> {
-    let users = source.using_compat.iter().filter(|path| !path.is_empty() && !is_compat(path));
-    users.map(|path| module_name(path)).collect()
-}
-
-/// The modules outside `compat` that declare a deprecated item.
-fn misplaced_deprecations(source: &Crate) -> Vec<String> {
-    source
-        .deprecating
-        .iter()
-        .filter(|path| !is_compat(path))
-        .map(|path| module_name(path))
-        .collect()
-}
-
-/// The imports from a higher layer. The crate's root and `compat` are above all layers, but any layer may re-export
-/// `compat`; see [`compat_users`].
+/// The imports from a higher layer. The crate's root is above all layers.
 fn against_layers(imports: &Imports, layers: &[&str]) -> Vec<String> {
     let height = |file: &ModulePath| {
-        let Some(name) = file.first().filter(|_| !is_compat(file)) else { return layers.len() };
+        let Some(name) = file.first() else { return layers.len() };
         let position = layers.iter().position(|layer| layer == name);
         position.unwrap_or_else(|| panic!("{name} is in no layer"))
     };
     let heights: BTreeMap<_, _> = imports.keys().map(|file| (file, height(file))).collect();
-    edges(imports)
-        .filter(|(from, to)| heights[to] > heights[from] && !is_compat(to))
-        .map(describe)
-        .collect()
+    edges(imports).filter(|(from, to)| heights[to] > heights[from]).map(describe).collect()
 }
 
 /// The imports between the entries of each folder below `src`. A subfolder counts as one entry.
@@ -254,17 +214,15 @@ fn in_cycles(imports: &Imports) -> Vec<String> {
         .collect()
 }
 
-/// A crate in which `b::inner` imports `a`, and `compat` imports `b::inner`. `lib` is added to its `lib.rs`, and `a` is
-/// the text of `a.rs`.
-fn example(lib: &str, a: &str) -> Crate {
+/// A crate in which `b::inner` imports `a`. `lib` is added to its `lib.rs`, and `a` is the text of `a.rs`.
+fn example(lib: &str, a: &str) -> Imports {
     let folder = tempfile::tempdir().unwrap();
     let write = |file: &str, text: &str| fs::write(folder.path().join(file), text).unwrap();
     fs::create_dir(folder.path().join("b")).unwrap();
-    write("lib.rs", &format!("mod a; mod b; mod compat; {lib}"));
+    write("lib.rs", &format!("mod a; mod b; {lib}"));
     write("a.rs", a);
     write("b/mod.rs", "pub mod inner;");
     write("b/inner.rs", "use crate::a::A; pub struct B;");
-    write("compat.rs", "#[deprecated] pub type Old = crate::b::inner::B;");
     imports::read(&folder.path().join("lib.rs"))
 }
 
@@ -286,7 +244,7 @@ fn no_way_to_write_an_import_hides_it() {
         ("", "#[cfg(not(test))] use crate::b::inner::B;"),
     ];
     for (lib, a) in cases {
-        let imports = example(lib, a).imports;
+        let imports = example(lib, a);
         assert!(in_cycles(&imports).contains(&"b::inner imports a".to_owned()), "{lib} {a}");
         assert!(!against_layers(&imports, &["a", "b"]).is_empty(), "{lib} {a}");
     }
@@ -301,58 +259,8 @@ fn tests_and_other_crates_make_no_cycle() {
         "pub(in crate::b::inner) struct A;",
     ];
     for a in cases {
-        let imports = example("pub use b::inner::B;", a).imports;
+        let imports = example("pub use b::inner::B;", a);
         assert!(in_cycles(&imports).is_empty(), "{a}");
         assert!(against_layers(&imports, &["a", "b"]).is_empty(), "{a}");
-    }
-}
-
-#[test]
-fn code_that_imports_compat_is_found_even_through_a_re_export() {
-    let cases = [
-        ("", "use crate::compat::Old; fn f(_: Old) {}"),
-        ("", "pub use crate::compat::*; fn f() {}"),
-        ("pub use compat::Old as Other;", "type T = crate::Other;"),
-        ("pub use compat::*;", "fn f() { crate::Old::new(); }"),
-        ("pub mod old { pub use crate::compat::Old; }", "type T = crate::old::Old;"),
-    ];
-    for (lib, a) in cases {
-        assert_eq!(compat_users(&example(lib, a)), ["a"], "{lib} {a}");
-    }
-}
-
-#[test]
-fn the_root_re_exports_and_tests_may_import_compat() {
-    let cases = [
-        "pub use crate::compat::Old;",
-        "pub mod old { pub use crate::compat::*; }",
-        "fn f() {} #[cfg(test)] mod tests { type T = crate::compat::Old; }",
-    ];
-    let lib = "pub use compat::*; pub struct New;";
-    for a in cases {
-        let source = example(lib, a);
-        assert!(compat_users(&source).is_empty(), "{a}");
-        assert!(against_layers(&source.imports, &["a", "b"]).is_empty(), "{a}");
-    }
-    assert!(compat_users(&example(lib, "type T = crate::New;")).is_empty());
-}
-
-#[test]
-fn only_what_cannot_move_may_be_deprecated_outside_compat() {
-    let movable = [
-        "#[deprecated] pub fn f() {}",
-        "#[deprecated] pub mod old {}",
-        r#"impl A { #[deprecated(note = "use `g`")] pub fn f() {} }"#,
-    ];
-    for a in movable {
-        assert_eq!(misplaced_deprecations(&example("", a)), ["a"], "{a}");
-    }
-    let fixed = [
-        "pub struct A { #[deprecated] pub old: u8 }",
-        "pub enum A { #[deprecated] Old }",
-        "pub trait A { #[deprecated] fn f(); }",
-    ];
-    for a in fixed {
-        assert!(misplaced_deprecations(&example("", a)).is_empty(), "{a}");
     }
 }

@@ -1,18 +1,17 @@
 //! docs/metrics.md: the alerts from their rule files, and the metrics from the code that registers them.
 
-use std::path::Path;
-use std::time::Duration;
-
 use anyhow::{Context, Result, ensure};
-use tests::command::{command, run};
 use tests::localkube::workspace;
 
 use super::files::read;
 use super::reference::GENERATED;
+use super::registered::{self, Metric};
 
 pub(super) const PAGE: &str = "metrics.md";
 
-const TIMEOUT: Duration = Duration::from_mins(2);
+/// The source folder of each binary that has metrics, and their prefix.
+const EXPORTERS: [(&str, &str); 2] =
+    [("operator/src", "etcd_operator"), ("backup-sidecar/src", "etcd_backup")];
 
 /// How the manual writes the template expressions of Prometheus and Helm.
 const PLACEHOLDERS: [(&str, &str); 11] = [
@@ -29,17 +28,27 @@ const PLACEHOLDERS: [(&str, &str); 11] = [
     ("{{ int $s.monitoring.maxBackupAgeHours }}", "`monitoring.maxBackupAgeHours`"),
 ];
 
-/// `folder` holds the binaries.
-pub(super) async fn page(folder: &Path) -> Result<String> {
-    let mut reader = command(folder.join("compatibility"));
-    let metrics = run(reader.arg("--metrics").current_dir(workspace()), TIMEOUT).await?;
+pub(super) fn page() -> Result<String> {
     Ok(format!(
         "{GENERATED}\n# Alerts and metrics\n\n[Monitoring](monitoring.md) says how to install them.\n\n\
          ## Alerts\n\n{}\n\n## Alerts of the chart `etcd-backup`\n\n{}\n\n## Metrics\n\n{}\n",
         alerts("deploy/monitoring/alerts.yaml")?,
         alerts("deploy/charts/etcd-backup/templates/monitoring.yaml")?,
-        metrics.trim()
+        metrics()?
     ))
+}
+
+fn metrics() -> Result<String> {
+    let mut rows = Vec::new();
+    for (folder, prefix) in EXPORTERS {
+        for Metric { name, help, labels } in registered::metrics(&workspace().join(folder))? {
+            rows.push(format!("| `{prefix}_{name}` | {} | {help} |", labels.join(", ")));
+        }
+        // `telemetry` registers this one for every binary.
+        rows.push(format!("| `{prefix}_build_info` | version | Always 1 |"));
+    }
+    rows.sort();
+    Ok(format!("| Metric | Labels | Meaning |\n|---|---|---|\n{}", rows.join("\n")))
 }
 
 /// Reads the rules as text, because a chart's template is not YAML.

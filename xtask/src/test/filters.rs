@@ -35,4 +35,4 @@ pub(super) fn without_own_part() -> String {
 }
 
 /// The quick tests that run after any change, because some read sources and docs all over the repository.
-pub(super) const ALWAYS: &str = "(not kind(test) or package(/^(api|compatibility|kube-objects|kubectl-etcd|layers)$/)) and not package(/^(planner|schedule|snapshot)$/)";
+pub(super) const ALWAYS: &str = "(not kind(test) or package(/^(api|kube-objects|kubectl-etcd|layers)$/)) and not package(/^(planner|schedule|snapshot)$/)";

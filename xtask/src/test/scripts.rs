@@ -1,5 +1,5 @@
 //! Tests the promise to scripts: the previous release's own tests of its commands run, unchanged, against today's
-//! binaries. They cover what the lists in `tests/compatibility` do not, such as exit codes and output.
+//! binaries. They cover what `tests/released-names.txt` does not, such as exit codes and output.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ::archive::log::{self, RunInfo};
 use ::archive::{digest::Digest, key::Key, layout::ATTACHMENTS, manifest::EtcdId, store::Store};
-use api::proof::{Facts, Rule, prove};
+use api::proof::Rule;
 use encryption::Keys;
 use jiff::SignedDuration;
 use schedule::Schedule;
@@ -19,10 +19,7 @@ use crate::scheduler::{Command, SharedLog};
 
 /// Each gap's rule, and whether it is reported.
 fn gaps(world: &World) -> Vec<(Rule, bool)> {
-    let mut facts = Facts::default();
-    facts.is_suspended = world.is_suspended;
-    let gaps = prove(&world.status(), &facts, world.clock.now()).err().unwrap_or_default();
-    gaps.iter().map(|gap| (gap.rule, gap.is_reported)).collect()
+    world.gaps().iter().map(|gap| (gap.rule, gap.is_reported)).collect()
 }
 
 pub(super) async fn with_one_backup(mut world: World) -> World {
@@ -153,8 +150,8 @@ async fn at_rest_nothing_is_listed_and_the_status_stays_the_same() {
     let before = seen();
     world.minutes(50).await;
     assert_eq!(seen(), before);
-    let proof = prove(&world.status(), &Facts::default(), world.clock.now()).unwrap();
-    assert_eq!(proof.plan.unwrap().revision, 103);
+    assert_eq!(gaps(&world), []);
+    assert_eq!(world.store_check().plan.unwrap().revision, 103);
 }
 
 #[tokio::test(start_paused = true)]
@@ -193,6 +190,6 @@ async fn a_log_that_was_turned_off_still_counts() {
     world.log = SharedLog::default();
     world.start();
     world.minutes(3).await;
-    let proof = prove(&world.status(), &Facts::default(), world.clock.now()).unwrap();
-    assert_eq!((world.attempts(), proof.plan.unwrap().revision), (1, 103));
+    assert_eq!(gaps(&world), []);
+    assert_eq!((world.attempts(), world.store_check().plan.unwrap().revision), (1, 103));
 }

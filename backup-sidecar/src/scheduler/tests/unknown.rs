@@ -3,9 +3,7 @@
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
-use api::internal::{Case, Members, Recoverability, Report, Writer, judge};
-use api::proof::Facts;
-use api::v1beta1::BackupPolicy;
+use api::internal::Members;
 use tokio::time::Instant;
 
 use super::proof::{add_backup_with_attachment, data, spoil, with_one_backup};
@@ -13,24 +11,11 @@ use super::world::{Act, World};
 use crate::checks::Subject;
 use crate::error::BackupError;
 
-fn verdict(world: &World, members: Members, before: Option<&str>) -> Recoverability {
-    let case = Case {
-        report: &Report::from(world.status()),
-        policy: &BackupPolicy::default(),
-        facts: Facts::default(),
-        writer: Writer::Sidecar(members),
-        last_success: None,
-        deadline: None,
-        before,
-    };
-    judge(case, world.clock.now())
-}
-
 /// Judges each status for some seconds, as the operator does. Returns whether one was healthy.
 async fn watch(world: &World, reason: &mut Option<String>, seconds: u64) -> bool {
     let (end, mut was_healthy) = (Instant::now() + Duration::from_secs(seconds), false);
     while Instant::now() < end {
-        let verdict = verdict(world, Members::Running, reason.as_deref());
+        let verdict = world.verdict(Members::Running, reason.as_deref());
         if !verdict.is_undecided {
             *reason = verdict.problems.first().map(|gap| gap.problem.reason.clone());
         }
@@ -143,6 +128,6 @@ async fn a_store_that_stops_answering_no_longer_proves_the_backup_of_a_hibernate
     world.faults.no_data.store(true, SeqCst);
     world.faults.no_lists.store(true, SeqCst);
     world.minutes(3).await;
-    let verdict = verdict(&world, Members::Hibernated { has_data: true }, None);
+    let verdict = world.verdict(Members::Hibernated { has_data: true }, None);
     assert!(verdict.problems[0].problem.message.starts_with("cannot tell"), "{verdict:?}");
 }

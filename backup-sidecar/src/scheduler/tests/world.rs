@@ -13,7 +13,10 @@ use ::archive::{
     store::{Put, Store, objects::Objects},
 };
 use api::evidence::StoreCheck;
+use api::internal::{Case, Members, Recoverability, Report, Writer, judge};
+use api::proof::{Facts, Gap};
 use api::sidecar::{BackupOrder, BackupRequest, SidecarStatus};
+use api::v1beta1::BackupPolicy;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::TryStreamExt;
@@ -350,6 +353,26 @@ impl World {
 
     pub(crate) fn status(&self) -> SidecarStatus {
         self.shared.status.current()
+    }
+
+    /// What the operator makes of the status. `before` is the reason that it has reported until now.
+    pub(crate) fn verdict(&self, members: Members, before: Option<&str>) -> Recoverability {
+        let case = Case {
+            report: &Report::from(self.status()),
+            policy: &BackupPolicy::default(),
+            facts: Facts { is_suspended: self.is_suspended, ..Facts::default() },
+            writer: Writer::Sidecar(members),
+            last_success: None,
+            deadline: None,
+            before,
+        };
+        judge(case, self.clock.now())
+    }
+
+    /// The problems, and then those that are still within their delay.
+    pub(crate) fn gaps(&self) -> Vec<Gap> {
+        let verdict = self.verdict(Members::Running, None);
+        [verdict.problems, verdict.pending].concat()
     }
 
     pub(crate) fn store_check(&self) -> StoreCheck {

@@ -45,7 +45,7 @@ pub(super) async fn live(
         let leader = choice::by_preference(follower, &all).pop();
         if parameters.flag("leader")? { leader.unwrap_or(follower) } else { follower }
     };
-    let read = member.client.fingerprints_before(&from, until.as_deref(), revision).await;
+    let read = member.client.fingerprints(&from, until.as_deref(), revision).await;
     let read = read.map_err(|error| Failure::later(error.reason(), error))?;
     RateLimiter::new(live.rate).wait(read.bytes).await;
     json(StatusCode::OK, &read)

@@ -5,7 +5,6 @@ mod restarts;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::Ordering;
 
-use api::proof::{Facts, prove};
 use archive::{
     key::Key,
     layout::ArchivePath,
@@ -215,7 +214,7 @@ async fn lost_data_of_an_idle_copy_is_reported_if_it_cannot_be_repaired() {
     let id = world.shared.newest_good().unwrap().id;
     copy.store.delete(&world.archive.data(id).unwrap()).await.unwrap();
     world.minutes(3).await;
-    let gaps = prove(&world.status(), &Facts::default(), world.clock.now()).unwrap_err();
+    let gaps = world.gaps();
     assert!(gaps[0].is_reported, "{gaps:?}");
 }
 
@@ -247,7 +246,7 @@ async fn a_mark_that_the_scheduler_finds_reaches_the_copy_in_thirty_seconds() {
 #[tokio::test(start_paused = true)]
 async fn changes_that_only_the_copy_has_are_a_gap_until_a_backup_has_passed_them() {
     let Site { world, .. } = Site::idle(pieces(3, |_| true).await).await;
-    let is_proven = || prove(&world.status(), &Facts::default(), world.clock.now()).is_ok();
+    let is_proven = || world.gaps().is_empty();
     assert!(is_proven());
     for key in objects(&*world.store, &world.archive).await {
         if key.as_str().contains("/log/") {
@@ -257,7 +256,7 @@ async fn changes_that_only_the_copy_has_are_a_gap_until_a_backup_has_passed_them
     // As after the restart that a rollback causes.
     world.copy.as_ref().unwrap().needs_round.store(true, Ordering::SeqCst);
     world.minutes(3).await;
-    let gaps = prove(&world.status(), &Facts::default(), world.clock.now()).unwrap_err();
+    let gaps = world.gaps();
     assert!(gaps[0].is_reported && gaps[0].problem.message.contains("revision 103"), "{gaps:?}");
 
     world.runner.revision.store(103, Ordering::SeqCst);

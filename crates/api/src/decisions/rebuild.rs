@@ -19,8 +19,8 @@ pub use self::site::{Address, Site, lost_with_kubernetes};
 pub use self::unproven::{is_copied, needs_copy, why_restore_is_unproven};
 use crate::decisions::restored_spec::key_secret;
 use crate::names::objects;
+use crate::resources::cluster::ClusterSpec;
 use crate::resources::quantity;
-use crate::resources::spec::ClusterSpec;
 use crate::resources::spec::etcd::EtcdPolicy;
 use crate::sidecar_protocol::attachments::SavedSecret;
 pub use crate::sidecar_protocol::client_settings::ClientSettings;
@@ -153,7 +153,7 @@ fn secret(
         (false, true) => SecretSource::Backup,
         (false, false) => SecretSource::Nowhere,
     };
-    let name = kind.name_in(cluster, spec).filter(|_| is_saved || is_required)?;
+    let name = kind.name(cluster, spec).filter(|_| is_saved || is_required)?;
     Some(NeededSecret { name, kind: Some(kind), source, is_saved })
 }
 

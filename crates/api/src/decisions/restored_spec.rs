@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::names::objects;
 use crate::resources::spec::backup::BackupPolicy;
-use crate::resources::spec::exhaustive_restore::RestorePolicy;
+use crate::resources::spec::restore::RestorePolicy;
 use crate::resources::spec::restore_source::{ClaimSource, RestoreLocation};
 use crate::resources::spec::stores::StorageType;
 

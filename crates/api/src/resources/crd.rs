@@ -14,12 +14,13 @@ use kube::CustomResourceExt;
 use serde_json::json;
 
 use super::backup::Backup;
+use super::cluster::Cluster;
 use super::etcd_restore::EtcdRestore;
-use super::{cluster_definition, rules};
+use super::rules;
 
-/// The definition of [`crate::cluster::Cluster`].
+/// The definition of [`Cluster`].
 pub fn cluster() -> CustomResourceDefinition {
-    let mut crd = cluster_definition::Cluster::crd();
+    let mut crd = Cluster::crd();
     if let Some(root) = root_of(&mut crd) {
         root.x_kubernetes_validations = Some(rules::cluster().map(ValidationRule::from).collect());
     }

@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use crate::names::{labels, objects};
-use crate::resources::spec::ClusterSpec;
+use crate::resources::cluster::ClusterSpec;
 
 /// The attachment with the Cluster's `spec`, as JSON.
 pub const SPEC: &str = "cluster/spec.json";
@@ -43,7 +43,7 @@ impl SavedSecret {
     pub const ALL: [Self; 4] = [Self::ClientCa, Self::Root, Self::Connection, Self::Jwt];
 
     /// The Secret's name. `None` if a cluster with this spec has no such Secret.
-    pub fn name_in(self, cluster: &str, spec: &ClusterSpec) -> Option<String> {
+    pub fn name(self, cluster: &str, spec: &ClusterSpec) -> Option<String> {
         match self {
             Self::ClientCa => spec.tls.as_ref()?.auto.as_ref().map(|_| objects::client_ca(cluster)),
             Self::Root => {
@@ -61,7 +61,7 @@ impl SavedSecret {
     }
 
     /// The entries of the Secret, each with the name of its attachment.
-    pub fn entries_in(self, spec: &ClusterSpec) -> Vec<(String, String)> {
+    pub fn entries(self, spec: &ClusterSpec) -> Vec<(String, String)> {
         let jwt = spec.etcd.as_ref().and_then(|etcd| etcd.jwt.as_ref());
         let entry = |file: &str| match jwt {
             Some(jwt) if self == Self::Jwt => jwt.key().to_owned(),
@@ -72,14 +72,14 @@ impl SavedSecret {
 
     /// The Secret in the form in which a new cluster takes it over, without a namespace. `read` returns an attachment
     /// by its name. `None` if the backup has nothing of this Secret.
-    pub fn rebuild_for(
+    pub fn rebuild(
         self,
         cluster: &str,
         spec: &ClusterSpec,
         read: impl Fn(&str) -> Option<Vec<u8>>,
     ) -> Option<Secret> {
-        let name = self.name_in(cluster, spec)?;
-        let entries = self.entries_in(spec).into_iter();
+        let name = self.name(cluster, spec)?;
+        let entries = self.entries(spec).into_iter();
         let data: BTreeMap<_, _> =
             entries.filter_map(|(entry, file)| Some((entry, ByteString(read(&file)?)))).collect();
         let is_generated = match self {

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::resources::spec::ClusterSpec;
+use crate::resources::cluster::ClusterSpec;
 use crate::resources::spec::tls::PlainClients;
 
 /// How a cluster serves its clients.

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::resources::spec::exhaustive_restore::RestorePolicy;
+use crate::resources::spec::restore::RestorePolicy;
 
 /// The data that a cluster has started with. The default is no data.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -17,7 +17,7 @@ use crate::values::observed::Observed;
 use crate::values::plan::{Phase, Plan, Requeue};
 
 /// Decides the next step for one cluster, or why it waits. An unclear observation leads to waiting, never to a change.
-pub fn plan_with(
+pub fn plan(
     desired: &Desired,
     observed: &Observed,
     circumstances: &Circumstances,
@@ -51,11 +51,6 @@ pub fn plan_with(
     // A recorded restore in place overrides `hibernated`: it is true until that restore is given up.
     let is_stopping = circumstances.in_place.desired(desired).hibernated;
     without_certificates::limit(plan, certificates, is_stopping, observed)
-}
-
-/// [`plan_with`] in ordinary circumstances.
-pub fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
-    plan_with(desired, observed, &Circumstances::default(), now)
 }
 
 /// Plans for a cluster that nothing blocks. A pause comes first, then a recorded restore in place, then a requested

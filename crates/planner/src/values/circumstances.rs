@@ -13,7 +13,7 @@ pub struct Circumstances {
     /// The requested and the recorded restore in place, which takes a running cluster back to earlier data.
     pub in_place: InPlace,
     /// Whether new members could be created after all present ones have stopped.
-    pub way: Preflight,
+    pub preflight: Preflight,
     /// Why copying a running etcd (`spec.adopt.mode: Copy`) has failed for good. Nothing is changed any more.
     pub failed_copy: Option<String>,
     /// What the user must fix before a new cluster can start. A cluster that has served is still repaired.

@@ -40,8 +40,7 @@ impl<'a> Inputs<'a> {
             desired,
             observed,
             in_place: &circumstances.in_place,
-            // `Circumstances` calls its `Preflight` field `way`.
-            preflight: &circumstances.way,
+            preflight: &circumstances.preflight,
             modes: &circumstances.modes,
             healing: &circumstances.healing,
             certificates: circumstances.certificates.as_ref(),

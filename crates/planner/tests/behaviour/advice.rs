@@ -53,7 +53,7 @@ fn a_restore_in_place_gives_its_members_time_to_stop() {
     circumstances.in_place.recorded = Some(it);
     let stopping = |since| {
         let Cluster { desired, observed, .. } = missed(ending(), &ALL, since);
-        planner::plan_with(&desired, &observed, &circumstances, now()).message
+        planner::plan(&desired, &observed, &circumstances, now()).message
     };
     let message = stopping(now());
     assert!(message.ends_with("orders-0004, orders-0005 and orders-0006 to stop"), "{message}");

@@ -111,7 +111,7 @@ impl Cluster {
     }
 
     pub(crate) fn plan(&self) -> Plan {
-        let plan = planner::plan_with(&self.desired, &self.observed, &self.circumstances(), now());
+        let plan = planner::plan(&self.desired, &self.observed, &self.circumstances(), now());
         assert!(!plan.message.is_empty());
         plan
     }

@@ -12,12 +12,7 @@ use crate::hibernation::{ALL, ending, in_pods};
 
 fn plan_after(minutes: i64, cluster: &Cluster, circumstances: &Circumstances) -> Plan {
     let Cluster { desired, observed, .. } = cluster.clone().hibernated(false);
-    planner::plan_with(
-        &desired,
-        &observed,
-        circumstances,
-        now() + SignedDuration::from_mins(minutes),
-    )
+    planner::plan(&desired, &observed, circumstances, now() + SignedDuration::from_mins(minutes))
 }
 
 fn plan(cluster: &Cluster, circumstances: &Circumstances) -> Plan {

@@ -13,30 +13,30 @@ use crate::in_place::{failure, restoring, running, target};
 /// The number of the restored first member.
 const NEW: u32 = FIRST + 3;
 
-fn way(edit: impl FnOnce(&mut Preflight)) -> Preflight {
-    let mut way = Preflight::default();
-    edit(&mut way);
-    way
+fn preflight(edit: impl FnOnce(&mut Preflight)) -> Preflight {
+    let mut preflight = Preflight::default();
+    edit(&mut preflight);
+    preflight
 }
 
 fn refused() -> Preflight {
-    way(|way| way.refusal = Some("exceeded quota".into()))
+    preflight(|preflight| preflight.refusal = Some("exceeded quota".into()))
 }
 
 fn webhook_down() -> Preflight {
-    way(|way| way.failure = Some("failed calling webhook".into()))
+    preflight(|preflight| preflight.failure = Some("failed calling webhook".into()))
 }
 
 fn no_room(seconds: i64) -> Preflight {
-    way(|way| way.no_room_since = Some(ago(SignedDuration::from_secs(seconds))))
+    preflight(|preflight| preflight.no_room_since = Some(ago(SignedDuration::from_secs(seconds))))
 }
 
-fn plan(cluster: &Cluster, in_place: InPlace, way: Preflight) -> Plan {
+fn plan(cluster: &Cluster, in_place: InPlace, preflight: Preflight) -> Plan {
     let mut desired = cluster.desired.clone();
     desired.hibernated &= in_place == InPlace::default();
     let mut circumstances = Circumstances::default();
-    (circumstances.in_place, circumstances.way) = (in_place, way);
-    planner::plan_with(&desired, &cluster.observed, &circumstances, now())
+    (circumstances.in_place, circumstances.preflight) = (in_place, preflight);
+    planner::plan(&desired, &cluster.observed, &circumstances, now())
 }
 
 fn given_up() -> InPlace {
@@ -83,14 +83,17 @@ fn a_restore_waits_for_a_webhook_and_fails_on_a_refusal_while_any_member_runs() 
 
 #[test]
 fn a_hibernation_waits_unfrozen_and_lost_members_are_still_replaced() {
-    let hibernate = |cluster: &Cluster, way| plan(cluster, InPlace::default(), way);
-    for way in [refused(), webhook_down()] {
+    let hibernate = |cluster: &Cluster, preflight| plan(cluster, InPlace::default(), preflight);
+    for preflight in [refused(), webhook_down()] {
         let saving = in_pods().recorded(false, None);
         for cluster in [in_pods(), in_pods().with_volumes(), saving.clone()] {
-            assert_eq!(hibernate(&cluster, way.clone()).step, None);
+            assert_eq!(hibernate(&cluster, preflight.clone()).step, None);
         }
-        assert_eq!(hibernate(&saving.frozen(&ALL), way.clone()).step, Some(Step::SetFrozen(false)));
-        let step = hibernate(&in_pods().without_pod(FIRST + 1), way).step;
+        assert_eq!(
+            hibernate(&saving.frozen(&ALL), preflight.clone()).step,
+            Some(Step::SetFrozen(false))
+        );
+        let step = hibernate(&in_pods().without_pod(FIRST + 1), preflight).step;
         assert!(matches!(step, Some(Step::RemoveMember { .. })), "{step:?}");
     }
 }
@@ -99,7 +102,8 @@ fn a_hibernation_waits_unfrozen_and_lost_members_are_still_replaced() {
 fn while_backups_fail_etcd_is_frozen_only_after_one_is_stored() {
     for in_place in [InPlace::default(), running(0)] {
         let step = |cluster: &Cluster| {
-            plan(cluster, in_place.clone(), way(|way| way.backups_fail = true)).step
+            plan(cluster, in_place.clone(), preflight(|preflight| preflight.backups_fail = true))
+                .step
         };
         let saving = in_pods().recorded(false, None);
         assert!(matches!(step(&saving), Some(Step::OrderBackup { .. })));
@@ -134,10 +138,10 @@ fn a_full_quota_costs_one_old_volume_at_a_time_and_never_the_last_copy() {
 
 #[test]
 fn a_claim_that_is_refused_or_not_bound_ends_the_restore_if_there_are_volumes_to_return_to() {
-    let unbound = way(|way| way.unbound = Some("no volume".into()));
-    for (cluster, way) in [(pending(), unbound), (stopped(), refused())] {
+    let unbound = preflight(|preflight| preflight.unbound = Some("no volume".into()));
+    for (cluster, preflight) in [(pending(), unbound), (stopped(), refused())] {
         let gives_up = |lost: &[u32]| {
-            failure(plan(&without_volumes(cluster.clone(), lost), running(0), way.clone()))
+            failure(plan(&without_volumes(cluster.clone(), lost), running(0), preflight.clone()))
                 .is_some()
         };
         assert!(gives_up(&[]) && gives_up(&[FIRST]));

@@ -26,7 +26,7 @@ fn plan(cluster: &Cluster, in_place: &InPlace) -> Plan {
     let cluster = cluster.clone().hibernated(false);
     let mut circumstances = Circumstances::default();
     circumstances.in_place.clone_from(in_place);
-    planner::plan_with(&cluster.desired, &cluster.observed, &circumstances, now())
+    planner::plan(&cluster.desired, &cluster.observed, &circumstances, now())
 }
 
 pub(crate) fn failure(plan: Plan) -> Option<String> {

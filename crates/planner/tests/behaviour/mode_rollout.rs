@@ -50,7 +50,7 @@ impl Edit {
             wanted_tls: Some(self.to.tls),
             wanted_storage: Some(self.to.storage.clone()),
         };
-        planner::plan_with(&desired, &observed, &circumstances, now())
+        planner::plan(&desired, &observed, &circumstances, now())
     }
 
     #[track_caller]

@@ -2,7 +2,7 @@
 //!
 //! A model checker visits every state that a cluster can reach in a few scenarios. Pods start and vanish, nodes become
 //! unreachable, the operator is killed between any two calls, a second operator acts for a moment, and every decision
-//! may rest on old observations. The decisions are those of [`planner::plan_with`] itself. Kubernetes, the kubelets and etcd
+//! may rest on old observations. The decisions are those of [`planner::plan`] itself. Kubernetes, the kubelets and etcd
 //! are simulated, etcd with the requests that it refuses. The rules hold in every state. From every state, a cluster
 //! without further faults becomes what the spec asks for. `liveness` checks the same with a member that never recovers.
 

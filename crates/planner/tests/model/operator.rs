@@ -200,7 +200,7 @@ impl World {
         let observed = view.observed(self, from, unanswered);
         let desired = view.desired();
         let circumstances = view.circumstances();
-        let plan = planner::plan_with(&desired, &observed, &circumstances, now());
+        let plan = planner::plan(&desired, &observed, &circumstances, now());
         self.check_decision(&view, &plan);
         self.check_removal(&view, &plan);
         self.keep_running(

@@ -213,7 +213,7 @@ impl<'a> Trial<'a> {
         let view = View::of(&self.world);
         let (from, observed, circumstances) = self.observe(&view);
         let desired = view.desired();
-        let mut plan = planner::plan_with(&desired, &observed, &circumstances, self.now);
+        let mut plan = planner::plan(&desired, &observed, &circumstances, self.now);
         let is_at_rest = plan.phase == Phase::Running && plan.step.is_none();
         if plan.phase == Phase::Running {
             self.healing.failed_joins.clear();

@@ -101,7 +101,7 @@ impl View {
     pub(crate) fn circumstances(&self) -> Circumstances {
         let mut all = Circumstances::default();
         all.in_place = self.in_place();
-        all.way = self.way();
+        all.preflight = self.preflight();
         all.modes = self.modes();
         let outage = Outage { since: long_ago(), running_since: None, is_replicated: false };
         all.healing.outages.extend(self.stuck.map(|number| (number, outage)));
@@ -117,15 +117,15 @@ impl View {
         if self.late { long_ago() } else { recently() }
     }
 
-    fn way(&self) -> Preflight {
-        let mut way = Preflight::default();
-        way.no_room_since = self.is_quota_full.then(|| self.since());
+    fn preflight(&self) -> Preflight {
+        let mut preflight = Preflight::default();
+        preflight.no_room_since = self.is_quota_full.then(|| self.since());
         let first = self.status.restore.as_ref().map_or(u32::MAX, |restore| restore.first);
         let mut new = self.volumes.range(first..);
         if self.late && new.any(|(_, volume)| volume.content == Content::Unbound) {
-            way.unbound = Some("its PVC is pending".into());
+            preflight.unbound = Some("its PVC is pending".into());
         }
-        way
+        preflight
     }
 
     fn in_place(&self) -> InPlace {

@@ -21,7 +21,7 @@ impl Input {
     pub(crate) fn plan(&self) -> Plan {
         let mut circumstances = Circumstances::default();
         circumstances.healing = self.healing.clone();
-        planner::plan_with(&self.desired, &self.observed, &circumstances, self.now)
+        planner::plan(&self.desired, &self.observed, &circumstances, self.now)
     }
 
     pub(crate) fn step(&self) -> Option<Step> {

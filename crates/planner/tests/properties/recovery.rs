@@ -376,7 +376,7 @@ fn a_message_that_asks_has_a_question_which_its_answer_ends(input: &Planned) -> 
     circumstances.healing = input.healing.clone();
     let (observed, now) = (&input.observed, input.now);
     let ask = |desired: &planner::Desired| {
-        let plan = planner::plan_with(desired, observed, &circumstances, now);
+        let plan = planner::plan(desired, observed, &circumstances, now);
         planner::internal::recovery_question(desired, observed, &circumstances, &plan, now)
     };
     let Some(asked) = ask(&input.desired) else {

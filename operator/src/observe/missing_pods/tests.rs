@@ -139,7 +139,7 @@ fn current(ip: &str, cluster_id: u64, id: Option<MemberId>) -> ClusterState {
         copied: None,
         chosen: None,
         restore_request: None,
-        way: planner::Preflight::default(),
+        preflight: planner::Preflight::default(),
         healing: planner::internal::Healing::default(),
         replication: BTreeMap::new(),
         move_limits: crate::resources::placement::NodeLimits::default(),
@@ -287,7 +287,12 @@ async fn the_node_of_a_member_with_a_volume_is_not_probed() {
 fn the_last_address_of_a_member_stays_in_the_status() {
     let address = |current: &ClusterState| {
         let validated = spec::validate(&current.cluster);
-        let plan = planner::plan(&validated.desired, &current.observed, clock::now());
+        let plan = planner::plan(
+            &validated.desired,
+            &current.observed,
+            &planner::Circumstances::default(),
+            clock::now(),
+        );
         let status = status::status(&validated, current, &plan, false, clock::now());
         status.member_statuses[0].address.clone()
     };

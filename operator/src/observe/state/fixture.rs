@@ -32,7 +32,7 @@ pub fn state(spec: &Value, status: &Value) -> ClusterState {
         observed: Observed { record, ..Observed::default() },
         chosen: None,
         restore_request: None,
-        way: planner::Preflight::default(),
+        preflight: planner::Preflight::default(),
         healing: planner::internal::Healing::default(),
         replication: BTreeMap::new(),
         move_limits: crate::resources::placement::NodeLimits::default(),

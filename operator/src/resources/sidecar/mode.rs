@@ -66,7 +66,7 @@ impl IncludedSecret {
     pub fn all(cluster: &str, spec: &ClusterSpec, backup: &ValidatedBackup) -> Vec<Self> {
         let is_wanted = backup.policy.encryption.as_ref().is_some_and(|it| it.include_secrets);
         let one = |it: SavedSecret| {
-            Some(Self { name: it.name_in(cluster, spec)?, entries: it.entries_in(spec) })
+            Some(Self { name: it.name(cluster, spec)?, entries: it.entries(spec) })
         };
         SavedSecret::ALL.into_iter().filter(|_| is_wanted).filter_map(one).collect()
     }

@@ -9,7 +9,7 @@ use planner::internal::{Exception, Outage, Prospect, prospects};
 use planner::{
     Archive, Circumstances, ImageChange, MaintenanceTask, Member, MemberPod, MemberRevision,
     Members, Membership, NodeState, OldMembers, OrderState, Phase, PodRole, PodState,
-    RecordedMember, Rollout, RunningTask, plan_with,
+    RecordedMember, Rollout, RunningTask, plan,
 };
 use serde_json::{from_value, json};
 
@@ -109,7 +109,7 @@ impl Reconciled {
             .outages
             .insert(SICK, Outage { since: at(0), running_since: None, is_replicated });
         let (desired, observed) = (&self.cluster.desired, &self.current.observed);
-        self.plan = plan_with(desired, observed, &all, at(minute));
+        self.plan = plan(desired, observed, &all, at(minute));
         self.prospects = prospects(desired, observed, &all, at(minute));
         self
     }

@@ -1,6 +1,6 @@
 //! What a spec is compared with.
 
-use crate::resources::spec::ClusterSpec;
+use crate::resources::cluster::ClusterSpec;
 use crate::sidecar_protocol::attachments::SavedSecret;
 use crate::sidecar_protocol::backups::StoredBackup;
 use crate::sidecar_protocol::client_settings::ClientSettings;

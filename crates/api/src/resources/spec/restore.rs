@@ -83,6 +83,14 @@ pub struct RestorePolicy {
     pub if_no_backup: Option<IfNoBackup>,
 }
 
+impl RestorePolicy {
+    /// Without `ifNoBackup`, so that two policies are equal if they ask for the same data.
+    #[must_use]
+    pub fn without_fallback(self) -> Self {
+        Self { if_no_backup: None, ..self }
+    }
+}
+
 /// What a new cluster does if its stores hold nothing under its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]

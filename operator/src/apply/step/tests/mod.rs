@@ -72,7 +72,7 @@ pub(crate) fn current() -> ClusterState {
         copied: None,
         chosen: None,
         restore_request: None,
-        way: planner::Preflight::default(),
+        preflight: planner::Preflight::default(),
         healing: planner::internal::Healing::default(),
         replication: BTreeMap::new(),
         move_limits: crate::resources::placement::NodeLimits::default(),

@@ -9,7 +9,7 @@ const SAMPLES: [&str; 2] = ["backup-sidecar/tests/golden/", "tests/fuzz/seeds/"]
 #[test]
 fn text_has_lf_and_samples_are_never_converted() {
     let mut git = Command::new("git");
-    git.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."));
+    git.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
     // The checkout may belong to another user.
     let output = git.args(["-c", "safe.directory=*", "ls-files", "--eol"]).output().unwrap();
     let listing = String::from_utf8(output.stdout).unwrap();
