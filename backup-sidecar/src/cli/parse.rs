@@ -11,7 +11,7 @@ const HELP: &str = include_str!("../help.txt");
 /// Like `Parser::parse`, but an empty variable counts as unset: templates and env files leave them so.
 pub(crate) fn parse() -> Args {
     let define = || with_lenient_variables(Args::command());
-    help::internal::parse_with_tips(define, HELP, std::env::args_os(), etcdctl::instead_of)
+    help::parse_with_tips(define, HELP, std::env::args_os(), etcdctl::instead_of)
 }
 
 fn with_lenient_variables(command: Command) -> Command {

@@ -82,10 +82,10 @@ pub mod sidecar {
 /// `Cluster`, `ClusterSpec`, `ClusterStatus`, `RestorePolicy` and `TlsPolicy` lack the newer fields here. Use those in
 /// [`crate::cluster`] and [`crate::current`].
 pub mod v1beta1 {
-    pub use crate::resources::cluster::ClusterSpec;
     pub use crate::resources::backup::{BackupPhase, BackupSpec, BackupStatus, DeletionPolicy};
     #[cfg(feature = "crd")]
     pub use crate::resources::cluster::Cluster;
+    pub use crate::resources::cluster::ClusterSpec;
     pub use crate::resources::etcd_restore::{
         EtcdRestorePhase, EtcdRestoreSpec, EtcdRestoreStatus, InPlaceRestoreStatus, SelectedData,
     };

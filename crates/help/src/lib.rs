@@ -18,9 +18,4 @@ mod layout;
 mod parse;
 
 pub use check::faults;
-pub use parse::parse;
-
-/// What only the crates of this workspace use. It may change in any release.
-pub mod internal {
-    pub use crate::parse::parse_with_tips;
-}
+pub use parse::{parse, parse_with_tips};

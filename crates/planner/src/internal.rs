@@ -4,7 +4,6 @@ pub use crate::members::deadline::{Exception, MOST_FAILED_JOINS, Prospect, REPLA
 pub use crate::members::descriptions::list;
 pub use crate::members::revisions::MAX_LAG;
 pub use crate::recovering::recovery::recovery_needs_approval;
-pub use crate::recovering::recovery::recovery_question;
 pub use crate::running::outlook::prospects;
 pub use crate::running::rollout::{refusal_needs_user, rollout_needs_user};
 pub use crate::values::commands::{etcdctl_command, status_command};

@@ -140,7 +140,7 @@ pub async fn decide(
                 format!("{}: run {}", asked.problem, question::command(&current.cluster));
             Some(asked)
         }
-        None => question_of(&plan, &cluster, &current, history.start.question.take()),
+        None => question_of(&plan, &cluster, history.start.question.take()),
     };
     Ok(Some(Decision {
         current,
@@ -165,7 +165,6 @@ fn awaits_archive(plan: &Plan) -> bool {
 fn question_of(
     plan: &Plan,
     cluster: &ValidatedCluster,
-    current: &ClusterState,
     of_start: Option<Question>,
 ) -> Option<Question> {
     if matches!(plan.phase, Phase::Creating | Phase::Failed) {
@@ -175,11 +174,7 @@ fn question_of(
         }
         return Some(asked);
     }
-    let circumstances = circumstances(cluster, current, now());
-    let (desired, observed) = (&cluster.desired, &current.observed);
-    let asked =
-        planner::internal::recovery_question(desired, observed, &circumstances, plan, now())?;
-    Some(questions::of_recovery(asked, plan.phase))
+    Some(questions::of_recovery(plan.question.clone()?, plan.phase))
 }
 
 /// The spec as far as it can be followed now, and what is wrong with it.

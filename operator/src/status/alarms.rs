@@ -195,6 +195,7 @@ pub(crate) mod tests {
             message,
             step: None,
             image_to_pull: None,
+            question: None,
             requeue: Requeue::AtRest,
         };
         let now = "2026-11-24T03:00:09Z".parse().unwrap();
@@ -227,6 +228,7 @@ pub(crate) mod tests {
                     message: String::new(),
                     step: None,
                     image_to_pull: None,
+                    question: None,
                     requeue: Requeue::AtRest,
                 };
                 let all = events::events(&name, &Record::default(), before, after, &plan, None);

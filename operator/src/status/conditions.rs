@@ -377,6 +377,7 @@ mod tests {
             message: "said".into(),
             step: None,
             image_to_pull: None,
+            question: None,
             requeue: Requeue::AtRest,
         };
         let now = "2026-11-24T03:00:09Z".parse().unwrap();

@@ -57,6 +57,7 @@ mod tests {
                 message: String::new(),
                 step: None,
                 image_to_pull: None,
+                question: None,
                 requeue: Requeue::Soon,
             };
             assert_eq!(with_ending_quorum(plan, &current).phase, expected, "{pods:?}");

@@ -239,6 +239,7 @@ mod tests {
             message,
             step,
             image_to_pull: None,
+            question: None,
             requeue: Requeue::Soon,
         }
     }

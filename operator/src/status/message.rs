@@ -72,7 +72,14 @@ mod tests {
 
     fn plan(phase: Phase) -> Plan {
         let requeue = if phase == Phase::Running { Requeue::AtRest } else { Requeue::Soon };
-        Plan { phase, message: "planned".into(), step: None, image_to_pull: None, requeue }
+        Plan {
+            phase,
+            message: "planned".into(),
+            step: None,
+            image_to_pull: None,
+            question: None,
+            requeue,
+        }
     }
 
     #[test]

@@ -117,6 +117,7 @@ mod tests {
             message: "a step".into(),
             step: Some(step),
             image_to_pull: None,
+            question: None,
             requeue: Requeue::Soon,
         };
         let between =

@@ -57,6 +57,7 @@ mod tests {
                 message,
                 step: None,
                 image_to_pull: None,
+                question: None,
                 requeue: recheck,
             };
             let plan = until_pods_are_ready(plan, &current);

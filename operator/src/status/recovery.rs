@@ -131,6 +131,7 @@ mod tests {
             message: "why".into(),
             step: None,
             image_to_pull: None,
+            question: None,
             requeue: Requeue::Soon,
         }
     }

@@ -59,6 +59,7 @@ mod tests {
             message: "as planned".into(),
             step: None,
             image_to_pull: None,
+            question: None,
             requeue: Requeue::Soon,
         };
         let cluster = ClusterName { namespace: "shop".into(), name: "orders".into() };

@@ -62,6 +62,7 @@ mod tests {
                 message: "waiting".into(),
                 step: None,
                 image_to_pull: None,
+                question: None,
                 requeue: Requeue::Later,
             };
             with_sidecar_cause(plan, &observed, &backups).message

@@ -28,8 +28,7 @@ pub(crate) struct Config {
     pub from: From,
     /// [`Target::or_earlier`] is set if the user accepts an inexact result.
     pub target: Target,
-    /// Whether a time in an archive without a change log means the last backup before it. Scripts that were written for
-    /// release eb27553c rely on that with `--to`.
+    /// Whether a time in an archive without a change log means the last backup before it. That is so with `--to`.
     pub accepts_last_backup: bool,
     /// Whether doubts about the selected data are refusals.
     pub is_strict: bool,

@@ -4,7 +4,7 @@ mod without_certificates;
 
 use jiff::Timestamp;
 
-use crate::recovering::{no_quorum, restore};
+use crate::recovering::{no_quorum, recovery, restore};
 use crate::running::serving;
 use crate::starting::{adoption, create};
 use crate::stopping::hibernation::{self, Purpose};
@@ -47,7 +47,11 @@ pub fn plan(
         plan.message.clone_from(message);
     }
     // `certificates` is set if some are unusable. `limit` then allows only the steps that are safe without them.
-    let Some(certificates) = &circumstances.certificates else { return plan };
+    let Some(certificates) = &circumstances.certificates else {
+        return recovery::with_question(inputs, plan);
+    };
+    // No recovery begins meanwhile, whatever is approved.
+    plan.question = None;
     // A recorded restore in place overrides `hibernated`: it is true until that restore is given up.
     let is_stopping = circumstances.in_place.desired(desired).hibernated;
     without_certificates::limit(plan, certificates, is_stopping, observed)

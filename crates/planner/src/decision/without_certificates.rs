@@ -115,7 +115,14 @@ mod tests {
         let phase = Phase::Healing;
         let requeue = Requeue::Soon;
         let message = "as planned".to_owned();
-        let plan = Plan { phase, message, step: Some(step.clone()), image_to_pull: None, requeue };
+        let plan = Plan {
+            phase,
+            message,
+            step: Some(step.clone()),
+            image_to_pull: None,
+            question: None,
+            requeue,
+        };
         let is_stopping = false;
         let plan = limit(plan, certificates, is_stopping, observed);
         (plan.step, plan.message)

@@ -18,7 +18,6 @@ use crate::members::quorum_loss::{NO_RESTORE, QuorumLoss};
 use crate::members::unmanaged::Approval;
 use crate::recovering::unusable_backups;
 use crate::values::backups::{Archive, BackupRef, RestoreSource};
-use crate::values::circumstances::Circumstances;
 use crate::values::desired::{Desired, QuorumLossPolicy};
 use crate::values::inputs::Inputs;
 use crate::values::observed::{MemberPod, Observed};
@@ -29,11 +28,6 @@ use crate::values::record::{Restore, RestoreCause, RestoreStage};
 /// Records a recovery, or says what it waits for. A recovery whose plan no longer works also starts over here. That is
 /// safe, because whatever it has deleted is in a backup.
 pub(crate) fn begin(inputs: Inputs<'_>, loss: &QuorumLoss) -> Plan {
-    begin_or_ask(inputs, loss).0
-}
-
-/// The plan of [`begin`], and the question if that plan waits for an answer.
-fn begin_or_ask(inputs: Inputs<'_>, loss: &QuorumLoss) -> (Plan, Option<RecoveryQuestion>) {
     let Inputs { desired, observed, .. } = inputs;
     let message = loss.message(desired);
     let wait =
@@ -41,16 +35,16 @@ fn begin_or_ask(inputs: Inputs<'_>, loss: &QuorumLoss) -> (Plan, Option<Recovery
     // `loss` is inferred from the status, the pods and the volumes. A quorum that answers overrules it, if it is
     // known to be this cluster's: another cluster's pod may have taken over a member's IP address.
     if observed.trusted_membership().is_ok() {
-        return (wait("but a quorum still answers, so nothing is done".into()), None);
+        return wait("but a quorum still answers, so nothing is done".into());
     }
     match &observed.archive {
         Archive::NoPolicy => {
             let question = unmanaged_question(inputs, loss).filter(|_| loss.survivors.is_empty());
-            return (without_policy(desired, loss), question);
+            return Plan { question, ..without_policy(desired, loss) };
         }
         Archive::Unknown(why) => {
             let when = "the recovery starts once the backup sidecar answers";
-            return (wait(format!("{when}, so check its pod if this lasts: {why}")), None);
+            return wait(format!("{when}, so check its pod if this lasts: {why}"));
         }
         Archive::Known { .. } => {}
     }
@@ -61,13 +55,14 @@ fn begin_or_ask(inputs: Inputs<'_>, loss: &QuorumLoss) -> (Plan, Option<Recovery
         None => !loss.unmanaged.are_left(),
     };
     if !can_begin {
-        return (wait(no_answer_message(inputs, loss)), unmanaged_question(inputs, loss));
+        let question = unmanaged_question(inputs, loss);
+        return Plan { question, ..wait(no_answer_message(inputs, loss)) };
     }
     let Some((stage, how)) = first_stage(desired, observed, loss) else {
-        return (without_backup(observed, &message), None);
+        return without_backup(observed, &message);
     };
     if let Some(why) = why_stage_must_wait(observed, &stage) {
-        return (wait(why), None);
+        return wait(why);
     }
     if let Some(why) = why_approval_is_needed(desired, loss) {
         let request = format!("the recovery needs your approval, because {why}");
@@ -81,36 +76,26 @@ fn begin_or_ask(inputs: Inputs<'_>, loss: &QuorumLoss) -> (Plan, Option<Recovery
             approval: given_up.join(","),
         };
         let plan = wait(format!("{request}: run {}", resolve_command(&desired.cluster)));
-        return (plan, Some(question));
+        return Plan { question: Some(question), ..plan };
     }
     let Some((step, first)) = record_recovery(observed, stage) else {
-        return (wait("all member numbers are used up".into()), None);
+        return wait("all member numbers are used up".into());
     };
     let first_member = desired.cluster.member(first);
     let message = format!("{message}; starting the recovery: {how}, as {first_member}");
-    (Plan::act(Phase::Recovering, step, message), None)
+    Plan::act(Phase::Recovering, step, message)
 }
 
-/// The question that `plan` waits on, if any. The other arguments must be those from which it was made. [`Plan`] is a
-/// released type, and so cannot carry the question itself.
-pub fn recovery_question(
-    desired: &Desired,
-    observed: &Observed,
-    circumstances: &Circumstances,
-    plan: &Plan,
-    now: Timestamp,
-) -> Option<RecoveryQuestion> {
-    // No recovery begins while certificates are unusable, whatever is approved.
-    if plan.step.is_some() || circumstances.certificates.is_some() {
-        return None;
-    }
-    let inputs = Inputs::new(desired, observed, circumstances, now);
+/// Adds the question about unmanaged members to the waits before and after [`begin`], which has its own questions.
+pub(crate) fn with_question(inputs: Inputs<'_>, plan: Plan) -> Plan {
+    let Inputs { desired, observed, .. } = inputs;
     let restore = observed.record.restore.as_ref();
     let first = restore.map_or(NO_RESTORE, |restore| restore.first);
     let loss = QuorumLoss::of(desired, observed, first);
-    match (plan.phase, restore.map(|restore| &restore.stage)) {
+    let question = match (plan.phase, restore.map(|restore| &restore.stage)) {
+        _ if plan.step.is_some() => None,
         // Only `begin` waits in this phase.
-        (Phase::QuorumLost, _) => begin_or_ask(inputs, &loss).1,
+        (Phase::QuorumLost, _) => return plan,
         (Phase::NoQuorum, _) if loss.knows_voters() => unmanaged_question(inputs, &loss),
         // The survivors are stored, and are deleted before the restored member is created.
         (Phase::Recovering, Some(RestoreStage::Restoring { .. }))
@@ -119,7 +104,8 @@ pub fn recovery_question(
             unmanaged_question(inputs, &loss)
         }
         _ => None,
-    }
+    };
+    Plan { question, ..plan }
 }
 
 /// Asks whether the unmanaged members that are left are lost. The answer also names the managed voters that are gone,

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::values::backups::BackupRef;
 use crate::values::databases::Alarm;
+use crate::values::question::RecoveryQuestion;
 use crate::values::record::{FailedTemplate, Hibernation, InPlaceRestore, Restore, RunningCluster};
 use crate::values::revision::{Image, Rollout};
 use crate::values::version::Version;
@@ -19,6 +20,8 @@ pub struct Plan {
     pub step: Option<Step>,
     /// The image that the next member of an upgrade gets. It is pulled on that member's node in advance.
     pub image_to_pull: Option<ImageToPull>,
+    /// What a person must decide before a recovery can go on.
+    pub question: Option<RecoveryQuestion>,
     /// When to reconcile again without an event.
     pub requeue: Requeue,
 }
@@ -26,7 +29,14 @@ pub struct Plan {
 impl Plan {
     /// Changes nothing.
     pub(crate) fn wait(phase: Phase, requeue: Requeue, message: impl Into<String>) -> Self {
-        Self { phase, message: message.into(), step: None, image_to_pull: None, requeue }
+        Self {
+            phase,
+            message: message.into(),
+            step: None,
+            image_to_pull: None,
+            question: None,
+            requeue,
+        }
     }
 
     /// Makes one change and reconciles again at once.
@@ -36,6 +46,7 @@ impl Plan {
             message: message.into(),
             step: Some(step),
             image_to_pull: None,
+            question: None,
             requeue: Requeue::Soon,
         }
     }

@@ -118,11 +118,9 @@ impl Cluster {
 
     /// The question that the plan waits on. Its message must name the command that shows it.
     pub(crate) fn question(&self) -> planner::internal::RecoveryQuestion {
-        let (plan, circumstances) = (self.plan(), self.circumstances());
+        let plan = self.plan();
         assert!(plan.message.contains("`kubectl etcd resolve orders -n prod`"), "{}", plan.message);
-        let (desired, observed) = (&self.desired, &self.observed);
-        planner::internal::recovery_question(desired, observed, &circumstances, &plan, now())
-            .unwrap()
+        plan.question.unwrap()
     }
 
     pub(crate) fn step(&self) -> Option<Step> {

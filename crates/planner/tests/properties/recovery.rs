@@ -375,10 +375,8 @@ fn a_message_that_asks_has_a_question_which_its_answer_ends(input: &Planned) -> 
     let mut circumstances = planner::Circumstances::default();
     circumstances.healing = input.healing.clone();
     let (observed, now) = (&input.observed, input.now);
-    let ask = |desired: &planner::Desired| {
-        let plan = planner::plan(desired, observed, &circumstances, now);
-        planner::internal::recovery_question(desired, observed, &circumstances, &plan, now)
-    };
+    let ask =
+        |desired: &planner::Desired| planner::plan(desired, observed, &circumstances, now).question;
     let Some(asked) = ask(&input.desired) else {
         let message = &input.plan().message;
         prop_assert!(!message.contains("kubectl etcd resolve"), "{}", message);

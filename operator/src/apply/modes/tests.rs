@@ -399,8 +399,14 @@ fn the_status_names_the_next_step_and_says_running_only_after_a_pass() {
     ] {
         let cluster = validated(&serving(&tls_spec(wanted), Some(recorded), &[]));
         let (message, requeue) = ("healthy".to_owned(), Requeue::AtRest);
-        let idle =
-            Plan { phase: Phase::Running, message, step: None, image_to_pull: None, requeue };
+        let idle = Plan {
+            phase: Phase::Running,
+            message,
+            step: None,
+            image_to_pull: None,
+            question: None,
+            requeue,
+        };
         let plan = with_plain_clients(idle, &cluster);
         assert_eq!(plan.phase, phase, "{wanted:?} with {recorded:?}");
         assert!(plan.message.ends_with(ending), "{}", plan.message);

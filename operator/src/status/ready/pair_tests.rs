@@ -164,7 +164,14 @@ impl Reconciled {
         let mut found = Self {
             cluster: validate(&current.cluster),
             current,
-            plan: Plan { phase, message: String::new(), step: None, image_to_pull: None, requeue },
+            plan: Plan {
+                phase,
+                message: String::new(),
+                step: None,
+                image_to_pull: None,
+                question: None,
+                requeue,
+            },
             prospects: Vec::new(),
             missing_service: None,
             copying_pods: Vec::new(),
