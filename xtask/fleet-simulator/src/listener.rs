@@ -83,8 +83,11 @@ fn config(secret: &Secret, protocol: &[u8]) -> Result<ServerConfig> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(CertificateDer::pem_slice_iter(&file("ca.crt")?.0).flatten());
     let chain = CertificateDer::pem_slice_iter(&file("tls.crt")?.0).flatten().collect();
-    let mut config = ServerConfig::builder()
-        .with_client_cert_verifier(WebPkiClientVerifier::builder(roots.into()).build()?)
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+    let clients = WebPkiClientVerifier::builder_with_provider(roots.into(), provider.clone());
+    let mut config = ServerConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()?
+        .with_client_cert_verifier(clients.build()?)
         .with_single_cert(chain, PrivateKeyDer::from_pem_slice(&file("tls.key")?.0)?)?;
     config.alpn_protocols = vec![protocol.to_vec()];
     Ok(config)

@@ -60,7 +60,11 @@ impl Proxies {
 }
 
 fn is_proxy_url(url: &str) -> bool {
-    Matcher::builder().all(url).build().intercept(&Uri::from_static("https://store")).is_some()
+    Matcher::builder()
+        .all(url)
+        .build_lossy()
+        .intercept(&Uri::from_static("https://store"))
+        .is_some()
 }
 
 impl Proxy {
@@ -102,7 +106,7 @@ mod tests {
     use super::*;
 
     fn proxy(url: &str, store: &'static str) -> Proxy {
-        let proxies = Proxies(Arc::new(Matcher::builder().all(url).build()));
+        let proxies = Proxies(Arc::new(Matcher::builder().all(url).build_lossy()));
         proxies.for_url(&Uri::from_static(store)).unwrap()
     }
 
