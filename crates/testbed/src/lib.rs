@@ -6,7 +6,6 @@
 //! member starts.
 
 #![allow(
-    missing_docs,
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::panic,

@@ -67,7 +67,6 @@ impl TokenKey {
             SignMethod::Hs256 => shared(hmac::HMAC_SHA256),
             SignMethod::Hs384 => shared(hmac::HMAC_SHA384),
             SignMethod::Hs512 => shared(hmac::HMAC_SHA512),
-            _ => None,
         }
     }
 

@@ -108,7 +108,6 @@ pub(super) async fn record(
                 }
             }
         }
-        _ => return Err(Failure::bad("this sidecar does not know that verdict")),
     }
     list_again();
     Ok(StatusCode::NO_CONTENT)
