@@ -16,7 +16,6 @@ mod arm64_image;
 mod bench;
 mod cluster;
 mod demo;
-mod first_release;
 mod fuzz;
 mod images;
 mod interrupt;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ::tests::command::{command, run};
 use ::tests::localkube::{Error, cache, workspace};
-use ::tests::previous_release::{BEFORE_MODES, COMMIT, folder_of};
+use ::tests::previous_release::{COMMIT, folder};
 use ::tests::progress::Progress;
 use anyhow::{Context, Result};
 
@@ -13,10 +13,6 @@ use crate::images::{self, PROGRAMS};
 use crate::test::tools;
 
 const LIMIT: Duration = Duration::from_hours(1);
-
-/// Earlier releases whose programs some tests need: the last ones without attachments, a lineage, members' modes and
-/// an ancestry.
-const OLDER: [&str; 4] = ["dfdbd306", "af83306d", BEFORE_MODES, "23fa460c"];
 
 /// The tests embed the paths of their source and programs, so they are built where they stay. Only what running them
 /// needs is kept. `programs` is a link to the folder in which they look for the programs.
@@ -42,53 +38,28 @@ const BUILD: &str = r#"
 
 /// The folder with the release's source and its compiled tests, once they are built.
 pub(crate) fn source() -> Result<PathBuf> {
-    source_of(COMMIT)
-}
-
-fn source_of(commit: &str) -> Result<PathBuf> {
-    Ok(cache::folder()?.join(format!("release-{commit}-source")))
+    Ok(cache::folder()?.join(format!("release-{COMMIT}-source")))
 }
 
 /// Builds the programs and the tests, unless they are in the cache.
 pub(crate) async fn build(progress: &Progress) -> Result<()> {
-    Box::pin(build_commit(COMMIT, progress)).await
-}
-
-/// Also builds the programs of [`OLDER`].
-pub(crate) async fn build_with_older(progress: &Progress) -> Result<()> {
-    for commit in OLDER {
-        Box::pin(build_commit(commit, progress)).await?;
-        // Its tests are never run, and a hosted runner has no room for them.
-        let source = source_of(commit)?;
-        if source.exists() {
-            std::fs::remove_dir_all(&source)
-                .with_context(|| format!("removing {}", source.display()))?;
-        }
-    }
-    build(progress).await
-}
-
-async fn build_commit(commit: &str, progress: &Progress) -> Result<()> {
-    let (source, nextest) = (source_of(commit)?, tools::nextest(progress).await?);
+    let (source, nextest) = (source()?, tools::nextest(progress).await?);
     let make = async |draft: PathBuf| {
         let mut shell = command("sh");
-        shell.current_dir(workspace()).args(["-ec", BUILD, "sh", commit]);
+        shell.current_dir(workspace()).args(["-ec", BUILD, "sh", COMMIT]);
         shell.args([source, draft, nextest]).args(PROGRAMS);
-        let name = format!("compile the programs and tests of release {commit}");
+        let name = format!("compile the programs and tests of release {COMMIT}");
         progress.step(&name, Duration::from_mins(10), run(&mut shell, LIMIT)).await?;
         Ok::<_, Error>(())
     };
-    let built = Box::pin(cache::folder_made_once(folder_of(commit)?, make)).await;
+    let built = Box::pin(cache::folder_made_once(folder()?, make)).await;
     built
         .map(drop)
-        .with_context(|| format!("building commit {commit}, which a shallow clone lacks"))
+        .with_context(|| format!("building commit {COMMIT}, which a shallow clone lacks"))
 }
 
-/// Packs each release that the scenarios deploy into an image whose tag is the commit. They also run the older programs.
+/// Packs the programs into an image whose tag is the commit.
 pub(crate) async fn pack(progress: &Progress) -> Result<()> {
-    build_with_older(progress).await?;
-    for commit in [BEFORE_MODES, COMMIT] {
-        images::pack(&folder_of(commit)?, commit, progress).await?;
-    }
-    Ok(())
+    build(progress).await?;
+    images::pack(&folder()?, COMMIT, progress).await.map(drop)
 }

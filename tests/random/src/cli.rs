@@ -6,7 +6,7 @@
 //! # Rules
 //!
 //! A command has *warned* only if its warning is about the result in question. The tester reads `warningCodes` from
-//! `--json`. For a command, a warning or a release without codes, it looks for the phrases in `warnings.rs`. It passes
+//! `--json`. For a command or a warning without codes, it looks for the phrases in `warnings.rs`. It passes
 //! `--allow-other-cluster` only if etcd was replaced and a refusal names that flag.
 //!
 //! | Rule | What must hold |

@@ -177,7 +177,7 @@ pub fn run_inside(binaries: Option<&Path>, folder: &Path) -> Result<()> {
         site.install().await?;
         let escrow = folder.join("escrow.txt");
         fs::write(&escrow, age("age-keygen", &[]).await?)?;
-        let mut world = World::new(&site, escrow, site.exporter().await?);
+        let mut world = World::new(&site, escrow, site.exporter()?);
         let ran = steps::run(&mut world, &points, &plan, &mut outcome.ran).await;
         outcome.violations.extend(world.violation.take());
         fs::write(folder.join("ledger.json"), serde_json::to_vec(&world.ledger)?)?;

@@ -47,7 +47,7 @@ pub(super) const CASES: [Case; 22] = [
                 "after-delete-pod",
                 "after-create-restored",
             ];
-            [kills(&[&SAVE, &FIRST, &JOIN], &STORE), other_release(&changes)].concat()
+            [kills(&[&SAVE, &FIRST, &JOIN], &STORE), operator_upgrades(&changes)].concat()
         },
         run: |env| Box::pin(steps::some_left(env, 3, 1)),
     },
@@ -70,8 +70,11 @@ pub(super) const CASES: [Case; 22] = [
         what: "a deleted cluster is restored by spec.restore, under its own name",
         expected: Duration::from_secs(70),
         kills: || {
-            let changes =
-                other_release(&["after-reader", "after-record-restoring", "after-create-restored"]);
+            let changes = operator_upgrades(&[
+                "after-reader",
+                "after-record-restoring",
+                "after-create-restored",
+            ]);
             [kills(&[&FIRST, &JOIN], &[]), of(Program::Operator, &READER), changes].concat()
         },
         run: |env| Box::pin(steps::by_name(env, false)),
@@ -80,14 +83,14 @@ pub(super) const CASES: [Case; 22] = [
         name: "deleted",
         what: "the same with the kill during the final backup of the deleted cluster",
         expected: Duration::from_secs(90),
-        kills: || [of(Program::Sidecar, &STORE), other_release(&["before-data"])].concat(),
+        kills: || [of(Program::Sidecar, &STORE), operator_upgrades(&["before-data"])].concat(),
         run: |env| Box::pin(steps::by_name(env, true)),
     },
     Case {
         name: "at-rest",
         what: "a cluster with TLS gets another operator, and no member is restarted",
         expected: Duration::from_mins(1),
-        kills: || other_release(&["after-report"]),
+        kills: || operator_upgrades(&["after-report"]),
         run: |env| Box::pin(steps::at_rest(env)),
     },
     Case {
@@ -148,7 +151,7 @@ pub(super) const CASES: [Case; 22] = [
         kills: || {
             let steps = before_and_after(&["renew-pod", "return-member", "give-up-pods"]);
             let all = std::iter::once(Kill::None).chain(steps);
-            let changes = other_release(&["after-renew-pod", "after-give-up-pods"]);
+            let changes = operator_upgrades(&["after-renew-pod", "after-give-up-pods"]);
             all.chain(of(Program::Operator, &["pod-gone"])).chain(changes).collect()
         },
         run: |env| Box::pin(steps::other_pods(env)),
@@ -324,17 +327,16 @@ fn with_a_member(steps: &[&str]) -> Vec<Kill> {
     points.flat_map(|point| [Kill::OldMember(point.clone()), Kill::NewMember(point)]).collect()
 }
 
-/// Changes of the operator from the first release and back to it, at each of these points.
-fn other_release(points: &[&str]) -> Vec<Kill> {
-    let points = points.iter().map(ToString::to_string);
-    points.flat_map(|it| [Kill::FromFirstRelease(it.clone()), Kill::ToFirstRelease(it)]).collect()
+/// Upgrades of the operator from the previous release, at each of these points.
+fn operator_upgrades(points: &[&str]) -> Vec<Kill> {
+    points.iter().map(|point| Kill::FromPreviousRelease((*point).to_owned())).collect()
 }
 
 /// The kills of an upgrade, which restores nothing.
 fn upgrade_kills() -> Vec<Kill> {
     let stages =
         ["after-try-image", "after-order-backup", "after-set-image", "before-finish-upgrade"];
-    [operator_kills(&UPGRADE), other_release(&stages)].concat()
+    [operator_kills(&UPGRADE), operator_upgrades(&stages)].concat()
 }
 
 /// The kills while a change log is written and restored.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use ::tests::localkube::{Node as Machine, workspace};
+use ::tests::previous_release;
 use ::tests::scenario::fault_points::{Answer, FaultPoints, Hit};
 use ::tests::scenario::namespaced_operator::{self, Images};
 use ::tests::scenario::{
@@ -14,7 +15,6 @@ use serde_json::{Value, json};
 use tokio::sync::SetOnce;
 
 use super::kill::Kill;
-use crate::first_release;
 use crate::images::TAG;
 
 /// A cluster and the number of its members at the end.
@@ -45,19 +45,17 @@ impl Environment<'_> {
             Kill::At(_, point) | Kill::OldMember(point) | Kill::NewMember(point) => {
                 (point.as_str(), Answer::Die)
             }
-            Kill::FromFirstRelease(point) | Kill::ToFirstRelease(point) => {
-                (point.as_str(), Answer::Wait)
-            }
+            Kill::FromPreviousRelease(point) => (point.as_str(), Answer::Wait),
             Kill::Node => (MID_RESTORE, Answer::Wait),
         };
         self.points.arm(point, answer);
         self.sandbox.say(&format!("from now on: {}", self.kill));
     }
 
-    /// Deploys today's operator or that of the first release, in the place of the one that runs.
-    pub(super) async fn deploy_operator(&self, is_first_release: bool) -> Result<()> {
-        let (release, images) = if is_first_release {
-            (first_release::folder()?, first_release::images())
+    /// Deploys today's operator or that of the previous release, in the place of the one that runs.
+    pub(super) async fn deploy_operator(&self, is_previous_release: bool) -> Result<()> {
+        let (release, images) = if is_previous_release {
+            (previous_release::folder()?, Images::tagged(previous_release::COMMIT))
         } else {
             (workspace(), Images::tagged(TAG))
         };
@@ -74,8 +72,7 @@ impl Environment<'_> {
             Kill::Node => self.restart_node(hit).await?,
             Kill::OldMember(_) => self.kill_member(OldEtcd::LABELS).await?,
             Kill::NewMember(_) => self.kill_member(MEMBERS).await?,
-            Kill::FromFirstRelease(_) => self.deploy_operator(false).await?,
-            Kill::ToFirstRelease(_) => self.deploy_operator(true).await?,
+            Kill::FromPreviousRelease(_) => self.deploy_operator(false).await?,
         }
         self.points.release();
         self.killed.set(()).context("a second kill")

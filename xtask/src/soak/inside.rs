@@ -60,12 +60,8 @@ async fn run_round(round: &Round, namespace: &str) -> Result<Verdict> {
             kill: &round.kill,
             killed: SetOnce::new(),
         };
-        env.deploy_operator(matches!(round.kill, Kill::FromFirstRelease(_))).await?;
+        env.deploy_operator(round.kill.needs_previous_release()).await?;
         verdict = Box::pin(run_case(round, &env)).await?;
-        // The first release leaves its finalizer when its namespace is deleted, so the namespace would stay.
-        if matches!(round.kill, Kill::ToFirstRelease(_)) {
-            env.deploy_operator(false).await?;
-        }
         Ok(())
     };
     Box::pin(Sandbox::run_without_operator(namespace, in_sandbox)).await?;

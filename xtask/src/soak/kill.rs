@@ -2,9 +2,8 @@
 
 use std::fmt::{self, Display};
 
+use ::tests::previous_release::COMMIT;
 use fault::Program;
-
-use crate::first_release::COMMIT;
 
 /// What is killed once during the round.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,15 +19,13 @@ pub(super) enum Kill {
     OldMember(String),
     /// The operator at this fault point, and a member of the Cluster.
     NewMember(String),
-    /// The operator of the first release, while a program waits at this fault point. Today's operator replaces it.
-    FromFirstRelease(String),
-    /// Today's operator, while a program waits at this fault point. The operator of the first release replaces it.
-    ToFirstRelease(String),
+    /// The operator of the previous release, while a program waits at this fault point. Today's operator replaces it.
+    FromPreviousRelease(String),
 }
 
 impl Kill {
-    pub(super) fn needs_first_release(&self) -> bool {
-        matches!(self, Self::FromFirstRelease(_) | Self::ToFirstRelease(_))
+    pub(super) fn needs_previous_release(&self) -> bool {
+        matches!(self, Self::FromPreviousRelease(_))
     }
 }
 
@@ -40,8 +37,7 @@ impl Display for Kill {
             Self::Node => f.write_str("node"),
             Self::OldMember(point) => write!(f, "old-member:{point}"),
             Self::NewMember(point) => write!(f, "new-member:{point}"),
-            Self::FromFirstRelease(point) => write!(f, "from-{COMMIT}:{point}"),
-            Self::ToFirstRelease(point) => write!(f, "to-{COMMIT}:{point}"),
+            Self::FromPreviousRelease(point) => write!(f, "from-{COMMIT}:{point}"),
         }
     }
 }

@@ -36,8 +36,8 @@ use round::Round;
 ///
 /// A round is named CASE/STORAGE/KILL: what happens, where the backups are (pv, s3), and what is killed once on
 /// the way: operator:POINT, sidecar:POINT, restore-init:POINT, node, or nobody. old-member:POINT and
-/// new-member:POINT kill the operator and a member. from-dbf227e:POINT replaces the operator of the first release
-/// by today's, and to-dbf227e:POINT goes back. In each round a cluster of its own is filled, written to and backed
+/// new-member:POINT kill the operator and a member. from-COMMIT:POINT upgrades the operator from the previous
+/// release. In each round a cluster of its own is filled, written to and backed
 /// up. Then it is lost, deleted or changed, and every key is compared with all that etcd says of it. `--list` shows
 /// all cases and rounds.
 ///

@@ -82,8 +82,8 @@ pub(super) async fn prepare(
     if !keep_images {
         images::make(Profile::Dev).await?;
     }
-    if rounds.iter().any(|round| round.kill.needs_first_release()) {
-        Box::pin(crate::first_release::pack(progress)).await?;
+    if rounds.iter().any(|round| round.kill.needs_previous_release()) {
+        Box::pin(crate::previous_release::pack(progress)).await?;
     }
     let nodes = LocalKube::attach().map_or(usize::from(MOST_NODES), |kube| kube.nodes().len());
     localkube::up(u8::try_from(nodes).unwrap_or(MOST_NODES), Etcd::All, progress).await?;

@@ -270,10 +270,5 @@ async fn restored(env: &Environment<'_>, cluster: &TestCluster, size: usize) -> 
     let status = cluster.ready_within(size, TIMEOUT).await?.status;
     let last = status.last_restore.context("the status has no restore")?;
     ensure!(last.cause == RestoreCause::Manual, "{last:?}");
-    if matches!(env.kill, Kill::ToFirstRelease(_)) {
-        // As docs/install.md says: the first release does not delete the restore server's Deployment.
-        let name = api::objects::restore_reader(&cluster.name);
-        env.sandbox.kubectl(&["delete", "deployment", "--ignore-not-found", &name], "").await?;
-    }
     restore_server_is_gone(env.sandbox, &cluster.name, TIMEOUT).await
 }

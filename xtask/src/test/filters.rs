@@ -15,8 +15,6 @@ pub(super) const ROBUSTNESS: &str =
 /// The planner's model.
 pub(super) const MODEL: &str = "binary_id(planner::model)";
 
-/// The tests that run the programs of the first release.
-pub(super) const WITH_FIRST_RELEASE: &str = "not package(tests) and test(/(^|::)released::/)";
 /// The tests with the emulator of Azure Blob Storage, which is slow to install and to run.
 pub(super) const WITH_AZURITE: &str = "package(archive) and test(/^azurite::/)";
 /// Tests outside Kubernetes that take minutes.
@@ -26,12 +24,12 @@ const REPETITIONS: &str = "test(/(^|::)with_all::/)";
 
 /// The ignored tests outside Kubernetes that CI leaves out. It runs all others, so none can be forgotten.
 pub(super) fn only_with_all() -> String {
-    format!("({WITH_FIRST_RELEASE}) or ({WITH_AZURITE}) or ({LONG}) or ({REPETITIONS})")
+    format!("({WITH_AZURITE}) or ({LONG}) or ({REPETITIONS})")
 }
 
 /// The tests outside Kubernetes that have no part of their own in `--all`.
 pub(super) fn without_own_part() -> String {
-    format!("{OUTSIDE_KUBERNETES} and not (({WITH_FIRST_RELEASE}) or ({WITH_AZURITE}))")
+    format!("{OUTSIDE_KUBERNETES} and not ({WITH_AZURITE})")
 }
 
 /// The quick tests that run after any change, because some read sources and docs all over the repository.

@@ -65,8 +65,6 @@ pub(super) enum Part {
     Model,
     /// Azure Blob Storage, with its emulator
     Azurite,
-    /// The programs of the first release and today's on one archive
-    FirstRelease,
     /// The previous release's own tests of its commands, against today's binaries
     Scripts,
     /// Compile the newest Kubernetes, every version of etcd, and etcd's robustness test
@@ -106,7 +104,6 @@ impl Part {
             Self::CargoTest => Vec::new(),
             Self::Model => vec![Need::Pip],
             Self::Programs => vec![Need::Go],
-            Self::FirstRelease => vec![Need::Go, Need::Pip],
             Self::Checks | Self::Azurite => vec![Need::Go, Need::Pip, Need::Node],
             Self::Servers | Self::Scripts => {
                 Need::ALL.into_iter().filter(|need| *need != Need::Kubernetes).collect()

@@ -15,7 +15,7 @@ use super::results::{self, Outcome, Results};
 use super::run::Run;
 use super::{checks, filters, install, kubernetes, runner, scripts};
 use crate::images::{self, Profile};
-use crate::{arm64_image, first_release, previous_release};
+use crate::{arm64_image, previous_release};
 
 /// With this variable, the properties try all their cases and not only CI's.
 const THOROUGH: &str = "THOROUGH_TESTS";
@@ -100,11 +100,6 @@ impl Parts<'_> {
                 stores::azurite(&self.run.progress).await?;
                 self.with_servers("tests with Azurite", filters::WITH_AZURITE).await
             }
-            Part::FirstRelease => {
-                first_release::build(&self.run.progress).await?;
-                Box::pin(previous_release::build_with_older(&self.run.progress)).await?;
-                self.with_servers("tests with the first release", filters::WITH_FIRST_RELEASE).await
-            }
             Part::Scripts => Box::pin(scripts::run(self.run)).await,
             Part::Programs => self.programs().await,
             Part::Image => Box::pin(self.images()).await,
@@ -131,8 +126,7 @@ impl Parts<'_> {
         install::programs(&self.run.machine, true, &self.run.progress).await?;
         self.programs().await?;
         command::run(command("go").args(["clean", "-cache", "-modcache"]), CLEAN_LIMIT).await?;
-        first_release::build(&self.run.progress).await?;
-        previous_release::build_with_older(&self.run.progress).await
+        previous_release::build(&self.run.progress).await
     }
 
     async fn cargo_test(&mut self) -> Result<()> {

@@ -50,8 +50,8 @@ pub(super) async fn run(run: &mut Run) -> Result<()> {
     let source = previous_release::source()?;
     npm::link("history-page", &source.join("backup-sidecar/ui"), &run.progress).await?;
     replace_programs(&source.join("programs"))?;
-    // The tests that run still older releases, or for minutes, have parts of their own.
-    let filter = format!("not ({})", filters::only_with_all());
+    // Its tests in a module `released` need binaries that are older still, and the others here take minutes.
+    let filter = format!("not (test(/(^|::)released::/) or {})", filters::only_with_all());
     let tests = Nextest::new(&source, &filter).await?.with_etcd().await?;
     let tests = tests.args(["--binaries-metadata=binaries.json", "--cargo-metadata=cargo.json"]);
     // Every test that needs etcd or a store is marked as ignored.

@@ -1,23 +1,13 @@
 //! Writes the same input in the different ways in which people and their tools do.
 
-use std::{path::Path, process::Command};
-
 use anyhow::Result;
 use serde_json::Value;
 
-use super::program::tool;
-
-/// Derived from the step, so that it uses no random number and a seed keeps its plan. The default is the plain form.
-#[derive(Clone, Copy, Default)]
+/// Derived from the step, so that it uses no random number and a seed keeps its plan.
+#[derive(Clone, Copy)]
 pub struct Spelling(pub usize);
 
 impl Spelling {
-    /// Releases up to af83306d read only the plain forms.
-    pub fn is_understood_by(binaries: &Path) -> Result<bool> {
-        let mut sidecar = Command::new(binaries.join("etcd-backup-sidecar"));
-        Ok(tool(sidecar.args(["serve", "--help"]))?.contains("YAML"))
-    }
-
     pub fn text(self, text: &str) -> Vec<u8> {
         let windows = format!("\u{FEFF}{text}").replace('\n', "\r\n");
         match self.0 % 3 {

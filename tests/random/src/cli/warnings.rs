@@ -59,7 +59,7 @@ impl Concern {
         }
     }
 
-    /// How it is worded, for the commands and releases that have no code for it.
+    /// How it is worded, for the commands that have no code for it.
     fn phrases(self) -> &'static [&'static str] {
         match self {
             Self::Inexact => &[

@@ -97,7 +97,6 @@ pub struct Follower {
 pub struct World {
     pub config: Config,
     binaries: PathBuf,
-    varies_spelling: bool,
     pub folder: PathBuf,
     pub clock: Clock,
     pub site: Site,
@@ -150,7 +149,6 @@ impl World {
         proxy.set_nonblocking(true)?;
         let mut world = Self {
             binaries: binaries.into(),
-            varies_spelling: Spelling::is_understood_by(binaries)?,
             folder: folder.into(),
             step_began: clock.now(),
             clock,
@@ -185,9 +183,6 @@ impl World {
     }
 
     pub fn spelling(&self) -> Spelling {
-        if !self.varies_spelling {
-            return Spelling::default();
-        }
         // The features vary it for programs that start at the same step in most plans.
         Spelling(self.step + self.config.features.len())
     }

@@ -84,11 +84,6 @@ impl World<'_> {
         self.objects.merge(CLUSTER, NAME, json!({"metadata": {"annotations": {key: value}}})).await
     }
 
-    /// Whether `--binaries` names a release from before these edits and `ifNoBackup`.
-    pub fn is_earlier_release(&self, view: &View) -> bool {
-        self.site.binaries.is_some() && view.status()["records"]["modes"].is_null()
-    }
-
     /// Waits until a pass has made its first new pod ready. Returns false if there is no pass, or it is held up.
     pub async fn await_midway(&mut self) -> Result<bool> {
         let start = Instant::now();
@@ -106,9 +101,6 @@ impl World<'_> {
     /// Sets a field or removes it, and judges the API server's answer.
     async fn edit(&mut self, field: &'static str, value: Value) -> Result<bool> {
         let before = self.look().await?;
-        if self.is_earlier_release(&before) {
-            return Ok(false);
-        }
         let mut spec = self.spec.clone();
         set(&mut spec, field, value);
         let tls = Tls::of_spec(&spec);

@@ -62,8 +62,7 @@ impl World<'_> {
         self.write(1).await?;
         let of_copy = !self.is_bucket(Store::First);
         let Some(view) = self.await_promise(of_copy).await? else { return Ok(false) };
-        let needs_approval =
-            Tls::of_spec(&self.spec) == Tls::Secure && self.reports_prospect().await?;
+        let needs_approval = Tls::of_spec(&self.spec) == Tls::Secure;
         let obstacle = match obstacle {
             Obstacle::LateSecrets if !self.has("/backup/encryption") => Obstacle::Nothing,
             Obstacle::UncommittedTls if !needs_approval => Obstacle::Nothing,
@@ -80,11 +79,9 @@ impl World<'_> {
             self.judge_credentials(&credentials).await?;
         }
         self.set_if_no_backup("Wait").await?;
-        if source.prospect != Prospect::Unsupported {
-            // Whatever the user had to choose also holds for later losses.
-            self.rivals = 0;
-            self.await_prospect().await?;
-        }
+        // Whatever the user had to choose also holds for later losses.
+        self.rivals = 0;
+        self.await_prospect().await?;
         Ok(true)
     }
 

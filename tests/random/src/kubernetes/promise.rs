@@ -8,7 +8,6 @@
 //! or a rehearsal yet. `rebuild.rs` runs the same command after a loss.
 
 use std::{
-    path::Path,
     process::Output,
     time::{Duration, Instant},
 };
@@ -112,9 +111,9 @@ impl World<'_> {
 
     /// Pastes the command into a shell, in the folder with the escrow key.
     pub async fn run_printed(&mut self, printed: &str, flags: &[&str]) -> Result<Output> {
-        let programs = self.exporter.as_deref().and_then(Path::parent);
+        let programs = self.exporter.parent();
         let mut shell = command("/bin/sh");
-        shell.env_clear().env("PATH", programs.context("there is no binary with export")?);
+        shell.env_clear().env("PATH", programs.context("the sidecar is in no folder")?);
         shell.current_dir(self.escrow.parent().context("the escrow key is in no folder")?);
         shell.envs(self.server().await.environment());
         shell.arg("-c").arg(format!("exec {printed} {}", flags.join(" ")));

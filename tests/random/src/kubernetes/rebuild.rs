@@ -21,7 +21,7 @@
 //! remains or the cluster is not healthy. With `--rebuild`, a seed that skips every loss fails. The tester does not
 //! interrupt the rebuild, change passwords or pass `--at`.
 
-use std::{collections::BTreeMap, path::Path, process::Output, time::Instant};
+use std::{collections::BTreeMap, process::Output, time::Instant};
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
@@ -48,8 +48,7 @@ const STOPPED: &str = "--allow-running-source";
 pub const LACKS_SECRET: &str = "warning: the backup has no";
 
 /// What the user has written down, besides the escrow key.
-struct Notes<'a> {
-    program: &'a Path,
+struct Notes {
     store: Store,
     key_ids: Vec<String>,
     /// The command that the status has printed with its promise. It takes the place of the fields above.
@@ -61,7 +60,7 @@ impl World<'_> {
     pub async fn lose_namespace(&mut self, preferred: Store, twist: Twist) -> Result<bool> {
         let mut stores = [preferred, Store::Copy, Store::First].into_iter();
         let store = stores.find(|&store| self.is_bucket(store));
-        let (Some(store), Some(program)) = (store, self.exporter.clone()) else { return Ok(false) };
+        let Some(store) = store else { return Ok(false) };
         let is_locked_out = self.has("/auth") && !self.has("/TLS") && !self.saves_secrets;
         if !self.has("/backup/encryption") || is_locked_out || !self.faults.is_empty() {
             return Ok(false);
@@ -74,7 +73,7 @@ impl World<'_> {
         let url = format!("s3://{}?", self.bucket_name(store));
         let printed = self.await_command().await?.filter(|it| it.contains(&url));
         let key_ids = self.look().await?.key_ids();
-        let notes = Notes { program: &program, store, key_ids, printed };
+        let notes = Notes { store, key_ids, printed };
         let credentials = self.objects.secret(client::CONNECTION).await?;
         if self.saves_secrets {
             self.await_saved_secrets(&notes).await?;
@@ -128,13 +127,13 @@ impl World<'_> {
         Ok(())
     }
 
-    async fn export(&mut self, notes: &Notes<'_>, flags: &[&str]) -> Result<Output> {
+    async fn export(&mut self, notes: &Notes, flags: &[&str]) -> Result<Output> {
         if let Some(printed) = &notes.printed {
             return self.run_printed(printed, flags).await;
         }
         let bucket = self.bucket_name(notes.store);
         let server = self.server().await;
-        let mut export = command(notes.program);
+        let mut export = command(&self.exporter);
         export.env_clear().envs(server.environment());
         export.args([
             "export",
@@ -146,7 +145,7 @@ impl World<'_> {
         export.args(notes.key_ids.iter().flat_map(|id| ["--key-id", id.as_str()]));
         export.arg("--with-store-credentials").args(flags);
         let output = within("export", TIMEOUT, export.output()).await?;
-        let output = output.with_context(|| format!("starting {}", notes.program.display()))?;
+        let output = output.with_context(|| format!("starting {}", self.exporter.display()))?;
         self.judge_output(&format!("export from {bucket}"), flags, output)
     }
 
@@ -161,7 +160,7 @@ impl World<'_> {
     }
 
     /// A new Secret may take minutes to reach a backup. Until then, `export --check` warns.
-    async fn await_saved_secrets(&mut self, notes: &Notes<'_>) -> Result<()> {
+    async fn await_saved_secrets(&mut self, notes: &Notes) -> Result<()> {
         let start = Instant::now();
         loop {
             let said = message(&self.export(notes, &["--check"]).await?);
@@ -176,7 +175,7 @@ impl World<'_> {
     }
 
     /// Only a change log shows that a cluster is running.
-    async fn judge_running_source(&mut self, notes: &Notes<'_>) -> Result<()> {
+    async fn judge_running_source(&mut self, notes: &Notes) -> Result<()> {
         if self.has("/backup/changeLog") && self.export(notes, &[]).await?.status.success() {
             return self.fail(Rule::LaterData, "export", "it has accepted a running cluster");
         }
@@ -203,11 +202,9 @@ impl World<'_> {
     }
 
     /// Applies the export, and compares the data with the revision that it has announced.
-    async fn rebuild(&mut self, notes: &Notes<'_>, flags: &[&str], may_ask: bool) -> Result<()> {
-        // Earlier releases print the command without this flag. The printed one must not get it twice.
-        let help = self.export(notes, &["--help"]).await?.stdout;
-        let strict = Some("--strict").filter(|it| String::from_utf8_lossy(&help).contains(it));
-        let strict = strict.filter(|_| notes.printed.is_none());
+    async fn rebuild(&mut self, notes: &Notes, flags: &[&str], may_ask: bool) -> Result<()> {
+        // The printed command has this flag already.
+        let strict = notes.printed.is_none().then_some("--strict");
         let flags = &[flags, strict.as_slice()].concat()[..];
         let mut output = self.export(notes, flags).await?;
         // The manual leaves the choice between several clusters of one name to the user.

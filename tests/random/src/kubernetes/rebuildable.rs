@@ -32,14 +32,12 @@ pub enum Prospect {
     /// Root's password is in no backup.
     LockedOut,
     Doubtful,
-    /// `--binaries` names a release without the condition.
-    Unsupported,
 }
 
 impl World<'_> {
     /// Adds `ifNoBackup` and the drawn options. Without a bucket, it then follows the advice to add one.
     pub async fn commit(&mut self) -> Result<bool> {
-        if !self.enable_rebuild().await? || !self.reports_prospect().await? {
+        if !self.enable_rebuild().await? {
             return Ok(false);
         }
         if self.features.contains(&Feature::NoVersion) {
@@ -61,8 +59,7 @@ impl World<'_> {
 
     /// Uses `StartEmpty`, the value with which a mistake costs the data. Returns false while a fault remains.
     pub async fn enable_rebuild(&mut self) -> Result<bool> {
-        let view = self.look().await?;
-        if !self.faults.is_empty() || self.is_earlier_release(&view) {
+        if !self.faults.is_empty() {
             return Ok(false);
         }
         // A restore that is under way still needs its `spec.restore`.
@@ -94,15 +91,8 @@ impl World<'_> {
         !risks(&self.spec).is_empty()
     }
 
-    pub async fn reports_prospect(&mut self) -> Result<bool> {
-        Ok(self.site.binaries.is_none() || !self.look().await?.condition(REBUILDABLE).is_null())
-    }
-
     /// Waits until the condition says what the manual makes of the spec.
     pub async fn await_prospect(&mut self) -> Result<Prospect> {
-        if !self.reports_prospect().await? {
-            return Ok(Prospect::Unsupported);
-        }
         let risks = risks(&self.spec);
         let (is_rehearsed, has_rivals) = (self.is_rehearsed(), self.rivals > 0);
         let is_from_git = self.has(IF_NO_BACKUP);

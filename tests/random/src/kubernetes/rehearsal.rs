@@ -32,10 +32,7 @@ use crate::rules::Rule;
 impl World<'_> {
     /// Is skipped while a fault remains, and without a bucket.
     pub async fn rehearse(&mut self) -> Result<bool> {
-        if !self.enable_rebuild().await?
-            || self.buckets().is_empty()
-            || !self.reports_prospect().await?
-        {
+        if !self.enable_rebuild().await? || self.buckets().is_empty() {
             return Ok(false);
         }
         self.rehearse_under_name().await

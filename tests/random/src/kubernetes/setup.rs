@@ -108,8 +108,7 @@ impl World<'_> {
         if let Some(copy) = spec["backup"].get_mut("copy") {
             copy["s3"] = self.bucket(Store::Copy).await?;
         }
-        let wants_secrets = has(Feature::SavedSecrets) || has(Feature::Production);
-        self.saves_secrets = wants_secrets && self.exporter.is_some();
+        self.saves_secrets = has(Feature::SavedSecrets) || has(Feature::Production);
         if let Some(field) = spec["backup"].get_mut("encryption") {
             *field = self.encryption()?;
         }

@@ -10,7 +10,6 @@ use kube::{
 };
 use serde_json::json;
 use tests::{
-    command::{command, run},
     localkube::{layout::PROVISIONER, workspace},
     scenario::{
         Poll, Sandbox, TIMEOUT,
@@ -48,14 +47,12 @@ impl Site<'_> {
         deployed.context("deploying the operator")
     }
 
-    /// The binary with the command `export`. None for a release without that command.
-    pub async fn exporter(&self) -> Result<Option<PathBuf>> {
-        let Some(folder) = self.binaries else {
-            return Ok(Some(std::env::current_exe()?.with_file_name(SIDECAR)));
-        };
-        let program = folder.join(SIDECAR);
-        let help = run(command(&program).arg("--help"), TIMEOUT).await?;
-        Ok(help.lines().any(|line| line.trim_start().starts_with("export ")).then_some(program))
+    /// The binary with the command `export`.
+    pub fn exporter(&self) -> Result<PathBuf> {
+        Ok(match self.binaries {
+            Some(folder) => folder.join(SIDECAR),
+            None => std::env::current_exe()?.with_file_name(SIDECAR),
+        })
     }
 
     /// Deletes the namespace without grace periods and finalizers. Creates it again, with only a new operator.

@@ -31,8 +31,8 @@ pub struct World<'a> {
     pub objects: Objects,
     /// The file with the escrow key.
     pub escrow: PathBuf,
-    /// The binary with the command `export`, if the tested release has it.
-    pub exporter: Option<PathBuf>,
+    /// The binary with the command `export`.
+    pub exporter: PathBuf,
     pub features: BTreeSet<Feature>,
     /// Whether encryption comes with `includeSecrets`.
     pub saves_secrets: bool,
@@ -148,7 +148,7 @@ impl Work {
 }
 
 impl<'a> World<'a> {
-    pub fn new(site: &'a Site<'a>, escrow: PathBuf, exporter: Option<PathBuf>) -> Self {
+    pub fn new(site: &'a Site<'a>, escrow: PathBuf, exporter: PathBuf) -> Self {
         let mut world = Self {
             sandbox: site.sandbox,
             site,

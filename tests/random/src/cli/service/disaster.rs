@@ -18,7 +18,6 @@ use crate::{
     cli::{
         etcd,
         program::{Call, Output},
-        warnings::Concern,
     },
     ledger::{Data, StateId},
     plan::Which,
@@ -86,7 +85,7 @@ impl World {
             (None, Some(mut client)) => {
                 let (_, data) = etcd::read(&mut client, 0).await?;
                 let is_foreign = self.ledger.find(|it| it.data == data).is_empty();
-                if is_foreign && (self.host.has_strict || !output.warns_of(Concern::OtherEtcd)) {
+                if is_foreign {
                     self.violate(
                         Rule::Exact,
                         "foreign",
@@ -153,7 +152,7 @@ impl World {
 
     /// The steps of the chart's `_restore.tpl` on a new machine. Only `--json` is added.
     async fn printed_restore(&mut self, to: &Cluster, left: Remains, tool: Tool) -> Result<Output> {
-        let run = Call::restore_init("run").flag_if(self.host.has_strict, "--strict");
+        let run = Call::restore_init("run").flag("--strict");
         let run = match (left, tool) {
             (Remains::Store(which), Tool::Fetch) => {
                 return self.fetch_into(to, self.printed_fetch(which, "latest")).await;

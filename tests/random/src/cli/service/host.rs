@@ -43,8 +43,6 @@ pub struct Host {
     pub stores: [PathBuf; 2],
     pub passes_copy: bool,
     pub is_encrypted: bool,
-    /// Earlier releases have no `--strict`, and print their restore without it.
-    pub has_strict: bool,
     pub password: Option<String>,
     /// Each content that an attached file has had, oldest first.
     pub attached: Vec<Attached>,
@@ -57,7 +55,7 @@ pub struct Attached {
 }
 
 impl Host {
-    pub async fn new(config: &Config, binaries: &Path, work: &Path) -> Result<Self> {
+    pub fn new(config: &Config, binaries: &Path, work: &Path) -> Result<Self> {
         let has = |feature| config.features.contains(&feature);
         let folder = work.join(FOLDER);
         let mut host = Self {
@@ -70,7 +68,6 @@ impl Host {
             folder,
             passes_copy: has(Feature::Copy),
             is_encrypted: has(Feature::Encryption) || has(Feature::Attachments),
-            has_strict: false,
             password: has(Feature::Passwords).then(|| etcd::PASSWORD.to_owned()),
             attached: Vec::new(),
         };
@@ -91,8 +88,6 @@ impl Host {
             host.attach(TOKEN, "first token".to_owned())?;
             host.attach_at_rest(0)?;
         }
-        let help = host.output(&Call::sidecar("fetch").flag("--help")).await?;
-        host.has_strict = help.stdout.contains("--strict");
         Ok(host)
     }
 

@@ -30,7 +30,7 @@ impl World {
     /// The start of each `fetch` in the chart's `_restore.tpl`.
     pub fn printed_fetch(&self, store: Which, at: impl Display) -> Call {
         let call = self.host.on_store("fetch", store).with("--namespace", "_").with("--at", at);
-        call.flag_if(self.host.has_strict, "--strict").flag("--json")
+        call.flag("--strict").flag("--json")
     }
 
     /// Completes a `fetch`, and restores its file for each member if it succeeds.

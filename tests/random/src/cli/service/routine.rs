@@ -74,7 +74,6 @@ impl World {
     pub fn launch(&mut self, binaries: &Path) -> Result<()> {
         let call = self.host.serve(&self.production.places[0]);
         self.service = Some(self.host.spawn(binaries, &call)?);
-        self.is_earlier_release = binaries != self.host.binaries || !self.host.has_strict;
         self.watch.backups_due += 1;
         self.watch.log_began = self.ledger.current();
         Ok(())

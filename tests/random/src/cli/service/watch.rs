@@ -40,9 +40,9 @@ pub fn is_proven(status: &Value) -> bool {
 }
 
 impl World {
-    /// After a fault, or with an earlier release, the tester cannot tell what the status must say next.
+    /// After a fault, the tester cannot tell what the status must say next.
     pub fn is_predictable(&self) -> bool {
-        !self.is_earlier_release && !self.watch.has_fault
+        !self.watch.has_fault
     }
 
     /// From now on, the status may report a problem, and one more backup may repair it.

@@ -42,8 +42,6 @@ pub struct World {
     folder: PathBuf,
     pub host: Host,
     pub service: Option<Child>,
-    /// Whether the service runs a release that has no `--accept-uid` or `--keys-kept-elsewhere`.
-    pub is_earlier_release: bool,
     /// The etcd whose data the user cares about. It has no members once all disks are lost.
     pub production: Cluster,
     /// An etcd that has appeared at the service's endpoint by accident.
@@ -65,7 +63,7 @@ pub struct World {
 
 impl World {
     pub async fn new(config: Config, binaries: &Path, folder: &Path) -> Result<Self> {
-        let host = Host::new(&config, binaries, folder).await?;
+        let host = Host::new(&config, binaries, folder)?;
         let size = if config.features.contains(&Feature::ThreeMembers) { 3 } else { 1 };
         let places = ["a", "b", "c"].into_iter().take(size).map(Place::new).collect();
         let mut production = Cluster::new(&config, places, folder.join("etcd"), etcd::FIRST_TOKEN)?;
@@ -76,7 +74,6 @@ impl World {
             folder: folder.into(),
             host,
             service: None,
-            is_earlier_release: false,
             production,
             stray: None,
             rehearsal: None,
