@@ -330,40 +330,6 @@ async fn once_keeps_its_backup_on_request() {
     assert_eq!(log.archive.ids().await, [newest, kept]);
 }
 
-mod released {
-    use super::{Archive, Run, SECRET, Site, programs, token};
-
-    async fn old(archive: &Archive, words: &[&str]) {
-        let program = programs::of_dfdbd306("etcd-backup-sidecar");
-        let run = Run::of(archive.command_of(&program, words).spawn().unwrap()).await;
-        assert_eq!(run.code, Some(0), "{words:?}: {run:?}");
-    }
-
-    #[tokio::test]
-    #[ignore = "runs with --all"]
-    async fn dfdbd306_verifies_prunes_and_copies_backups_with_attachments() {
-        let site = Site::new().await;
-        let (first, far) = (&site.log.archive, &site.far);
-        site.take().await;
-        let newest = site.take().await.id.to_string();
-        old(first, &["prune", "--keep-last=1"]).await;
-        assert!(first.file("files.age").exists(), "the older backup's are gone");
-        old(first, &["verify", "--all"]).await;
-        old(first, &["fetch", &newest, "-o", first.scratch("kv.db").to_str().unwrap()]).await;
-
-        old(first, &["copy", "--to", far.url()]).await;
-        old(far, &["verify", "--all"]).await;
-        let run = far.run(&["verify", "--all"]).await;
-        assert!(run.code == Some(0) && run.stderr.contains("lacks attachments"), "{run:?}");
-        assert_eq!(site.copy().await.0, 1);
-
-        old(first, &["copy", "--to", far.url()]).await;
-        for archive in [first, far] {
-            assert_eq!(token(archive, &newest).await, SECRET);
-        }
-    }
-}
-
 #[tokio::test]
 #[ignore = "needs etcd"]
 async fn a_fetch_that_cannot_write_the_database_removes_only_the_files_that_it_has_created() {

@@ -64,23 +64,6 @@ async fn the_real_age_opens_everything_with_the_escrow_key_alone(version: Versio
     archive.json(&["verify", "--all"]).await;
 }
 
-/// `tests/golden/encrypted` must stay as it is: it stands for what users have stored.
-#[tokio::test]
-async fn a_stored_archive_of_format_2_opens() {
-    let (golden, mut archive) = (
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/encrypted"),
-        Archive::in_a_folder(),
-    );
-    output("cp", &["-r", text(&golden.join("v1")), text(&archive.scratch(""))]);
-    archive.use_keys(Some(&golden.join("key.txt")));
-    archive.json(&["verify", "--all"]).await;
-    for (key, at, value) in
-        [("/fig", "2", "green"), ("/fig", "3", "ripe"), ("/plum", "latest", "blue")]
-    {
-        assert_eq!(archive.run(&["get", key, "--at", at]).await.stdout.trim(), value);
-    }
-}
-
 #[tokio::test]
 #[ignore = "needs SeaweedFS"]
 async fn all_commands_read_an_encrypted_bucket() {

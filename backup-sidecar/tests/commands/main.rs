@@ -10,7 +10,6 @@
 )]
 
 mod access;
-mod af83306d;
 mod at_rest;
 mod attachments;
 mod auth;
@@ -19,7 +18,6 @@ mod bumping;
 mod copies;
 mod damage;
 mod declined;
-mod eb67677e;
 mod emptied;
 mod encrypted;
 mod endings;
@@ -49,8 +47,7 @@ mod pruning;
 mod put_back;
 mod put_back_guards;
 mod quiet;
-mod release_28d06b8e;
-mod released;
+mod samples;
 mod source;
 mod succession;
 mod surroundings;

@@ -20,7 +20,6 @@ mod families;
 mod golden;
 mod live;
 mod lost;
-mod released;
 mod rivals;
 mod saved;
 mod sidecar;

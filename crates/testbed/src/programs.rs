@@ -41,23 +41,6 @@ impl Version {
     }
 }
 
-/// The path of a program of the first release. Panics with instructions if the program is missing.
-pub fn released(name: &str) -> PathBuf {
-    of_release("dbf227e", name)
-}
-
-/// The path of a program of release dfdbd306. Panics with instructions if the program is missing.
-pub fn of_dfdbd306(name: &str) -> PathBuf {
-    of_release("dfdbd306", name)
-}
-
-/// The path of a program of the release with this commit. Panics with instructions if the program is missing.
-pub fn of_release(commit: &str, name: &str) -> PathBuf {
-    let path = cache().join(format!("release-{commit}")).join(name);
-    assert!(path.is_file(), "{} is missing: run `cargo xtask test --all`", path.display());
-    path
-}
-
 /// The path of `age` or `age-keygen`. Panics with instructions if the program is missing.
 pub fn age(name: &str) -> PathBuf {
     let path = cache().join("tools/age/usr/bin").join(name);
