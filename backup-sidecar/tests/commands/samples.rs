@@ -7,6 +7,7 @@ mod table;
 use std::{
     collections::BTreeSet,
     fs,
+    ops::RangeInclusive,
     path::{Path, PathBuf},
 };
 
@@ -55,17 +56,13 @@ async fn list(archive: &Archive) -> Vec<Value> {
     serde_json::from_value(archive.json(&["list"]).await).unwrap()
 }
 
-fn pieces(archive: &Archive) -> usize {
-    let is_piece = |file: &&PathBuf| {
-        let path = file.to_str().unwrap();
-        path.contains("/log/") && path.contains(".gz")
-    };
-    archive.files().iter().filter(is_piece).count()
+fn has_log(archive: &Archive) -> bool {
+    archive.has_record("run")
 }
 
 /// `--change-log` fails if there is no log.
 async fn verify(archive: &Archive) {
-    let log = (pieces(archive) > 0).then_some("--change-log");
+    let log = has_log(archive).then_some("--change-log");
     archive.json(&[&["verify", "--all"], log.as_slice()].concat()).await;
 }
 
@@ -120,6 +117,16 @@ impl Sample {
         self.check_moment(archive, "latest", self.states().last().unwrap()).await
     }
 
+    /// Fetches each of these listed backups by its ID.
+    async fn check_backups(&self, archive: &Archive, listed: &[Value]) {
+        let states = self.states();
+        for backup in listed {
+            let (_, file) = fetch(archive, &[backup["id"].as_str().unwrap()]).await;
+            let (_, keys) = states.iter().find(|it| backup["revision"] == it.0).unwrap();
+            assert_eq!(self.held.of_file(&file), *keys, "{backup}");
+        }
+    }
+
     async fn check_whole(&self, archive: &Archive) {
         self.check_latest(archive).await;
         self.check_revisions(archive).await;
@@ -130,12 +137,7 @@ impl Sample {
         let archive = self.open();
         assert_eq!(backups(&archive).await, self.backups);
         self.check_whole(&archive).await;
-        let states = self.states();
-        for backup in list(&archive).await {
-            let (_, file) = fetch(&archive, &[backup["id"].as_str().unwrap()]).await;
-            let (_, keys) = states.iter().find(|it| backup["revision"] == it.0).unwrap();
-            assert_eq!(self.held.of_file(&file), *keys, "{backup}");
-        }
+        self.check_backups(&archive, &list(&archive).await).await;
     }
 
     /// Each part has its own copy of the sample, because reading a backup protects it from pruning.
@@ -165,7 +167,7 @@ impl Sample {
     /// Runs `follow` on an etcd that has the sample's latest data.
     async fn check_continuing(&self) {
         let (archive, folder) = (self.open(), tempfile::tempdir().unwrap());
-        let newest = list(&archive).await.remove(0);
+        let (listed, has_log) = (list(&archive).await, has_log(&archive));
         let etcd = start_again(&self.check_latest(&archive).await, &archive, folder.path()).await;
         let url = &etcd.place.client_url;
         let client = connect(url, TIMEOUTS).await;
@@ -173,31 +175,31 @@ impl Sample {
         for _ in 0..50 {
             client.delete(b"/missing").await.unwrap();
         }
-        let mut follow = archive.command(&["follow", "--cluster=kv", "--max-loss=200ms"]);
         let is_same_etcd =
-            newest["etcdClusterId"] == client.status().await.unwrap().cluster_id.to_string();
-        if is_same_etcd {
-            follow.args(["--uid", newest["clusterUid"].as_str().unwrap()]);
-        }
-        let stored_pieces = pieces(&archive);
-        let child = follow.args(["--endpoints", url]).spawn().unwrap();
-        // A new log begins with a backup, which may already have the first puts.
-        eventually("the log has a new piece", async || {
-            client.put(b"/pear", b"first").await.unwrap();
-            (pieces(&archive) > stored_pieces).then_some(())
-        })
-        .await;
-        let end = format!(" to {}\n", client.put(b"/pear", b"new").await.unwrap());
-        let has_put = async || archive.run(&["list"]).await.stdout.contains(&end).then_some(());
-        eventually("the log has the put", has_put).await;
+            listed[0]["etcdClusterId"] == client.status().await.unwrap().cluster_id.to_string();
+        let uid = if is_same_etcd { listed[0]["clusterUid"].as_str().unwrap() } else { "next" };
+        let follow =
+            ["follow", "--cluster=kv", "--max-loss=200ms", "--uid", uid, "--endpoints", url];
+        let child = archive.command(&follow).spawn().unwrap();
+        let put = async || client.put(b"/pear", b"new").await.unwrap();
+        let is_logged = async |revisions: RangeInclusive<i64>| {
+            let shown = archive.run(&["list"]).await.stdout;
+            revisions.into_iter().any(|it| shown.contains(&format!(" to {it}\n"))).then_some(())
+        };
+        // A new log is listed only once it has a change after its first backup.
+        let first = put().await;
+        eventually("the log is written", async || is_logged(first..=put().await).await).await;
+        let last = put().await;
+        eventually("the log has the last put", async || is_logged(last..=last).await).await;
         stop(child).await;
-        if is_same_etcd && stored_pieces > 0 {
-            assert_eq!(backups(&archive).await, self.backups, "the log needs no new backup");
-        }
 
         let now = self.held.of_etcdctl(&V.etcdctl(url, &["get", "", "--prefix", "-w", "json"]));
         self.check_moment(&archive, "latest", &now).await;
-        self.check_revisions(&archive).await;
+        if is_same_etcd && has_log {
+            assert_eq!(backups(&archive).await, self.backups, "the log needs no new backup");
+            self.check_revisions(&archive).await;
+        }
+        self.check_backups(&archive, &listed).await;
         verify(&archive).await;
     }
 }

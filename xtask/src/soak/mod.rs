@@ -34,12 +34,11 @@ use round::Round;
 
 /// Lose clusters in every way, with a kill at every step of the recovery: takes hours
 ///
-/// A round is named CASE/STORAGE/KILL: what happens, where the backups are (pv, s3), and what is killed once on
-/// the way: operator:POINT, sidecar:POINT, restore-init:POINT, node, or nobody. old-member:POINT and
-/// new-member:POINT kill the operator and a member. from-COMMIT:POINT upgrades the operator from the previous
-/// release. In each round a cluster of its own is filled, written to and backed
-/// up. Then it is lost, deleted or changed, and every key is compared with all that etcd says of it. `--list` shows
-/// all cases and rounds.
+/// A round is named CASE/STORAGE/KILL: what happens, where the backups are (pv, s3), and what is killed once on the
+/// way: operator:POINT, sidecar:POINT, restore-init:POINT, node, or nobody. old-member:POINT and new-member:POINT
+/// kill the operator and a member. from-COMMIT:POINT upgrades the operator from the previous release. In each round
+/// a cluster of its own is filled, written to and backed up. Then it is lost, deleted or changed, and every key is
+/// compared with all that etcd says of it. `--list` shows all cases and rounds.
 ///
 /// The programs are built with fault points. Each round has its own operator, so others can use this
 /// Kubernetes. Only rounds with `node` disturb them: they stop n3 for a while.

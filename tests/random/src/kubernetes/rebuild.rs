@@ -132,8 +132,8 @@ impl World<'_> {
             return self.run_printed(printed, flags).await;
         }
         let bucket = self.bucket_name(notes.store);
-        let server = self.server().await;
         let mut export = command(&self.exporter);
+        let server = self.server().await;
         export.env_clear().envs(server.environment());
         export.args([
             "export",

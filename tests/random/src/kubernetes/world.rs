@@ -200,7 +200,7 @@ impl<'a> World<'a> {
             step: self.step,
             // The two worlds must never write the same value.
             names: self.names + 1000,
-            ..World::new(site, self.escrow.clone(), None)
+            ..World::new(site, self.escrow.clone(), self.exporter.clone())
         }
     }
 
