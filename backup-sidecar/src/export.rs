@@ -265,10 +265,10 @@ fn how_to_reset_restore(restore: &Value, args: &ExportArgs) -> String {
     let patch = json!([{"op": "replace", "path": "/spec/restore", "value": restore}]);
     format!(
         "once the new cluster has its own backup, set spec.restore.ifNoBackup again: kubectl -n {} patch clusters.etcd/{} \
-         --type json -p '{}'",
+         --type json -p {}",
         args.namespace,
         args.cluster,
-        patch.to_string().replace('\'', r"'\''")
+        crate::shell::quoted(&patch.to_string())
     )
 }
 

@@ -1,10 +1,6 @@
 //! Builds commands that users can paste.
 
-/// One word for a POSIX shell.
+/// One word for a POSIX shell. Only a NUL cannot be quoted, and no argument, path or escaped key has one.
 pub(crate) fn quoted(word: &str) -> String {
-    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "/._-:".contains(letter);
-    if !word.is_empty() && word.chars().all(is_plain) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
+    shlex::try_quote(word).unwrap_or_default().into_owned()
 }

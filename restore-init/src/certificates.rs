@@ -14,7 +14,9 @@ pub(crate) fn config(authorities: &Path, chain: &Path, key: &Path) -> Result<Cli
     let failed =
         |file: &Path, error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
     let pem = |file: &Path| {
-        TextFile::read(file).map(TextFile::into_text_lossy).map_err(|error| failed(file, &error))
+        TextFile::read(file)
+            .and_then(TextFile::into_text_lossy)
+            .map_err(|error| failed(file, &error))
     };
     let read = |file: &Path| -> Result<Vec<CertificateDer<'static>>, String> {
         let found: Result<_, _> = CertificateDer::pem_slice_iter(pem(file)?.as_bytes()).collect();

@@ -266,7 +266,7 @@ mod tests {
         let store = "s3://b/p?endpoint=http://s3:9000&region=x";
         let undo = Undo::direct(store, &key, &scope, &prefixes("/registry"), &configs).unwrap();
         let expected = "etcd-backup-sidecar fetch --at 5 --strict -o etcd.db --cluster kv --namespace shop \
-                        --store 's3://b/p?endpoint=http://s3:9000&region=x' --key-file '/keys/it'\\''s.txt'";
+                        --store 's3://b/p?endpoint=http://s3:9000&region=x' --key-file \"/keys/it's.txt\"";
         assert_eq!(undo.restore("kv", at(5)), expected);
         let config = quoted(config.path().to_str().unwrap());
         let put_back = undo.put_back("kv", &Keys::One(b"/a".into()), at(5));

@@ -2,16 +2,21 @@
 
 use std::time::Duration;
 
-/// In seconds. A store that works again is noticed after five minutes at most.
-const LONGEST: u64 = 300;
+use backon::{BackoffBuilder, ExponentialBuilder};
 
-/// A second after the first failure, twice as long after each further one, five minutes at most. The upper half of
-/// the wait is random, so that sidecars whose store has failed do not all retry in the same second. `random` is from
-/// 0 to 1.
-pub(super) fn backoff(failures: u32, random: f64) -> Duration {
-    let doubled = 1_u64.checked_shl(failures.saturating_sub(1)).unwrap_or(LONGEST);
-    let most = Duration::from_secs(doubled.min(LONGEST));
-    most / 2 + (most / 2).mul_f64(random.clamp(0.0, 1.0))
+/// A store that works again is noticed after five minutes at most.
+const LONGEST: Duration = Duration::from_mins(5);
+
+/// Up to a second after the first failure, and twice as long after each further one. The upper half of the wait is
+/// random, so that sidecars whose store has failed do not all retry in the same second.
+pub(super) fn backoff(failures: u32) -> Duration {
+    let waits = ExponentialBuilder::new()
+        .with_min_delay(Duration::from_millis(500))
+        .with_max_delay(LONGEST / 2)
+        .with_jitter()
+        // The tenth wait is the longest.
+        .with_max_times(usize::try_from(failures).unwrap_or(usize::MAX).clamp(1, 10));
+    waits.build().last().unwrap_or(LONGEST)
 }
 
 #[cfg(test)]
@@ -20,11 +25,12 @@ mod tests {
 
     #[test]
     fn waits_double_up_to_five_minutes() {
-        let seconds = |failures| backoff(failures, 1.0).as_secs();
-        assert_eq!(
-            [1, 2, 3, 9, 10, 64, 65, u32::MAX].map(seconds),
-            [1, 2, 4, 256, 300, 300, 300, 300]
-        );
-        assert_eq!(backoff(3, 0.0), Duration::from_secs(2));
+        for (failures, seconds) in
+            [(0, 1), (1, 1), (2, 2), (3, 4), (9, 256), (10, 300), (u32::MAX, 300)]
+        {
+            let (wait, most) = (backoff(failures), Duration::from_secs(seconds));
+            assert!((most / 2..=most).contains(&wait), "{wait:?} after {failures}");
+        }
+        assert!((0..10).any(|_| backoff(10) != backoff(10)));
     }
 }

@@ -109,7 +109,7 @@ impl Scheduler {
     /// The store cannot be opened or listed. All callers that wait get the reason.
     fn store_failed(&mut self, problem: &BackupError) {
         self.store_failures = self.store_failures.saturating_add(1);
-        let next = Instant::now() + backoff(self.store_failures, fastrand::f64());
+        let next = Instant::now() + backoff(self.store_failures);
         self.attempt_failed(Work::List, problem);
         if self.listing.is_some() {
             // The earlier listing is used until the next one succeeds, but it no longer proves anything.

@@ -69,7 +69,7 @@ impl Scheduler {
             self.report_drop();
         }
         let wait = if has_failed {
-            backoff(self.failures.attempts(name), fastrand::f64())
+            backoff(self.failures.attempts(name))
         } else if name == Work::Write {
             NEVER
         } else if self.takes_backups() {

@@ -83,7 +83,7 @@ async fn read(folder: &Path) -> anyhow::Result<[Vec<u8>; 3]> {
         let unreadable =
             format!("cannot read {}, which the API needs; see --tls-dir", path.display());
         let pem = tokio::task::spawn_blocking(move || TextFile::read(path)).await?;
-        *file = pem.context(unreadable)?.into_text_lossy().into_bytes();
+        *file = pem.and_then(TextFile::into_text_lossy).context(unreadable)?.into_bytes();
     }
     Ok(files)
 }

@@ -1,7 +1,9 @@
 //! The files `credentials` and `config` of `~/.aws`.
 //!
-//! The AWS SDK silently ignores lines that it cannot read. This parser accepts common mistakes, reports the others, and
-//! gives the SDK a cleaned text.
+//! The AWS SDK parses the text that this module has cleaned, and not the files themselves. Its parser appends an
+//! indented line to the value above it, so an indented `endpoint_url` would be lost and backups would go to Amazon. It
+//! also keeps quotes, and refuses `NAME: VALUE` and indented profiles, all of which users have in their Secrets. The
+//! operator checks those Secrets with this module too, and does not contain the SDK.
 
 use std::fmt;
 
@@ -39,22 +41,13 @@ struct Setting {
     nested: Vec<String>,
 }
 
-/// The keys that sign requests.
-#[derive(Clone, PartialEq, Eq)]
-pub struct Keys {
-    /// The access key ID.
-    pub access_key_id: String,
-    /// The secret access key.
-    pub secret_access_key: String,
-    /// The session token of temporary keys.
-    pub session_token: Option<String>,
-}
-
 impl AwsFile {
     /// Parses the file. `name` is its name in error messages.
     pub fn read(name: &str, bytes: &[u8]) -> Result<Self, Unusable> {
         let mut file = Self { name: name.to_owned(), sections: Vec::new() };
-        for (index, line) in decode(bytes).lines().enumerate() {
+        let text =
+            decode(bytes).map_err(|why| Unusable(format!("{name} cannot be read: {why}")))?;
+        for (index, line) in text.lines().enumerate() {
             let text = without_comment(line).trim();
             if !text.is_empty() {
                 let place = format!("{name}, line {}", index.saturating_add(1));
@@ -124,17 +117,13 @@ impl AwsFile {
         of_section.flat_map(|one| &one.settings).rfind(|setting| setting.name == name)
     }
 
-    /// The keys of a section; `None` if it has none. Fails if only one half of the key is set.
-    pub fn keys(&self, section: &str) -> Result<Option<Keys>, Unusable> {
+    /// Fails if a section has only one half of a key, or an unusable one.
+    pub fn check_key_pair(&self, section: &str) -> Result<(), Unusable> {
         const NAMES: [&str; 2] = ["aws_access_key_id", "aws_secret_access_key"];
         let [id, secret] = NAMES.map(|name| self.get(section, name));
         match (id?, secret?) {
-            (None, None) => Ok(None),
-            (Some(id), Some(secret)) => Ok(Some(Keys {
-                access_key_id: id.to_owned(),
-                secret_access_key: secret.to_owned(),
-                session_token: self.get(section, "aws_session_token")?.map(str::to_owned),
-            })),
+            (None, None) => Ok(()),
+            (Some(_), Some(_)) => self.get(section, "aws_session_token").map(drop),
             (id, _) => {
                 let [there, missing] = if id.is_some() { NAMES } else { [NAMES[1], NAMES[0]] };
                 let place = self.setting(section, there).map_or(&self.name, |one| &one.place);
@@ -205,12 +194,6 @@ fn without_comment(line: &str) -> &str {
 impl fmt::Debug for AwsFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "AwsFile({}, {:?})", self.name, self.sections().collect::<Vec<_>>())
-    }
-}
-
-impl fmt::Debug for Keys {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Keys({})", self.access_key_id)
     }
 }
 

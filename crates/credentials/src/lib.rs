@@ -10,7 +10,7 @@ mod text_file;
 mod yaml;
 
 pub use error::Unusable;
-pub use file::{AwsFile, Keys};
+pub use file::AwsFile;
 pub use text::{argument, decode, line, word};
 pub use text_file::TextFile;
 pub use yaml::{YamlError, parse_yaml};

@@ -5,32 +5,17 @@ use crate::error::Unusable;
 /// The quotes that may surround a copied value, also those of word processors.
 const QUOTES: [(char, char); 4] = [('"', '"'), ('\'', '\''), ('“', '”'), ('‘', '’')];
 
-/// Decodes a file in UTF-8 or UTF-16, with or without a byte-order mark. Invalid bytes become U+FFFD: [`line`]
-/// refuses that character in a value, and in a comment it does no harm. A CR that ends a line by itself becomes LF.
-pub fn decode(bytes: &[u8]) -> String {
-    let text = characters(bytes);
-    let with_line_feeds = |line: &str| {
-        let content = line.strip_suffix('\n').map_or(line, |it| it.trim_end_matches('\r'));
-        line.replacen('\r', "\n", content.matches('\r').count())
-    };
-    text.split_inclusive('\n').map(with_line_feeds).collect()
-}
-
-fn characters(bytes: &[u8]) -> String {
-    let wide = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let pairs = bytes.chunks(2).map(|pair| match *pair {
-            [first, second] => unit([first, second]),
-            _ => u16::from(b'?'),
-        });
-        char::decode_utf16(pairs).map(|one| one.unwrap_or(char::REPLACEMENT_CHARACTER)).collect()
-    };
-    match bytes {
-        [0xFF, 0xFE, rest @ ..] => wide(rest, u16::from_le_bytes),
-        [0xFE, 0xFF, rest @ ..] => wide(rest, u16::from_be_bytes),
-        [first, 0, ..] if *first != 0 => wide(bytes, u16::from_le_bytes),
-        [0, second, ..] if *second != 0 => wide(bytes, u16::from_be_bytes),
-        _ => String::from_utf8_lossy(bytes).trim_start_matches('\u{FEFF}').to_owned(),
+/// Decodes a file in UTF-8, or in UTF-16 with a byte order mark. Every line ends with LF. Invalid bytes become U+FFFD:
+/// [`line`] refuses that character in a value, and in a comment it does no harm.
+pub fn decode(bytes: &[u8]) -> Result<String, Unusable> {
+    // NUL is valid UTF-8, so the parser of the text would report a misleading cause.
+    if bytes.iter().take(2).any(|byte| *byte == 0) {
+        let problem = "it is binary, or UTF-16 without a byte order mark";
+        return Err(Unusable(format!("{problem}; save it as UTF-8")));
     }
+    let (text, ..) = encoding_rs::UTF_8.decode(bytes);
+    // Few parsers end a line at a lone CR, so a comment in the first line would hide the whole file.
+    Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
 }
 
 /// A value of one line, without the line end, spaces and quotes around it. `name` is the variable, or the
@@ -117,17 +102,19 @@ mod tests {
             [b"\xEF\xBB\xBF", text.as_bytes()].concat(),
             wide(&[0xFF, 0xFE], u16::to_le_bytes),
             wide(&[0xFE, 0xFF], u16::to_be_bytes),
-            wide(&[], u16::to_le_bytes),
-            wide(&[], u16::to_be_bytes),
         ] {
-            assert_eq!(decode(&bytes), text);
+            assert_eq!(decode(&bytes).unwrap(), "[default]\nü = 1");
         }
-        assert_eq!(decode(b"# \xFCber"), "# \u{FFFD}ber");
-        assert_eq!(decode(b""), "");
+        for bytes in [wide(&[], u16::to_le_bytes), wide(&[], u16::to_be_bytes)] {
+            let refused = decode(&bytes).unwrap_err().to_string();
+            assert!(refused.contains("UTF-16 without a byte order mark"), "{refused}");
+        }
+        assert_eq!(decode(b"# \xFCber").unwrap(), "# \u{FFFD}ber");
+        assert_eq!(decode(b"").unwrap(), "");
     }
 
     #[test]
     fn a_carriage_return_alone_ends_a_line() {
-        assert_eq!(decode(b"# a\rb\r\rc\r\nd\r\r\ne\r"), "# a\nb\n\nc\r\nd\r\r\ne\n");
+        assert_eq!(decode(b"# a\rb\r\rc\r\nd\r").unwrap(), "# a\nb\n\nc\nd\n");
     }
 }

@@ -33,10 +33,11 @@ impl TextFile {
         Ok(Self(bytes))
     }
 
-    /// Decodes UTF-8 or UTF-16, with or without a byte order mark. Fails on invalid bytes.
+    /// Decodes UTF-8, or UTF-16 with a byte order mark. Fails on invalid bytes.
     pub fn into_text(self) -> io::Result<String> {
-        let text = decode(&self.0);
-        if text.contains(char::REPLACEMENT_CHARACTER) && str::from_utf8(&self.0).is_err() {
+        let is_utf8 = str::from_utf8(&self.0).is_ok();
+        let text = self.into_text_lossy()?;
+        if text.contains(char::REPLACEMENT_CHARACTER) && !is_utf8 {
             let problem = "it is neither UTF-8 nor UTF-16; save it as UTF-8";
             return Err(io::Error::new(ErrorKind::InvalidData, problem));
         }
@@ -44,8 +45,8 @@ impl TextFile {
     }
 
     /// Replaces invalid bytes with U+FFFD. For formats such as PEM, which can have that character only in comments.
-    pub fn into_text_lossy(self) -> String {
-        decode(&self.0)
+    pub fn into_text_lossy(self) -> io::Result<String> {
+        decode(&self.0).map_err(|error| io::Error::new(ErrorKind::InvalidData, error))
     }
 
     /// The unchanged bytes, for a password or for a parser that calls [`decode`] itself.
@@ -72,6 +73,6 @@ mod tests {
         assert_eq!(file(b"\xFF\xFE\xFC\0").into_text().unwrap(), "ü");
         assert_eq!(file("\u{FFFD}".as_bytes()).into_text().unwrap(), "\u{FFFD}");
         assert_eq!(file(b"\xFC").into_text().unwrap_err().kind(), ErrorKind::InvalidData);
-        assert_eq!(file(b"\xFC").into_text_lossy(), "\u{FFFD}");
+        assert_eq!(file(b"\xFC").into_text_lossy().unwrap(), "\u{FFFD}");
     }
 }

@@ -86,7 +86,9 @@ impl Keys {
         if bytes.len() > MAX_FILE_SIZE {
             return Err(bad("is larger than 64 KiB; use a file that `age-keygen` wrote"));
         }
-        let (text, mut keys) = (credentials::decode(bytes), Vec::<Key>::new());
+        let text =
+            credentials::decode(bytes).map_err(|why| bad(&format!("cannot be read: {why}")))?;
+        let mut keys = Vec::<Key>::new();
         for (line, number) in text.lines().map(str::trim).zip(1..) {
             if line.is_empty() || line.starts_with('#') {
                 continue;

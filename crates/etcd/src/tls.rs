@@ -132,9 +132,14 @@ impl TlsError {
 impl Pem {
     fn read(path: &Path) -> Result<Self, TlsError> {
         let what = path.display().to_string();
-        match TextFile::read(path) {
-            Ok(file) => Ok(Self { what, text: file.into_text_lossy().into_bytes() }),
-            Err(error) if error.kind() == io::ErrorKind::FileTooLarge => {
+        match TextFile::read(path).and_then(TextFile::into_text_lossy) {
+            Ok(text) => Ok(Self { what, text: text.into_bytes() }),
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    io::ErrorKind::FileTooLarge | io::ErrorKind::InvalidData
+                ) =>
+            {
                 Err(TlsError::Damaged { what, detail: error.to_string() })
             }
             Err(source) => Err(TlsError::Read { what, source }),

@@ -54,19 +54,14 @@ fn example_faults(binary: &Command, page: &Page) -> Vec<String> {
         return vec!["no example".to_owned()];
     }
     let fault = |example: &str| {
-        let words = once(binary.get_name()).chain(shell_words(example));
+        let Some(words) = shlex::split(example) else {
+            return Some(format!("`{example}` has an unclosed quote"));
+        };
+        let words = once(binary.get_name().to_owned()).chain(words);
         let error = binary.clone().try_get_matches_from(words).err()?;
         Some(format!("`{example}` does not parse: {error}"))
     };
     examples.into_iter().filter_map(fault).collect()
-}
-
-/// Examples use only single quotes, around whole words.
-fn shell_words(line: &str) -> impl Iterator<Item = &str> {
-    let parts = line.split('\'').zip([false, true].into_iter().cycle());
-    parts.flat_map(
-        |(part, is_quoted)| if is_quoted { vec![part] } else { part.split_whitespace().collect() },
-    )
 }
 
 #[cfg(test)]

@@ -246,15 +246,6 @@ fn written(kubeconfig: Option<&Path>, context: Option<&str>, namespace: Option<&
     let flags = [("--kubeconfig", file.as_deref()), ("--context", context), ("-n", namespace)];
     flags
         .iter()
-        .filter_map(|(flag, value)| Some(format!(" {flag} {}", quoted((*value)?))))
+        .filter_map(|(flag, value)| Some(format!(" {flag} {}", shlex::try_quote((*value)?).ok()?)))
         .collect()
-}
-
-/// A word for a POSIX shell.
-fn quoted(word: &str) -> String {
-    let is_plain = |it: char| it.is_ascii_alphanumeric() || "-_./:@".contains(it);
-    if !word.is_empty() && word.chars().all(is_plain) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
 }

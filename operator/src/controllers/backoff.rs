@@ -1,7 +1,8 @@
 //! When a cluster is reconciled again.
 //!
 //! While something is under way, the cluster is reconciled often at first and then less and less,
-//! so that a pod that cannot be scheduled for hours costs little.
+//! so that a pod that cannot be scheduled for hours costs little. This is not a series of retries, as
+//! backon makes them: each interval depends on the plan and on the load of the whole operator.
 
 use std::time::Duration;
 

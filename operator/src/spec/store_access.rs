@@ -88,7 +88,8 @@ fn find(secret: &str, data: &Data, form: CredentialsFormat) -> Result<Credential
             }
             if let Some(key) = file(&[CREDENTIALS, VELERO]) {
                 let file = aws_file(data, &key);
-                file.and_then(|file| file.keys("default")).map_err(|why| why.to_string())?;
+                file.and_then(|file| file.check_key_pair("default"))
+                    .map_err(|why| why.to_string())?;
                 let files = std::iter::once((CREDENTIALS, key)).chain(config).collect();
                 return Ok(keys(files, variables(&["AWS_REGION"])));
             }

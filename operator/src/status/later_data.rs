@@ -252,9 +252,10 @@ fn restore_command(cluster: &Cluster, later: &LaterArchive) -> String {
         "metadata": {"generateName": format!("{name}-later-")},
         "spec": {"clusterName": name, "clusterUid": cluster.uid(), "location": location},
     });
-    // In the shell, a single quote would end the string.
-    let request = request.to_string().replace('\'', r"'\''");
-    format!("echo '{request}' | kubectl -n {} create -f -", cluster.namespace().unwrap_or_default())
+    let request = request.to_string();
+    // Only a NUL cannot be quoted, and JSON escapes it.
+    let request = shlex::try_quote(&request).unwrap_or_default();
+    format!("echo {request} | kubectl -n {} create -f -", cluster.namespace().unwrap_or_default())
 }
 
 /// For a cluster that was created empty after the loss of its Kubernetes. A restore in place needs the earlier key, and

@@ -87,13 +87,9 @@ fn flags(
     flags
 }
 
-/// Quoted for a POSIX shell, if that is necessary.
+/// Quoted for a POSIX shell. Only a NUL cannot be quoted, and no argument has one.
 fn flag(name: &str, value: &str) -> String {
-    if value.chars().all(|it| it.is_ascii_alphanumeric() || "_-+=.,:/@%".contains(it)) {
-        format!("--{name}={value}")
-    } else {
-        format!("--{name}='{}'", value.replace('\'', r"'\''"))
-    }
+    format!("--{name}={}", shlex::try_quote(value).unwrap_or_default())
 }
 
 #[cfg(test)]
@@ -104,6 +100,6 @@ mod tests {
     fn a_value_survives_the_shell() {
         assert_eq!(flag("from", "s3://b/p"), "--from=s3://b/p");
         assert_eq!(flag("from", "s3://b?a=1&c=2"), "--from='s3://b?a=1&c=2'");
-        assert_eq!(flag("from", "it's $HOME"), r"--from='it'\''s $HOME'");
+        assert_eq!(flag("from", "it's $HOME"), r#"--from="it's "'$HOME'"#);
     }
 }

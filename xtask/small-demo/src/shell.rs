@@ -134,10 +134,6 @@ pub(super) async fn within<T>(what: &str, work: impl Future<Output = T>) -> Resu
 }
 
 fn quoted(path: impl AsRef<Path>) -> String {
-    let text = path.as_ref().to_string_lossy();
-    if text.chars().all(|c| c.is_ascii_alphanumeric() || "/._-".contains(c)) {
-        text.into_owned()
-    } else {
-        format!("'{}'", text.replace('\'', r"'\''"))
-    }
+    // Only a NUL cannot be quoted, and no path has one.
+    shlex::try_quote(&path.as_ref().to_string_lossy()).unwrap_or_default().into_owned()
 }

@@ -173,6 +173,6 @@ impl Scheduler {
 
 fn for_retry(backup: QueuedBackup) -> QueuedBackup {
     let failures = backup.failures.saturating_add(1);
-    let not_before = Instant::now() + backoff(failures, fastrand::f64());
+    let not_before = Instant::now() + backoff(failures);
     QueuedBackup { failures, not_before, ..backup }
 }

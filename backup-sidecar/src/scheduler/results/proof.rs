@@ -99,7 +99,7 @@ impl Scheduler {
             Err(error) => {
                 self.shared.checks.cannot_tell(Subject::Plan, &error);
                 self.proof.failures = self.proof.failures.saturating_add(1);
-                self.check_plan(backoff(self.proof.failures, fastrand::f64()).min(INTERVAL), None);
+                self.check_plan(backoff(self.proof.failures).min(INTERVAL), None);
             }
         }
     }

@@ -1,6 +1,7 @@
 //! The `Range` header (RFC 9110, section 14). A request for several ranges gets the whole object.
 
 use archive::store::Span;
+use http_range_header::parse_range_header;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Range {
@@ -13,25 +14,12 @@ pub(super) enum Range {
 
 impl Range {
     pub(super) fn of(header: Option<&str>, size: u64) -> Self {
-        let text = header.and_then(|text| text.trim().strip_prefix("bytes="));
-        let Some((first, last)) = text.and_then(|text| text.trim().split_once('-')) else {
-            return Self::Whole;
-        };
-        match (number(first), number(last)) {
-            (Some(first), None) if last.is_empty() => Self::part(first, size, size),
-            (Some(first), Some(last)) if first <= last => {
-                Self::part(first, last.saturating_add(1), size)
-            }
-            (None, Some(count)) if first.is_empty() => {
-                Self::part(size.saturating_sub(count), size, size)
-            }
-            _ => Self::Whole,
+        let ranges = header.and_then(|text| parse_range_header(text).ok());
+        let Some(range) = ranges.filter(|ranges| ranges.len() == 1) else { return Self::Whole };
+        match range.validate(size).as_deref() {
+            Ok([part]) => Self::Part(*part.start(), part.end().saturating_add(1)),
+            _ => Self::NotSatisfiable,
         }
-    }
-
-    fn part(first: u64, end: u64, size: u64) -> Self {
-        let end = end.min(size);
-        if first < end { Self::Part(first, end) } else { Self::NotSatisfiable }
     }
 
     pub(super) fn span(self) -> Span {
@@ -40,11 +28,6 @@ impl Range {
             Self::Whole | Self::NotSatisfiable => Span::ALL,
         }
     }
-}
-
-fn number(text: &str) -> Option<u64> {
-    let is_plain = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    is_plain.then(|| text.parse().ok()).flatten()
 }
 
 #[cfg(test)]

@@ -75,7 +75,7 @@ struct CopyFields {
 pub(crate) fn read(file: Option<&Path>) -> Result<BackupPolicy, Usage> {
     let Some(file) = file else { return parse(DEFAULT).map_err(Usage) };
     let text =
-        TextFile::read(file).map(TextFile::into_text_lossy).map_err(|error| error.to_string());
+        TextFile::read(file).and_then(TextFile::into_text_lossy).map_err(|error| error.to_string());
     text.and_then(|text| parse(&text))
         .map_err(|problem| Usage(format!("--policy {}: {problem}", file.display())))
 }

@@ -49,8 +49,7 @@ pub(crate) fn command_for(
         words.push("--with-store-credentials");
     }
     words.push("--strict");
-    let words: Vec<_> = words.into_iter().map(quoted).collect();
-    Some(format!("{} | kubectl apply --server-side -f -", words.join(" ")))
+    Some(format!("{} | kubectl apply --server-side -f -", shlex::try_join(words).ok()?))
 }
 
 /// A store's URL, and whether `export` can write the Secret with its credentials.
@@ -107,12 +106,6 @@ fn with_prefix(root: String, prefix: Option<&str>) -> String {
 /// Escapes only what has a meaning in a query, so that an endpoint stays readable.
 fn escaped(value: &str) -> String {
     value.replace('%', "%25").replace('&', "%26").replace('+', "%2B").replace('#', "%23")
-}
-
-/// One word for a shell.
-fn quoted(word: &str) -> String {
-    let is_plain = word.chars().all(|it| it.is_ascii_alphanumeric() || "-_./:".contains(it));
-    if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
 }
 
 #[cfg(test)]

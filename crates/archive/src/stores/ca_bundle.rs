@@ -28,14 +28,13 @@ impl CaBundle {
             let hint = "provide the store's CA certificate in PEM format";
             Error::Untrusted(format!("{name} points to {}, {what}; {hint}", file.display()))
         };
-        let bytes = TextFile::read(file).map(TextFile::into_bytes);
-        let bytes = bytes.map_err(|error| problem(&format!("which cannot be read ({error})")))?;
-        let found = Self::of(&bytes);
+        let text = TextFile::read(file).and_then(TextFile::into_text_lossy);
+        let text = text.map_err(|error| problem(&format!("which cannot be read ({error})")))?;
+        let found = Self::of(&text);
         if found.0.is_empty() { Err(problem("which contains no certificate")) } else { Ok(found) }
     }
 
-    fn of(bytes: &[u8]) -> Self {
-        let text = credentials::decode(bytes);
+    fn of(text: &str) -> Self {
         let mut usable = RootCertStore::empty();
         let all =
             CertificateDer::pem_slice_iter(text.as_bytes()).filter_map(std::result::Result::ok);
@@ -89,12 +88,14 @@ mod tests {
     fn certificates_are_read_as_windows_saves_them_and_bad_ones_are_left_out() {
         let (one, other) = (certificate(), certificate());
         let bad = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
-        let plain = CaBundle::of(format!("{one}{bad}{other}").as_bytes());
+        let plain = CaBundle::of(&format!("{one}{bad}{other}"));
         assert_eq!(plain.iter().count(), 2);
         let windows = format!("\u{FEFF}{one}# mine\n{other}").replace('\n', "\r\n");
-        assert_eq!(CaBundle::of(windows.as_bytes()), plain);
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, windows).unwrap();
+        assert_eq!(CaBundle::read("AWS_CA_BUNDLE", file.path()).unwrap(), plain);
         let again: String = plain.iter().collect();
-        assert_eq!(CaBundle::of(again.as_bytes()), plain);
+        assert_eq!(CaBundle::of(&again), plain);
     }
 
     #[test]

@@ -24,7 +24,7 @@ use object_store::{
 use super::{
     environment::{Environment, Profile},
     interface::{PART, Timeouts, http_date},
-    limits::ThrottleBackoff,
+    limits::throttled_pauses,
     objects::{Commit, LastDate, Objects, error::translate},
     retried::note_status,
 };
@@ -134,7 +134,7 @@ pub(crate) fn azure_in(
 }
 
 fn read_key(file: &Path) -> Result<String> {
-    TextFile::read(file).map(TextFile::into_text_lossy).map_err(|error| unusable(file, error))
+    TextFile::read(file).and_then(TextFile::into_text_lossy).map_err(|error| unusable(file, error))
 }
 
 /// Why a key is not JSON, without quoting it. `source` is its file or variable.
@@ -263,7 +263,7 @@ struct RetryThrottled {
 #[async_trait]
 impl HttpService for RetryThrottled {
     async fn call(&self, request: HttpRequest) -> std::result::Result<HttpResponse, HttpError> {
-        let mut backoff = ThrottleBackoff::new(self.limit);
+        let mut pauses = throttled_pauses(self.limit);
         loop {
             let answer = self.client.execute(request.clone()).await?;
             // Requests for tokens use this client too, but go to other servers. None of them is a HEAD.
@@ -273,8 +273,9 @@ impl HttpService for RetryThrottled {
             }
             note_status(answer.status().as_u16());
             let is_busy = matches!(answer.status().as_u16(), 429 | 503);
-            if !is_busy || !backoff.wait().await {
-                return super::paging::check_response(&request, answer).await;
+            match pauses.next() {
+                Some(pause) if is_busy => tokio::time::sleep(pause).await,
+                _ => return super::paging::check_response(&request, answer).await,
             }
         }
     }

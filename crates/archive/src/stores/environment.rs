@@ -140,7 +140,7 @@ impl Profile {
 
     /// Fails if a section has only one half of a key.
     pub(super) fn check_keys(&self) -> Result<(), Unusable> {
-        self.sections().iter().try_for_each(|(file, section)| file.keys(section).map(drop))
+        self.sections().iter().try_for_each(|(file, section)| file.check_key_pair(section))
     }
 
     /// Looks for the mistake in a profile without keys: a misspelt setting, or a heading as in the file `config`.

@@ -3,6 +3,7 @@
 use std::future::Future;
 use std::time::Duration;
 
+use backon::{Backoff, BackoffBuilder, ExponentialBuilder, Retryable};
 use tokio::time::Instant;
 
 use crate::error::{Error, Result};
@@ -18,32 +19,17 @@ pub(super) async fn with_timeout<T>(
     }
 }
 
-/// The pauses between calls while the store is throttling.
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
-const LONGEST_PAUSE: Duration = Duration::from_secs(10);
-
-/// Waits between calls while the store is throttling.
-pub(super) struct ThrottleBackoff {
-    start: Instant,
-    limit: Duration,
-    pause: Duration,
-}
-
-impl ThrottleBackoff {
-    pub(super) fn new(limit: Duration) -> Self {
-        Self { start: Instant::now(), limit, pause: FIRST_PAUSE }
-    }
-
-    /// Waits before the next call. False if the limit would be exceeded.
-    pub(super) async fn wait(&mut self) -> bool {
-        if self.start.elapsed() + self.pause > self.limit {
-            return false;
-        }
-        // Random, so that clients that were throttled together do not retry together.
-        tokio::time::sleep(self.pause.mul_f64(0.5 + fastrand::f64() / 2.0)).await;
-        self.pause = LONGEST_PAUSE.min(self.pause * 2);
-        true
-    }
+/// The pauses between calls while the store is throttling, until `limit` has passed. They grow to between five and ten
+/// seconds, and are random, so that clients that were throttled together do not retry together.
+pub(super) fn throttled_pauses(limit: Duration) -> impl Backoff {
+    let start = Instant::now();
+    let pauses = ExponentialBuilder::new()
+        .with_min_delay(Duration::from_millis(500))
+        .with_max_delay(Duration::from_secs(5))
+        .with_jitter()
+        .without_max_times();
+    // backon's own limit would not count the time of the calls.
+    pauses.build().take_while(move |pause| start.elapsed() + *pause < limit)
 }
 
 /// Repeats a call while the store is throttling, up to `limit`.
@@ -51,32 +37,21 @@ pub(super) async fn retry_throttled<T, F: Future<Output = Result<T>>>(
     limit: Duration,
     call: impl Fn() -> F,
 ) -> Result<T> {
-    let mut backoff = ThrottleBackoff::new(limit);
-    loop {
-        let words = match call().await {
-            Err(Error::Throttled(words)) => words,
-            other => return other,
-        };
-        if !backoff.wait().await {
-            let waited = backoff.start.elapsed().as_secs();
-            return Err(Error::Throttled(format!("{words}, for {waited} s")));
+    let start = Instant::now();
+    let is_throttled = |error: &Error| matches!(error, Error::Throttled(_));
+    match call.retry(throttled_pauses(limit)).when(is_throttled).await {
+        Err(Error::Throttled(words)) => {
+            Err(Error::Throttled(format!("{words}, for {} s", start.elapsed().as_secs())))
         }
+        other => other,
     }
 }
 
-/// The pauses between the attempts of [`retry`].
-const PAUSES: [Duration; 3] =
-    [Duration::from_secs(1), Duration::from_secs(3), Duration::from_secs(9)];
-
-/// Retries a small call after a transient error, so that the work of a whole backup is not lost.
+/// Retries a small call after a transient error, so that the work of a whole backup is not lost. It pauses for one,
+/// three and nine seconds.
 pub(crate) async fn retry<T, F: Future<Output = Result<T>>>(call: impl Fn() -> F) -> Result<T> {
-    for pause in PAUSES {
-        match call().await {
-            Err(error) if error.is_retryable() => tokio::time::sleep(pause).await,
-            other => return other,
-        }
-    }
-    call().await
+    let pauses = ExponentialBuilder::new().with_min_delay(Duration::from_secs(1)).with_factor(3.0);
+    call.retry(pauses.with_max_times(3)).when(Error::is_retryable).await
 }
 
 #[cfg(test)]

@@ -8,19 +8,22 @@ fn read(text: &str) -> AwsFile {
     AwsFile::read("credentials", text.as_bytes()).unwrap()
 }
 
-fn keys(text: &str) -> Option<Keys> {
-    read(text).keys("default").unwrap()
+fn keys(text: &str) -> Option<[String; 2]> {
+    let file = read(text);
+    file.check_key_pair("default").unwrap();
+    let get = |name| file.get("default", name).unwrap().map(str::to_owned);
+    Some([get("aws_access_key_id")?, get("aws_secret_access_key")?])
 }
 
 fn refused(text: &str) -> String {
     let file = AwsFile::read("credentials", text.as_bytes());
-    file.and_then(|file| file.keys("default")).unwrap_err().to_string()
+    file.and_then(|file| file.check_key_pair("default")).unwrap_err().to_string()
 }
 
 #[test]
 fn keys_are_read_however_people_write_them() {
     let good = keys(GOOD).unwrap();
-    assert_eq!((&*good.access_key_id, &*good.secret_access_key), ("plum", "quince/+="));
+    assert_eq!(good, ["plum", "quince/+="]);
     for text in [
         "[default]\r\naws_access_key_id=plum\r\naws_secret_access_key=quince/+=\r\n",
         "\u{FEFF}[default]\naws_access_key_id = \"plum\"\naws_secret_access_key = 'quince/+='",
@@ -34,7 +37,8 @@ fn keys_are_read_however_people_write_them() {
         assert_eq!(keys(&read(text).to_text()).as_ref(), Some(&good), "{text}");
     }
     let session = format!("{GOOD}aws_session_token = fig==\n");
-    assert_eq!(keys(&session).unwrap().session_token.as_deref(), Some("fig=="));
+    assert_eq!(read(&session).get("default", "aws_session_token"), Ok(Some("fig==")));
+    assert!(refused(&session.replace("fig", "f g")).contains("line 4: aws_session_token"));
     assert_eq!(keys(""), None);
     assert_eq!(keys("[other]\naws_access_key_id = plum\n"), None);
 }
@@ -69,6 +73,10 @@ fn what_cannot_be_used_is_reported_with_its_line_and_without_its_value() {
     for (text, said) in [
         ("aws_access_key_id = plum", "credentials, line 1 is outside any profile; put [default]"),
         ("{\"accessKeyId\": \"plum\"}", "credentials, line 1 is JSON"),
+        (
+            "[\0d\0]\0",
+            "credentials cannot be read: it is binary, or UTF-16 without a byte order mark",
+        ),
         ("\n[default\n", "credentials, line 2: the profile name has no closing ]"),
         ("[default]\nplum", "credentials, line 2 is not a setting; use the form NAME = VALUE"),
         ("[default]\n= plum", "credentials, line 2 is not a setting"),
@@ -91,7 +99,7 @@ fn what_cannot_be_used_is_reported_with_its_line_and_without_its_value() {
     }
     let latin = b"[default]\naws_access_key_id = x\naws_secret_access_key = pl\xFCm\n";
     let file = AwsFile::read("credentials", latin).unwrap();
-    let sentence = file.keys("default").unwrap_err().to_string();
+    let sentence = file.check_key_pair("default").unwrap_err().to_string();
     assert!(
         sentence.starts_with("credentials, line 3: aws_secret_access_key contains"),
         "{sentence}"
@@ -101,7 +109,7 @@ fn what_cannot_be_used_is_reported_with_its_line_and_without_its_value() {
 #[test]
 fn a_value_that_cannot_be_used_harms_its_own_profile_alone() {
     let text = format!("[old]\naws_access_key_id = a b\n{GOOD}");
-    assert!(keys(&text).is_some() && read(&text).keys("old").is_err());
+    assert!(keys(&text).is_some() && read(&text).check_key_pair("old").is_err());
     assert!(!read(&text).to_text().contains("a b"));
 }
 
@@ -126,7 +134,7 @@ fn a_value_that_begins_like_a_comment_is_written_whole() {
 
 #[test]
 fn nothing_secret_is_printed() {
-    let shown = format!("{:?} {:?}", read(GOOD), keys(GOOD));
+    let shown = format!("{:?}", read(GOOD));
     assert!(!shown.contains("quince"), "{shown}");
 }
 

@@ -53,8 +53,9 @@ pub(super) fn keys(bytes: &[u8]) -> Result<Vec<Key>, String> {
     if bytes.len() > MAX_FILE_SIZE {
         return Err(format!("is larger than 1 MiB; {ADVICE}"));
     }
-    let documents: Vec<Configuration> = credentials::parse_yaml(&credentials::decode(bytes))
-        .map_err(|error| match error {
+    let text = credentials::decode(bytes).map_err(|why| format!("cannot be read: {why}"))?;
+    let documents: Vec<Configuration> =
+        credentials::parse_yaml(&text).map_err(|error| match error {
             YamlError::Invalid { line, .. } => {
                 let line = line.map(|line| format!(" (see line {line})")).unwrap_or_default();
                 format!("is not a valid EncryptionConfiguration{line}; {ADVICE}")

@@ -1,4 +1,8 @@
 //! Selects a server, a user and a namespace by the rules of client-go's `tools/clientcmd`.
+//!
+//! kube's `Config` could select another cluster than kubectl. It falls back to the pod's own cluster after any error in
+//! a kubeconfig, also if one file in `KUBECONFIG` is missing. Its `Kubeconfig` merges all YAML documents of a file,
+//! accepts a name twice, and takes an empty field for a value. It also sends credentials without TLS.
 
 use std::collections::BTreeSet;
 use std::env;
@@ -7,14 +11,13 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use credentials::TextFile;
-use kube::config::Cluster;
+use kube::config::{Cluster, Config};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::environment::variable;
 use crate::args;
 
-const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 /// kubectl tries this server if none is configured. The plugin only uses a server that was named.
 const DEFAULT_SERVER: &str = "http://localhost:8080";
 const PATHS: [&str; 4] = ["certificate-authority", "client-certificate", "client-key", "tokenFile"];
@@ -76,10 +79,10 @@ pub(super) fn select(flags: &args::Connection) -> Result<Selected> {
         find(&files, |file| file.clusters.as_deref(), &context.cluster).unwrap_or_default();
     let mut user = find(&files, |file| file.users.as_deref(), &context.user).unwrap_or_default();
 
-    let pod_server = pod_server();
+    let pod = pod();
     let namespace = flags.namespace.clone().filter(|it| !it.is_empty()).or(context.namespace);
     // The pod's namespace also applies to a context without one.
-    let namespace = namespace.or_else(|| pod_server.as_ref().and_then(|_| pod_namespace()));
+    let namespace = namespace.or_else(|| pod.as_ref().and_then(pod_namespace));
     let namespace = namespace.unwrap_or_else(|| "default".to_owned());
 
     let master = variable("KUBERNETES_MASTER");
@@ -95,8 +98,8 @@ pub(super) fn select(flags: &args::Connection) -> Result<Selected> {
         user.retain(|field, _| field == "as" || field.starts_with("as-"));
     }
     let is_unconfigured = server == default_server && cluster.is_empty() && user.is_empty();
-    if let Some(server) = pod_server.filter(|_| is_unconfigured) {
-        return Ok(service_account(server, namespace));
+    if let Some(pod) = pod.filter(|_| is_unconfigured) {
+        return Ok(service_account(pod, namespace));
     }
     let server = named_server.with_context(|| match name {
         Some(name) => format!("the context {name} has no server; see `kubectl config view`"),
@@ -183,27 +186,24 @@ fn find(files: &[File], list: fn(&File) -> Option<&[Named]>, name: &str) -> Opti
     Some(entry)
 }
 
-/// The API server, if this is a pod with a service account.
-fn pod_server() -> Option<String> {
-    let host = variable("KUBERNETES_SERVICE_HOST")?;
-    let port = variable("KUBERNETES_SERVICE_PORT")?;
-    let host = if host.contains(':') { format!("[{host}]") } else { host };
-    Path::new(SERVICE_ACCOUNT).join("token").is_file().then(|| format!("https://{host}:{port}"))
+/// The configuration of a pod that has a service account.
+fn pod() -> Option<Config> {
+    let has_token =
+        |pod: &Config| pod.auth_info.token_file.iter().any(|it| Path::new(it).is_file());
+    Config::incluster().ok().filter(has_token)
 }
 
-fn pod_namespace() -> Option<String> {
-    variable("POD_NAMESPACE").or_else(|| {
-        let text = TextFile::read(format!("{SERVICE_ACCOUNT}/namespace")).ok()?.into_text().ok()?;
-        Some(text.trim().to_owned()).filter(|name| !name.is_empty())
-    })
+fn pod_namespace(pod: &Config) -> Option<String> {
+    let own = Some(pod.default_namespace.trim().to_owned());
+    variable("POD_NAMESPACE").or(own).filter(|name| !name.is_empty())
 }
 
-fn service_account(server: String, namespace: String) -> Selected {
+fn service_account(pod: Config, namespace: String) -> Selected {
     let cluster = Cluster {
-        server: Some(server),
-        certificate_authority: Some(format!("{SERVICE_ACCOUNT}/ca.crt")),
+        server: Some(pod.cluster_url.to_string()),
+        certificate_authority: pod.root_cert_file.map(|file| file.to_string_lossy().into_owned()),
         ..Cluster::default()
     };
-    let user = Entry::from_iter([("tokenFile".into(), format!("{SERVICE_ACCOUNT}/token").into())]);
+    let user = Entry::from_iter([("tokenFile".into(), pod.auth_info.token_file.into())]);
     Selected { context: None, namespace, cluster, user }
 }

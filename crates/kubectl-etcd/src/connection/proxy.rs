@@ -1,9 +1,14 @@
 //! Chooses the proxy by the rules of Go's `golang.org/x/net/http/httpproxy`.
+//!
+//! Behind another proxy, the same private address can be another cluster. kube's `Config` chooses differently from
+//! kubectl: it lets `NO_PROXY` override `proxy-url`, uses a proxy for loopback, does not apply `example.com` to its
+//! subdomains, and fails on a trailing comma. The matcher of hyper-util knows neither ports nor `*.example.com`.
 
 use std::net::IpAddr;
 
 use anyhow::{Context, Result, bail};
 use http::Uri;
+use ipnet::IpNet;
 
 /// The kubeconfig's `proxy-url` always wins. `variable` reads the environment.
 pub(super) fn choose(
@@ -50,8 +55,8 @@ fn covers(rule: &str, host: &str, port: &str) -> bool {
     if rule == "*" {
         return true;
     }
-    if let Some((network, length)) = rule.split_once('/') {
-        return is_in_network(host, network, length).unwrap_or(false);
+    if let Ok(network) = rule.parse::<IpNet>() {
+        return address(host).is_some_and(|host| network.contains(&host));
     }
     let (name, only_port) = match rule.strip_prefix('[') {
         Some(rest) => rest.split_once("]:").unwrap_or((rule, "")),
@@ -67,19 +72,6 @@ fn covers(rule: &str, host: &str, port: &str) -> bool {
         Some(domain) => host.ends_with(&format!(".{domain}")),
         None => host == name || host.ends_with(&format!(".{name}")),
     }
-}
-
-fn is_in_network(host: &str, network: &str, length: &str) -> Option<bool> {
-    let shared_bits = match (address(host)?, address(network)?) {
-        (IpAddr::V4(host), IpAddr::V4(network)) => {
-            (host.to_bits() ^ network.to_bits()).leading_zeros()
-        }
-        (IpAddr::V6(host), IpAddr::V6(network)) => {
-            (host.to_bits() ^ network.to_bits()).leading_zeros()
-        }
-        _ => return None,
-    };
-    Some(shared_bits >= length.parse().ok()?)
 }
 
 fn address(text: &str) -> Option<IpAddr> {
@@ -108,6 +100,8 @@ mod tests {
             ("https://[fd00::5]:6443", "[fd00::5]:443", false),
             ("https://[fd00::5]:6443", "fd00::/8", true),
             ("https://[fd00::5]:6443", "fd00::/126,0.0.0.0/0,fd00::5/129", false),
+            ("https://192.0.2.1", "192.0.2.77/24", true),
+            ("https://192.0.2.1", "192.0.2.2/31,192.0.2.1/33,192.0.2.1:1,::/0", false),
             ("https://api.test", "api.test:443", true),
             ("https://api.test", "api.test:80,:443", false),
         ] {

@@ -37,7 +37,7 @@ pub(super) async fn run(
         output::warn(
             "the steps refuse this data until you choose; pass --backup with the one that you mean",
         );
-        format!("--at '{}'", at.replace('\'', r"'\''"))
+        format!("--at {}", shlex::try_quote(at)?)
     } else {
         // Another history may have the same revision.
         format!("--at {} --backup {backup}", moment.revision)

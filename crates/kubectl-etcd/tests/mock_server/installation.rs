@@ -389,8 +389,8 @@ async fn restore_changes_nothing_and_prints_the_steps_with_the_revision() {
     assert!(mock.run("restore prod --at 7 --allow-inexact").await.1.starts_with(&steps));
 
     mock.prepare("exec show", 0, &json!({"revision": 5, "backup": BACKUP, "doubtful": true}));
-    let output = mock.run("restore prod --at latest").await.1;
-    assert!(output.contains("run --at 'latest'") && !output.contains(BACKUP), "{output}");
+    let output = mock.run("restore prod --at '10m ago'").await.1;
+    assert!(output.contains("run --at '10m ago'") && !output.contains(BACKUP), "{output}");
 }
 
 #[tokio::test]

@@ -25,7 +25,7 @@ pub(super) fn run(input: &[u8]) {
     match (kind, str::from_utf8(bytes)) {
         (b'c', _) => aws_file(bytes),
         (b'k', _) => key_file(bytes),
-        (b'w', _) => value(&credentials::decode(bytes)),
+        (b'w', _) => value(&credentials::decode(bytes).unwrap_or_default()),
         (b'u', Ok(text)) => store_url(text),
         (b'p', Ok(text)) => url_with_password(text),
         (b's', Ok(text)) => drop(cron(text)),
@@ -51,14 +51,17 @@ fn round_trip<T: FromStr + Display + Debug + PartialEq>(text: &str) -> Option<T>
 /// The SDK gets `to_text`, so that text must have the same profiles and keys.
 fn aws_file(bytes: &[u8]) {
     let Ok(file) = AwsFile::read("file", bytes) else { return };
-    // The SDK reads only UTF-8. The mark keeps our parser from guessing UTF-16.
+    // The mark allows a section whose name begins with NUL.
     let again = AwsFile::read("file", format!("\u{FEFF}{}", file.to_text()).as_bytes()).unwrap();
     assert!(again.sections().eq(file.sections()), "{file:?} became {again:?}");
     for section in file.sections() {
-        if let Ok(keys) = file.keys(section) {
-            assert_eq!(again.keys(section), Ok(keys), "in {:?}", file.to_text());
+        if file.check_key_pair(section).is_ok() {
+            assert_eq!(again.check_key_pair(section), Ok(()), "in {:?}", file.to_text());
         }
-        for name in ["region", "endpoint_url", "credential_process", "role_arn"] {
+        let keys = ["aws_access_key_id", "aws_secret_access_key", "aws_session_token"];
+        for name in
+            keys.into_iter().chain(["region", "endpoint_url", "credential_process", "role_arn"])
+        {
             if let Ok(value) = file.get(section, name) {
                 assert_eq!(again.get(section, name), Ok(value), "in {:?}", file.to_text());
             }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use backon::BackoffBuilder;
 use bytes::Bytes;
 use futures::TryStreamExt;
 use tokio::sync::mpsc::Sender;
@@ -21,7 +22,7 @@ pub(super) async fn read(
     received: Arc<AtomicU64>,
     out: Sender<Result<Bytes>>,
 ) {
-    let mut pauses = PAUSES.into_iter();
+    let mut pauses = PAUSES.build();
     loop {
         let before = received.load(Ordering::Relaxed);
         let error = match pass_on(&*origin, &received, &out).await {
@@ -30,7 +31,7 @@ pub(super) async fn read(
             Err(error) => error,
         };
         if received.load(Ordering::Relaxed) > before {
-            pauses = PAUSES.into_iter();
+            pauses = PAUSES.build();
         }
         match pauses.next() {
             Some(pause) if error.is_retryable() => tokio::time::sleep(pause).await,
