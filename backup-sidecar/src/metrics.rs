@@ -1,6 +1,6 @@
 //! The sidecar's own metrics, served at `/metrics`.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -28,7 +28,6 @@ pub struct Metrics {
     attempts: Family<AttemptLabels, Counter>,
     failures: Family<Reason, Counter>,
     consecutive_failures: Gauge,
-    recompressed: Counter,
     running: Gauge,
     duration: Histogram,
     database: Counter,
@@ -83,7 +82,6 @@ impl Metrics {
             attempts: Family::default(),
             failures: Family::default(),
             consecutive_failures: Gauge::default(),
-            recompressed: Counter::default(),
             running: Gauge::default(),
             // 0.1 s to 55 minutes: from an empty cluster to 8 GB through a slow store.
             duration: Histogram::new(exponential_buckets(0.1, 2.0, 16)),
@@ -117,9 +115,6 @@ impl Metrics {
         let help = "Attempts that failed since the last success";
         registry.register("consecutive_failures", help, self.consecutive_failures.clone());
         registry.register("running", "1 while a backup is being taken", self.running.clone());
-        let help = "Blocks that failed the check after compression, and were compressed again; if this rises, test the \
-                    node's memory and report a bug";
-        registry.register("recompressed_blocks", help, self.recompressed.clone());
         let seconds = || Unit::Seconds;
         let help = "Duration of stored backups";
         registry.register_with_unit("duration", help, seconds(), self.duration.clone());
@@ -237,9 +232,8 @@ impl Metrics {
         self.requests.get_or_create(&StatusLabel { status }).inc();
     }
 
-    /// Updates the metrics that depend on the time or are counted elsewhere. To be called before they are read.
+    /// Updates the metrics that depend on the time. To be called before they are read.
     pub fn update_ages(&self, now: Timestamp) {
-        self.recompressed.inner().store(archive::gzip::recompressed_blocks(), Ordering::Relaxed);
         self.log.update_age(now);
         let last = *self.last_success.lock().unwrap_or_else(PoisonError::into_inner);
         let age = last.map(|last| now.duration_since(last).as_secs_f64().max(0.0));

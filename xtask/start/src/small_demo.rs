@@ -19,16 +19,8 @@ pub const BINARIES: [&str; 3] = [DEMO, "etcd-backup-sidecar", "etcd-restore-init
 pub const FEATURES: &str = "suite-features";
 /// The tests optimize these, which four keys do not need. A crate belongs here only if little depends on it, because
 /// the tests compile all of that again.
-const UNOPTIMIZED: [&str; 8] = [
-    "age",
-    "deflate",
-    "libdeflate-sys",
-    "schedule",
-    "snapshot",
-    "tonic",
-    "tracing-subscriber",
-    "zlib-rs",
-];
+const UNOPTIMIZED: [&str; 7] =
+    ["age", "libdeflate-sys", "schedule", "snapshot", "tonic", "tracing-subscriber", "zlib-rs"];
 
 /// Whether the small demo must replace the one on the local Kubernetes. If so, it says why.
 pub fn is_fallback(flags_need_kubernetes: bool) -> Result<bool> {

@@ -6,8 +6,8 @@
 //! [`Unpacker`] does the same, but uses several processors if the members contain their lengths, as those of
 //! [`Compressor`] do.
 //!
-//! flate2 compresses blocks below 64 KiB. libdeflate compresses the data that our encoder leaves much larger, and
-//! decompresses in a restore, because flate2 takes 1.25 to 2 times as long for those.
+//! flate2 compresses blocks below 64 KiB. libdeflate compresses the others, and decompresses in a restore, because
+//! flate2 takes up to twice as long for those.
 //!
 //! # Passes over the data
 //!
@@ -19,7 +19,7 @@
 //! | SHA-256 of the raw bytes | 1, for both etcd's trailer and the manifest | 1 | 1 |
 //! | SHA-256 of the stored bytes | 2: the manifest, and S3's checksum of each part. Signatures do not hash the body | 0, or 1 below 1 MiB | 1 |
 //! | CRC-32 of the raw bytes, for gzip | 1 | 1 | 1 |
-//! | decompression | 1 by flate2, to check our encoder | 1 by libdeflate | 1 by libdeflate |
+//! | decompression | 0 | 1 by libdeflate | 1 by libdeflate |
 //! | copies of the raw bytes | 1 into blocks, after those of the socket and gRPC | 1 into the file | 0 |
 //! | copies of the stored bytes | 2 into gzip members and parts, and 1 to the socket | 2 into gzip members, after that of the socket | the same |
 //!
@@ -27,7 +27,6 @@
 //! encrypted backup are not hashed when it is read. Buffers are reused, so the kernel clears few new pages except those
 //! of the restored file. On a CPU without SHA instructions, aws-lc does the hashing (`crates/snapshot/src/hasher.rs`).
 
-mod check;
 mod compressor;
 mod decoder;
 mod header;
@@ -39,7 +38,7 @@ mod workers;
 
 pub use compressor::Compressor;
 pub use decoder::{CHUNK, Decoder};
-pub use packer::{BLOCK, recompressed_blocks};
+pub use packer::BLOCK;
 pub use unpacker::Unpacker;
 
 #[cfg(test)]

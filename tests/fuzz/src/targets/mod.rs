@@ -3,8 +3,6 @@
 #[cfg(any(test, feature = "all-targets"))]
 mod at_rest;
 #[cfg(any(test, feature = "all-targets"))]
-mod encode;
-#[cfg(any(test, feature = "all-targets"))]
 mod gzip;
 #[cfg(any(test, feature = "all-targets"))]
 mod inflate;
@@ -28,8 +26,6 @@ pub(crate) const ALL: &[(&str, Target)] = &[
     ("at-rest", at_rest::value),
     #[cfg(any(test, feature = "all-targets"))]
     ("at-rest-config", at_rest::configuration),
-    #[cfg(any(test, feature = "all-targets"))]
-    ("encode", encode::run),
     #[cfg(any(test, feature = "all-targets"))]
     ("gzip", gzip::run),
     #[cfg(any(test, feature = "all-targets"))]

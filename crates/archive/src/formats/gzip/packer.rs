@@ -1,8 +1,8 @@
-//! Compresses a block into a gzip member, with the faster of two encoders if that costs little space.
+//! Compresses a block into a gzip member, at the faster of two levels if that costs little space.
 //!
-//! For Kubernetes objects the crate `deflate` needs a quarter of the time of libdeflate's level 6, and the result is a
-//! tenth larger. For some other data it is half as large again. So from time to time a block is compressed with both,
-//! and the result decides about the next blocks.
+//! For Kubernetes objects as protobuf, level 1 of libdeflate needs two thirds of the time of level 6, and the result is
+//! 8 % larger. For JSON it is almost a quarter larger. So from time to time a block is compressed at both levels, and
+//! the result decides about the next blocks.
 
 use std::fmt;
 use std::sync::{
@@ -14,10 +14,7 @@ use bytes::Bytes;
 use flate2::{Compress, Compression, Crc, FlushCompress, Status};
 use libdeflater::{CompressionLvl, Compressor};
 
-use super::{
-    check::Check,
-    header::{self, HEADER, TRAILER},
-};
+use super::header::{self, HEADER, TRAILER};
 use crate::{
     base::pool::Pool,
     error::{Error, Result},
@@ -26,24 +23,18 @@ use crate::{
 /// The raw bytes of one member. Members are compressed independently of each other; with 1 MiB that costs less than one
 /// percent of the size.
 pub const BLOCK: usize = 1 << 20;
-/// The level of libdeflate. For about the same size, flate2 takes 1.25 to 2 times as long.
+/// The levels of libdeflate.
+const QUICK: i32 = 1;
 const SMALL: i32 = 6;
 /// Room for a block that cannot be compressed: at worst nine bits for each byte, and the headers.
 const LONGEST_DEFLATED: usize = BLOCK + BLOCK / 4;
 /// One block in this many is compressed twice, which costs a few percent of the time.
 const SAMPLE_INTERVAL: u64 = 128;
-/// Shorter blocks always go to flate2. It takes them about a millisecond, and has smaller headers.
+/// Shorter blocks always go to flate2. It takes them about a millisecond, so a sample would not pay.
 const SHORTEST_QUICK: usize = 64 << 10;
 /// The result of the faster level may be a sixth larger. Processor time beside an etcd is more expensive than space
 /// in a store, and no block of Kubernetes objects needed more in the measurements.
 const MAX_LOSS: usize = 6;
-
-static RECOMPRESSED: AtomicU64 = AtomicU64::new(0);
-
-/// How many blocks in this process did not decode to their input, and were compressed again by flate2.
-pub fn recompressed_blocks() -> u64 {
-    RECOMPRESSED.load(Ordering::Relaxed)
-}
 
 /// The result of the last sample, shared by all threads of a backup.
 #[derive(Debug, Default)]
@@ -59,26 +50,19 @@ impl Levels {
     }
 }
 
-/// The encoder and the buffers of one thread.
+/// The compressor and the buffers of one thread.
 pub(super) struct Packer {
     levels: Arc<Levels>,
     /// Created when it is first needed.
-    quick: Option<Box<deflate::Encoder>>,
+    quick: Option<Compressor>,
     /// Freeing so large a buffer would make glibc keep later ones in the arena of each thread.
-    small_output: Option<Vec<u8>>,
-    check: Check,
+    output: Option<Vec<u8>>,
     members: Pool,
 }
 
 impl Packer {
     pub(super) fn new(levels: Arc<Levels>) -> Self {
-        Self {
-            levels,
-            quick: None,
-            small_output: None,
-            check: Check::default(),
-            members: Pool::default(),
-        }
+        Self { levels, quick: None, output: None, members: Pool::default() }
     }
 
     /// Compresses at most one block.
@@ -102,37 +86,26 @@ impl Packer {
     }
 
     fn quick(&mut self, raw: &[u8]) -> Result<Bytes> {
-        let deflated = self.quick.get_or_insert_default().compress(raw);
-        let member = deflated.map(|deflated| member(deflated, raw, &self.members));
-        self.checked(member, raw)
-    }
-
-    /// Returns the member of our own encoder if it decodes to `raw`, and otherwise that of flate2.
-    fn checked(&mut self, member: Option<Bytes>, raw: &[u8]) -> Result<Bytes> {
-        if let Some(member) = member.filter(|member| self.check.passes(body(member), raw)) {
-            return Ok(member);
-        }
-        RECOMPRESSED.fetch_add(1, Ordering::Relaxed);
-        tracing::warn!(
-            target: "archive::gzip::packer",
-            "a compressed block did not decode to its input, so another encoder compresses it again; test this \
-             machine's memory, and please report this as a bug"
-        );
-        self.with_flate2(raw)
+        let mut quick = self.quick.take().map_or_else(|| compressor(QUICK), Ok)?;
+        let member = self.with_libdeflate(&mut quick, raw);
+        self.quick = Some(quick);
+        member
     }
 
     /// Does not keep its compressor, which has 650 kB and is rarely needed.
     fn small(&mut self, raw: &[u8]) -> Result<Bytes> {
-        let level = CompressionLvl::new(SMALL).map_err(|error| failed(&format!("{error:?}")))?;
-        let mut small = Compressor::new(level);
-        let output = self.small_output.get_or_insert_with(|| vec![0; LONGEST_DEFLATED]);
-        let length = small.deflate_compress(raw, output).map_err(|error| failed(&error))?;
+        self.with_libdeflate(&mut compressor(SMALL)?, raw)
+    }
+
+    fn with_libdeflate(&mut self, compressor: &mut Compressor, raw: &[u8]) -> Result<Bytes> {
+        let output = self.output.get_or_insert_with(|| vec![0; LONGEST_DEFLATED]);
+        let length = compressor.deflate_compress(raw, output).map_err(|error| failed(&error))?;
         Ok(member(output.get(..length).unwrap_or_default(), raw, &self.members))
     }
 
     fn with_flate2(&mut self, raw: &[u8]) -> Result<Bytes> {
         let mut encoder = Compress::new(Compression::default(), false);
-        let output = self.small_output.get_or_insert_with(|| vec![0; LONGEST_DEFLATED]);
+        let output = self.output.get_or_insert_with(|| vec![0; LONGEST_DEFLATED]);
         let status = encoder.compress(raw, output, FlushCompress::Finish);
         if status.map_err(|error| failed(&error))? != Status::StreamEnd {
             return Err(failed(&"a block does not fit its buffer; please report this as a bug"));
@@ -140,6 +113,10 @@ impl Packer {
         let length = usize::try_from(encoder.total_out()).map_err(|error| failed(&error))?;
         Ok(member(output.get(..length).unwrap_or_default(), raw, &self.members))
     }
+}
+
+fn compressor(level: i32) -> Result<Compressor> {
+    CompressionLvl::new(level).map(Compressor::new).map_err(|error| failed(&format!("{error:?}")))
 }
 
 fn member(deflated: &[u8], raw: &[u8], pool: &Pool) -> Bytes {
@@ -153,11 +130,6 @@ fn member(deflated: &[u8], raw: &[u8], pool: &Pool) -> Bytes {
     crc.update(raw);
     header::end(&mut member, crc.sum(), u32::try_from(raw.len()).unwrap_or(u32::MAX));
     pool.lend(member)
-}
-
-/// The deflate stream of a member.
-fn body(member: &[u8]) -> &[u8] {
-    member.get(HEADER..member.len().saturating_sub(TRAILER)).unwrap_or_default()
 }
 
 impl fmt::Debug for Packer {
@@ -210,22 +182,6 @@ mod tests {
         let mut packer = Packer::new(Arc::new(Levels::quick()));
         let raw = text(1000);
         assert_eq!(packer.pack(&raw).unwrap(), packer.with_flate2(&raw).unwrap());
-    }
-
-    #[test]
-    fn a_block_that_our_encoder_gets_wrong_is_compressed_again_and_counted() {
-        let (_, mut packer) = packer();
-        // A flipped bit in noise leaves the stream valid, so only the comparison finds it.
-        for raw in [text(SHORTEST_QUICK), noise(SHORTEST_QUICK)] {
-            let before = recompressed_blocks();
-            let mut flipped = packer.quick(&raw).unwrap().to_vec();
-            assert_eq!(recompressed_blocks(), before);
-            flipped[5_000] ^= 1;
-            for wrong in [Some(flipped.into()), None] {
-                assert_eq!(packer.checked(wrong, &raw).unwrap(), packer.with_flate2(&raw).unwrap());
-            }
-            assert_eq!(recompressed_blocks(), before + 2);
-        }
     }
 
     #[test]
