@@ -1,6 +1,5 @@
 //! One method for each route.
 
-use std::fmt::Write;
 use std::time::Duration;
 
 use api::corruption::{NamedMember, SuspectBackup};
@@ -271,7 +270,7 @@ impl SidecarClient {
         revision: u64,
         member: &NamedMember,
     ) -> Result<T, SidecarError> {
-        let until = hex(until.unwrap_or_default())?;
+        let until = hex::encode(until.unwrap_or_default());
         self.live_with(from, revision, &format!("member={}&until={until}", member.id)).await
     }
 
@@ -281,7 +280,7 @@ impl SidecarClient {
         revision: u64,
         query: &str,
     ) -> Result<T, SidecarError> {
-        let path = format!("/v1/live?revision={revision}&{query}&from={}", hex(from)?);
+        let path = format!("/v1/live?revision={revision}&{query}&from={}", hex::encode(from));
         self.read(Method::GET, &path, None, LOG).await
     }
 
@@ -351,12 +350,4 @@ impl SidecarClient {
 
 fn query(uid: Option<&str>) -> String {
     uid.map(|uid| format!("?uid={uid}")).unwrap_or_default()
-}
-
-fn hex(key: &[u8]) -> Result<String, SidecarError> {
-    let mut text = String::new();
-    for byte in key {
-        write!(text, "{byte:02x}").map_err(|error| SidecarError::Unreadable(error.to_string()))?;
-    }
-    Ok(text)
 }

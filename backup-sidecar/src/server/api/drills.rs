@@ -115,10 +115,5 @@ pub(super) async fn record(
 
 fn key(parameters: &Parameters, name: &str) -> Result<Option<Vec<u8>>, Failure> {
     let invalid = || Failure::bad(format!("invalid {name}; use the key's bytes in hexadecimal"));
-    parameters.text(name).map(|text| from_hex(text).ok_or_else(invalid)).transpose()
-}
-
-fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let pairs = (0..text.len()).step_by(2).map(|at| text.get(at..at + 2));
-    pairs.map(|pair| u8::from_str_radix(pair?, 16).ok()).collect()
+    parameters.text(name).map(|text| hex::decode(text).ok().ok_or_else(invalid)).transpose()
 }

@@ -62,22 +62,16 @@ impl FromStr for Digest {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let bad = || format!("invalid SHA-256 {text:?}; expected 64 hexadecimal digits");
-        let mut bytes = [0; 32];
-        let mut digits =
-            text.chars().map(|digit| digit.to_digit(16).and_then(|d| u8::try_from(d).ok()));
-        for byte in &mut bytes {
-            let high = digits.next().flatten().ok_or_else(bad)?;
-            let low = digits.next().flatten().ok_or_else(bad)?;
-            *byte = high << 4 | low;
-        }
-        if digits.next().is_some() { Err(bad()) } else { Ok(Self(bytes)) }
+        let bytes = hex::FromHex::from_hex(text);
+        bytes
+            .map(Self)
+            .map_err(|_| format!("invalid SHA-256 {text:?}; expected 64 hexadecimal digits"))
     }
 }
 
 impl fmt::Display for Digest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        f.write_str(&hex::encode(self.0))
     }
 }
 
