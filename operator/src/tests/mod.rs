@@ -10,6 +10,7 @@ mod monitoring;
 mod network;
 mod release_23fa460c;
 mod rights;
+mod stored_hashes;
 
 use clap::Parser;
 
