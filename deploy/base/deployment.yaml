@@ -52,7 +52,7 @@ spec:
       containers:
         - name: etcd-operator
           # Name your image by kustomize's `images`. The operator's pods for clusters get the same image, unless
-          # INIT_IMAGE (the guard of every member) or SIDECAR_IMAGE (backups) names another.
+          # INIT_IMAGE (the guard of every member) or SIDECAR_IMAGE (backups) names another of the same release.
           image: etcd-operator
           env:
             # For clusters that write `s3: {}`: BACKUP_S3_BUCKET, BACKUP_AWS_SECRET and

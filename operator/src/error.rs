@@ -99,13 +99,17 @@ pub enum Error {
         /// What is wrong, and what to do.
         problem: String,
     },
-    /// The API server dropped a field that the operator must store: the `CustomResourceDefinition` is too old.
+    /// A `CustomResourceDefinition` is missing, or older than the operator.
     #[error(
-        "the installed Cluster CRD is older than the operator and drops {field}; apply deploy/crds"
+        "the CRD of {kind} is {found}, but this operator is of release {current}; run `kubectl apply --server-side \
+         --force-conflicts -k deploy/crds` in a checkout of {current}, or upgrade the chart with crds.enabled=true",
+        current = api::release::CURRENT
     )]
     OldDefinition {
-        /// The field.
-        field: &'static str,
+        /// The kind that it defines.
+        kind: String,
+        /// `missing`, or the installed release.
+        found: String,
     },
     /// A certificate could not be issued or read.
     #[error("no certificate could be issued")]

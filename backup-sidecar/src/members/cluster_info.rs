@@ -6,7 +6,7 @@
 
 use std::path::{Path, PathBuf};
 
-use api::internal::provenance::{ConfigFile, Provenance};
+use api::internal::provenance::Provenance;
 use api::sidecar::SidecarConfig;
 use credentials::TextFile;
 use etcd::ClusterId;
@@ -44,9 +44,7 @@ impl ClusterInfoSource {
             return ClusterInfo::default();
         };
         let mut info = match read(path).await {
-            Ok(ConfigFile { config, provenance }) => {
-                ClusterInfo { provenance: provenance.map(Box::new), ..ClusterInfo::from(&config) }
-            }
+            Ok(config) => ClusterInfo::from(&config),
             Err(error) => {
                 let file = path.display();
                 tracing::warn!(
@@ -84,7 +82,7 @@ impl From<&SidecarConfig> for ClusterInfo {
         Self {
             spec: Some(config.spec.clone()).filter(|spec| !spec.is_null()),
             etcd_cluster_id: id.and_then(|id| parse_cluster_id(id).ok()),
-            provenance: None,
+            provenance: config.provenance.clone(),
         }
     }
 }
@@ -95,7 +93,7 @@ pub(crate) fn parse_cluster_id(text: &str) -> Result<ClusterId, String> {
     id.map_err(|_| format!("invalid etcd ID {text:?}; expected up to 16 hexadecimal digits"))
 }
 
-async fn read(path: &Path) -> anyhow::Result<ConfigFile> {
+async fn read(path: &Path) -> anyhow::Result<SidecarConfig> {
     let path = path.to_owned();
     let file = tokio::task::spawn_blocking(move || TextFile::read(path)).await??;
     Ok(serde_json::from_str(&file.into_text()?)?)

@@ -132,10 +132,11 @@ impl Api {
 
 async fn status(State(api): State<Api>, RawQuery(query): RawQuery) -> Result<Response, Failure> {
     let parameters = Parameters::of(query.as_deref());
-    let status = match (parameters.number("after")?, parameters.wait()?) {
+    let mut status = match (parameters.number("after")?, parameters.wait()?) {
         (Some(after), Some(wait)) => api.status().wait_for_change(after, wait).await,
         _ => api.status().current(),
     };
+    status.release = Some(api::release::CURRENT.to_owned());
     json(StatusCode::OK, &api.with_log(status))
 }
 

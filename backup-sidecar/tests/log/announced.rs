@@ -33,11 +33,11 @@ async fn only_the_announced_cluster_is_followed_and_it_gets_one_backup() {
     let sidecar = site.client();
     let announce = async |id: &str| {
         let announcement = Announcement::new(id.into(), vec![url.clone()]);
-        until("it is announced", async || sidecar.announce(&announcement).await.ok()).await
+        until("it is announced", async || sidecar.announce(&announcement).await.ok()).await;
     };
 
     // The address leads to a cluster that is not the announced one.
-    assert!(announce("beef").await);
+    announce("beef").await;
     log_fails(&site, "these are the backups of etcd cluster beef").await;
     assert_eq!(site.backups().await.len(), 1);
 
@@ -48,7 +48,7 @@ async fn only_the_announced_cluster_is_followed_and_it_gets_one_backup() {
     let order =
         BackupOrder { reason: "on-demand".into(), member: None, etcd_cluster_id: Some(id.clone()) };
     sidecar.order(&name, &order, Duration::ZERO).await.unwrap();
-    assert!(announce(&id).await);
+    announce(&id).await;
     let backup =
         until("the order is done", async || sidecar.request(&name).await.ok()??.backup).await;
     assert!(backup.request.unwrap().starts_with("log-"));
@@ -80,7 +80,7 @@ async fn a_backup_that_the_log_has_ordered_of_the_lost_cluster_is_not_taken_of_t
     scene.client = restored.client(0).await;
     let url = restored.members[0].place.client_url.clone();
     let announcement = Announcement::new(id_of(&restored).await, vec![url]);
-    assert!(site.client().announce(&announcement).await.unwrap());
+    site.client().announce(&announcement).await.unwrap();
     scene.has_backups(1).await;
     scene.is_protected("after the announcement").await;
     until("the new log is restorable", async || site.status().await.log?.since).await;

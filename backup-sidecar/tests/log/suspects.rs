@@ -33,7 +33,7 @@ async fn a_backup_of_a_corrupt_member_is_skipped_only_while_others_have_its_writ
     let order = BackupOrder { reason: "on-demand".into(), ..BackupOrder::default() };
     let ordered = sidecar.order("after", &order, Duration::from_mins(1)).await.unwrap();
     let newest = ordered.backup.unwrap().id;
-    let members = sidecar.live_members().await.unwrap().unwrap();
+    let members = sidecar.live_members().await.unwrap();
     let corrupt = [members[0].id.as_str()];
 
     let all = sidecar.suspects(&corrupt, &[]).await.unwrap();

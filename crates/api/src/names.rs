@@ -1,5 +1,5 @@
 //! The names that the binaries must spell alike: of Kubernetes objects, labels, annotations, conditions, finalizers,
-//! ports and images.
+//! ports, images and the release.
 
 pub mod annotations;
 pub mod condition;
@@ -8,6 +8,7 @@ pub mod image;
 pub mod labels;
 pub mod objects;
 pub mod ports;
+pub mod release;
 
 /// The one field manager under which the operator applies objects.
 pub const FIELD_MANAGER: &str = "etcd-operator";

@@ -2,7 +2,9 @@
 
 pub use crate::decisions::{export_command, restored_spec as restored};
 pub use crate::init_protocol::{drill, pre_stop as leaving, restore_report as restore};
-pub use crate::names::{annotations, condition, finalizers, image, labels, objects, ports};
+pub use crate::names::{
+    annotations, condition, finalizers, image, labels, objects, ports, release,
+};
 #[cfg(feature = "crd")]
 pub use crate::resources::crd;
 pub use crate::resources::{duration, quantity};

@@ -1,7 +1,8 @@
 //! What the backup sidecar reads and answers: its configuration file, the bodies of its HTTP routes, the JSON that its
 //! commands print, and the files that it attaches to backups.
 //!
-//! Fields are only added, never removed, so that the operator and the sidecar may be of different releases.
+//! The operator and the sidecar are of one release. But the sidecar of a paused or deleted Cluster is not replaced, so
+//! the configuration file, the status and the requests for backups must stay readable across releases.
 
 pub mod attachments;
 pub(crate) mod backups;

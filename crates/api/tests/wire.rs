@@ -1,12 +1,11 @@
-//! The types as JSON: which fields are optional, and whether older and newer programs can read them.
+//! The types as JSON: which fields are optional, and whether what other releases have stored can be read.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test stops where it fails")]
 
 use std::{fs, path::Path};
 
 use api::v1beta1::{
-    Backup, Cluster, ClusterSpec, ClusterStatus, MembersStatus, Phase, QuorumLossPolicy,
-    StorageType,
+    Backup, ClusterSpec, ClusterStatus, MembersStatus, Phase, QuorumLossPolicy, StorageType,
 };
 use serde_json::{Value, json};
 
@@ -129,28 +128,6 @@ fn is_part_of(part: &Value, whole: &Value) -> bool {
 fn same_duration(one: &str, other: &str) -> bool {
     let parse = |text: &str| text.parse::<api::duration::Duration>().ok();
     parse(one).is_some() && parse(one) == parse(other)
-}
-
-#[test]
-fn the_released_cluster_differs_from_the_current_one_only_by_the_records() {
-    let object = json!({"metadata": {"name": "kv"}, "spec": {"size": 1}, "status": {"served": true, "records": {"storedRevision": 7}}});
-    let released: Cluster = serde_json::from_value(object.clone()).unwrap();
-    let mut current: api::current::Cluster = serde_json::from_value(object).unwrap();
-    let records = current.status.as_mut().unwrap().records.take();
-    assert_eq!(records.unwrap().stored_revision, Some(7));
-    assert_eq!(json!(current), json!(released));
-
-    let fields = |crd: Value| -> Vec<String> {
-        let root = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
-        root["properties"]["status"]["properties"].as_object().unwrap().keys().cloned().collect()
-    };
-    let mut expected = fields(json!(<Cluster as kube::CustomResourceExt>::crd()));
-    expected.push("records".into());
-    // Today's status may gain fields, which the released type never does.
-    let installed = fields(json!(api::crd::cluster()));
-    for field in expected {
-        assert!(installed.contains(&field), "the CRD lacks status.{field}");
-    }
 }
 
 #[test]

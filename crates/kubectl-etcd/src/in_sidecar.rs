@@ -57,22 +57,11 @@ pub(crate) async fn run(kubernetes: &Kubernetes, verb: &str, args: &SidecarArgs)
     };
     let mut stdout = tokio::io::stdout();
     tokio::select! {
-        ended = sidecar.run(&command, input, &mut stdout) => ended.inspect_err(|error| explain(error, &command)),
+        ended = sidecar.run(&command, input, &mut stdout) => ended,
         _ = tokio::signal::ctrl_c(), if verb == "put-back" => bail!(
             "interrupted, but keys that were being written may still be put back; run it without --yes to see what \
              differs now"
         ),
-    }
-}
-
-/// These flags are never dropped, because the user relies on their protection.
-fn explain(error: &anyhow::Error, command: &[String]) {
-    for flag in ["--strict", "--skip-leased"] {
-        if has(command, flag) && matches!(error.downcast_ref(), Some(Exited(2))) {
-            output::note(&format!(
-                "if the sidecar is too old for {flag}, upgrade it, or omit the flag and read the warnings"
-            ));
-        }
     }
 }
 

@@ -17,6 +17,7 @@ mod in_sidecar;
 mod installation;
 mod kubernetes;
 mod output;
+mod release;
 mod resolve;
 mod restore;
 mod sidecar;

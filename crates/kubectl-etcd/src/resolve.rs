@@ -53,12 +53,10 @@ pub(crate) async fn run(kubernetes: &Kubernetes, args: &ResolveArgs) -> Result<(
     Ok(())
 }
 
-/// No field of the status tells an operator without questions from one that cannot publish them.
 fn nothing_to_answer(args: &ResolveArgs, name: &str, status_command: &str) -> Result<()> {
     let absent = format!("the status of Cluster {name} has no question");
     let remedy = format!(
-        "If a message has sent you here, first fix any other problem in `{status_command}`. An operator or CRD from an \
-         earlier release publishes no questions: upgrade both, or run any `kubectl annotate` command in the message"
+        "If a message has sent you here, first fix any other problem in `{status_command}`"
     );
     if args.choice.is_some() {
         bail!("nothing was recorded, because {absent}. {remedy}");

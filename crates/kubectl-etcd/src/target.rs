@@ -5,6 +5,7 @@ use api::cluster::Cluster;
 
 use crate::installation::{self, Installation};
 use crate::kubernetes::{Kubernetes, Unavailable};
+use crate::release;
 use crate::sidecar::{self, Sidecar};
 
 pub(crate) enum Target {
@@ -27,7 +28,10 @@ impl Target {
             });
         }
         let unavailable = match kubernetes.get::<Cluster>(name).await {
-            Ok(cluster) => return Ok(Self::Cluster(Box::new(cluster))),
+            Ok(cluster) => {
+                release::warn_of_mismatch(&cluster);
+                return Ok(Self::Cluster(Box::new(cluster)));
+            }
             Err(error) if error.is::<Unavailable>() => error,
             Err(error) => return Err(error),
         };

@@ -94,6 +94,31 @@ async fn delta_snapshots_beside_a_local_file_are_named() {
 }
 
 #[tokio::test]
+async fn an_operator_of_another_release_is_named_and_the_command_goes_on() {
+    let of = |release: &str| json!({"phase": "Running", "records": {"release": release}});
+    for (status, named) in [
+        (of(api::release::CURRENT), None),
+        (json!({"observedGeneration": -1}), None),
+        (of("99.0.0"), Some("99.0.0")),
+        (json!({"phase": "Running", "records": {}}), Some("0.1.2 or earlier")),
+    ] {
+        let mock = Mock::start(Quirk::None).await;
+        let metadata = json!({"name": "kv", "namespace": "shop", "uid": "u"});
+        let spec = json!({"size": 1, "backup": {}});
+        mock.prepare(
+            "/clusters/kv",
+            200,
+            &json!({"metadata": metadata, "spec": spec, "status": status}),
+        );
+        let (code, output) = mock.run("keys kv").await;
+        assert!(code == 0 && output.starts_with("keys --cluster=kv"), "{output}");
+        let warned =
+            output.split_once("the operator is of release ").and_then(|it| it.1.split(';').next());
+        assert_eq!(warned, named, "{output}");
+    }
+}
+
+#[tokio::test]
 async fn a_silent_command_outlasts_an_idle_limit() {
     let (code, output) = Mock::start(Quirk::IdleLimit).await.run("usage kv -o json").await;
     assert_eq!((code, &*output), (0, "usage --cluster=kv --namespace=shop --uid=u --json\n"));

@@ -9,8 +9,7 @@ use api::internal::survey::Survey;
 use api::later::{Comparison, Origin};
 use api::selection::{Purpose, Selection};
 use api::sidecar::{
-    Announcement, BackupList, BackupOrder, BackupRequest, CheckedPoint, RestorePoint,
-    SidecarStatus, StoredBackup,
+    Announcement, BackupList, BackupOrder, BackupRequest, CheckedPoint, SidecarStatus, StoredBackup,
 };
 use reqwest::{Method, StatusCode};
 use serde::de::DeserializeOwned;
@@ -67,8 +66,7 @@ impl SidecarClient {
         self.pages("&all=true").await
     }
 
-    /// A whole list. With a backup each minute it has tens of thousands of entries after a month. A sidecar of an earlier
-    /// release ignores the limit and sends everything at once.
+    /// A whole list. With a backup each minute it has tens of thousands of entries after a month.
     async fn pages(&self, which: &str) -> Result<BackupList, SidecarError> {
         let page = async |which: &str| {
             let path = format!("/v1/backups?limit={PAGE}{which}");
@@ -99,13 +97,9 @@ impl SidecarClient {
         self.read(Method::POST, "/v1/later", Some(body), LOG).await
     }
 
-    /// The other clusters of the name that keep a rebuild from restoring this one. A sidecar without the route names
-    /// none, and does not choose by ancestry either.
+    /// The other clusters of the name that keep a rebuild from restoring this one.
     pub async fn other_data(&self) -> Result<Vec<Rival>, SidecarError> {
-        match self.read(Method::GET, "/v1/other-data?export=true", None, LOG).await {
-            Err(SidecarError::Refused { reason, .. }) if reason == "NoRoute" => Ok(Vec::new()),
-            answer => answer,
-        }
+        self.read(Method::GET, "/v1/other-data?export=true", None, LOG).await
     }
 
     /// The manifest of a stored backup of the cluster with this UID, byte for byte. After this call the backup is not
@@ -126,16 +120,9 @@ impl SidecarClient {
         self.open(Method::HEAD, &format!("/v1/backups/{id}/data{}", query(uid)), None).await
     }
 
-    /// The runs of the change log. The caller names their type, which belongs to the stored format. `None` from a
-    /// sidecar of the first release.
-    pub async fn log<T: DeserializeOwned>(
-        &self,
-        uid: Option<&str>,
-    ) -> Result<Option<T>, SidecarError> {
-        match self.read(Method::GET, &format!("/v1/log{}", query(uid)), None, LOG).await {
-            Err(SidecarError::Refused { status: StatusCode::NOT_FOUND, .. }) => Ok(None),
-            answer => answer.map(Some),
-        }
+    /// The runs of the change log. The caller names their type, which belongs to the stored format.
+    pub async fn log<T: DeserializeOwned>(&self, uid: Option<&str>) -> Result<T, SidecarError> {
+        self.read(Method::GET, &format!("/v1/log{}", query(uid)), None, LOG).await
     }
 
     /// The stored bytes of a piece of the change log.
@@ -165,14 +152,11 @@ impl SidecarClient {
         self.read(Method::PUT, &path, Some(body), ANSWER + wait).await
     }
 
-    /// Tells the sidecar which etcd cluster to back up. `false` from a sidecar of an earlier release.
-    pub async fn announce(&self, announcement: &Announcement) -> Result<bool, SidecarError> {
+    /// Tells the sidecar which etcd cluster to back up.
+    pub async fn announce(&self, announcement: &Announcement) -> Result<(), SidecarError> {
         let body = serde_json::to_vec(announcement)
             .map_err(|error| SidecarError::Unreadable(error.to_string()))?;
-        match self.call(Method::PUT, "/v1/etcd", Some(body), ANNOUNCEMENT).await {
-            Err(SidecarError::Refused { status: StatusCode::NOT_FOUND, .. }) => Ok(false),
-            answer => answer.map(|_| true),
-        }
+        self.call(Method::PUT, "/v1/etcd", Some(body), ANNOUNCEMENT).await.map(drop)
     }
 
     /// The state of an order; `None` if the sidecar does not know it. A sidecar forgets an order if it ends before it has
@@ -181,23 +165,6 @@ impl SidecarClient {
         match self.read(Method::GET, &format!("/v1/requests/{id}"), None, ANSWER).await {
             Ok(request) => Ok(Some(request)),
             Err(SidecarError::Refused { status: StatusCode::NOT_FOUND, .. }) => Ok(None),
-            Err(error) => Err(error),
-        }
-    }
-
-    /// The backup that leads exactly to a revision or a time. `None` if there is none, or the sidecar is of an earlier release.
-    pub async fn restore_point(
-        &self,
-        to: &str,
-        uid: &str,
-    ) -> Result<Option<RestorePoint>, SidecarError> {
-        let path = format!("/v1/moments/{to}?uid={uid}");
-        match self.read(Method::GET, &path, None, ANSWER + SLACK).await {
-            Ok(point) => Ok(Some(point)),
-            Err(SidecarError::Refused { status: StatusCode::NOT_FOUND, message, .. }) => {
-                tracing::info!(to, message, "that moment cannot be restored exactly");
-                Ok(None)
-            }
             Err(error) => Err(error),
         }
     }
@@ -250,19 +217,8 @@ impl SidecarClient {
         }
     }
 
-    /// Fingerprints of the running etcd's keys from `from` on, at a revision. They come from a follower, or from the
-    /// leader. The caller names their type, which belongs to the client of etcd.
-    pub async fn live<T: DeserializeOwned>(
-        &self,
-        from: &[u8],
-        revision: u64,
-        of_leader: bool,
-    ) -> Result<T, SidecarError> {
-        self.live_with(from, revision, &format!("leader={of_leader}")).await
-    }
-
-    /// Like [`Self::live`], from one of [`Self::live_members`], and only keys before `until`. A sidecar of an earlier
-    /// release ignores that bound.
+    /// Fingerprints of the running etcd's keys from `from` on and before `until`, at a revision. They come from one of
+    /// [`Self::live_members`]. The caller names their type, which belongs to the client of etcd.
     pub async fn live_of<T: DeserializeOwned>(
         &self,
         from: &[u8],
@@ -270,30 +226,18 @@ impl SidecarClient {
         revision: u64,
         member: &NamedMember,
     ) -> Result<T, SidecarError> {
+        let (id, from) = (&member.id, hex::encode(from));
         let until = hex::encode(until.unwrap_or_default());
-        self.live_with(from, revision, &format!("member={}&until={until}", member.id)).await
-    }
-
-    async fn live_with<T: DeserializeOwned>(
-        &self,
-        from: &[u8],
-        revision: u64,
-        query: &str,
-    ) -> Result<T, SidecarError> {
-        let path = format!("/v1/live?revision={revision}&{query}&from={}", hex::encode(from));
+        let path = format!("/v1/live?revision={revision}&member={id}&until={until}&from={from}");
         self.read(Method::GET, &path, None, LOG).await
     }
 
-    /// The voters of the running etcd that answer. `None` from a sidecar of an earlier release.
-    pub async fn live_members(&self) -> Result<Option<Vec<NamedMember>>, SidecarError> {
-        match self.read(Method::GET, "/v1/live/members", None, LOG).await {
-            Err(SidecarError::Refused { status: StatusCode::NOT_FOUND, .. }) => Ok(None),
-            answer => answer.map(Some),
-        }
+    /// The voters of the running etcd that answer.
+    pub async fn live_members(&self) -> Result<Vec<NamedMember>, SidecarError> {
+        self.read(Method::GET, "/v1/live/members", None, LOG).await
     }
 
-    /// The usable backups that were taken from these members, leaving out the `refused` ones. A sidecar of an earlier
-    /// release knows of none.
+    /// The usable backups that were taken from these members, leaving out the `refused` ones.
     pub async fn suspects(
         &self,
         members: &[&str],
@@ -301,10 +245,7 @@ impl SidecarClient {
     ) -> Result<Vec<SuspectBackup>, SidecarError> {
         let path =
             format!("/v1/suspects?members={}&refused={}", members.join(","), refused.join(","));
-        match self.read(Method::GET, &path, None, ANSWER + SLACK).await {
-            Err(SidecarError::Refused { reason, .. }) if reason == "NoRoute" => Ok(Vec::new()),
-            answer => answer,
-        }
+        self.read(Method::GET, &path, None, ANSWER + SLACK).await
     }
 
     /// Records what a drill has found out about a backup. Succeeds if the backup is gone.

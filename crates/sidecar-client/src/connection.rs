@@ -145,7 +145,7 @@ impl Body {
         Some((range.split_once('-')?.0.parse().ok()?, size.parse().ok()?))
     }
 
-    /// When the object was written, as an HTTP date. Sidecars of the first release do not send it.
+    /// When the object was written, as an HTTP date.
     pub fn last_modified(&self) -> Option<&str> {
         self.0.headers().get(LAST_MODIFIED)?.to_str().ok()
     }

@@ -6,20 +6,17 @@
 use std::net::IpAddr;
 
 use api::current::ClusterStatus;
+use api::ports;
 use api::sidecar::Announcement;
 use api::v1beta1::RestoreCause;
-use api::{annotations, objects, ports};
 use etcd::ClusterId;
 use jiff::{SignedDuration, Timestamp};
-use k8s_openapi::api::apps::v1::Deployment;
-use serde_json::json;
 
 use crate::apply::sidecar::BackupContext;
 use crate::clock::now;
 use crate::error::Error;
-use crate::k8s::objects::Objects;
 use crate::observe::state::ClusterState;
-use crate::sidecar::state::{BackupState, DesiredBackup};
+use crate::sidecar::state::BackupState;
 use crate::status::backups::has_just_returned;
 
 /// Each reconcile repeats the announcement for this long, so that it also reaches a sidecar that was down.
@@ -44,14 +41,7 @@ pub async fn send(
     let Some(announcement) = announcement(at, current) else { return Ok(()) };
     let Some(sidecar) = at.sidecar().await? else { return Ok(()) };
     let what = "announcing the restored cluster";
-    let sent = sidecar.announce(&announcement).await;
-    let is_understood = sent.map_err(|source| Error::Sidecar { what, source })?;
-    let is_configured =
-        matches!(backups.wanted, DesiredBackup::Valid(_)) && backups.error.is_none();
-    if is_restored && !is_understood && is_configured {
-        Box::pin(restart(at, &announcement.etcd_cluster_id)).await?;
-    }
-    Ok(())
+    sidecar.announce(&announcement).await.map_err(|source| Error::Sidecar { what, source })
 }
 
 /// The sidecar of a new cluster starts after the restore, and so with the right configuration.
@@ -77,24 +67,10 @@ fn announcement(at: &BackupContext<'_>, current: &ClusterState) -> Option<Announ
     Some(Announcement::new(ClusterId(recorded).to_string(), endpoints))
 }
 
-/// Replaces the pod of an earlier release, once for each etcd cluster. A new pod mounts the current configuration.
-async fn restart(at: &BackupContext<'_>, id: &str) -> Result<(), Error> {
-    let name = objects::backup_sidecar(&at.cluster.name.name);
-    let Some(there) = at.cached(&at.caches.deployments, &name) else { return Ok(()) };
-    let template = there.spec.as_ref().and_then(|spec| spec.template.metadata.as_ref());
-    let last = template.and_then(|it| it.annotations.as_ref()?.get(annotations::RESTARTED_FOR));
-    if last.is_some_and(|last| last == id) {
-        return Ok(());
-    }
-    let metadata = json!({"annotations": {annotations::RESTARTED_FOR: id}});
-    let change = json!({"spec": {"template": {"metadata": metadata}}});
-    let deployments = Objects::<Deployment>::new(at.client, &at.cluster.name.namespace);
-    let what = "restarting the sidecar for the restored cluster";
-    deployments.patch(there.as_ref(), change, what).await.map(drop)
-}
-
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
     use crate::observe::state::fixture::pinned;
 

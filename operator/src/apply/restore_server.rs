@@ -18,7 +18,6 @@ use crate::apply::sidecar::BackupContext;
 use crate::clock;
 use crate::error::Error;
 use crate::k8s::delete::remove;
-use crate::k8s::objects::{DeleteOptions, Objects};
 use crate::observe::kubelet_message::why_waiting;
 use crate::observe::nodes::{Nodes, by_pod};
 use crate::observe::scheduler_message::without_preemption;
@@ -45,9 +44,6 @@ impl RestoreServer<'_> {
             Err(_) if self.serves(query) => return Ok(()),
             place => place?,
         };
-        if self.earlier_pod().is_some() {
-            return self.remove().await;
-        }
         let (mode, map, triggers) = self.settings(query, &place);
         let image = &at.memory.defaults.sidecar_image;
         let cluster = self.with_running_metadata();
@@ -70,7 +66,8 @@ impl RestoreServer<'_> {
         Ok(())
     }
 
-    /// Whether every pod that can answer was made for this query. Another pod may list the backups of another place.
+    /// Whether every pod that can answer was made for this query, by this release. Another pod may list the backups of
+    /// another place.
     pub fn serves(&self, query: &BackupQuery) -> bool {
         let Some(place) = self.backups.with_cached_access(&query.place) else { return false };
         let (_, _, triggers) = self.settings(query, &place);
@@ -103,7 +100,7 @@ impl RestoreServer<'_> {
             uid: cluster.uid.clone(),
         };
         let (map, config) = config::restore_config_map(cluster, &mode, source, place);
-        (mode, map, RestartTriggers { config, credentials: place.access.version.clone() })
+        (mode, map, RestartTriggers::new(config, place.access.version.clone()))
     }
 
     /// The cluster whose sidecar has the volume, unless that is `source`. Imported snapshots have a name of their own.
@@ -163,14 +160,9 @@ impl RestoreServer<'_> {
         let at = self.backups;
         let (client, caches, name) = (at.client, at.caches, self.name());
         let (namespace, uid) = (&at.cluster.name.namespace, &at.cluster.uid);
-        // Before the pod of an earlier release: that release's Service also leads to pods that are not ready, so it must
-        // not be used again.
         if at.cached(&caches.services, &name).is_some() {
             remove::<Service>(client, namespace, uid, &name).await?;
             fault::point("reader-service-gone");
-        }
-        if let Some(pod) = self.earlier_pod() {
-            self.delete_earlier_pod(&pod).await?;
         }
         if at.cached(&caches.deployments, &name).is_some() {
             remove::<Deployment>(client, namespace, uid, &name).await?;
@@ -184,20 +176,6 @@ impl RestoreServer<'_> {
             fault::point("reader-gone");
         }
         Ok(())
-    }
-
-    /// The restore server of an earlier release: a pod that no Deployment owns.
-    fn earlier_pod(&self) -> Option<Arc<Pod>> {
-        self.backups.cached(&self.backups.caches.pods, &self.name())
-    }
-
-    /// Does not wait for the pod's node, which may be down. The pod only reads, so it may run a little longer.
-    async fn delete_earlier_pod(&self, pod: &Pod) -> Result<(), Error> {
-        let at_once = DeleteOptions { if_unchanged: false, grace: Some(0) };
-        let what = "deleting the restore server of an earlier release";
-        Objects::<Pod>::in_namespace_of(self.backups.client, pod)
-            .delete_with(pod, at_once, what)
-            .await
     }
 
     /// Why the restore server does not answer. `error` is what the call said.

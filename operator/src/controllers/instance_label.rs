@@ -72,7 +72,7 @@ impl Unlabelling<'_> {
         K: Namespaced,
     {
         let namespace = object.namespace().unwrap_or_default();
-        // An operator of an earlier release would add the label again and again.
+        // The objects of that namespace are another operator's.
         let is_others =
             self.other_operators.cached_holder(self.client, &namespace).await?.is_some();
         if is_others || self.is_paused(object) {

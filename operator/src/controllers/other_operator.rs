@@ -115,8 +115,7 @@ impl OtherOperators {
         let api: Api<Lease> = Api::namespaced(client.clone(), namespace);
         let lease =
             match with_timeout("reading a Lease", api.get_opt(crate::k8s::lease::NAME)).await {
-                // A role of an earlier release grants no read of Leases. Then no other operator is
-                // known.
+                // A narrowed role may grant no read of Leases. Then no other operator is known.
                 Err(error) if is_forbidden(&error) => None,
                 lease => lease?,
             };

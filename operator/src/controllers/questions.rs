@@ -4,14 +4,10 @@
 
 use api::condition::reason;
 use api::current::{ClusterStatus, Question};
-use jiff::{SignedDuration, Timestamp};
 use planner::internal::RecoveryQuestion;
 use planner::{APPROVAL, Phase};
 
 use crate::spec::question;
-
-/// Nothing tells the operator that the CRD was upgraded, so dropped questions are sent again after this time.
-const RESEND_AFTER: SignedDuration = SignedDuration::from_mins(1);
 
 /// The questions that are known once the next step is decided.
 #[derive(Default)]
@@ -58,27 +54,6 @@ pub fn forget_those_of_plan(status: &mut ClusterStatus) {
     }
 }
 
-/// The status with which a new one is compared. It has the questions that an earlier CRD has `dropped` from the last
-/// write, or each reconcile would write them again.
-pub fn as_written(before: &ClusterStatus, dropped: &[Question]) -> ClusterStatus {
-    let mut written = before.clone();
-    if !dropped.is_empty() {
-        written.records_mut().questions = dropped.to_vec();
-    }
-    written
-}
-
-/// Whether the status must be written although it has not changed, because the CRD may keep its questions by now.
-pub fn must_resend(dropped_at: Option<Timestamp>, now: Timestamp) -> bool {
-    dropped_at.is_some_and(|time| now.duration_since(time) >= RESEND_AFTER)
-}
-
-/// The questions that were `sent`, if the API server has not stored them.
-pub fn dropped(sent: Vec<Question>, written: Option<&ClusterStatus>) -> Vec<Question> {
-    let records = written.and_then(|status| status.records.as_ref());
-    if records.is_none_or(|records| records.questions.is_empty()) { sent } else { Vec::new() }
-}
-
 #[cfg(test)]
 mod tests {
     use api::annotations::{IGNORE_LATER_DATA, START_EMPTY};
@@ -86,7 +61,7 @@ mod tests {
     use serde_json::{from_value, json};
 
     use super::*;
-    use crate::k8s::cluster_status::{has_changed, remove_closed_questions};
+    use crate::k8s::cluster_status::remove_closed_questions;
 
     fn asking(reason: &str, key: &str) -> Question {
         let only = question::choice(key, "u-1".into(), String::new(), String::new());
@@ -97,25 +72,6 @@ mod tests {
         let mut status = ClusterStatus::default();
         status.records_mut().questions = questions;
         status
-    }
-
-    #[test]
-    fn a_question_is_written_once_even_if_the_crd_drops_it() {
-        let sent = vec![asking(reason::WAITING, START_EMPTY)];
-        let (without, with) = (status_with(Vec::new()), status_with(sent.clone()));
-        assert!(has_changed(&as_written(&without, &[]), &with, false));
-        for stored in [&without, &with] {
-            let lost = dropped(sent.clone(), Some(stored));
-            assert!(!has_changed(&as_written(stored, &lost), &with, false));
-        }
-    }
-
-    #[test]
-    fn only_a_dropped_question_is_sent_again_and_not_at_once() {
-        let then = Timestamp::UNIX_EPOCH;
-        assert!(!must_resend(Some(then), then + SignedDuration::from_secs(59)));
-        assert!(must_resend(Some(then), then + RESEND_AFTER));
-        assert!(!must_resend(None, then + RESEND_AFTER));
     }
 
     #[test]

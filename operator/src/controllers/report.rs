@@ -29,8 +29,6 @@ use crate::status::ready::{with_only_cause, with_ready};
 use crate::status::rebuildable::with_rebuildable;
 use crate::status::sidecar_wait::with_sidecar_cause;
 use crate::status::{backups, events, recovery};
-use api::cluster::Cluster;
-use api::current::ClusterStatus;
 use api::labels::CLUSTER_UID;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
@@ -66,6 +64,7 @@ pub async fn report(
     let before = current.cluster.status.clone().unwrap_or_default();
     let mut after = status::status(cluster, current, plan, is_refused, now());
     after.records_mut().questions = asked;
+    after.records_mut().release = Some(api::release::CURRENT.to_owned());
     let answers = current.etcd.statuses().map(|member| (member.cluster_id, member.revision));
     after.records_mut().seen_revision = history.highest_seen.update(&before, answers, now());
     let after = with_backups(after, &before, backups, now());
@@ -109,8 +108,8 @@ pub async fn report(
         .extend(error.and_then(|it| events::name_clash_event(history.name_clash.as_ref(), it)));
     new_events.extend(backups::event(&before, &after));
     new_events.extend(backups::protection::key_event(&before, &after));
-    let key_drop = backups::key_drop::unreported(&before, &after, history.key_drop.as_deref());
-    if key_drop.is_some() {
+    let has_new_key_drop = backups::key_drop::is_unreported(&before, &after);
+    if has_new_key_drop {
         new_events.extend(key_drop_event(current, backups, ctx));
     }
     new_events.extend(later_data::event(&before, &after));
@@ -119,11 +118,11 @@ pub async fn report(
     {
         new_events.extend(current.pods.get(number).and_then(|pod| recovery::log_refused(pod)));
     }
-    let known = questions::as_written(&before, &history.dropped_questions);
-    let has_changed = cluster_status::has_changed(&known, &after, history.drops_records)
-        || questions::must_resend(history.questions_dropped_at, now());
-    let cluster = if has_changed || key_drop.is_some() {
-        Box::pin(write(after, current, ctx, history)).await?
+    let cluster = if cluster_status::has_changed(&before, &after) || has_new_key_drop {
+        fault::point("before-report");
+        let written = Box::pin(cluster_status::write(&ctx.client, &current.cluster, after)).await?;
+        fault::point("after-report");
+        written
     } else {
         Arc::clone(&current.cluster)
     };
@@ -132,25 +131,7 @@ pub async fn report(
     }
     ctx.event_recorder.publish(cluster.as_ref(), &new_events).await;
     history.name_clash = error.and_then(events::clashing_object);
-    history.key_drop = key_drop.or(history.key_drop.take());
     Ok(())
-}
-
-/// Writes the status, and remembers what an earlier CRD has dropped.
-async fn write(
-    status: ClusterStatus,
-    current: &ClusterState,
-    ctx: &Context,
-    history: &mut History,
-) -> Result<Arc<Cluster>, Error> {
-    let asked = status.records().questions;
-    fault::point("before-report");
-    let written = cluster_status::write(&ctx.client, &current.cluster, status).await?;
-    fault::point("after-report");
-    history.drops_records = written.status.as_ref().is_some_and(|it| it.records.is_none());
-    history.dropped_questions = questions::dropped(asked, written.status.as_ref());
-    history.questions_dropped_at = (!history.dropped_questions.is_empty()).then(now);
-    Ok(written)
 }
 
 fn key_drop_event(

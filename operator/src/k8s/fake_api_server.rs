@@ -22,7 +22,6 @@ struct StoredObjects {
     objects: BTreeMap<String, Value>,
     changes: Vec<String>,
     refused: BTreeMap<String, (StatusCode, &'static str)>,
-    dropped: Vec<(&'static str, &'static str)>,
     admissions: BTreeMap<String, Admission>,
     version: u64,
 }
@@ -77,11 +76,6 @@ impl FakeApiServer {
         admission: impl Fn(&Value) -> Option<(StatusCode, &'static str)> + Send + 'static,
     ) {
         self.rows().admissions.insert(path.to_owned(), Box::new(admission));
-    }
-
-    /// Drops this field from every write, as an older `CustomResourceDefinition` would.
-    pub fn drop_field(&self, parent: &'static str, field: &'static str) {
-        self.rows().dropped.push((parent, field));
     }
 
     /// A client of this server, and the task that answers it.
@@ -205,11 +199,6 @@ impl StoredObjects {
         let mut object = there.unwrap_or_else(|| json!({}));
         let before = object.clone();
         merge(&mut object, body);
-        for (parent, field) in &self.dropped {
-            if let Some(Value::Object(parent)) = object.pointer_mut(parent) {
-                parent.remove(*field);
-            }
-        }
         if object == before {
             return (StatusCode::OK, object);
         }

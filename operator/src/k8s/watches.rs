@@ -62,8 +62,7 @@ pub struct Caches {
     pub slices: Cache<EndpointSlice>,
     /// All `Backup` objects in scope.
     pub backups: Cache<GuardedBackup>,
-    /// All `EtcdRestore` objects in scope. It stays empty with the CRDs or roles of an earlier release, so nothing waits
-    /// for it.
+    /// All `EtcdRestore` objects in scope. Nothing waits for it, so that a role without that right stops no healing.
     pub restores: Store<GuardedRestore>,
     /// Deployments of backup sidecars.
     pub deployments: Cache<Deployment>,

@@ -33,19 +33,21 @@ async fn read_archive(
 ) -> Result<Archive, String> {
     let uid = current.cluster.uid().unwrap_or_default();
     let order_id = current.observed.record.order_id();
-    // A sidecar that is not watched has no client and no list, so `reported` is then an error.
     let reported = last_report(&watches.report(&uid), &uid);
-    let (order, ClusterBackups { mut usable, unusable }) = match watches.client(&uid) {
-        Some(sidecar) if order_id.is_some() || needs_fresh_list(current, from, &reported) => {
+    let Some(sidecar) = watches.client(&uid) else {
+        // A sidecar that has reported its backups has no client only if it is outdated.
+        reported?;
+        return Err("it is of another release, and must be replaced first".into());
+    };
+    let (order, ClusterBackups { mut usable, unusable }) =
+        if order_id.is_some() || needs_fresh_list(current, from, &reported) {
             let fetched = fetch_order_and_list(&sidecar, order_id.as_deref()).await;
             let (order, listed) = fetched.map_err(|error| error.to_string())?;
             (order, backups_of_cluster(&listed, &uid))
-        }
-        _ => (OrderState::None, reported?),
-    };
-    if let Some(sidecar) = watches.client(&uid)
-        && may_choose_a_backup(current)
-    {
+        } else {
+            (OrderState::None, reported?)
+        };
+    if may_choose_a_backup(current) {
         remove_skipped_suspects(&mut usable, current, &sidecar).await?;
     }
     // A recovery must not bring back the changes that a rollback by an `EtcdRestore` has undone. So only backups

@@ -207,6 +207,6 @@ mod tests {
         assert_eq!(abandoned.name, "recover-from-abandoned");
         assert_eq!(json!(present.annotations), json!({RECOVER_FROM: "present"}));
         assert!(present.gives_up.contains("backup abandoned (revision 30,"), "{present:?}");
-        assert_eq!(asked(&[]).len(), 3, "an earlier sidecar does not name the histories");
+        assert_eq!(asked(&[]).len(), 3, "the sidecar has not named the histories");
     }
 }

@@ -3,7 +3,6 @@
 //! A restart of the operator loses all of it. Then these times start again, and requests that
 //! Kubernetes refused are sent once more.
 
-use api::current::Question;
 use jiff::Timestamp;
 
 use crate::observe::bucket_sites::BucketSites;
@@ -83,8 +82,6 @@ pub struct History {
     pub client_access: ClientAccess,
     /// Whether the server certificate names an etcd user.
     pub known_user: KnownUser,
-    /// When the CRD last dropped `status.records.modes`.
-    pub modes_dropped: Option<Timestamp>,
     /// The highest revision that a member has reported.
     pub highest_seen: HighestSeen,
     /// Since when the cluster has made no progress toward its spec.
@@ -93,12 +90,4 @@ pub struct History {
     pub refused_writes: RefusedWrites,
     /// The kind and the name of another owner's object that the last report has named.
     pub name_clash: Option<(&'static str, String)>,
-    /// Whether the CRD dropped `status.records` from the last report.
-    pub drops_records: bool,
-    /// The questions that the CRD dropped from the last report.
-    pub dropped_questions: Vec<Question>,
-    /// When it did that.
-    pub questions_dropped_at: Option<Timestamp>,
-    /// The backup for which the last Event `KeysVanished` was written.
-    pub key_drop: Option<String>,
 }

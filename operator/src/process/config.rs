@@ -7,7 +7,7 @@ use jiff::SignedDuration;
 
 use crate::certificates::issued::Validity;
 use crate::process::args::Args;
-use crate::process::backup_flags;
+use crate::process::{backup_flags, image_release};
 use crate::spec::backup_defaults::BackupDefaults;
 use crate::spec::certificate_names;
 
@@ -52,6 +52,8 @@ impl Config {
         {
             ensure!(!value.is_empty(), "{flag} must not be empty");
         }
+        image_release::check("INIT_IMAGE", &args.init_image)?;
+        image_release::check("SIDECAR_IMAGE", &args.sidecar_image)?;
         // A manifest sets an empty variable for all namespaces.
         let namespace = args.namespace.clone().filter(|namespace| !namespace.is_empty());
         Ok(Self {

@@ -222,8 +222,8 @@ impl LeaderElection {
         with_timeout(what, self.leases.patch(NAME, &params, &patch)).await
     }
 
-    /// The record for a Lease that this replica holds. Its times are for users and for earlier releases, which
-    /// compare them with their own clock.
+    /// The record for a Lease that this replica holds. Its times are for users. No replica compares them with its
+    /// own clock.
     fn held(&self) -> LeaseSpec {
         let (before, now) = (self.seen.record.clone().unwrap_or_default(), MicroTime(clock::now()));
         let is_ours = self.seen.named() == Some(&self.replica);

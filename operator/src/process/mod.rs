@@ -1,10 +1,12 @@
-//! The process: serves probes, waits for the Lease, then runs the controllers until a signal.
+//! The process: serves probes, waits for the CRDs and the Lease, then runs the controllers until a signal.
 
 pub mod api_server_health;
 pub mod args;
 pub mod backup_flags;
 pub mod config;
+pub mod crds;
 pub mod http;
+pub mod image_release;
 pub mod leader_election;
 pub mod lease_keeper;
 pub mod own_image;
@@ -17,16 +19,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
-use api::cluster::Cluster;
-use api::v1beta1::Backup;
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, stream};
 use hyper::Response;
-use kube::api::ListParams;
+use kube::Client;
 use kube::client::ClientBuilder;
-use kube::core::NamespaceResourceScope;
 use kube::runtime::{Controller, controller};
-use kube::{Api, Client, Resource};
 use tokio_util::sync::CancellationToken;
 use tower::util::MapResponseLayer;
 
@@ -51,8 +49,6 @@ use crate::sidecar::watch::SidecarWatches;
 
 /// Time for running reconciles to end after a signal.
 const DRAIN: Duration = Duration::from_secs(2);
-/// Time limit for a request for the custom resources, and time until the next one.
-const CRD_PAUSE: Duration = Duration::from_secs(2);
 
 /// Runs until a signal, and then returns `Ok`. An error means that a restart may help.
 pub async fn run(config: Config) -> anyhow::Result<()> {
@@ -78,7 +74,7 @@ async fn work(
     let client = connect().await?;
     let enter = async {
         let config = own_image::with_own_image(&client, config).await?;
-        crds_are_there(&client, config.namespace.as_deref()).await;
+        crds::wait(&client, config.namespace.as_deref(), &metrics).await;
         let election = LeaseKeeper::enter(connect(), config.clone()).await?;
         anyhow::Ok((config, election))
     };
@@ -231,35 +227,4 @@ async fn connect() -> anyhow::Result<Client> {
         answer
     });
     Ok(builder.with_layer(&clock).build())
-}
-
-/// Waits until clusters and backups can be listed. Without their definitions the operator can only log the error.
-async fn crds_are_there(client: &Client, namespace: Option<&str>) {
-    crd_is_there::<Cluster>(client, namespace).await;
-    crd_is_there::<Backup>(client, namespace).await;
-}
-
-async fn crd_is_there<K>(client: &Client, namespace: Option<&str>)
-where
-    K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
-        + Clone
-        + std::fmt::Debug
-        + serde::de::DeserializeOwned,
-{
-    let api: Api<K> = match namespace {
-        Some(namespace) => Api::namespaced(client.clone(), namespace),
-        None => Api::all(client.clone()),
-    };
-    loop {
-        let one = ListParams::default().limit(1);
-        match tokio::time::timeout(CRD_PAUSE, api.list(&one)).await {
-            Ok(Ok(_)) => return,
-            Ok(Err(error)) => {
-                let kind = K::plural(&());
-                tracing::warn!(%error, "{kind} cannot be listed; apply deploy/crds and the RBAC");
-            }
-            Err(_) => tracing::warn!("the Kubernetes API does not answer"),
-        }
-        tokio::time::sleep(CRD_PAUSE).await;
-    }
 }

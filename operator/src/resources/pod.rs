@@ -88,27 +88,15 @@ fn off(start: &MemberStart) -> NodeLimits {
     }
 }
 
-/// Names of types and fields now and in earlier releases. They are part of the hash in the annotation of existing pods.
-const EARLIER_NAMES: [(&str, &str); 5] = [
-    ("TlsSettings", "Layout"),
-    ("TlsSecret", "Bundle"),
-    ("SecretKeys", "Keys"),
-    ("UrlScheme", "Reach"),
-    ("ca_bundle", "authorities"),
-];
-
-/// A hash of all settings of a pod except its member's number.
+/// A hash of all settings of a pod except its member's number. Only a pod whose etcd never ran is recreated when
+/// it changes, so it may differ between releases.
 pub fn template(cluster: &ValidatedCluster, init_image: &str) -> String {
     let meta = (&cluster.pod.labels, &cluster.pod.annotations);
     let policy = format!("{} {meta:?}", template_hash(&cluster.pod, &cluster.etcd));
     // The trusted CAs change without the user, and a waiting pod reads them when it starts. The client
     // certificate and the user are only for the sidecar.
     let tls = TlsSettings { trusts: None, client: None, user: None, ..cluster.tls.clone() };
-    let mut words = format!(" {tls:?}");
-    for (now, before) in EARLIER_NAMES {
-        words = words.replace(now, before);
-    }
-    let tls = if tls == TlsSettings::default() { String::new() } else { words };
+    let tls = if tls == TlsSettings::default() { String::new() } else { format!(" {tls:?}") };
     // A pod that waits for its volume is recreated if the spec names another storage class.
     let volume = cluster.storage.as_ref().map_or_else(String::new, |storage| {
         format!(" {:?} {:?}", storage.spec.storage_class_name, storage.spec.access_modes)

@@ -17,23 +17,27 @@ pub fn store_problem(report: &SidecarReport) -> Option<&str> {
 mod tests {
     use std::sync::Arc;
 
-    use api::sidecar::{Failing, SidecarStatus};
+    use api::sidecar::{Failing, ProtectionReport, SidecarStatus};
 
     use super::*;
 
     #[test]
     fn only_a_store_that_refuses_backups_repeatedly_counts() {
-        for (attempts, reason, message, expected) in [
-            (2, "Full", "the store is full", true),
-            (1, "Full", "the store is full", false),
-            (9, "EtcdUnreachable", "no member answers", false),
-            (9, "Denied", "old backups cannot be deleted: access denied", false),
+        for (attempts, reason, only_deletions_fail, expected) in [
+            (2, "Full", false, true),
+            (1, "Full", false, false),
+            (9, "EtcdUnreachable", false, false),
+            (9, "Denied", true, false),
         ] {
-            let since = jiff::Timestamp::UNIX_EPOCH;
+            let (since, message) = (jiff::Timestamp::UNIX_EPOCH, "why");
+            let only_deletions_fail = Some(only_deletions_fail);
+            let protection =
+                Some(ProtectionReport { only_deletions_fail, ..ProtectionReport::default() });
             let failing =
                 Some(Failing { since, attempts, reason: reason.into(), message: message.into() });
-            let status =
-                Some(Arc::new(SidecarStatus { failing, ..SidecarStatus::default() }.into()));
+            let status = Some(Arc::new(
+                SidecarStatus { failing, protection, ..SidecarStatus::default() }.into(),
+            ));
             let report = SidecarReport { status, ..SidecarReport::default() };
             assert_eq!(store_problem(&report), expected.then_some(message));
         }

@@ -28,7 +28,7 @@ struct Piece {
 
 /// The stored bytes of the pieces after the backup with this ID. `None` if the sidecar does not tell.
 pub async fn after(sidecar: &SidecarClient, backup: &str) -> Option<u64> {
-    let listing: Listing = timeout(TIMEOUT, sidecar.log(None)).await.ok()?.ok()??;
+    let listing: Listing = timeout(TIMEOUT, sidecar.log(None)).await.ok()?.ok()?;
     Some(listing.bytes_after(backup))
 }
 

@@ -67,13 +67,15 @@ pub struct Unreachable {
     pub why: String,
 }
 
-/// What Kubernetes reports about a sidecar's pods.
+/// What is known of a sidecar's pods.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SidecarPods {
     /// Whether one of them is ready.
     pub is_available: bool,
     /// The hash of their configuration; `None` while they are being replaced.
     pub config: Option<String>,
+    /// Whether a pod of another release may answer. It is watched, but nobody else gets its client.
+    pub is_outdated: bool,
 }
 
 /// After a change of the client or the pods, the task calls the sidecar at once.
@@ -134,11 +136,11 @@ impl SidecarWatches {
         }
     }
 
-    /// The client of a cluster's sidecar, if it is watched.
+    /// The client of a cluster's sidecar, if it is watched and not outdated.
     pub fn client(&self, uid: &str) -> Option<Arc<SidecarClient>> {
         let watches = self.watches.lock().unwrap_or_else(PoisonError::into_inner);
         let target = watches.get(uid)?.target.borrow().clone();
-        target.map(|(client, _)| client)
+        target.filter(|(_, pods)| !pods.is_outdated).map(|(client, _)| client)
     }
 
     /// The last report of a cluster's sidecar; empty if it is not watched.

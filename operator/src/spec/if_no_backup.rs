@@ -35,7 +35,7 @@ pub fn inherits_version(cluster: &Cluster) -> bool {
     policy(cluster).is_some() && cluster.spec.version.is_none() && !starts_empty(cluster)
 }
 
-/// That version, once it is recorded. It is in `status.currentVersion`, which no earlier CRD drops.
+/// That version, once it is recorded in `status.currentVersion`.
 pub fn inherited_version(cluster: &Cluster) -> Option<String> {
     cluster.status.as_ref().filter(|_| inherits_version(cluster))?.current_version.clone()
 }

@@ -11,7 +11,7 @@ mod tests;
 
 use api::cluster::Cluster;
 use api::condition::{LATER_DATA, reason, status};
-use api::current::{ClusterStatus, LaterRecord, Question, legacy};
+use api::current::{ClusterStatus, LaterRecord, Question};
 use api::export_command::{NOTED_KEY_ID, export_command};
 use api::later::{Comparison, LaterArchive};
 use api::v1beta1::{ClaimSource, EtcdRestore, RestoreLocation, StorageType};
@@ -208,9 +208,7 @@ fn in_stores(cluster: &Cluster, found: &LaterData, later: &[LaterArchive]) -> Op
 /// Without the earlier key a restore in place cannot work, so only the rebuild is offered then.
 fn advice(cluster: &Cluster, found: &LaterData, later: &LaterArchive) -> Vec<String> {
     let rebuild = how_to_rebuild(cluster, found, later);
-    let needs_key =
-        later.needs_key.unwrap_or_else(|| later.obstacle.as_deref().is_some_and(legacy::needs_key));
-    if let Some(how) = rebuild.as_ref().filter(|_| needs_key) {
+    if let Some(how) = rebuild.as_ref().filter(|_| later.needs_key == Some(true)) {
         return vec![format!("it needs another key, so rebuild it: {how}"), how_to_ignore(cluster)];
     }
     let command = restore_command(cluster, later);

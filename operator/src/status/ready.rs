@@ -212,8 +212,8 @@ pub fn of_backup(backup: &Backup, new: BackupStatus, now: Timestamp) -> BackupSt
     BackupStatus { conditions: conditions.collect(), observed_generation: generation, ..new }
 }
 
-/// Whether a `Backup` has this status already, apart from the conditions. An older `CustomResourceDefinition` drops
-/// the conditions, and must not cause the same write again and again.
+/// Whether a `Backup` has this status already, apart from the conditions. They are derived from the rest when the
+/// status is written.
 pub fn has_status(backup: &Backup, status: &BackupStatus) -> bool {
     let bare = |status: &BackupStatus| BackupStatus {
         conditions: Vec::new(),

@@ -22,16 +22,12 @@ enum Address {
     Url(String),
     /// The sidecar finds it by its ID.
     Id,
-    /// A sidecar of an earlier release chooses the member, and does not say which.
-    Role {
-        is_leader: bool,
-    },
 }
 
 impl Witness {
-    /// Whether it is known to be another member than the one with this ID.
+    /// Whether it is another member than the one with this ID.
     pub(super) fn is_other_than(&self, id: u64) -> bool {
-        !matches!(self.address, Address::Role { .. }) && !self.member.has_id(id)
+        !self.member.has_id(id)
     }
 }
 
@@ -131,7 +127,7 @@ impl Live {
         None
     }
 
-    /// The first keys from `from` on. They are before `until`, unless the sidecar is of an earlier release.
+    /// The first keys from `from` on, and before `until`.
     pub(super) async fn read(
         &self,
         from: &[u8],
@@ -140,10 +136,7 @@ impl Live {
         witness: &Witness,
     ) -> Result<Fingerprints, Failure> {
         match (self, &witness.address) {
-            (Self::Sidecar(client), Address::Role { is_leader }) => {
-                Box::pin(retry(|| client.live(from, revision, *is_leader))).await
-            }
-            (Self::Sidecar(client), Address::Id | Address::Url(_)) => {
+            (Self::Sidecar(client), _) => {
                 let member = &witness.member;
                 Box::pin(retry(|| client.live_of(from, until, revision, member))).await
             }
@@ -153,7 +146,7 @@ impl Live {
                     async { self.connect(url).await?.fingerprints(from, until, revision).await };
                 Box::pin(reading).await.map_err(Failure::undecided(DOING))
             }
-            (Self::Members { .. }, Address::Id | Address::Role { .. }) => {
+            (Self::Members { .. }, Address::Id) => {
                 Err(Failure::Undecided(format!("{DOING}: {} has no URL", witness.member.name)))
             }
         }
@@ -170,13 +163,7 @@ impl Live {
 }
 
 async fn of_sidecar(client: &SidecarClient) -> Result<Vec<Witness>, Failure> {
-    let Some(members) = retry(|| client.live_members()).await? else {
-        let by_role = |(name, is_leader)| Witness {
-            member: NamedMember::new(0, name),
-            address: Address::Role { is_leader },
-        };
-        return Ok([("a follower", false), ("the leader", true)].map(by_role).into());
-    };
+    let members = retry(|| client.live_members()).await?;
     Ok(members.into_iter().map(|member| Witness { member, address: Address::Id }).collect())
 }
 

@@ -84,7 +84,7 @@ fn status(config: &Config) -> Value {
     json!({"sequence": 1, "backups": BACKUPS, "backupSize": 125.0, "lastSuccess": taken(0), "next": taken(-48),
         "recentBackup": {"id": backup_id(0), "creationTime": taken(0), "size": 25.0, "version": config.version,
             "timeTookInSecond": 1, "revision": REVISION},
-        "log": log, "protection": {"evidence": {"store": check}}})
+        "release": api::release::CURRENT, "log": log, "protection": {"evidence": {"store": check}}})
 }
 
 fn list(config: &Config) -> Value {

@@ -74,6 +74,7 @@ impl Options {
             client_name: None,
             etcd_cluster_id: None,
             spec: serde_json::Value::Null,
+            provenance: None,
         };
         let is_read_only = false;
         let settings =

@@ -1,6 +1,6 @@
 //! What `etcd-restore-init drill` reports: one line of JSON, for the operator and for scripts.
 //!
-//! Fields are only added, never removed, so that the operator and restore-init may be of different releases.
+//! Fields are only added, never removed, because a pod may outlast the operator that has created it.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,6 +1,6 @@
 //! The termination message of `etcd-restore-init run` for the operator: one line of JSON.
 //!
-//! Fields are only added, never removed, so that the operator and restore-init may be of different releases.
+//! Fields are only added, never removed, because a pod may outlast the operator that has created it.
 
 use serde::{Deserialize, Serialize};
 

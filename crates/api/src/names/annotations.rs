@@ -85,8 +85,8 @@ pub const TRUSTS: &str = "etcd.coreos.com/trusts";
 /// replaced it by a mirror. On the `PersistentVolumeClaim` of a member: the image that uses the volume.
 pub const IMAGE: &str = "etcd.coreos.com/image";
 
-/// On a pod that pulls the next image of a member: that image. Earlier releases write [`IMAGE`], and expect the version
-/// of etcd from such a pod.
+/// On a pod that pulls the next image of a member: that image. A pod that an earlier release has left has [`IMAGE`]
+/// instead.
 pub const PULLED_IMAGE: &str = "etcd.coreos.com/pulled-image";
 
 /// While the image of the pod is being changed: a [`crate::image::Change`] in JSON. Also on the
@@ -109,8 +109,9 @@ pub const MOVE_FAILED: &str = "etcd.coreos.com/move-failed";
 /// On the sidecar's pod template: a hash of its configuration, so that a change restarts it.
 pub const CONFIG_HASH: &str = "etcd.coreos.com/config-hash";
 
-/// On the pod template of a sidecar of an earlier release: the ID of the restored etcd cluster that it was restarted for.
-pub const RESTARTED_FOR: &str = "etcd.coreos.com/restarted-for";
+/// On the pod template of a sidecar or a restore server: the release of the operator that wrote it. An upgrade thus
+/// replaces the pod even if the name of the image stays.
+pub const RELEASE: &str = "etcd.coreos.com/release";
 
 /// On the pod template of the sidecar: the resource version of the Secret with the credentials.
 pub const CREDENTIALS_VERSION: &str = "etcd.coreos.com/credentials-version";

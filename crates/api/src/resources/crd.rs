@@ -17,6 +17,7 @@ use super::backup::Backup;
 use super::cluster::Cluster;
 use super::etcd_restore::EtcdRestore;
 use super::rules;
+use crate::names::release;
 
 /// The definition of [`Cluster`].
 pub fn cluster() -> CustomResourceDefinition {
@@ -44,6 +45,7 @@ pub fn etcd_restore() -> CustomResourceDefinition {
 fn corrected(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
     let schemas = crd.spec.versions.iter_mut().filter_map(|version| version.schema.as_mut());
     for root in schemas.filter_map(|schema| schema.open_api_v3_schema.as_mut()) {
+        root.title = Some(release::schema_title(&crd.spec.names.kind));
         refuse_null(root);
         begin_unobserved(root);
         check_quantities(root);

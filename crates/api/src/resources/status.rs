@@ -199,7 +199,7 @@ pub struct ClusterStatus {
 }
 
 impl ClusterStatus {
-    /// The records. If an earlier release wrote this status, or its CRD dropped them, they come from the messages.
+    /// The records. If the stored status has none, they come from the messages.
     pub fn records(&self) -> Records {
         self.records.clone().unwrap_or_else(|| {
             let last_restore = self.last_restore.as_ref().and_then(|last| last.message.as_deref());

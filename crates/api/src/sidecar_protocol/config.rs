@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::provenance::Provenance;
 use crate::resources::spec::backup::BackupPolicy;
 
 /// The configuration file. The operator writes it into a `ConfigMap`, and its hash into the pod template of the
@@ -32,6 +33,9 @@ pub struct SidecarConfig {
     /// The spec of the cluster without secrets, for the manifest. The sidecar reads this field again for each backup.
     #[serde(default, skip_serializing_if = "serde_json::Value::is_null")]
     pub spec: serde_json::Value,
+    /// Where the cluster's data came from. The sidecar reads this field again for each backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub provenance: Option<Box<Provenance>>,
 }
 
 /// Identifies a cluster, also among clusters with the same name.

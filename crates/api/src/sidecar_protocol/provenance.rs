@@ -3,18 +3,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::config::SidecarConfig;
-
-/// The whole configuration file of a sidecar. The released struct cannot grow.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct ConfigFile {
-    #[serde(flatten)]
-    pub config: SidecarConfig,
-    /// Absent from an operator of an earlier release. The sidecar reads it again for each backup.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub provenance: Option<Provenance>,
-}
-
 /// What the Cluster's status and annotations say now.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

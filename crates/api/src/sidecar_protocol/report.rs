@@ -1,7 +1,7 @@
 //! The sidecar's status, as the judge and the operator read it.
 //!
-//! [`SidecarStatus`] is the wire format. Releases have added optional parts to it, so a part may be absent because
-//! nothing is wrong, because it is not known yet, or because the sidecar is older. The conversion tells these apart.
+//! [`SidecarStatus`] is the wire format. An optional part of it may be absent because nothing is wrong, because it is
+//! not known yet, or because the sidecar is read-only. The conversion tells these apart.
 
 #[cfg(test)]
 mod tests;
@@ -16,13 +16,13 @@ use super::key_drop::KeyDropReport;
 use super::status::{
     ChangeLogReport, CopyReport, Failing, LostBackups, RecentBackup, SidecarStatus,
 };
-use crate::resources::status::legacy;
 use crate::resources::status::protection::KeyStatus;
 
 /// A field without a comment means the same as in the wire format.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(from = "SidecarStatus")]
 pub struct Report {
+    pub release: Option<String>,
     pub sequence: u64,
 
     // What the sidecar is doing.
@@ -45,7 +45,7 @@ pub struct Report {
     pub store: StoreState,
     pub lost: Option<LostBackups>,
     pub diverged: Option<ApiError>,
-    /// The last backup of each history. Empty from an earlier release.
+    /// The last backup of each history.
     pub histories: Vec<String>,
     pub key_drop: Option<Box<KeyDropReport>>,
 
@@ -74,7 +74,7 @@ pub struct Report {
 /// What a recovery would find in the first store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StoreState {
-    /// The sidecar sends no evidence: it is of an earlier release, is read-only, or has published nothing yet.
+    /// The sidecar sends no evidence: it is read-only, or has published nothing yet.
     NotReported,
     /// The sidecar checks the store, but has no result yet.
     NotCheckedYet,
@@ -84,9 +84,9 @@ pub enum StoreState {
 /// Which checks the sidecar runs, and what they have found.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CheckResults {
-    /// The sidecar will never say: it is of an earlier release, or is read-only.
+    /// The sidecar is read-only, and will never say.
     NotReported,
-    /// The sidecar is starting, and may be of any release.
+    /// The sidecar is starting.
     NotKnownYet,
     Known(Checks),
 }
@@ -142,17 +142,14 @@ impl From<SidecarStatus> for Report {
             None if status.unlisted => CheckResults::NotKnownYet,
             None => CheckResults::NotReported,
         };
-        // Earlier releases say this only in the message.
-        let only_deletions_fail = protection.only_deletions_fail.unwrap_or_else(|| {
-            status.failing.as_ref().is_some_and(|failing| legacy::is_of_deletion(&failing.message))
-        });
         Self {
+            release: status.release,
             sequence: status.sequence,
             running: status.running,
             next: status.next,
             last_success: status.last_success,
             failing: status.failing,
-            only_deletions_fail,
+            only_deletions_fail: protection.only_deletions_fail == Some(true),
             checks,
             unlisted: status.unlisted,
             recent_backup: status.recent_backup,

@@ -19,6 +19,9 @@ pub struct SidecarStatus {
     /// The size of these backups in MB (10⁶ bytes).
     pub backup_size: f64,
 
+    /// The sidecar's release.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub release: Option<String>,
     /// Grows with every change of this status; `?after=N&wait=30s` waits until it is not `N`.
     pub sequence: u64,
     /// The reason of the running backup.

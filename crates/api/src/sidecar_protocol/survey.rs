@@ -57,7 +57,7 @@ pub struct SurveyedCluster {
     pub is_deleted: bool,
     /// The time of its latest data, if no backup with a manifest leads there.
     pub remains: Option<Timestamp>,
-    /// Its backup with the highest revision. `None` without one, and from an earlier release.
+    /// Its backup with the highest revision. `None` without one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_backup: Option<SurveyedBackup>,
 }

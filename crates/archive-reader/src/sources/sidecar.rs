@@ -157,8 +157,7 @@ impl ArchiveSource for SidecarSource {
 impl timeline::Source for SidecarSource {
     async fn runs(&self) -> Result<Vec<Run>> {
         let listing = self.client.log::<LogListing>(self.uid()).await;
-        let listing = listing.map_err(|error| translate(self.url(), error))?;
-        listing.map_or(Ok(Vec::new()), LogListing::into_runs)
+        listing.map_err(|error| translate(self.url(), error))?.into_runs()
     }
 
     async fn piece(&self, step: &Step) -> Result<BoxStream<'static, Result<Bytes>>> {

@@ -14,7 +14,7 @@ use crate::sidecar::Sidecar;
 #[derive(Deserialize)]
 pub(super) struct Moment {
     pub revision: i64,
-    /// The backup from which a restore starts. Sidecars of earlier releases do not name it.
+    /// The backup from which a restore starts.
     pub backup: Option<String>,
     /// Whether `--strict` would refuse it.
     #[serde(default, rename = "doubtful")]

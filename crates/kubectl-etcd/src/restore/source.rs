@@ -181,16 +181,9 @@ impl Source {
         let sidecar = Sidecar::of(kubernetes, cluster).await?;
         let file_name = path.file_name().filter(|_| path.is_file());
         let flag = file_name.map(|name| format!("--file-name={}", name.to_string_lossy()));
-        let newer: Vec<String> = import.iter().cloned().chain(flag).chain(inexact).collect();
+        let import: Vec<String> = import.into_iter().chain(flag).chain(inexact).collect();
         let Manifest { id, revision, cluster: Owner { uid } } =
-            match sidecar.json(&newer, Some(input)).await {
-                // A sidecar of an earlier release does not know these flags. A pipe cannot be read again.
-                Err(error) if path.is_file() && matches!(error.downcast_ref(), Some(Exited(2))) => {
-                    output::note("trying again without the file's name");
-                    sidecar.json(&import, Some(sidecar::input(path).await?)).await?
-                }
-                imported => imported?,
-            };
+            sidecar.json(&import, Some(input)).await?;
         deltas::warn(path, revision);
         output::note(&format!("stored it as backup {id} of {namespace}/{name}"));
         Ok(Self {

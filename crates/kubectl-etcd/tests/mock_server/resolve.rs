@@ -119,23 +119,15 @@ async fn an_outdated_status_and_annotations_that_are_not_answers_are_refused() {
 }
 
 #[tokio::test]
-async fn with_the_status_of_an_earlier_operator_it_says_what_is_lacking() {
+async fn without_a_question_nothing_is_recorded() {
     let status = json!({
         "phase": "QuorumLost", "observedGeneration": 2, "records": {"readsNodes": true},
-        "message": "the recovery needs your approval, because spec.recovery.quorumLoss is Manual: \
-                    `kubectl annotate --overwrite etcd kv etcd.coreos.com/recover=kv-0000`",
     });
     let mock = serving(&waiting_with("/status", status)).await;
     for (line, exit) in [("resolve kv", 0), ("resolve kv recover", 1)] {
         let (code, output) = mock.run(line).await;
         assert_eq!(code, exit, "{output}");
-        for words in [
-            "has no question",
-            "earlier release",
-            "`kubectl annotate`",
-            "status kv`",
-            "other problem",
-        ] {
+        for words in ["has no question", "status kv`", "other problem"] {
             assert!(output.contains(words), "{output}");
         }
     }

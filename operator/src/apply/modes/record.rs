@@ -95,7 +95,7 @@ fn present(cluster: &ValidatedCluster, current: &ClusterState) -> PresentModes {
     }
 }
 
-/// Returns the Cluster as it was stored. An earlier CRD drops the record.
+/// Returns the Cluster as it was stored.
 pub async fn write(
     client: &Client,
     cluster: &ValidatedCluster,

@@ -92,36 +92,12 @@ async fn apply(table: &FakeApiServer) -> Vec<String> {
     changes
 }
 
-/// An object of a release that ran the restore server as a pod without a Deployment.
-fn earlier(kind: &str) -> Value {
-    json!({"apiVersion": "v1", "kind": kind, "metadata": {
-    "name": NAME, "namespace": "shop", "uid": format!("earlier-{kind}"),
-    "labels": labels::of_reader("orders", "u-1"), "ownerReferences": [
-        {"apiVersion": "etcd.coreos.com/v1beta1", "kind": "Cluster", "name": "orders", "uid": "u-1"}
-    ]}})
-}
-
 #[tokio::test]
 async fn the_deployment_comes_last_and_nothing_is_written_twice() {
     let table = FakeApiServer::default();
     let expected = [SECRET, CONFIG, SERVICE, DEPLOYMENT].map(|path| format!("PATCH {path}"));
     assert_eq!(apply(&table).await, expected);
     assert_eq!(apply(&table).await, Vec::<String>::new());
-}
-
-#[tokio::test]
-async fn a_pod_of_an_earlier_release_is_deleted_once_and_replaced_by_a_deployment() {
-    let pod = format!("{PODS}/{NAME}");
-    let table = FakeApiServer::with(&[
-        (&pod, earlier("Pod")),
-        (SERVICE, earlier("Service")),
-        (CONFIG, earlier("ConfigMap")),
-    ]);
-    let expected = [SERVICE, &pod, CONFIG].map(|path| format!("DELETE {path}"));
-    assert_eq!(apply(&table).await, expected);
-    let expected = [SECRET, CONFIG, SERVICE, DEPLOYMENT].map(|path| format!("PATCH {path}"));
-    assert_eq!(apply(&table).await, expected);
-    assert!(table.get(&pod).is_none());
 }
 
 #[tokio::test]
@@ -170,6 +146,10 @@ async fn a_list_counts_only_if_all_pods_were_made_for_the_query() {
     assert!(serves().await);
     put_pod(&table, "old", &json!({annotations::CONFIG_HASH: "00ff"}));
     assert!(!serves().await, "the Service may lead to the old pod");
+    let mut of_0_1_2 = template["annotations"].clone();
+    of_0_1_2.as_object_mut().unwrap().remove(annotations::RELEASE);
+    put_pod(&table, "old", &of_0_1_2);
+    assert!(!serves().await, "the pod of another release is replaced first");
     let path = format!("{PODS}/old");
     let mut evicted = table.get(&path).unwrap();
     evicted["status"] = json!({"phase": "Failed"});

@@ -60,10 +60,9 @@ impl From<SidecarError> for CheckError {
                     "{message}; create another EtcdRestore for another backup or an earlier time"
                 ))
             }
-            // Other HTTP errors are final, with two exceptions: 503 is temporary, and `NoRoute` comes from a sidecar
-            // of an earlier release, which is being replaced.
-            SidecarError::Refused { status, reason, message }
-                if status != hyper::StatusCode::SERVICE_UNAVAILABLE && reason != "NoRoute" =>
+            // Other HTTP errors are final, but 503 is temporary.
+            SidecarError::Refused { status, message, .. }
+                if status != hyper::StatusCode::SERVICE_UNAVAILABLE =>
             {
                 Self::Refused(message)
             }

@@ -2,12 +2,13 @@
 //!
 //! A query comes from `spec.restore` or from an `EtcdRestore`. It names a backup by its ID, or a *target*: a revision,
 //! a time or the latest data. The answer is a backup. It also has a [`RestorePoint`], the exact revision at which the
-//! restore ends, if the sidecar has looked the target up in the backups and the change log. [`Selector`] has the rules.
+//! restore ends, if the sidecar has looked the target up in the backups and the change log.
+//! [`api::selection::Selector`] has the rules.
 
 #[cfg(test)]
 pub mod tests;
 
-use api::selection::{Purpose, Selected, Selection, Selector, Wanted};
+use api::selection::{Purpose, Selected, Selection};
 use api::sidecar::{RestorePoint, StoredBackup};
 
 use crate::error::SidecarError;
@@ -40,55 +41,9 @@ pub async fn select(
     query: &BackupQuery,
     purpose: Purpose,
 ) -> Result<Selected, SelectionError> {
-    let selection = match server.selection(&moment(query), query.uid.as_deref(), purpose).await {
-        // A sidecar from an earlier release does not have this HTTP route.
-        Err(SidecarError::Refused { reason, .. }) if reason == "NoRoute" => {
-            Box::pin(select_from_list(server, query, purpose)).await
-        }
-        selection => selection,
-    };
+    let selection = server.selection(&moment(query), query.uid.as_deref(), purpose).await;
     selected_or_message(query, selection.map_err(SelectionError::Failed)?)
         .map_err(SelectionError::Refused)
-}
-
-/// Makes the selection in the operator, from the list of a sidecar that is too old to select. The operator's setting
-/// `SIDECAR_IMAGE` may keep such a sidecar in use indefinitely.
-async fn select_from_list(
-    server: &SidecarClient,
-    query: &BackupQuery,
-    purpose: Purpose,
-) -> Result<Selection, SidecarError> {
-    let wanted = match (&query.id, query.target) {
-        (Some(id), _) => Wanted::Backup(id),
-        (None, BackupTarget::Latest) => Wanted::Latest,
-        (None, BackupTarget::Revision(revision)) => Wanted::Revision(revision),
-        (None, BackupTarget::Time(time)) => Wanted::Time(time),
-    };
-    let moment = &moment(query);
-    // The selector calls this to find the restore point of the target in the cluster with this UID.
-    let resolve = |uid: String| async move {
-        // `restore_point` finds only an exact point. That is enough for a new cluster: without one, the selector takes
-        // the last backup before the target from the list.
-        let can_fall_back_to_backup = purpose.accepts_inexact();
-        if can_fall_back_to_backup {
-            return server.restore_point(moment, &uid).await;
-        }
-        // A running cluster has no such fallback, and only `check` resolves a time without a change log. Its conditions
-        // are relaxed here, because the data is checked again with the real ones before it is restored.
-        let any_version = "";
-        let allow_inexact = true;
-        let without_passwords = true;
-        let checked =
-            server.check(moment, &uid, any_version, allow_inexact, without_passwords).await?;
-        Ok(Some(checked.point))
-    };
-    // This lists the backups of every cluster that has had the name.
-    let listed = server.all_backups().await?;
-    let selector = Selector::new(&query.cluster, &listed.backups);
-    let selection = selector.select(wanted, query.uid.as_deref(), purpose, resolve).await?;
-    // `None` means that the target was resolved to a backup that is newer than `listed`.
-    selection
-        .ok_or_else(|| SidecarError::Unreadable("the selected backup is not listed yet".into()))
 }
 
 /// Returns what the query asks for as the sidecar's URLs spell it: a backup ID, a revision, a time or `latest`.
@@ -120,8 +75,6 @@ fn selected_or_message(query: &BackupQuery, selection: Selection) -> Result<Sele
         Selection::Unusable { backup, previous } => {
             unusable_message(&source, &backup, previous.as_deref())
         }
-        // An answer that this release does not know.
-        _ => "the sidecar is from a later release than the operator: upgrade the operator".into(),
     })
 }
 

@@ -24,7 +24,7 @@ use crate::apply::restore_source::start::decision::{LeftBehind, StartDecision, S
 use crate::apply::sidecar::BackupContext;
 use crate::certificates::secrets::SecretStore;
 use crate::clock;
-use crate::error::{Error, SidecarError};
+use crate::error::Error;
 use crate::k8s::events::ClusterEvent;
 use crate::observe::earlier_cluster::EarlierCluster;
 use crate::observe::start::StartCheck;
@@ -62,20 +62,8 @@ pub(super) async fn survey(
     server: &SidecarClient,
     query: &BackupQuery,
 ) -> Result<Survey, SelectionError> {
-    server.survey(&selection::moment(query), query.uid.as_deref()).await.map_err(survey_error)
-}
-
-/// Converts the error of a survey. `NoRoute` means that the server lacks the HTTP route, which only the user can fix.
-/// Any other failure is retried.
-fn survey_error(error: SidecarError) -> SelectionError {
-    match error {
-        SidecarError::Refused { reason, .. } if reason == "NoRoute" => SelectionError::Refused(
-            "the sidecar image is too old for spec.restore.ifNoBackup: set the operator's SIDECAR_IMAGE to the image \
-             of its own release"
-                .into(),
-        ),
-        error => SelectionError::Failed(error),
-    }
+    let survey = server.survey(&selection::moment(query), query.uid.as_deref()).await;
+    survey.map_err(SelectionError::Failed)
 }
 
 /// Returns the backup to restore now, or why there is none. This writes nothing itself: `check` receives the changes

@@ -99,15 +99,23 @@ impl BackupContext<'_> {
 
     /// What the sidecar reported last. Starts to watch the sidecar once it has an address and a certificate.
     pub async fn watch(&self) -> Result<SidecarReport, Error> {
-        let Some(client) = self.sidecar().await? else { return Ok(SidecarReport::default()) };
-        let uid = &self.cluster.uid;
+        let Some(client) = self.any_sidecar().await? else { return Ok(SidecarReport::default()) };
         let name = objects::backup_sidecar(&self.cluster.name.name);
         let pods = self.cached(&self.caches.deployments, &name).and_then(|it| pods_of(&it));
-        Ok(self.memory.watches.watch(&self.key(), uid, &client, pods.unwrap_or_default()))
+        let mut pods = SidecarPods { is_outdated: self.is_outdated(), ..pods.unwrap_or_default() };
+        pods.config.take_if(|_| self.has_outdated_template());
+        Ok(self.memory.watches.watch(&self.key(), &self.cluster.uid, &client, pods))
     }
 
-    /// The client of the cluster's own sidecar; `None` while it has no address or no certificate.
+    /// The client of the cluster's own sidecar; `None` while it has no address or no certificate, or is outdated.
     pub async fn sidecar(&self) -> Result<Option<Arc<SidecarClient>>, Error> {
+        if self.is_outdated() {
+            return Ok(None);
+        }
+        self.any_sidecar().await
+    }
+
+    async fn any_sidecar(&self) -> Result<Option<Arc<SidecarClient>>, Error> {
         let name = &self.cluster.name;
         let host = objects::backup_sidecar_host(&name.name, &name.namespace);
         self.client_of(&objects::backup_sidecar(&name.name), host).await
@@ -185,7 +193,8 @@ fn pods_of(deployment: &Deployment) -> Option<SidecarPods> {
         && status.replicas == status.updated_replicas;
     let template = deployment.spec.as_ref().and_then(|spec| spec.template.metadata.as_ref());
     let config = template.and_then(|it| it.annotations.as_ref()?.get(annotations::CONFIG_HASH));
-    Some(SidecarPods { is_available, config: config.filter(|_| is_rolled_out).cloned() })
+    let config = config.filter(|_| is_rolled_out).cloned();
+    Some(SidecarPods { is_available, config, is_outdated: false })
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ pub mod client;
 mod key_tests;
 pub mod memory;
 pub mod pod;
+pub mod release;
 mod stranded;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -116,18 +117,19 @@ impl BackupContext<'_> {
             let short = backup.volume.as_ref().and_then(|it| self.volume_shortage(it, refusals));
             let lost = self.backup_objects(backup, &seen).lost();
             volume_lost = lost.is_some();
-            let all = [short, refused, lost].into_iter().flatten();
+            let all = [short, refused, lost, self.kept_release(&seen)].into_iter().flatten();
             shortage = Some(all.collect::<Vec<_>>().join("; ")).filter(|all| !all.is_empty());
         }
         let answers = seen.unreachable.is_none() && seen.status.is_some();
         let refusal = self.refusal().filter(|_| !answers);
         let spread = self.memory.defaults.spread.unwrap_or_default();
         let follows_spec = self.follows_spec(object, &seen);
+        let error = done.and(watched).and_then(|()| self.check_image(&seen)).err();
         BackupState {
             wanted,
             seen,
             follows_spec,
-            error: done.and(watched).err(),
+            error,
             shortage,
             volume_lost,
             refusal,
@@ -221,7 +223,7 @@ impl BackupContext<'_> {
             ..SidecarMode::backup(self.cluster)
         };
         let (map, config) = config::config_map(object, self.cluster, backup);
-        let triggers = RestartTriggers { config, credentials: backup.access.version.clone() };
+        let triggers = RestartTriggers::new(config, backup.access.version.clone());
         let image = &self.memory.defaults.sidecar_image;
         let deployment = |amounts| {
             deployment::deployment(self.cluster, &mode, backup, &triggers, image, amounts)

@@ -35,9 +35,8 @@ impl StepRunner<'_> {
             raft_index: indexes.min().and_then(|it| i64::try_from(it).ok()).unwrap_or_default(),
             ..AdoptionStatus::default()
         };
-        // An API server with an earlier definition drops the field, and `served` alone would end the adoption.
-        self.update_status(|status| status.adoption = Some(adoption)).await?;
         self.update_status(|status| {
+            status.adoption = Some(adoption);
             status.current_version = Some(running.version.to_string());
             status.served = true;
             status.cluster_id = Some(ClusterId(running.cluster_id).to_string());

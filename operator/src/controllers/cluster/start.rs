@@ -29,15 +29,13 @@ pub async fn record(
         return Ok(false);
     }
     let mut status = cluster.status.clone().unwrap_or_default();
-    let has_found = record.as_ref().is_some_and(|it| it.found_backup.is_some());
     if record.is_some() {
         status.records_mut().start = record;
     }
     status.current_version = version.or(status.current_version.take());
     let written = Box::pin(cluster_status::write(&ctx.client, cluster, status)).await?;
     ctx.event_recorder.publish(written.as_ref(), history.start.event.as_slice()).await;
-    // An earlier CRD drops the backup that was found. The reconcile must then go on, to report what it waits for.
-    Ok(!has_found || written.metadata.resource_version != cluster.metadata.resource_version)
+    Ok(true)
 }
 
 /// Warns of an empty start beside a replaced `StatefulSet`. This precedes the step, so that a crash cannot lose the Event.

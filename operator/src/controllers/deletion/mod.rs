@@ -161,11 +161,6 @@ fn recorded(cluster: &Cluster) -> Option<FinalBackupStatus> {
     cluster.status.as_ref()?.backup_service_status.as_ref()?.final_backup.clone()
 }
 
-/// Whether the status of this cluster can never be written.
-fn is_lasting(error: &Error) -> bool {
-    is_refused(error) || matches!(error, Error::OldDefinition { .. })
-}
-
 struct Deletion<'a> {
     ctx: &'a Context,
     cluster: &'a Cluster,
@@ -180,7 +175,7 @@ impl Deletion<'_> {
             Some(known) => known,
             // The minute begins before the first call to the sidecar.
             None => match record(self.cluster, next_step::begin(clock::now()), self.ctx).await {
-                Err(error) if is_lasting(&error) => {
+                Err(error) if is_refused(&error) => {
                     unwritable = Some(error);
                     next_step::begin(self.since())
                 }
@@ -202,7 +197,7 @@ impl Deletion<'_> {
             (DeletionStep::Record(_), Some(error)) => self.without_status(task, &error).await,
             (DeletionStep::Record(progress), None) => {
                 match record(self.cluster, progress, self.ctx).await {
-                    Err(error) if is_lasting(&error) => self.without_status(task, &error).await,
+                    Err(error) if is_refused(&error) => self.without_status(task, &error).await,
                     recorded => recorded,
                 }
             }

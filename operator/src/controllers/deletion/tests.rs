@@ -369,27 +369,22 @@ fn uploading(call: &str) -> (Code, Value) {
 
 #[tokio::test]
 async fn without_a_writable_status_the_time_of_the_deletion_counts() {
-    for (is_refused, reason) in [(false, "apply deploy/crds"), (true, "no status today")] {
-        let table = FakeApiServer::with(&[(CLUSTER, deleted(&keeps(), None))]);
-        if is_refused {
-            table.refuse(&format!("PUT {CLUSTER}/status"), Code::FORBIDDEN, "no status today");
-        } else {
-            table.drop_field("/status/backupServiceStatus", "finalBackup");
-        }
-        let sidecar = start_sidecar(&table, uploading).await;
-        assert_eq!(reconcile_once(&table).await.unwrap(), Action::requeue(AGAIN));
-        assert_eq!(
-            calls_to(&sidecar),
-            ["PUT /v1/requests/final-u-1-0"],
-            "the sidecar is called nevertheless"
-        );
-        assert_eq!(finalizers(&table).as_array().unwrap().len(), 2);
-        let early = clock::now() - SignedDuration::from_secs(301);
-        reconcile_since(early, &table).await.unwrap();
-        assert_eq!(finalizers(&table), json!(["other/one"]));
-        let events = events(&table);
-        assert!(events[0].1.contains("not saved") && events[0].1.contains(reason), "{events:?}");
-    }
+    let table = FakeApiServer::with(&[(CLUSTER, deleted(&keeps(), None))]);
+    let reason = "no status today";
+    table.refuse(&format!("PUT {CLUSTER}/status"), Code::FORBIDDEN, reason);
+    let sidecar = start_sidecar(&table, uploading).await;
+    assert_eq!(reconcile_once(&table).await.unwrap(), Action::requeue(AGAIN));
+    assert_eq!(
+        calls_to(&sidecar),
+        ["PUT /v1/requests/final-u-1-0"],
+        "the sidecar is called nevertheless"
+    );
+    assert_eq!(finalizers(&table).as_array().unwrap().len(), 2);
+    let early = clock::now() - SignedDuration::from_secs(301);
+    reconcile_since(early, &table).await.unwrap();
+    assert_eq!(finalizers(&table), json!(["other/one"]));
+    let events = events(&table);
+    assert!(events[0].1.contains("not saved") && events[0].1.contains(reason), "{events:?}");
 }
 
 #[tokio::test]

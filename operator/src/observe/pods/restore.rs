@@ -2,7 +2,6 @@
 //! the data, and from the line that it writes when it ends.
 
 use api::condition::reason;
-use api::current::legacy;
 use api::restore::{Fault, RestoreReport};
 use k8s_openapi::api::core::v1::{ContainerState, ContainerStateTerminated, ContainerStatus, Pod};
 use planner::PodState;
@@ -73,11 +72,8 @@ pub fn report_of(pod: &Pod) -> RestoreReport {
 pub fn warning_about(pod: &Pod, alarm: &str) -> Option<String> {
     let message: serde_json::Value =
         serde_json::from_str(end_of_restore(pod)?.message.as_deref()?).ok()?;
-    let mut warnings = report_of(pod).remarks.into_iter();
-    match message.get("alarmRemarks") {
-        Some(positions) => warnings.nth(positions.get(alarm)?.as_u64()?.try_into().ok()?),
-        None => warnings.find(|warning| legacy::is_of_alarm(warning, alarm)),
-    }
+    let position = message.get("alarmRemarks")?.get(alarm)?.as_u64()?;
+    report_of(pod).remarks.into_iter().nth(position.try_into().ok()?)
 }
 
 fn end_of_restore(pod: &Pod) -> Option<&ContainerStateTerminated> {

@@ -18,8 +18,8 @@ use tokio::net::TcpListener;
 
 use crate::process::http::connections::ConnectionLimits;
 
-/// Whether this replica is ready: the API server answers, the `CustomResourceDefinitions` exist, and the caches of
-/// the leader are filled.
+/// Whether this replica is ready: the API server answers, the CRDs are up to date, and the caches of the leader
+/// are filled.
 #[derive(Clone, Debug, Default)]
 pub struct Readiness(Arc<HealthState>);
 
@@ -77,7 +77,10 @@ async fn readyz(State(shared): State<HttpState>) -> impl IntoResponse {
     if shared.ready.get() {
         (StatusCode::OK, "ok\n")
     } else {
-        (StatusCode::SERVICE_UNAVAILABLE, "waiting for the Kubernetes API and the CRD\n")
+        (
+            StatusCode::SERVICE_UNAVAILABLE,
+            "waiting for the Kubernetes API, or for the CRDs of this release; see the log\n",
+        )
     }
 }
 

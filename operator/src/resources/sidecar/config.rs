@@ -1,12 +1,10 @@
 //! The configuration file of a sidecar.
 
 use api::cluster::{Cluster, ClusterSpec};
-use api::internal::provenance::ConfigFile;
 use api::sidecar::{ClusterIdentity, SidecarConfig};
 use api::v1beta1::{BackupPolicy, RestoreCause};
 use api::{objects, ports};
 use k8s_openapi::api::core::v1::ConfigMap;
-use serde::Serialize;
 
 use crate::resources::metadata;
 use crate::resources::sidecar::CONFIG_KEY;
@@ -45,14 +43,15 @@ pub fn config_map(
         client_name: Some(objects::backup_client_host(&cluster.name.name, &cluster.name.namespace)),
         etcd_cluster_id: None,
         spec: serde_json::Value::Null,
+        provenance: None,
     };
     let hash = hash(&text(&config));
     config.etcd_cluster_id = id;
     config.endpoints = endpoints(cluster, is_another);
     // The spec names Secrets and contains none.
     config.spec = serde_json::to_value(saved_spec(object, cluster)).unwrap_or_default();
-    let file = ConfigFile { config, provenance: Some(provenance::of(object)) };
-    (map(cluster, &SidecarMode::backup(cluster), &file), hash)
+    config.provenance = Some(Box::new(provenance::of(object)));
+    (map(cluster, &SidecarMode::backup(cluster), &config), hash)
 }
 
 /// The spec for a rebuild, without changes that have not taken effect. With untried certificates or volumes the rebuilt
@@ -85,12 +84,13 @@ pub fn restore_config_map(
         client_name: Some(objects::backup_client_host(&cluster.name.name, &cluster.name.namespace)),
         etcd_cluster_id: None,
         spec: serde_json::Value::Null,
+        provenance: None,
     };
     let hash = hash(&format!("{} {}", text(&config), mode.claim));
     (map(cluster, mode, &config), hash)
 }
 
-fn map(cluster: &ValidatedCluster, mode: &SidecarMode, config: &impl Serialize) -> ConfigMap {
+fn map(cluster: &ValidatedCluster, mode: &SidecarMode, config: &SidecarConfig) -> ConfigMap {
     ConfigMap {
         metadata: metadata(cluster, mode.name.clone()),
         data: Some([(CONFIG_KEY.to_owned(), text(config))].into()),
@@ -116,6 +116,6 @@ fn etcd_cluster_id(object: &Cluster) -> (Option<String>, bool) {
     (status.cluster_id.clone(), is_another)
 }
 
-fn text(config: &impl Serialize) -> String {
+fn text(config: &SidecarConfig) -> String {
     serde_json::to_string_pretty(config).unwrap_or_default()
 }

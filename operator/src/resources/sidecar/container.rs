@@ -43,8 +43,8 @@ pub fn sidecar(mode: &SidecarMode, backup: &ValidatedBackup, image: &str) -> Con
     }
 }
 
-/// The key file and the Secrets are passed as flags, so that the image of an earlier release fails instead of writing
-/// backups that are plain or lack the Secrets.
+/// The key file and the Secrets are passed as flags, so that a sidecar that does not know them fails instead of
+/// writing backups that are plain or lack the Secrets.
 fn args(mode: &SidecarMode, backup: &ValidatedBackup) -> Vec<String> {
     let key = backup.key.as_ref().map(|_| format!("--key-file={}", paths::KEY_FILE));
     let copy = copy_url(backup).map(|url| format!("--copy-to={url}"));

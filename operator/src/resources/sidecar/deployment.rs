@@ -28,9 +28,16 @@ pub struct RestartTriggers {
     pub config: String,
     /// Version of the credentials, if there are any.
     pub credentials: Option<String>,
+    /// The operator's release.
+    pub release: &'static str,
 }
 
 impl RestartTriggers {
+    /// The triggers of this release.
+    pub fn new(config: String, credentials: Option<String>) -> Self {
+        Self { config, credentials, release: api::release::CURRENT }
+    }
+
     /// The annotations of the pod.
     pub fn annotations(&self) -> BTreeMap<String, String> {
         let config = (annotations::CONFIG_HASH.to_owned(), self.config.clone());
@@ -38,7 +45,8 @@ impl RestartTriggers {
             .credentials
             .clone()
             .map(|version| (annotations::CREDENTIALS_VERSION.to_owned(), version));
-        std::iter::once(config).chain(credentials).collect()
+        let release = (annotations::RELEASE.to_owned(), self.release.to_owned());
+        [config, release].into_iter().chain(credentials).collect()
     }
 }
 

@@ -1,7 +1,6 @@
 //! The variables with which a sidecar or a restore server uses the operator's `--store-proxy`.
 //!
-//! They are the usual ones, which the image of every release reads. The clients for etcd and for our own pods ignore
-//! them.
+//! They are the usual ones. The clients for etcd and for our own pods ignore them.
 
 use k8s_openapi::api::core::v1::EnvVar;
 
@@ -9,7 +8,7 @@ use crate::resources::sidecar::store::value;
 use crate::spec::backup::ValidatedBackup;
 use crate::spec::store_proxy::StoreProxy;
 
-/// The image of an earlier release does not exempt local credential endpoints by itself.
+/// The addresses of local credential endpoints, which a proxy cannot reach.
 const LOCAL: &str =
     "localhost,127.0.0.0/8,::1,169.254.0.0/16,fd00:ec2::/32,metadata.google.internal";
 

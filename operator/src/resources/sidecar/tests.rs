@@ -77,6 +77,7 @@ fn versions(credentials: Option<&str>) -> RestartTriggers {
     RestartTriggers {
         config: "0123456789abcdef".into(),
         credentials: credentials.map(str::to_owned),
+        release: "1.2.3",
     }
 }
 
@@ -103,7 +104,7 @@ fn restore_server(
 ) -> (ConfigMap, Service, Deployment) {
     let mode = SidecarMode::restore(cluster, volume);
     let (map, config) = restore_config_map(cluster, &mode, source(), backup);
-    let triggers = RestartTriggers { config, credentials: None };
+    let triggers = RestartTriggers { config, credentials: None, release: "1.2.3" };
     let deployment = deployment(cluster, &mode, backup, &triggers, "sidecar:1", Some(SIDECAR));
     (map, service(cluster, &mode), deployment)
 }
@@ -281,7 +282,7 @@ fn every_change_of_a_policy_reaches_the_sidecar() {
     let template = |backup: &Value| {
         let (object, cluster, backup) = read(backup);
         let (_, config) = config_map(&object, &cluster, &backup);
-        let versions = RestartTriggers { config, credentials: None };
+        let versions = RestartTriggers { config, credentials: None, release: "1.2.3" };
         sidecar(&cluster, &backup, &versions).spec.unwrap().template
     };
     let before = template(&in_s3());

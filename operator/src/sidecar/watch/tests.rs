@@ -180,7 +180,8 @@ async fn a_report_counts_for_a_new_configuration_only_once_the_sidecar_was_asked
     let client = Arc::new(client(address, &ca));
     let (watches, mut triggers) = SidecarWatches::new();
     let report = |config: &str| {
-        let pods = SidecarPods { is_available: true, config: Some(config.into()) };
+        let pods =
+            SidecarPods { is_available: true, config: Some(config.into()), is_outdated: false };
         watches.watch(&key(), "u-1", &client, pods)
     };
     report("old");

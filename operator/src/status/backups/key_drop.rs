@@ -9,17 +9,10 @@ use planner::names::ClusterName;
 
 use crate::k8s::events::ClusterEvent;
 
-/// The ID of a backup that needs an Event. The status remembers the last one across restarts. `remembered` does if an
-/// earlier CRD drops that record.
-pub fn unreported(
-    before: &ClusterStatus,
-    after: &ClusterStatus,
-    remembered: Option<&str>,
-) -> Option<String> {
-    let recorded = before.records().key_drop;
-    let id = after.records().key_drop?;
-    let is_reported = [recorded.as_deref(), remembered].contains(&Some(id.as_str()));
-    (!is_reported).then_some(id)
+/// Whether a backup needs an Event. The status remembers the last one across restarts.
+pub fn is_unreported(before: &ClusterStatus, after: &ClusterStatus) -> bool {
+    let id = after.records().key_drop;
+    id.is_some() && id != before.records().key_drop
 }
 
 /// `records` are the cluster's `Backup` objects.

@@ -69,14 +69,14 @@ fn a_restart_hides_no_loss_of_what_was_reported_as_stored() {
 }
 
 #[test]
-fn a_deletion_by_the_user_an_earlier_sidecar_and_an_earlier_crd_are_no_gaps() {
+fn a_deletion_by_the_user_a_report_without_evidence_and_a_status_without_records_are_no_gaps() {
     let mut deleted = found(Some(3), 0);
     deleted["protection"]["evidence"]["store"]["deletedRevision"] = json!(26);
-    for (report, drops_records) in [(deleted, false), (json!({}), false), (found(Some(3), 0), true)]
+    for (report, lacks_records) in [(deleted, false), (json!({}), false), (found(Some(3), 0), true)]
     {
         let mut status = ClusterStatus::default();
         reconcile(&mut status, found(Some(26), 0), 0);
-        status.records.take_if(|_| drops_records);
+        status.records.take_if(|_| lacks_records);
         assert_eq!(reconcile(&mut status, report, 10), "Suspended");
     }
 }

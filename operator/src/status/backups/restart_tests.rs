@@ -9,7 +9,6 @@ use serde_json::{Value, from_value, json};
 use super::tests::reported;
 use super::{event, key_drop, with_backups};
 use crate::error::Error;
-use crate::k8s::cluster_status::has_changed;
 use crate::sidecar::state::{BackupState, DesiredBackup};
 use crate::sidecar::watch::{SidecarReport, Unreachable};
 
@@ -201,24 +200,16 @@ fn a_healthy_cluster_stays_healthy_through_an_upgrade_and_restarts() {
 fn vanished_keys_have_one_event_through_restarts() {
     let dropped =
         |id: &str| state(merged(checked(0), &evidence(&json!({"keyDrop": {"later": {"id": id}}}))));
-    for crd_has_record in [true, false] {
-        let (mut status, mut events) = (healthy(), Vec::<String>::new());
-        let again = [dropped("b"), dropped("c")];
-        for seen in [dropped("b")].into_iter().chain(restarts(10)).chain(again) {
-            let before = status.clone();
-            reconcile(&mut status, &seen, 10);
-            // With the record, the operator may restart too, and forget its Events.
-            let remembered = events.last().filter(|_| !crd_has_record).map(String::as_str);
-            let unreported = key_drop::unreported(&before, &status, remembered);
-            events.extend(unreported);
-            if !crd_has_record {
-                let sent = status.clone();
-                status.records_mut().key_drop = None;
-                assert!(!has_changed(&status, &sent, false), "each reconcile would write");
-            }
-        }
-        assert_eq!(events, ["b", "c"], "{crd_has_record}");
+    let (mut status, mut events) = (healthy(), Vec::<String>::new());
+    let again = [dropped("b"), dropped("c")];
+    for seen in [dropped("b")].into_iter().chain(restarts(10)).chain(again) {
+        let before = status.clone();
+        reconcile(&mut status, &seen, 10);
+        events.extend(
+            status.records().key_drop.filter(|_| key_drop::is_unreported(&before, &status)),
+        );
     }
+    assert_eq!(events, ["b", "c"]);
 }
 
 #[test]

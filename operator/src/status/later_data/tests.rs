@@ -233,6 +233,7 @@ fn data_that_needs_another_key_leads_with_the_runbook_and_offers_no_restore_in_p
     let mut comparison = later_in("copy");
     comparison["later"][0]["obstacle"] =
         json!("decrypting b failed: it needs the key e9be; age -d");
+    comparison["later"][0]["needsKey"] = json!(true);
     let found = answer(&cluster, comparison);
     reconcile(&mut cluster, &found);
     let message = message_of(&cluster);
@@ -243,7 +244,7 @@ fn data_that_needs_another_key_leads_with_the_runbook_and_offers_no_restore_in_p
     assert_names_old(&cluster);
 }
 
-/// An earlier CRD drops the records, so the message must give the same.
+/// A stored status may lack the records, so the message must give the same.
 fn assert_names_old(cluster: &Cluster) {
     let mut status = cluster.status.clone().unwrap();
     let recorded = status.records.take().unwrap().later_data;

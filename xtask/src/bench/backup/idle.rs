@@ -45,6 +45,7 @@ pub(super) async fn memory(
         client_name: None,
         etcd_cluster_id: None,
         spec: serde_json::Value::Null,
+        provenance: None,
     };
     let file = folder.join("config.json");
     std::fs::write(&file, serde_json::to_vec(&config)?).context("writing the configuration")?;

@@ -18,7 +18,7 @@ pub struct BackupFacts {
     pub has_key_of_spec: bool,
     /// The Secrets that it includes.
     pub secrets: Vec<SavedSecret>,
-    /// `None` if it has no readable spec, or the sidecar is of an earlier release.
+    /// `None` if it has no readable spec.
     pub clients: Option<ClientSettings>,
 }
 

@@ -71,7 +71,7 @@ pub(super) fn log_behind(case: &Case<'_>, now: Timestamp) -> Option<Gap> {
     let allowed = allowed_lag(policy.max_loss.map(Duration::get).unwrap_or_default());
     let (problem, delay) = match &log.problem {
         Some(problem) => (problem.as_str(), allowed.min(LONGEST_LOG_FAILURE)),
-        // Earlier sidecars do not measure how long a change has waited.
+        // Changes can pile up without any error.
         None if log.waiting > 0
             && now.duration_since(log.until?) > allowed.saturating_add(IDLE_LOG_AGE) =>
         {

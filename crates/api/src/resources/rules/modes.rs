@@ -1,7 +1,6 @@
 //! Which changes of `TLS` and `storage` a cluster with members accepts.
 //!
-//! Every change needs `status.records.modes`. An earlier operator drops that record, since it could not carry out the
-//! change. The rules are at the root because they read the status.
+//! Every change needs `status.records.modes`. The rules are at the root because they read the status.
 
 use super::rule::Rule;
 

@@ -46,22 +46,6 @@ fn restored_in_place(message: &str) -> Option<RestoredInPlace> {
     Some(RestoredInPlace { name: name.to_owned(), description: description.to_owned() })
 }
 
-/// Whether the obstacle of a [`crate::later::LaterArchive`] is a missing key.
-pub fn needs_key(obstacle: &str) -> bool {
-    obstacle.contains("it needs the key")
-}
-
-/// Whether the message of a [`crate::sidecar::Failing`] is about a deletion.
-pub fn is_of_deletion(message: &str) -> bool {
-    message.starts_with("old backups cannot be deleted")
-        || message.starts_with("abandoned uploads cannot be removed")
-}
-
-/// Whether a warning in the `remarks` of restore-init is about this alarm, such as `NOSPACE`.
-pub fn is_of_alarm(warning: &str, alarm: &str) -> bool {
-    warning.contains(&format!("alarm {alarm}"))
-}
-
 /// Whether the message of a `Backup` says that it was lost with its volume.
 pub fn is_lost_backup(message: &str) -> bool {
     message.starts_with("lost: the volume on which it lay was deleted")

@@ -1,4 +1,4 @@
-//! `status.records`. An earlier CRD drops it, so only what that CRD refuses or drops too may depend on it.
+//! `status.records`.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::{Deserialize, Serialize};
@@ -75,6 +75,9 @@ pub struct Records {
     /// The decisions that the operator is waiting for, the most urgent first. kubectl etcd resolve shows and answers them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub questions: Vec<Question>,
+    /// The release of the operator that manages the cluster. kubectl etcd warns if its own differs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub release: Option<String>,
 }
 
 /// A new member that was given up before it voted.

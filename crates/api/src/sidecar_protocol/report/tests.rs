@@ -26,7 +26,7 @@ fn an_unchecked_store_differs_from_one_without_a_backup() {
 }
 
 #[test]
-fn missing_checks_show_an_earlier_release_only_after_the_first_listing() {
+fn missing_checks_show_a_read_only_sidecar_only_after_the_first_listing() {
     let results = |unlisted: bool, checks: Value| {
         report(json!({"unlisted": unlisted, "protection": {"evidence": {"checks": checks}}})).checks
     };
@@ -36,22 +36,5 @@ fn missing_checks_show_an_earlier_release_only_after_the_first_listing() {
     for unlisted in [true, false] {
         let checks = json!({"started": Timestamp::UNIX_EPOCH, "all": []});
         assert!(matches!(results(unlisted, checks), CheckResults::Known(_)));
-    }
-}
-
-#[test]
-fn the_message_of_a_failure_counts_only_if_the_sidecar_lacks_the_field() {
-    for (field, message, expected) in [
-        (None, "old backups cannot be deleted: access denied", true),
-        (None, "abandoned uploads cannot be removed: access denied", true),
-        (None, "access denied", false),
-        (Some(true), "access denied", true),
-        (Some(false), "old backups cannot be deleted: access denied", false),
-    ] {
-        let status = json!({
-            "failing": {"since": Timestamp::UNIX_EPOCH, "attempts": 2, "reason": "Denied", "message": message},
-            "protection": {"onlyDeletionsFail": field},
-        });
-        assert_eq!(report(status).only_deletions_fail, expected, "{field:?} {message}");
     }
 }

@@ -181,7 +181,6 @@ fn only_the_operator_promises_a_rebuild() {
                 .with("/status/conditions/2/message", "too small: raise it")
                 .says("Kubernetes   NOT PROVEN: too small: raise it");
         }
-        // As with an operator of an earlier release.
         let unanswered = case().with("/status/conditions/2/type", "Other");
         assert_eq!(unanswered.outcomes()[3..], [Recovery, Unknown]);
         unanswered.says("the operator has not said");

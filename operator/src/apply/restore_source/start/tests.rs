@@ -13,10 +13,7 @@ use serde_json::{Value, from_value, json};
 
 use super::decision::{LeftBehind, StartDecision, StartFacts, Wait};
 use super::running_source::track_running_source;
-use super::survey_error;
 use crate::apply::restore_source::differences;
-use crate::apply::restore_source::selection::SelectionError;
-use crate::error::SidecarError;
 
 fn at(seconds: i64) -> Timestamp {
     "2026-11-24T03:00:00Z".parse::<Timestamp>().unwrap() + SignedDuration::from_secs(seconds)
@@ -62,7 +59,10 @@ fn lost() -> Case {
 }
 
 fn selecting(selection: Selection) -> Case {
-    lost().with(|it| it.survey.selection = selection)
+    let last = SurveyedBackup { revision: 9, finished: at(1) };
+    lost()
+        .with(|it| it.survey.clusters[0].last_backup = Some(last))
+        .with(|it| it.survey.selection = selection)
 }
 
 fn holding(stores: &[Holding]) -> Case {
@@ -342,20 +342,6 @@ fn a_restore_waits_while_the_source_may_be_running() {
         (running().annotated(SOURCE_STOPPED, "new"), "restore", "b2"),
         (running().deleted(), "restore", "b2"),
     ]);
-}
-
-#[test]
-fn an_earlier_sidecar_image_is_named_and_a_failing_store_is_asked_again() {
-    let refused = |reason: &str| {
-        let (status, message) = (hyper::StatusCode::NOT_FOUND, String::new());
-        survey_error(SidecarError::Refused { status, reason: reason.into(), message })
-    };
-    assert!(
-        matches!(refused("NoRoute"), SelectionError::Refused(why) if why.contains("SIDECAR_IMAGE"))
-    );
-    for reason in ["NoBucket", "Credentials", "Unavailable"] {
-        assert!(matches!(refused(reason), SelectionError::Failed(_)), "{reason}");
-    }
 }
 
 #[test]

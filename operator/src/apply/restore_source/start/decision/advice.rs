@@ -111,12 +111,10 @@ impl StartFacts<'_> {
         )
     }
 
-    /// One choice for each cluster of the name that has a backup. An earlier sidecar does not say which have one.
+    /// One choice for each cluster of the name that has a backup.
     pub(super) fn sources(&self) -> Vec<Choice> {
         let mut all = self.newest_first();
-        if all.iter().any(|it| it.last_backup.is_some()) {
-            all.retain(|it| it.last_backup.is_some());
-        }
+        all.retain(|it| it.last_backup.is_some());
         all.iter().map(|it| self.restore_from(&it.uid)).collect()
     }
 
