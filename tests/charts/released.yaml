@@ -1,4 +1,4 @@
-# What the chart etcd of release eb27553c renders for the release kv in the namespace shop. Never change an entry.
+# What the chart etcd of release 0.1.2 (2170df61) renders for the release kv in the namespace shop. Never change an entry.
 - values: {}
   objects:
   - apiVersion: etcd.coreos.com/v1beta1
@@ -6,7 +6,10 @@
     metadata:
       name: kv-etcd
       namespace: shop
-      annotations: {helm.sh/resource-policy: keep}
+      annotations:
+        argocd.argoproj.io/sync-options: Prune=false,Delete=false
+        etcd.coreos.com/replaces-statefulset: kv-etcd
+        helm.sh/resource-policy: keep
     spec:
       repository: quay.io/coreos/etcd
       size: 3
@@ -28,7 +31,10 @@
     metadata:
       name: kv-etcd
       namespace: shop
-      annotations: {helm.sh/resource-policy: keep}
+      annotations:
+        argocd.argoproj.io/sync-options: Prune=false,Delete=false
+        etcd.coreos.com/replaces-statefulset: kv-etcd
+        helm.sh/resource-policy: keep
     spec: {paused: true, repository: quay.io/coreos/etcd, size: 1}
 - values:
     auth:
@@ -41,7 +47,10 @@
     metadata:
       name: kv-store
       namespace: shop
-      annotations: {helm.sh/resource-policy: keep}
+      annotations:
+        argocd.argoproj.io/sync-options: Prune=false,Delete=false
+        etcd.coreos.com/replaces-statefulset: kv-store
+        helm.sh/resource-policy: keep
     spec:
       auth: {enabled: true, rootSecret: kv-store-root}
       repository: quay.io/coreos/etcd
@@ -59,7 +68,9 @@
     metadata:
       name: kv-store-root
       namespace: shop
-      annotations: {helm.sh/resource-policy: keep}
+      annotations:
+        argocd.argoproj.io/sync-options: Prune=false,Delete=false
+        helm.sh/resource-policy: keep
     data: {username: cm9vdA==, password: cGx1bQ==}
 - values:
     auth:
@@ -72,7 +83,10 @@
     metadata:
       name: a-name-that-is-longer-than-the-48-characters-of
       namespace: shop
-      annotations: {helm.sh/resource-policy: keep}
+      annotations:
+        argocd.argoproj.io/sync-options: Prune=false,Delete=false
+        etcd.coreos.com/replaces-statefulset: a-name-that-is-longer-than-the-48-characters-of-a-cluster
+        helm.sh/resource-policy: keep
     spec:
       TLS:
         auto: {}
@@ -91,7 +105,9 @@
     metadata:
       name: a-name-that-is-longer-than-the-48-characters-of-root
       namespace: shop
-      annotations: {helm.sh/resource-policy: keep}
+      annotations:
+        argocd.argoproj.io/sync-options: Prune=false,Delete=false
+        helm.sh/resource-policy: keep
     data: {username: cm9vdA==, password: cGx1bQ==}
 - values:
     image: {registry: mirror.example, repository: patched/etcd, tag: 3.5.18-r1}
@@ -103,7 +119,10 @@
     metadata:
       name: kv-etcd
       namespace: shop
-      annotations: {helm.sh/resource-policy: keep}
+      annotations:
+        argocd.argoproj.io/sync-options: Prune=false,Delete=false
+        etcd.coreos.com/replaces-statefulset: kv-etcd
+        helm.sh/resource-policy: keep
     spec:
       repository: mirror.example/patched/etcd
       size: 3
@@ -127,7 +146,10 @@
     metadata:
       name: kv-etcd
       namespace: shop
-      annotations: {helm.sh/resource-policy: keep}
+      annotations:
+        argocd.argoproj.io/sync-options: Prune=false,Delete=false
+        etcd.coreos.com/replaces-statefulset: kv-etcd
+        helm.sh/resource-policy: keep
     spec:
       auth: {enabled: false}
       repository: mirror.example/etcd
@@ -179,7 +201,10 @@
     metadata:
       name: orders
       namespace: shop
-      annotations: {helm.sh/resource-policy: keep}
+      annotations:
+        argocd.argoproj.io/sync-options: Prune=false,Delete=false
+        etcd.coreos.com/replaces-statefulset: orders
+        helm.sh/resource-policy: keep
     spec:
       TLS:
         auto: {}

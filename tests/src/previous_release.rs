@@ -4,18 +4,10 @@ use std::path::PathBuf;
 
 use crate::localkube::{Error, cache};
 
-/// The release's commit, and the tag of its image.
-pub const COMMIT: &str = "eb67677e";
-
-/// The last release that cannot change the TLS mode or the volumes of a running cluster. It has an image too.
-pub const BEFORE_MODES: &str = "28d06b8e";
+/// The commit of release 0.1.2, and the tag of its image.
+pub const COMMIT: &str = "2170df61";
 
 /// The folder with the release's programs and `deploy`.
 pub fn folder() -> Result<PathBuf, Error> {
-    folder_of(COMMIT)
-}
-
-/// The same for the release with this commit.
-pub fn folder_of(commit: &str) -> Result<PathBuf, Error> {
-    Ok(cache::folder()?.join(format!("release-{commit}")))
+    Ok(cache::folder()?.join(format!("release-{COMMIT}")))
 }

@@ -52,6 +52,11 @@ pub async fn deploy_from(
     install(sandbox, release, images, more, &away_from(FAULTY)).await
 }
 
+/// Applies the manifests of [`deploy`], and does not wait for the operator.
+pub async fn start_rollout(sandbox: &Sandbox, images: &Images) -> Result<()> {
+    apply(sandbox, &workspace(), images, &[], &away_from(FAULTY)).await
+}
+
 /// Deploys two replicas: the leader on the node that gets faults, and the other one elsewhere.
 pub async fn deploy_exposed(sandbox: &Sandbox, release: &Path, images: &Images) -> Result<()> {
     // The label that attracts the leader is gone when the second replica is scheduled.
@@ -73,6 +78,25 @@ async fn install(
     more: &[(&str, String)],
     affinity: &Value,
 ) -> Result<()> {
+    apply(sandbox, release, images, more, affinity).await?;
+    until("no operator of another version", TIMEOUT, async || {
+        let pods =
+            request(sandbox.api::<Pod>().list(&ListParams::default().labels(OPERATORS))).await?;
+        let mut containers = pods.iter().flat_map(|pod| &pod.spec).flat_map(|it| &it.containers);
+        let other = containers.find(|it| it.image.as_ref() != Some(&images.operator));
+        Ok(Poll::ready_if(other.is_none(), || format!("{:?}", other.map(|it| &it.image))))
+    })
+    .await?;
+    wait_ready(sandbox).await
+}
+
+async fn apply(
+    sandbox: &Sandbox,
+    release: &Path,
+    images: &Images,
+    more: &[(&str, String)],
+    affinity: &Value,
+) -> Result<()> {
     let mut manifests = render(&sandbox.kube, &release.join("deploy/namespaced")).await?;
     for manifest in &mut manifests {
         set_namespace(manifest, sandbox.namespace());
@@ -88,21 +112,17 @@ async fn install(
         }
     }
     manifests.extend(node_rights(sandbox).await?);
-    apply_all(&sandbox.kube, &manifests).await?;
-    until("no operator of another version", TIMEOUT, async || {
-        let pods =
-            request(sandbox.api::<Pod>().list(&ListParams::default().labels(OPERATORS))).await?;
-        let mut containers = pods.iter().flat_map(|pod| &pod.spec).flat_map(|it| &it.containers);
-        let other = containers.find(|it| it.image.as_ref() != Some(&images.operator));
-        Ok(Poll::ready_if(other.is_none(), || format!("{:?}", other.map(|it| &it.image))))
-    })
-    .await?;
-    wait_ready(sandbox).await
+    apply_all(&sandbox.kube, &manifests).await
 }
 
 /// Waits until the operator holds its Lease. Until then the shared operator reconciles the namespace.
 pub async fn wait_ready(sandbox: &Sandbox) -> Result<()> {
-    Replicas::of(&sandbox.client, sandbox.namespace()).leader().await.map(drop)
+    leader(sandbox).await.map(drop)
+}
+
+/// Waits for a ready replica that holds the Lease, and returns its pod.
+pub async fn leader(sandbox: &Sandbox) -> Result<Pod> {
+    Replicas::of(&sandbox.client, sandbox.namespace()).leader().await
 }
 
 /// Moves an object, and the subjects of a binding, from the namespace of the kustomization.

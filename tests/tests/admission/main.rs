@@ -44,9 +44,6 @@ const LIMIT: Duration = Duration::from_secs(30);
 /// The field manager of what these scenarios apply.
 const MANAGER: &str = "etcd-operator-tests";
 
-/// An overlay as the documentation of release dbf227e had it, as a path from `deploy`.
-const OVERLAY: &str = "../tests/overlay";
-
 /// One entry of `crates/api/tests/admission.yaml`.
 #[derive(Deserialize)]
 struct Entry {
@@ -233,7 +230,7 @@ async fn samples_in_the_manual_are_accepted() -> anyhow::Result<()> {
 #[tokio::test]
 async fn kustomizations_are_accepted() -> anyhow::Result<()> {
     let client = Box::pin(client_with_definition()).await?;
-    for folder in ["crds", "operator", "namespaced", "local", OVERLAY] {
+    for folder in ["crds", "operator", "namespaced", "local"] {
         let manifests = render(folder).await?;
         accept_all(&client, &manifests).await.with_context(|| format!("deploy/{folder}"))?;
     }

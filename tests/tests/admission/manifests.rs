@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use anyhow::{Context, ensure};
 use serde_json::{Value, json};
 
-use crate::{OVERLAY, deploy, documents, render};
+use crate::{deploy, documents, render};
 
 #[tokio::test]
 async fn no_role_grants_everything_or_lists_secrets() -> anyhow::Result<()> {
@@ -116,22 +116,6 @@ async fn the_delete_command_in_install_yaml_names_everything_but_the_definitions
         let is_named = format!("{command} ").contains(&format!("{} ", word.to_lowercase()));
         let goes = is_named || object["metadata"]["namespace"] == "etcd-operator";
         ensure!(goes != is_definition, "{word}: deleted {goes}, definition {is_definition}");
-    }
-    Ok(())
-}
-
-#[tokio::test]
-async fn an_overlay_of_release_0_1_0_still_sets_all_three_images() -> anyhow::Result<()> {
-    let manifests = documents(&render(OVERLAY).await?)?;
-    let deployment = manifests.iter().find(|one| one["kind"] == "Deployment");
-    let container =
-        &deployment.context("no Deployment")?["spec"]["template"]["spec"]["containers"][0];
-    ensure!(container["image"] == "localhost/etcd-operator:dev", "{container}");
-    for (name, image) in [("INIT_IMAGE", "restore-init"), ("SIDECAR_IMAGE", "backup-sidecar")] {
-        let named =
-            container["env"].as_array().into_iter().flatten().filter(|one| one["name"] == name);
-        let values: Vec<&Value> = named.map(|one| &one["value"]).collect();
-        ensure!(values == [&json!(format!("localhost/etcd-{image}:dev"))], "{name}: {values:?}");
     }
     Ok(())
 }

@@ -49,7 +49,7 @@ async fn the_plugin_loads_no_nss_module() -> Result<()> {
 #[tokio::test]
 async fn the_operator_loads_no_nss_module() -> Result<()> {
     let line = "etcd-operator --lease-namespace=a --pod-name=a --init-image=a --sidecar-image=a";
-    prints("KUBECONFIG=unlisted.json", line, "clusters cannot be listed").await?;
+    prints("KUBECONFIG=unlisted.json", line, "waiting for the CRDs").await?;
     prints("", line, "neither a service account nor a kubeconfig").await
 }
 

@@ -6,7 +6,6 @@ mod interrupted;
 mod journey;
 mod obstacles;
 mod one_member;
-mod previous_release;
 mod user_certificates;
 
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! Ways to install the operator besides `kubectl apply -k`: Helm charts, and an overlay of an earlier release.
+//! Installs the operator and clusters with the Helm charts.
 //!
 //! The scenarios in this file install an operator for their own namespace. The definitions belong to all scenarios: a
 //! chart takes ownership of them and must leave them. The modules test the manual's upgrade, and the charts `etcd` and
@@ -13,8 +13,6 @@ mod manual_upgrade;
 pub(crate) mod parents;
 mod values;
 
-use std::path::Path;
-
 use anyhow::{Context, Result, ensure};
 use api::v1beta1::Phase;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
@@ -22,31 +20,18 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
-use tests::command::{command, run};
 use tests::localkube::workspace;
+use tests::previous_release;
 use tests::scenario::operator::{apply_all, render};
 use tests::scenario::{Poll, Sandbox, TIMEOUT, fingerprints, namespaced_operator, request, until};
 
-use self::helm::{Helm, LIMIT, chart, text};
+use self::helm::{Helm, chart, text};
 
-/// The last release whose CRDs differ from today's, so that an upgrade of its charts must change them.
-const RELEASE_BEFORE: &str = "23fa460c";
-
-/// The charts `etcd-operator` and `etcd` of the release before, from the repository's history.
-async fn earlier_charts(folder: &Path) -> Result<(String, String)> {
-    let mut unpack = command("sh");
-    let script =
-        r#"git archive "$0" deploy/charts | tar --extract --strip-components=2 --directory "$1""#;
-    unpack.current_dir(workspace()).args(["-c", script, RELEASE_BEFORE]).arg(folder);
-    run(&mut unpack, LIMIT).await.context("a shallow clone lacks the release before")?;
-    Ok((text(&folder.join("etcd-operator"))?, text(&folder.join("etcd"))?))
-}
-
-/// Values for one replica of the present build, for the namespace of the release.
-fn operator(log_level: &str) -> Value {
+/// Values for one replica of the image with this tag, for the namespace of the release.
+fn operator(tag: &str) -> Value {
     json!({
-        "namespaced": true, "replicaCount": 1, "logLevel": log_level,
-        "image": {"repository": "localhost/etcd-operator", "tag": "dev"},
+        "namespaced": true, "replicaCount": 1,
+        "image": {"repository": "localhost/etcd-operator", "tag": tag},
     })
 }
 
@@ -66,22 +51,21 @@ async fn charts_are_installed_upgraded_and_uninstalled_and_the_cluster_outlives_
 
 async fn install_upgrade_and_uninstall(sandbox: &Sandbox) -> Result<()> {
     let helm = Helm::new(sandbox.namespace()).await?;
-    let folder = tempfile::tempdir()?;
-    let (before, etcd_before) = earlier_charts(folder.path()).await?;
+    let charts = previous_release::folder()?.join("deploy/charts");
+    let (before, etcd_before) = (text(&charts.join("etcd-operator"))?, text(&charts.join("etcd"))?);
     let (now, etcd) = (chart("etcd-operator")?, chart("etcd")?);
     let present = definition(sandbox).await?.spec;
     // The definitions exist already.
     let install =
         ["install", "operator", &before, "--wait", "--take-ownership", "--force-conflicts"];
-    helm.run(&install, &operator("info")).await?;
+    helm.run(&install, &operator(previous_release::COMMIT)).await?;
     namespaced_operator::wait_ready(sandbox).await?;
     ensure!(definition(sandbox).await?.spec != present, "the chart has today's definition");
 
     let three = json!({"replicaCount": 3, "persistence": {"size": "256Mi"}});
     let cluster = cluster_by_helm(sandbox, &helm, "kv", &etcd_before, three).await?;
     let pods = members(sandbox, &cluster).await?;
-    give_definitions_to_release(sandbox, "operator").await?;
-    helm.run(&["upgrade", "operator", &now, "--wait"], &operator("debug")).await?;
+    helm.run(&["upgrade", "operator", &now, "--wait"], &operator("dev")).await?;
     namespaced_operator::wait_ready(sandbox).await?;
     let definition = definition(sandbox).await?;
     ensure!(definition.spec == present, "the definition was not upgraded");
@@ -98,7 +82,7 @@ async fn install_upgrade_and_uninstall(sandbox: &Sandbox) -> Result<()> {
     sandbox.etcdctl(&service, &["--user=root:plum", "get", "hello"]).await?;
 
     // A new installation takes over what the uninstallation left, without further flags.
-    helm.run(&["install", "operator", &now, "--wait"], &operator("info")).await?;
+    helm.run(&["install", "operator", &now, "--wait"], &operator("dev")).await?;
     namespaced_operator::wait_ready(sandbox).await?;
     let one = json!({"replicaCount": 1, "persistence": {"enabled": false}});
     cluster_by_helm(sandbox, &helm, "new", &etcd, one).await?;
@@ -108,18 +92,6 @@ async fn install_upgrade_and_uninstall(sandbox: &Sandbox) -> Result<()> {
     ensure!(sandbox.kubectl(&stays, "").await?.is_empty(), "the cluster is being deleted");
     sandbox.kubectl(&["delete", "etcd", &cluster], "").await?;
     volumes_stay(sandbox, &cluster).await
-}
-
-/// A user's upgrade creates the definitions that the release before lacks. Here they exist already, and Helm refuses
-/// objects that are not marked as its own.
-async fn give_definitions_to_release(sandbox: &Sandbox, release: &str) -> Result<()> {
-    let marks = json!({"metadata": {
-        "labels": {"app.kubernetes.io/managed-by": "Helm"},
-        "annotations": {"meta.helm.sh/release-name": release, "meta.helm.sh/release-namespace": sandbox.namespace()},
-    }});
-    let patch =
-        ["patch", "crd", "etcdrestores.etcd.coreos.com", "--type=merge", "-p", &marks.to_string()];
-    sandbox.kubectl(&patch, "").await.map(drop)
 }
 
 /// Installs a cluster with a root user and writes a key as root. Returns the name of the cluster.
@@ -256,30 +228,4 @@ async fn the_operators_chart_keeps_each_toleration_that_the_user_has_not_named()
         ensure!(json!(seconds) == expected, "{all:?}");
     }
     Ok(())
-}
-
-/// The members' init container has the image that the overlay names.
-#[tokio::test]
-#[ignore = "runs with --all"]
-async fn an_overlay_of_an_earlier_release_gives_a_working_operator() -> Result<()> {
-    Sandbox::run("overlay", async |sandbox| {
-        let overlay =
-            std::fs::read_to_string(workspace().join("tests/overlay/kustomization.yaml"))?;
-        let overlay = overlay.replace("deploy/operator", "deploy/namespaced");
-        // The overlay names folders of the checkout by relative paths.
-        let folder = tempfile::tempdir_in(workspace().join("target"))?;
-        let namespace = format!("namespace: {}\n", sandbox.namespace());
-        std::fs::write(folder.path().join("kustomization.yaml"), overlay + &namespace)?;
-        apply_all(&sandbox.kube, &render(&sandbox.kube, folder.path()).await?).await?;
-        namespaced_operator::wait_ready(sandbox).await?;
-        let cluster = sandbox.cluster("kv", json!({"size": 1})).await?;
-        let pods = cluster.ready(1).await?.pods;
-        let spec = pods.first().and_then(|pod| pod.spec.as_ref()).context("no pod")?;
-        let init_images =
-            spec.init_containers.iter().flatten().filter_map(|one| one.image.as_deref());
-        let images: Vec<&str> = init_images.collect();
-        ensure!(images.contains(&"localhost/etcd-restore-init:dev"), "{images:?}");
-        Ok(())
-    })
-    .await
 }

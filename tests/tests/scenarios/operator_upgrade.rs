@@ -3,6 +3,8 @@
 //! With `--all` the older one is the previous release. In the other scenarios both are the same build: an operator
 //! compares the names of its images, so the second one names them by digest and not by tag.
 
+mod change_log;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -19,7 +21,6 @@ use serde_json::json;
 use tests::localkube::node::ZONE;
 use tests::previous_release;
 use tests::scenario::certificates::{Authority, OPERATOR, PEER, SERVER, put};
-use tests::scenario::in_place;
 use tests::scenario::namespaced_operator::{self, Images};
 use tests::scenario::protected::{Protection, drill};
 use tests::scenario::storage_class::{storage_of, zonal_class};
@@ -106,7 +107,11 @@ async fn our_plugin_works(sandbox: &Sandbox) -> Result<()> {
     let users = sandbox.plugin(&["ctl", "kv", "--", "user", "list"]).await?;
     ensure!(users.contains("root"), "{users}");
     let refusal = sandbox.plugin(&["resolve", "kv", "recover"]).await.err().context("recorded")?;
-    ensure!(format!("{refusal:#}").contains("annotate"), "{refusal:#}");
+    let said = format!("{refusal:#}");
+    ensure!(
+        said.contains("has no question") && said.contains("the operator is of release"),
+        "{said}"
+    );
     Ok(())
 }
 
@@ -175,37 +180,6 @@ async fn stores_in_use(sandbox: &Sandbox) -> Result<String> {
     sandbox.kubectl(&["get", "etcd/kv", fields], "").await
 }
 
-/// `SIDECAR_IMAGE` and `INIT_IMAGE` may name the previous release for good.
-#[tokio::test]
-#[ignore = "runs with --all"]
-async fn restores_work_with_the_images_of_the_previous_release() -> Result<()> {
-    unaided_in_a_bucket("pinned", async |sandbox, store| {
-        Box::pin(with_pinned_images(sandbox, store)).await
-    })
-    .await
-}
-
-async fn with_pinned_images(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
-    let older = Images::tagged(previous_release::COMMIT);
-    let images = Images { operator: Images::tagged("dev").operator, ..older };
-    namespaced_operator::deploy(sandbox, &images, &[]).await?;
-    let cluster = filled_in(sandbox, "kv", 1, store).await?;
-    sidecar_of(sandbox, &images.sidecar).await?;
-    backup_now(sandbox, "named").await?;
-    let filled = keys(&cluster).await?;
-    cluster.client().await?.put(b"fill/later", b"undone").await?;
-
-    in_place::restore(sandbox, "back", json!({"backup": "named"})).await?;
-    cluster.ready(1).await?;
-    same_keys(&cluster, &filled).await?;
-
-    let spec =
-        json!({"size": 1, "backup": store.policy(&json!({})), "restore": {"backup": "named"}});
-    let copy = sandbox.cluster("copy", spec).await?;
-    copy.ready(1).await?;
-    same_keys(&copy, &filled).await
-}
-
 /// The type and the status of each condition.
 fn conditions(status: &ClusterStatus) -> BTreeSet<(String, String)> {
     status.conditions.iter().map(|it| (it.type_.clone(), it.status.clone())).collect()
@@ -223,10 +197,9 @@ async fn raises_no_condition<T>(
         while let Some(cluster) = clusters.try_next().await? {
             let status = cluster.status.unwrap_or_default();
             let is_raised = |it: &&Condition| {
-                // The previous release sets this condition only with `ifNoBackup`.
-                let is_new_forecast =
-                    it.type_ == api::condition::REBUILDABLE && it.status != "False";
-                !is_new_forecast && !healthy.contains(&(it.type_.clone(), it.status.clone()))
+                // The forecast is unknown until the new sidecar has answered.
+                let is_forecast = it.type_ == api::condition::REBUILDABLE && it.status != "False";
+                !is_forecast && !healthy.contains(&(it.type_.clone(), it.status.clone()))
             };
             let raised: Vec<_> = status.conditions.iter().filter(is_raised).collect();
             ensure!(raised.is_empty(), "the upgrade has raised {raised:?}");

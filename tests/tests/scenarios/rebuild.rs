@@ -12,8 +12,7 @@ use anyhow::{Context, Result, ensure};
 use api::condition::LATER_DATA;
 use api::v1beta1::ClusterStatus;
 use etcd::{Login, User};
-use serde_json::{Value, json};
-use testbed::programs::{self, Version};
+use serde_json::json;
 use tests::keys;
 use tests::scenario::protected::age;
 use tests::scenario::{Poll, Sandbox, TIMEOUT, TestCluster, production, until};
@@ -21,10 +20,8 @@ use tests::scenario::{Poll, Sandbox, TIMEOUT, TestCluster, production, until};
 use self::rehearsal::{exposed_service, rehearse};
 use self::release::{Release, annotated_service};
 use self::site::{APPLY, Clients, MANUAL, Site};
-use crate::data::all_keys;
 use crate::forecast::forecasts;
 
-const RARE: &str = include_str!("../../../docs/rare.md");
 /// Words of the refusal of a source that has stored changes in the last three minutes.
 const RUNNING: &str = "may still be running";
 /// Makes `kubectl get` print the keys in their Secret.
@@ -130,55 +127,6 @@ async fn the_runbook_works_after_new_keys_and_passwords_and_an_empty_cluster_fro
         ensure!(said.contains(&format!("revision {revision} ")), "another revision: {said}");
         ensure!(!said.contains("has later"), "the restored data is called later: {said}");
         Ok(())
-    })
-    .await
-}
-
-/// That release stored the key for the escrow key, but neither a spec nor Secrets.
-#[tokio::test]
-#[ignore = "runs with --all"]
-async fn the_runbook_restores_a_backup_of_dfdbd306() -> Result<()> {
-    Sandbox::run("rebuild-old", async |sandbox| {
-        let mut site = Site::small(sandbox).await?;
-        let etcd = Box::pin(testbed::cluster::Cluster::start(Version::V3_6, 1)).await;
-        let client = etcd.client(0).await;
-        keys::fill(&client, "fill/").await?;
-        let before = client.get_prefix(b"").await?;
-        let key = age("age-keygen", &[]).await?;
-        std::fs::write(site.folder.path().join("key.txt"), key)?;
-        let endpoint = site.bucket.server().endpoint();
-        let archive = format!(
-            "--store 's3://{}?endpoint={endpoint}&region=us-east-1' --namespace {} --cluster kv",
-            site.bucket.name(),
-            sandbox.namespace()
-        );
-        site.run(&format!(
-            "{} once {archive} --uid 0e1f-77 --endpoints {} --key-file key.txt --escrow {}
-            rm key.txt",
-            programs::of_dfdbd306("etcd-backup-sidecar").display(),
-            etcd.members[0].place.client_url,
-            site.spec["backup"]["encryption"]["escrow"][0],
-        ))
-        .await?;
-        let manifest =
-            site.bucket.files("v1").await?.into_iter().find(|it| it.contains("/manifest-"));
-        let manifest = site.bucket.read(&format!("v1/{}", manifest.context("no backup")?)).await?;
-        let manifest: Value = serde_json::from_slice(&manifest)?;
-        let id = manifest["encryption"]["key"].as_str().context("no key ID")?;
-
-        let export =
-            format!("etcd-backup-sidecar export {archive} --escrow-key escrow.txt --key-id {id}");
-        site.refusal(&export, "has no saved spec").await?;
-        let steps = site.steps(RARE, "Rebuild from backups without a spec")?;
-        let steps = steps.replace("?region=", &format!("?endpoint={endpoint}&region="));
-        let said = site.run(&steps.replace("e9beae56127359d8", id)).await?;
-        let restore =
-            said.lines().find_map(|line| line.split_once("spec.restore of your Cluster to "));
-        let restore: Value =
-            serde_json::from_str(restore.context("no spec.restore is printed")?.1)?;
-        site.change(&json!({"restore": restore}));
-        let restored = site.create().await?;
-        keys::same(&before, &all_keys(&restored).await?)
     })
     .await
 }

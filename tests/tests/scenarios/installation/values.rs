@@ -54,15 +54,7 @@ async fn values_of_a_released_chart_render_the_same_objects() -> Result<()> {
     let cases: Vec<Case> = serde_saphyr::from_str(include_str!("../../../charts/released.yaml"))?;
     ensure!(!cases.is_empty(), "no cases");
     for Case { values, objects } in cases {
-        let mut rendered = helm.render(&etcd, &values).await?;
-        for object in &mut rendered {
-            // The release lacked these two, which only keep objects and warn.
-            if let Some(Value::Object(annotations)) = object.pointer_mut("/metadata/annotations") {
-                annotations.remove("argocd.argoproj.io/sync-options");
-                annotations.remove("etcd.coreos.com/replaces-statefulset");
-            }
-        }
-        assert_eq!(rendered, objects, "{values}");
+        assert_eq!(helm.render(&etcd, &values).await?, objects, "{values}");
     }
     Ok(())
 }
