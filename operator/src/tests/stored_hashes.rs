@@ -117,8 +117,7 @@ fn the_hash_of_the_data_that_a_new_cluster_asks_for_stays() {
         "endpoints": endpoints, "mode": "Copy", "removeOldMembers": true, "freeze": true, "freezeTimeout": "5m",
         "tls": {"operatorSecret": "tls"}, "auth": {"rootSecret": "root"},
     }});
-    let frozen =
-        json!({"adoption": {"frozen": {"since": "2026-11-24T03:00:00Z", "policy": full["adopt"]}}});
+    let frozen = json!({"adoption": {"oldMembers": [], "endpoints": [], "raftIndex": 0, "frozen": {"since": "2026-11-24T03:00:00Z", "policy": full["adopt"]}}});
     assert_eq!(
         [of_spec(&bare), cluster(&full, &json!({}), &frozen)].map(asked),
         ["ce546124b441c721", "801576e31c82d25b"]

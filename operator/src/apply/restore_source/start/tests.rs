@@ -59,10 +59,7 @@ fn lost() -> Case {
 }
 
 fn selecting(selection: Selection) -> Case {
-    let last = SurveyedBackup { revision: 9, finished: at(1) };
-    lost()
-        .with(|it| it.survey.clusters[0].last_backup = Some(last))
-        .with(|it| it.survey.selection = selection)
+    lost().with(|it| it.survey.selection = selection)
 }
 
 fn holding(stores: &[Holding]) -> Case {
@@ -219,6 +216,11 @@ fn the_user_chooses_if_other_data_may_be_newer() {
         misplaced.contains("cannot be read") && !misplaced.contains("keySecret"),
         "{misplaced}"
     );
+    let ambiguous = || {
+        let last = SurveyedBackup { revision: 9, finished: at(1) };
+        let case = selecting(Selection::Ambiguous { why: "two".into() });
+        case.with(|it| it.survey.clusters[0].last_backup = Some(last))
+    };
     let remains = |second| {
         lost().beside(SurveyedCluster { remains: Some(at(second)), ..SurveyedCluster::default() })
     };
@@ -233,16 +235,12 @@ fn the_user_chooses_if_other_data_may_be_newer() {
         (lost().volumes().annotated(RESTORE_FROM, "new/old"), "restore", "b2"),
         (lost().volumes().deleted(), "restore", "b2"),
         (lost().volumes().listed(0, 900), "blocked", "take-over=old"),
-        (selecting(Selection::Ambiguous { why: "two".into() }), "blocked", "restore-from=new/old]"),
+        (ambiguous(), "blocked", "restore-from=new/old]"),
         (unusable(false).deleted(), "blocked", "[restore-from-old-b1 restore-from=new/old/b1]"),
         (unusable(true), "blocked", "--secrets-only"),
         (remains(60), "blocked", "later data without a manifest"),
         (remains(60).volumes(), "blocked", "later data without a manifest"),
-        (
-            selecting(Selection::Ambiguous { why: "two".into() }).volumes(),
-            "blocked",
-            "restore-from=new/old]",
-        ),
+        (ambiguous().volumes(), "blocked", "restore-from=new/old]"),
         (lost().volumes().deleted().with(|it| it.has_pods = true), "blocked", "take-over=old"),
         (remains(60).annotated(RESTORE_FROM, "new/old"), "restore", "b2"),
         (remains(-60), "restore", "b2"),
