@@ -22,7 +22,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use archive::{
     Error, Result,
     catalogue::Listed,
-    internal::Extensions,
     inventory::Usability,
     keep,
     layout::{ArchivePath, BackupId},
@@ -288,9 +287,7 @@ async fn repair(
     let listed = archive::catalogue::list_in(&bad.store, archive, id.start()).await?;
     // The damaged backup may be the only one with intact attachments.
     let attached =
-        Extensions::of(&archive::catalogue::read(&good.store, archive, id).await?.manifest)
-            .attachments
-            .into_valid();
+        archive::catalogue::read(&good.store, archive, id).await?.manifest.attachments.into_valid();
     attachments::copy(bad, good, archive, id, attached).await?;
     archive::prune::delete(&bad.store, archive, id).await?;
     fault::point("mid-repair");

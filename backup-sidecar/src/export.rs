@@ -166,7 +166,7 @@ fn build(
         // The new cluster gets the etcd version that wrote the backup, which differs from `spec.version` during an
         // upgrade. An imported snapshot file does not tell the exact version, so the saved `spec.version` then stays.
         let version = Some(plan.manifest.source.etcd_version.as_str());
-        let version = version.filter(|_| !plan.extensions.is_from_file());
+        let version = version.filter(|_| !plan.manifest.is_from_file());
         let mut spec = restored::spec(saved.spec.clone(), version, &restore)?;
         if let Some(namespace) = &args.rehearse_in {
             rehearsal::isolate(&mut spec, &location);

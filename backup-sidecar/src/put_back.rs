@@ -93,7 +93,7 @@ pub(crate) async fn run(mut args: PutBackArgs) -> anyhow::Result<()> {
     let mut changes =
         Box::pin(Changes::find(&args, &destination, &past, wanted, kubernetes)).await?;
     raise_objections(&args, &past, &changes)?;
-    past.plan.extend(changes.warnings.clone());
+    past.plan.warnings.extend(changes.warnings.clone());
 
     let is_json = args.store.json;
     if !is_json {

@@ -9,7 +9,6 @@ use std::collections::BTreeSet;
 use archive::{
     Error, Result,
     inventory::Usability,
-    keep,
     layout::ArchivePath,
     log,
     prune::{self, Pruned},
@@ -29,7 +28,7 @@ pub(crate) async fn with_store_time(
 ) -> Result<Rules> {
     let mut listed = inventory.catalog.backups.iter().filter_map(|backup| backup.listed.as_ref());
     let is_timed = rules.log != LogRule::Stored;
-    if let Some(backup) = listed.find(|one| is_timed || one.is_kept || one.wanted.is_some()) {
+    if let Some(backup) = listed.find(|one| is_timed || one.wanted.is_some()) {
         rules.store_time = or_last_write(prune::now(store, backup, rules.now).await, inventory)?;
     }
     Ok(rules)
@@ -49,15 +48,14 @@ pub(crate) async fn carry_out(
     store: &dyn Store,
     inventory: &Inventory,
     decision: &Decision,
-    store_time: Timestamp,
 ) -> Result<Pruned> {
-    let is_marked = match mark(store, inventory, decision, store_time).await {
+    let is_marked = match mark(store, inventory, decision).await {
         Ok(()) => true,
         Err(Error::Full(_)) => false,
         Err(error) => return Err(error),
     };
     let pruned = delete_unwanted(store, decision).await;
-    if !is_marked && let Err(error) = mark(store, inventory, decision, store_time).await {
+    if !is_marked && let Err(error) = mark(store, inventory, decision).await {
         tracing::warn!("cannot write the markers of retention: {error}");
     }
     Ok(pruned)
@@ -81,22 +79,11 @@ pub(crate) async fn delete_unwanted(store: &dyn Store, decision: &Decision) -> P
     pruned
 }
 
-/// Records concurrent clusters, because the backups left after a prune may no longer show them. Also keeps earlier
-/// releases away from kept backups.
-async fn mark(
-    store: &dyn Store,
-    inventory: &Inventory,
-    decision: &Decision,
-    store_time: Timestamp,
-) -> Result<()> {
+/// Records concurrent clusters, because the backups left after a prune may no longer show them.
+async fn mark(store: &dyn Store, inventory: &Inventory, decision: &Decision) -> Result<()> {
     for (archive, contents) in &inventory.archives {
         if decision.concurrent.contains(archive) && !contents.is_concurrent {
             store.put_if_absent(&archive.concurrent()?, Bytes::from_static(b"{}\n"), None).await?;
-        }
-    }
-    for backup in &inventory.catalog.backups {
-        if let Some(listed) = backup.listed.as_ref().filter(|listed| listed.is_kept) {
-            keep::hold(store, listed, true, store_time).await?;
         }
     }
     Ok(())

@@ -107,7 +107,7 @@ async fn drill(args: &DrillArgs, report: &mut DrillReport) -> Result<String, Fai
     let live = Live::of_members(&args.live)?.or(sidecar.map(Live::Sidecar));
     let plan = Box::pin(plan(&config, stored)).await?;
     report.backup = Some(plan.manifest.id.to_string());
-    if live.is_some() && plan.extensions.is_from_file() {
+    if live.is_some() && plan.manifest.is_from_file() {
         let why = "a snapshot file does not record its cluster, so it cannot be compared; omit --endpoints";
         return Err(Failure::Usage(why.to_owned()));
     }
@@ -126,8 +126,9 @@ async fn drill(args: &DrillArgs, report: &mut DrillReport) -> Result<String, Fai
         }
         Err(failure) => return Err(failure),
         Ok(summary) => {
-            let of_manifest = plan.extensions.warnings(&format!("backup {}", plan.manifest.id));
-            return Ok([&[summary], &*plan.warnings, &*of_manifest].concat().join("; "));
+            let of_manifest = plan.manifest.warnings(&format!("backup {}", plan.manifest.id));
+            let of_plan = plan.warnings.iter().map(ToString::to_string).collect();
+            return Ok([vec![summary], of_plan, of_manifest].concat().join("; "));
         }
     };
     print("trying the backup without its change log");

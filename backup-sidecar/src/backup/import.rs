@@ -5,7 +5,6 @@ use std::sync::Arc;
 use anyhow::bail;
 use archive::{
     catalogue,
-    internal::{Extensions, Field},
     layout::ArchivePath,
     manifest::{Follows, Manifest},
     store::Store,
@@ -60,10 +59,7 @@ pub(crate) async fn run(
     // Record what was already stored under this name, so that backups can be ordered without clocks.
     // If the listing failed or timed out, `finish` warns and the import goes on without that record.
     let before = listing.finish().await;
-    if let Some(before) = &before {
-        let follows = Field::Valid(Follows::of(before));
-        Extensions { follows, ..Extensions::default() }.add_to(&mut manifest);
-    }
+    manifest.follows = before.as_ref().map(Follows::of).into();
     // `started` is the second that names the folder, which is in the future if backups follow each other quickly.
     manifest.finished = now().max(manifest.started);
     // Sealing adds what an encrypted backup needs. The commit writes the manifest, which makes the backup visible.

@@ -5,7 +5,6 @@ use std::time::Duration;
 use archive::{
     Error,
     attempt::Attempt,
-    internal::{Extensions, Field},
     layout::ArchivePath,
     log::{self, Place},
     manifest::{EtcdId, Manifest, Source},
@@ -58,11 +57,7 @@ pub(super) fn build(inputs: Inputs<'_>) -> Manifest {
     };
     // Adds the size, the checksum and the encodings of the uploaded object.
     streamed.record(&mut manifest);
-    // The revision of etcd's users and roles is an optional field, which only backups with authentication have.
-    if let Some(revision) = streamed.auth_revision.filter(|_| manifest.auth_enabled) {
-        let auth_revision = Field::Valid(revision);
-        Extensions { auth_revision, ..Extensions::default() }.add_to(&mut manifest);
-    }
+    manifest.auth_revision = streamed.auth_revision.filter(|_| manifest.auth_enabled).into();
     manifest
 }
 

@@ -282,14 +282,13 @@ impl EtcdBackup {
         };
         // The records relate this backup to those stored before. They tell readers which etcd and which Clusters came
         // earlier, and order the backups of different UIDs without clocks.
-        let records = Box::pin(new.records(before.as_ref(), &self.cluster_info)).await;
+        Box::pin(new.add_records(&mut manifest, before.as_ref(), &self.cluster_info)).await;
         let is_encrypted = !store.keys().is_empty();
         let logs_in = self.members.user.is_some() && manifest.auth_enabled;
         if circumstances.can_use_hash(is_encrypted, logs_in) {
             progress.next_stage();
             manifest.keys_hash = Box::pin(new.hash_if_idle()).await;
         }
-        records.add_to(&mut manifest);
         let spec = self.cluster_info.read().await.spec;
         // An encrypted backup has the spec as one of its files, because its manifest omits the spec.
         let attached_spec = spec.filter(|_| attachments::include_spec(&*store));
@@ -298,11 +297,6 @@ impl EtcdBackup {
         // With encryption, this stores the key file for any escrow keys, and turns the manifest into that of an
         // encrypted backup.
         attempt.seal(&mut manifest).await?;
-        // A hold is a marker that keeps the retention of earlier releases from deleting the backup that the log starts
-        // from. Write it before the manifest, so that they never list the backup without it.
-        if job.is_for_log() {
-            keep::begin_hold(&*store, archive, manifest.id, now()).await?;
-        }
         let digest = attempt.commit(&manifest).await?;
         fault::point("after-manifest");
         Ok(Written { manifest, digest, before })

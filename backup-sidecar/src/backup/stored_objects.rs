@@ -2,7 +2,6 @@
 
 use archive::{
     attachments::Files,
-    internal::Extensions,
     layout::ArchivePath,
     manifest::Manifest,
     store::{Span, Store},
@@ -20,9 +19,8 @@ pub(super) async fn has_files(
 ) -> bool {
     // An encrypted backup has the spec as an attachment, because its manifest omits the spec.
     let needs_spec = spec.is_some() && attachments::include_spec(store);
-    let attached = Extensions::of(backup).attachments;
-    if !Box::pin(attachments::are_stored(store, backup, attached.valid(), files, needs_spec)).await
-    {
+    let attached = backup.attachments.valid();
+    if !Box::pin(attachments::are_stored(store, backup, attached, files, needs_spec)).await {
         return false;
     }
     // A rebuild uses the stored spec. Only its TLS and volume settings must be current, because they cannot simply

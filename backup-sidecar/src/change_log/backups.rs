@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use archive::{
-    internal::Extensions,
     layout::ArchivePath,
     manifest::{Encryption, Reason},
     retention::Policy,
@@ -215,7 +214,7 @@ impl Backups {
         let _turn = turn.lock().await;
         // Without a readable backup, the log orders one.
         let newest = compare::newest(&*self.store, &self.archive).await?;
-        let used = newest.and_then(|manifest| Extensions::of(&manifest).encryption.into_valid());
+        let used = newest.and_then(|manifest| manifest.encryption.into_valid());
         let Some(used) = used else { return Ok(()) };
         let is_same = Some(used.key) == keys.current() && keys.escrow().is_empty();
         if is_same || Encryption::is_current(Some(&used), &keys) {

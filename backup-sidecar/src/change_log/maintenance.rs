@@ -8,12 +8,11 @@ use std::time::Duration;
 use archive::{
     Error,
     inventory::{Contents, Usability},
-    keep,
     layout::{ArchivePath, BackupId},
     log::{self, Expired, LONGEST, Reach, Run, RunInfo, Step},
     store::Store,
 };
-use archive_reader::{Inventory, LogRule, Reader};
+use archive_reader::{Inventory, Reader};
 use futures::FutureExt;
 use jiff::{SignedDuration, Timestamp};
 use tokio::time::{sleep, timeout};
@@ -194,13 +193,6 @@ impl Maintenance {
         let inventory =
             if expired.pieces.is_empty() { inventory } else { self.reader.inventory().await? };
         let mut runs = self.runs(&inventory);
-        match self.hold(&inventory, present).await {
-            // Deleting the parts of merged pieces may make room.
-            Err(error @ Error::Full(_)) => {
-                tracing::warn!("cannot renew the markers of backups: {error}");
-            }
-            held => held?,
-        }
         // Expired pieces that are still locked are not merged, which would start their retention again.
         let expired: BTreeSet<_> = expired.pieces.into_iter().collect();
         for Run { id, pieces, .. } in &mut runs {
@@ -231,10 +223,10 @@ impl Maintenance {
     /// count, or the two would keep restarting each other.
     fn restart_after_boundary(&self, runs: &[Run]) {
         let (Some(own), Some(last)) = (self.state.status().run, runs.last()) else { return };
-        // Writers mark their runs as `clock_checked`. Those of earlier releases do not, but their runs have pieces.
-        let is_of_backup = |info: &RunInfo| !info.is_clock_checked() && last.pieces.is_empty();
+        // Writers mark their runs as `clock_checked`. Older runs lack that mark, but have pieces.
+        let is_of_backup = |info: &RunInfo| !info.is_clock_checked && last.pieces.is_empty();
         let is_boundary =
-            last.info.as_ref().is_some_and(|info| info.is_other_history() && is_of_backup(info));
+            last.info.as_ref().is_some_and(|info| info.is_other_history && is_of_backup(info));
         if last.id > own && is_boundary {
             self.state.boundary.send_replace(Some(last.id));
         }
@@ -250,21 +242,6 @@ impl Maintenance {
             Err(error) => tracing::warn!("cannot compare the runs of the change log: {error}"),
         }
         self.state.checks.holds(Subject::Writers);
-        Ok(())
-    }
-
-    /// Stops earlier releases from deleting the backups that the log needs, and the newest one, which it may start from
-    /// later.
-    async fn hold(&self, inventory: &Inventory, present: Timestamp) -> archive::Result<()> {
-        let rule = LogRule::StoredAnd(self.keep);
-        let mut staying = inventory.needed_by_log(&self.archive, rule, present);
-        let backups = &inventory.catalog.backups;
-        staying.extend(backups.first().map(|newest| newest.id));
-        for backup in backups {
-            let Some(one) = &backup.listed else { continue };
-            keep::hold(&*self.store, one, one.is_kept || staying.contains(&one.id), present)
-                .await?;
-        }
         Ok(())
     }
 

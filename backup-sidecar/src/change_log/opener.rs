@@ -215,9 +215,7 @@ impl Opener {
             warn_unchecked(&*self.store, &self.archive, why, end);
         }
         let mut info = self.run_info(run, &written);
-        if is_other_history {
-            info.set_other_history();
-        }
+        info.is_other_history = is_other_history;
         self.begin_run(info, at).await?;
         self.memory.note_opened(written);
         self.note_restart(run, why);

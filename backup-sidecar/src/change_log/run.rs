@@ -33,7 +33,7 @@ pub(super) struct Run {
 
 impl Run {
     pub(super) fn new(mut info: RunInfo) -> Self {
-        info.set_clock_checked();
+        info.is_clock_checked = true;
         Self { info, begun: Instant::now(), seen: Mutex::default() }
     }
 
@@ -47,7 +47,7 @@ impl Run {
                 after: Some(end.revision),
                 continues: own_start.or_else(|| Some(Place::new(self.info.run, end))),
                 // Only the first run of another history has that mark.
-                unknown: serde_json::Map::new(),
+                is_other_history: false,
                 ..self.info.clone()
             })
         })
@@ -80,7 +80,7 @@ impl Run {
         };
         if is_missing {
             let until = lock_until(lock.map(|lock| lock.saturating_add(LONGER_LOCK)));
-            self.info.write_locked(store, archive, until).await?;
+            self.info.write(store, archive, until).await?;
         }
         *self.seen() = Some(Instant::now());
         Ok(is_missing && seen.is_some())

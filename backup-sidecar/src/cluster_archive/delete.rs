@@ -66,7 +66,7 @@ impl ClusterArchive {
             let rules = with_store_time(&*self.store, &inventory, rules).await?;
             let decision = inventory.decide(&rules);
             // Deletes the backups that the decision does not keep.
-            let pruned = carry_out(&*self.store, &inventory, &decision, rules.store_time).await?;
+            let pruned = carry_out(&*self.store, &inventory, &decision).await?;
             // A change log that was turned off, or replaced by an encrypted log, has no writer that would prune it.
             // `delete_discontinued_logs` takes the local time, because it reads the store's clock itself.
             let is_log_enabled = log_retention.is_some();

@@ -36,12 +36,6 @@ impl ClusterArchive {
                 .to_bytes()?;
         let lock_until = None;
         let key = self.path.drill(id, now, has_passed)?;
-        self.store.put_if_absent(&key, record.clone(), lock_until).await?;
-        if !has_passed {
-            // Earlier releases know no drills. A failed verification makes them avoid the backup too.
-            let key = self.path.verification(id, now, has_passed)?;
-            self.store.put_if_absent(&key, record, lock_until).await?;
-        }
-        Ok(())
+        self.store.put_if_absent(&key, record, lock_until).await.map(drop)
     }
 }

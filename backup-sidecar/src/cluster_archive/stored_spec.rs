@@ -10,7 +10,6 @@ use api::saved::SPEC;
 use api::selection::Selection;
 use archive::{
     Error, Result, attachments,
-    internal::Extensions,
     inventory::{Obstacle, Usability},
     layout::BackupId,
     manifest::Manifest,
@@ -24,8 +23,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns the backup's spec as JSON, or `None` if it has none that can be parsed.
 pub(crate) async fn read(store: &dyn Store, backup: &Manifest) -> Result<Option<Value>> {
-    let attached = Extensions::of(backup).attachments;
-    if !attached.valid().is_some_and(|index| index.files.contains_key(SPEC)) {
+    if !backup.attachments.valid().is_some_and(|index| index.files.contains_key(SPEC)) {
         return Ok(backup.spec.clone());
     }
     let files = attachments::read(store, backup).await?.unwrap_or_default();

@@ -6,7 +6,6 @@ use archive::{
     Error, Result, catalogue,
     digest::Digest,
     download::{self, Origin},
-    internal::Extensions,
     layout::{ArchivePath, BackupId, ESCROWED_KEYS},
     manifest::{Encryption, Manifest},
     store::{Span, Store, Upload},
@@ -46,9 +45,8 @@ pub(super) async fn copy(
     }
     let (committed, bytes) = catalogue::read_with_bytes(&from.store, archive, id).await?;
     let (manifest, lock) = (&committed.manifest, to.lock_until(id.start()));
-    let Extensions { attachments: attached, encryption, .. } = Extensions::of(manifest);
     // No mark: the cluster's key still restores the backup.
-    let escrowed = match escrowed(&from.store, archive, id, encryption.valid()).await {
+    let escrowed = match escrowed(&from.store, archive, id, manifest.encryption.valid()).await {
         Err(error @ Error::Damaged { .. }) => return Ok(Some(error.to_string())),
         read => read?,
     };
@@ -58,7 +56,7 @@ pub(super) async fn copy(
         if let Some(escrowed) = escrowed {
             put(to, &archive.object(id, ESCROWED_KEYS)?, escrowed, lock).await?;
         }
-        attachments::copy(from, to, archive, id, attached.into_valid()).await?;
+        attachments::copy(from, to, archive, id, manifest.attachments.valid().cloned()).await?;
         put(to, &archive.manifest(id)?, bytes, lock).await
     };
     let copied = Box::pin(copying).await;
@@ -74,12 +72,11 @@ pub(super) async fn check(
 ) -> Result<Option<String>> {
     let committed = catalogue::read(&side.store, archive, id).await?;
     let manifest = &committed.manifest;
-    let encryption = Extensions::of(manifest).encryption;
-    match escrowed(&side.store, archive, id, encryption.valid()).await {
+    match escrowed(&side.store, archive, id, manifest.encryption.valid()).await {
         Err(error @ Error::Damaged { .. }) => return Ok(Some(error.to_string())),
         read => drop(read?),
     }
-    let checked = if encryption.valid().is_some() && side.store.keys().is_empty() {
+    let checked = if manifest.is_encrypted() && side.store.keys().is_empty() {
         read(side, archive, manifest, None).await
     } else {
         match Box::pin(side.reader.verify(archive, id, None, &|_, _| {})).await.0 {

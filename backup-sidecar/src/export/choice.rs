@@ -82,7 +82,7 @@ pub(super) async fn choose(args: &ExportArgs, url: &StoreUrl) -> anyhow::Result<
     let reader = Reader::new(name.source(store.clone(), Some(archive.uid())));
     let mut plan = reader.plan(target).await?;
     // Without keys, planning accepts any manifest, even if the backup's data cannot be decrypted.
-    if keys.is_empty() && plan.extensions.is_encrypted() {
+    if keys.is_empty() && plan.manifest.is_encrypted() {
         bail!("backup {} is encrypted; pass --escrow-key or --key-file", plan.manifest.id);
     }
     // Only a printed Cluster restores data. If the user wants only Secrets or the key, the moment need not be exact.
@@ -115,8 +115,8 @@ pub(super) async fn choose(args: &ExportArgs, url: &StoreUrl) -> anyhow::Result<
         enforce_strict(args, &plan, &same_name)?;
     }
     let warnings =
-        plan.coded_warnings.iter().filter_map(|warning| warning_text(&plan, &same_name, warning));
-    // `inexact` says why the plan is not exactly what was asked for. It is not among the `coded_warnings`.
+        plan.warnings.iter().filter_map(|warning| warning_text(&plan, &same_name, warning));
+    // `inexact` says why the plan is not exactly what was asked for. It is not among the `warnings`.
     let warnings = warnings.chain(plan.inexact.clone()).chain(problem).chain(damage).collect();
     // For the latest data or a bare revision, the plan already has the backup that the operator will choose.
     let is_revision_only =
@@ -137,7 +137,7 @@ fn enforce_strict(
     plan: &RestorePlan,
     same_name: &SameNameClusters,
 ) -> anyhow::Result<()> {
-    for warning in plan.coded_warnings.iter().filter(|warning| warning.is_doubt()) {
+    for warning in plan.warnings.iter().filter(|warning| warning.is_doubt()) {
         let Some(text) = warning_text(plan, same_name, warning) else { continue };
         let is_of_other_uid =
             warning.later.as_ref().is_some_and(|later| later.archive != plan.archive);

@@ -91,7 +91,7 @@ async fn has_another_key(archive: &ArchivePath, store: &dyn Store, listing: &Lis
         return false;
     };
     let read = catalogue::read(store, archive, newest.id).await;
-    read.is_err_and(|error| error.reason() == "KeyMissing")
+    matches!(read, Err(archive::Error::KeyMissing(_)))
 }
 
 /// Returns the highest revision in the archive's backups and change log.

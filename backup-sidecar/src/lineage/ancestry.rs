@@ -14,7 +14,7 @@ use std::time::Duration;
 use api::internal::provenance::{Others, Provenance, Start};
 use archive::{
     Result, catalogue,
-    internal::{Ancestry, Extensions},
+    internal::Ancestry,
     inventory::{Listing, Usability},
     manifest::{Manifest, Reason},
 };
@@ -34,7 +34,7 @@ const SEARCHED_BACKUPS: usize = 20;
 
 /// Whether the backup's record is complete and has all of the user's choices. True without a `provenance`.
 pub(crate) fn has_choices(backup: &Manifest, provenance: Option<&Provenance>) -> bool {
-    let ancestry = Extensions::of(backup).ancestry.into_valid().unwrap_or_default();
+    let ancestry = backup.ancestry.valid().cloned().unwrap_or_default();
     provenance.is_none_or(|provenance| is_recorded(provenance, &ancestry))
 }
 
@@ -156,7 +156,7 @@ impl NewBackup<'_> {
                 }
                 Err(error) => return Err(error),
             };
-            match Extensions::of(&manifest).ancestry.into_valid() {
+            match manifest.ancestry.into_valid() {
                 Some(ancestry) if !ancestry.is_provisional => {
                     records.complete = Some(ancestry);
                     break;

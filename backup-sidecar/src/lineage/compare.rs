@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use api::internal::{Progress, Regression};
 use archive::{
-    catalogue, internal::Extensions, inventory::Usability, layout::ArchivePath, log,
-    manifest::Manifest, store::Store,
+    catalogue, inventory::Usability, layout::ArchivePath, log, manifest::Manifest, store::Store,
 };
 
 use super::{earlier, rules::Finding};
@@ -97,8 +96,8 @@ async fn is_encrypted(store: &dyn Store, backup: &catalogue::Listed) -> archive:
         return Ok(backup.is_encrypted());
     }
     match catalogue::read(store, &backup.archive, backup.id).await {
-        Err(error) if error.reason() == "KeyMissing" => Ok(true),
-        read => Ok(readable(read)?.is_some_and(|it| Extensions::of(&it.manifest).is_encrypted())),
+        Err(archive::Error::KeyMissing(_)) => Ok(true),
+        read => Ok(readable(read)?.is_some_and(|it| it.manifest.is_encrypted())),
     }
 }
 
@@ -106,16 +105,13 @@ async fn is_encrypted(store: &dyn Store, backup: &catalogue::Listed) -> archive:
 /// not. Both may be intended, but are more often a wrong file or a forgotten flag.
 async fn warn_of_other_keys(store: &dyn Store, newest: &catalogue::Listed) {
     match catalogue::read(store, &newest.archive, newest.id).await {
-        Err(error) if error.reason() == "KeyMissing" => tracing::warn!(
+        Err(error @ archive::Error::KeyMissing(_)) => tracing::warn!(
             "the key file cannot decrypt the newest backup, {}; if it is the wrong file, a restore will need both",
             newest.id
         ),
         Ok(committed)
             if store.keys().escrow().is_empty()
-                && Extensions::of(&committed.manifest)
-                    .encryption
-                    .valid()
-                    .is_some_and(|it| it.escrow.is_some()) =>
+                && committed.manifest.encryption.valid().is_some_and(|it| it.escrow.is_some()) =>
         {
             tracing::warn!(
                 "the newest backup has an escrow key, but new ones will have none; pass --escrow"

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use archive::{
     digest::Digest,
-    internal::{Extensions, Field, Fingerprints, LiveKey},
+    internal::{Fingerprints, LiveKey},
     layout::ArchivePath,
     log::RunInfo,
     manifest::{Manifest, Reason},
@@ -90,8 +90,7 @@ impl NewBackup<'_> {
     ) -> Result<bool> {
         // The last run that was listed when `previous` was taken (`follows` records that listing), or else the run that
         // has the revision of `previous`. Without either, the start times decide.
-        let follows = Extensions::of(previous).follows;
-        let seen = follows.valid().and_then(|it| it.seen(self.archive.uid())?.log);
+        let seen = previous.follows.valid().and_then(|it| it.seen(self.archive.uid())?.log);
         let last_known_run =
             seen.map(|end| end.run).or(previous.log.as_ref().map(|place| place.run));
         for run in stored.runs_of(self.archive).iter().map(|stored| stored.run.id) {
@@ -104,7 +103,7 @@ impl NewBackup<'_> {
             }
             // `readable` gives `None` for a lasting error, such as damage or a missing key. No restore uses such a run.
             let info = readable(RunInfo::read(&**self.store, self.archive, run).await)?;
-            if info.as_ref().is_some_and(RunInfo::is_other_history) {
+            if info.as_ref().is_some_and(|info| info.is_other_history) {
                 return Ok(true);
             }
         }
@@ -143,9 +142,9 @@ impl NewBackup<'_> {
     }
 
     /// The fingerprints for this backup's manifest. They are absent if the keys were not read.
-    pub(super) async fn fingerprints(&self) -> Field<Fingerprints> {
-        let Ok(Some(live)) = self.live_keys().await else { return Field::Absent };
-        self.sampled_keys.fingerprints(&**self.store, live).map_or(Field::Absent, Field::Valid)
+    pub(super) async fn fingerprints(&self) -> Option<Fingerprints> {
+        let live = self.live_keys().await.ok()??;
+        self.sampled_keys.fingerprints(&**self.store, live)
     }
 
     /// The [`sample`] for this backup's manifest.
@@ -231,11 +230,10 @@ pub(crate) async fn has_other_keys(
     member: &ReachableMember,
     previous: &Manifest,
 ) -> Result<bool> {
-    let extensions = Extensions::of(previous);
-    let Some(stored) = extensions.lineage.valid().and_then(|lineage| lineage.sample) else {
+    let Some(stored) = previous.lineage.valid().and_then(|lineage| lineage.sample) else {
         return Ok(false);
     };
-    let key = extensions.encryption.valid().map(|encryption| encryption.key);
+    let key = previous.encryption.valid().map(|encryption| encryption.key);
     let live = sample(store, member, previous.revision, key).await?;
     Ok(live.and_then(|live| live.hash).is_some_and(|live| live != stored))
 }

@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use archive::{
     Error, Result,
-    internal::Extensions,
     inventory::{self, Listing, Usability},
     layout::ArchivePath,
     lineage::Lineage,
@@ -218,9 +217,8 @@ fn warnings(
 /// count, because they are reported elsewhere with the reason.
 fn dropped_files(previous: &Backup, new_backup: &Manifest) -> Option<String> {
     // The manifest's index of attached files: `files` were stored, and `missing` could not be read.
-    let attached = Extensions::of(new_backup).attachments.into_valid();
     let mut dropped: Vec<_> = previous.attachments.as_ref()?.names().collect();
-    if let Some(new) = &attached {
+    if let Some(new) = new_backup.attachments.valid() {
         dropped.retain(|name| !new.files.contains_key(*name) && !new.missing.contains_key(*name));
     }
     (!dropped.is_empty()).then(|| {

@@ -11,7 +11,7 @@ use std::ops::RangeInclusive;
 
 use archive::{
     digest::Digest,
-    internal::{Extensions, Fingerprints, LiveKey},
+    internal::{Fingerprints, LiveKey},
     manifest::Manifest,
     store::Store,
 };
@@ -121,7 +121,7 @@ impl SampledKeys {
         previous: &Manifest,
         new: &Manifest,
     ) -> Result<Evidence, Error> {
-        let Extensions { encryption, fingerprints, .. } = Extensions::of(previous);
+        let Manifest { encryption, fingerprints, .. } = previous;
         let Some(stored) = fingerprints.valid() else {
             // Without fingerprints, no key is covered.
             return self.find_uncovered(client, previous.revision, |_, _| false).await;
@@ -213,7 +213,7 @@ pub(crate) async fn read_first_keys(client: &MemberClient) -> Result<Vec<LiveKey
 
 /// Whether the fingerprints of the `previous` backup contradict one of the `live` keys. False if it has none.
 pub(crate) fn contradict(store: &dyn Store, previous: &Manifest, live: &[LiveKey]) -> bool {
-    let Extensions { encryption, fingerprints, .. } = Extensions::of(previous);
+    let Manifest { encryption, fingerprints, .. } = previous;
     let encryption_keys = store.keys();
     let hash =
         |bytes: &[u8]| hash_or_mac(&encryption_keys, encryption.valid().map(|it| it.key), bytes);

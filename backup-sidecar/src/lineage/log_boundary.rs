@@ -47,15 +47,15 @@ pub(crate) async fn store(
     let Some(last_run) = last_run else { return Ok(()) };
     // The ID sorts after `last_run` even if a clock is wrong, because the order of runs tells the histories apart.
     let (id, status) = (new_id(now(), Some(last_run)), &member.status);
-    let mut boundary = RunInfo {
+    let boundary = RunInfo {
         // Where etcd is as the run starts. `after` is the revision before the run's first change.
         raft_index: status.raft_index,
         after: Some(status.revision.unsigned_abs()),
+        is_other_history: true,
         ..RunInfo::new(id, archive, EtcdId(status.cluster_id.0))
     };
-    boundary.set_other_history();
     let lock_until = lock.and_then(|lock| now().checked_add(lock).ok());
-    boundary.write_locked(store, archive, lock_until).await
+    boundary.write(store, archive, lock_until).await
 }
 
 /// The last run of the whole change log, if etcd has not written the log's end. A log that these credentials may not

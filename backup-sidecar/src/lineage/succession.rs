@@ -18,7 +18,6 @@ use anyhow::{Context, anyhow};
 use api::standalone::UNRELATED_ETCD;
 use archive::{
     catalogue,
-    internal::Extensions,
     layout::ArchivePath,
     lineage::{Lineage, Marker, Verdict},
     manifest::Manifest,
@@ -51,7 +50,7 @@ pub(crate) struct Review<'a> {
 
 /// Whether the backup's lineage has an unsettled history, or is incomplete.
 pub(crate) fn needs_review(manifest: &Manifest) -> bool {
-    Extensions::of(manifest).lineage.valid().is_some_and(|lineage| !lineage.is_settled())
+    manifest.lineage.valid().is_some_and(|lineage| !lineage.is_settled())
 }
 
 impl Review<'_> {

@@ -4,7 +4,6 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use archive::{
-    internal::Extensions,
     manifest::{Encryption, Manifest},
     store::Store,
 };
@@ -47,7 +46,7 @@ impl Source for Comparison<'_> {
         let Some(member) = members.iter().max_by_key(|it| it.status.raft_applied_index) else {
             return Ok(Finding::Unknown);
         };
-        let Extensions { auth_revision, encryption, lineage, .. } = Extensions::of(newest);
+        let Manifest { auth_revision, encryption, lineage, .. } = newest;
         Ok(Finding::agrees_if(match check {
             Check::Records => {
                 Encryption::is_current(encryption.valid(), &store.keys())

@@ -12,7 +12,7 @@ use crate::terminal::output;
 /// A snapshot file does not record the cluster's ID, so the member's ID stands in for it.
 pub(super) fn has_same_id(plan: &RestorePlan, member: &ReachableMember) -> bool {
     let Manifest { cluster, members, .. } = &plan.manifest;
-    match plan.extensions.file.valid() {
+    match plan.manifest.file.valid() {
         Some(_) => members.iter().any(|it| it.id.0 == member.status.member_id.0),
         None => cluster.etcd_cluster_id.0 == member.status.cluster_id.0,
     }
@@ -29,7 +29,7 @@ pub(super) async fn why_other_cluster(
         return Ok(None);
     }
     let (url, cluster) = (&member.url, member.status.cluster_id.0);
-    let Some(store) = opened.store.clone().filter(|_| !plan.extensions.is_from_file()) else {
+    let Some(store) = opened.store.clone().filter(|_| !plan.manifest.is_from_file()) else {
         return Ok(Some(format!(
             "{url} is not among the members in the file: it has been replaced or restored, or is a different cluster"
         )));

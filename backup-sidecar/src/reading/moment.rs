@@ -117,7 +117,7 @@ impl Opened {
 
 /// Says which data is used, and whether that is what was asked for. `verb` is a word such as `using`.
 pub(crate) fn announce(verb: &str, plan: &RestorePlan) {
-    plan.warnings.iter().chain(&plan.inexact).for_each(output::warn);
+    plan.warnings.iter().map(|it| &it.text).chain(&plan.inexact).for_each(output::warn);
     output::note(format!("{verb} {plan}"));
 }
 

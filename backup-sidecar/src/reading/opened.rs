@@ -190,7 +190,7 @@ pub(crate) async fn open_file(
     is_quiet: bool,
 ) -> anyhow::Result<FileSource> {
     let _bar = Bar::new("checking the file", is_quiet);
-    Ok(FileSource::open_with(path, options).await?)
+    Ok(FileSource::open(path, options).await?)
 }
 
 /// A folder in `TMPDIR` for a database or a change log.

@@ -97,9 +97,9 @@ impl Measured {
         let mut to = Destination::new(folder, true, on_progress);
         to.pins = false;
         let keyspace = Keyspace::open(&Box::pin(reader.write_database(&mut plan, &to)).await?)?;
-        let RestorePlan { manifest, extensions, mut warnings, inexact, .. } = plan;
-        warnings.extend(inexact);
-        let is_stored = !extensions.is_from_file() || !manifest.stored.encodings.is_empty();
+        let RestorePlan { manifest, warnings, inexact, .. } = plan;
+        let warnings = warnings.into_iter().map(|warning| warning.text).chain(inexact).collect();
+        let is_stored = !manifest.is_from_file() || !manifest.stored.encodings.is_empty();
         blocking(move || {
             let (mut objects, mut others) = (0, 0);
             let sizes = KeySizes::of(&keyspace, |record| {

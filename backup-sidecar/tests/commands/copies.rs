@@ -310,3 +310,17 @@ async fn the_same_store_named_twice_is_refused() {
     assert!(run.fails(1).contains("both stores are the same one"), "{run:?}");
     assert_eq!(bucket.ids().await.len(), 2);
 }
+
+#[tokio::test]
+async fn a_manifest_with_an_invalid_field_and_unknown_ones_is_copied_byte_for_byte() {
+    let (etcd, far) = (Followed::in_a_folder().await, Archive::in_a_folder());
+    let mut manifest = serde_json::json!(etcd.archive.take(&etcd.cluster, &[]).await);
+    manifest["lineage"] = "plum".into();
+    manifest["reason"] = "before-lunch".into();
+    manifest["later"] = 7.into();
+    std::fs::write(etcd.archive.file("manifest-"), manifest.to_string()).unwrap();
+
+    assert_eq!(etcd.archive.json(&["copy", "--to", far.url()]).await["backups"], 1);
+    assert_eq!(std::fs::read_to_string(far.file("manifest-")).unwrap(), manifest.to_string());
+    far.json(&["verify", "--all"]).await;
+}

@@ -78,8 +78,8 @@ async fn equal_first_keys_do_not_hide_it_in_encrypted_backups() {
     let real = etcd.archive.take(&etcd.cluster, &[]).await;
 
     let plain = Archive::in_a_folder().take(&etcd.cluster, &[]).await;
-    let [macs, hashes] =
-        [&real, &plain].map(|it| it.unknown["fingerprints"]["keys"].as_object().unwrap());
+    let stored = [&real, &plain].map(|it| serde_json::json!(it.fingerprints));
+    let [macs, hashes] = stored.each_ref().map(|it| it["keys"].as_object().unwrap());
     assert!((24..=48).contains(&macs.len()), "{macs:?}");
     assert!(macs.iter().all(|mac| hashes.iter().all(|hash| mac.0 != hash.0 && mac.1 != hash.1)));
 
@@ -108,7 +108,7 @@ async fn an_etcd_that_runs_on_keeps_its_history() {
         put(&etcd, "/many", 0..5, deleted).await;
         compact(&etcd).await;
         let next = etcd.archive.take(&etcd.cluster, &[]).await;
-        assert_eq!(next.unknown["lineage"]["began"], first.id.to_string(), "{deleted}");
+        assert_eq!(next.lineage.valid().unwrap().began, first.id, "{deleted}");
     }
 }
 
@@ -374,5 +374,5 @@ async fn a_member_without_a_leader_that_is_behind_may_only_be_lagging() {
     .await;
 
     let manifest = etcd.archive.take(&etcd.cluster, &["--reason=before-recovery"]).await;
-    assert_eq!(manifest.unknown["lineage"]["provisional"], true);
+    assert!(manifest.lineage.valid().unwrap().is_provisional);
 }

@@ -111,8 +111,8 @@ async fn a_clock_that_was_ahead_does_not_win_in_a_copy() {
     set_stored_at(&archive, &old, new.finished + SignedDuration::from_mins(1));
     latest_is(&archive, "after").await;
 
-    // As an earlier release writes it.
-    new.unknown.clear();
+    // Older backups lack these fields.
+    (new.fingerprints, new.follows, new.lineage) = Default::default();
     fs::write(manifest_file(&archive, &new), new.to_bytes().unwrap()).unwrap();
     assert_eq!(warns(&archive, "get /fig", "has a higher revision").await.stdout, "before");
 }

@@ -72,7 +72,7 @@ async fn followed(flags: &[&str]) -> (Scene, Follow) {
 
 pub async fn other_histories(scene: &Scene) -> Vec<bool> {
     let runs = scene.runs().await;
-    runs.iter().map(|run| run.info.as_ref().unwrap().is_other_history()).collect()
+    runs.iter().map(|run| run.info.as_ref().unwrap().is_other_history).collect()
 }
 
 #[tokio::test]
@@ -365,8 +365,8 @@ async fn a_running_log_restarts_after_a_backup_of_another_etcd_has_ended_its_his
     // The other machine's clock is ahead.
     let id = RunId::new(own.id.start() + SignedDuration::from_hours(1), 0);
     let mut boundary = RunInfo::new(id, &archive, own.info.unwrap().cluster.etcd_cluster_id);
-    boundary.set_other_history();
-    boundary.write(&scene.store().await, &archive).await.unwrap();
+    boundary.is_other_history = true;
+    boundary.write(&scene.store().await, &archive, None).await.unwrap();
 
     scene.has_backups(2).await;
     scene.is_protected("after").await;
@@ -385,7 +385,10 @@ async fn a_run_of_another_cluster_id_does_not_hide_that_etcd_is_behind_the_log()
     follow.stop().await;
     let (own, archive) = (scene.runs().await.remove(0), scene.backups().await.remove(0).archive);
     let id = RunId::new(own.id.start() + SignedDuration::from_secs(1), 0);
-    RunInfo::new(id, &archive, EtcdId(1)).write(&scene.store().await, &archive).await.unwrap();
+    RunInfo::new(id, &archive, EtcdId(1))
+        .write(&scene.store().await, &archive, None)
+        .await
+        .unwrap();
 
     restore_saved(&mut scene, &[]).await;
     scene.put("restored").await;

@@ -39,7 +39,6 @@
 //!
 //! | Layer | Job |
 //! |---|---|
-//! | `compat.rs` | keeps the methods that only code written against earlier releases calls |
 //! | `input.rs` | parses the moments, durations and stores that users type |
 //! | `queries` | answers questions about keys: their values, sizes, differences and history |
 //! | `restoring` | reads the data: writes the database of a plan, and verifies backups and change logs |
@@ -62,7 +61,6 @@
 //!   `queries/keyspace.rs`, or the change log with `queries/scan.rs`.
 
 mod base;
-mod compat;
 pub mod input;
 pub mod internal;
 mod inventory;

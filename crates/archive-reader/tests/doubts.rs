@@ -12,7 +12,7 @@ use archive::{
     manifest::Manifest,
     timeline::{self, Moment},
 };
-use archive_reader::{ArchiveSource, FileSource, Reader, Row, Target};
+use archive_reader::{ArchiveSource, FileOptions, FileSource, Reader, Row, Target};
 use async_trait::async_trait;
 use jiff::Timestamp;
 use snapshot::build::Builder;
@@ -36,7 +36,7 @@ impl ArchiveSource for Unlisted {
         if let Some(verdict) = self.verdict {
             lineage.add(0, verdict);
         }
-        committed.manifest.set_lineage(&lineage);
+        committed.manifest.lineage = Some(lineage).into();
         Ok(committed)
     }
 
@@ -84,7 +84,7 @@ async fn a_doubt_in_the_manifest_stands_if_the_listing_fails() {
     builder.bucket(b"key").unwrap();
     builder.bucket(b"meta").unwrap();
     builder.finish().unwrap();
-    let file = FileSource::open(snapshot.path()).await.unwrap();
+    let file = FileSource::open(snapshot.path(), FileOptions::new(None, false)).await.unwrap();
     let target = Target::new(None, Some(Moment::Time("2100-01-01T00:00:00Z".parse().unwrap())));
     for (verdict, objects) in
         [(None, true), (Some(Verdict::Unrelated), true), (Some(Verdict::Restored), false)]

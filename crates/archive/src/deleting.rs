@@ -5,5 +5,5 @@ pub mod hidden;
 pub mod keep;
 pub(crate) mod log;
 mod outdated;
-pub(crate) mod prune;
-pub(crate) mod retention;
+pub mod prune;
+pub mod retention;

@@ -3,20 +3,13 @@
 //! Each kind of store translates its errors in one function (`stores/objects/error.rs`, `stores/s3/error.rs`). The
 //! texts here tell users what to do.
 
+use crate::base::key::Key;
+
 /// The result of a call to a store.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-// These errors are kinds of `Error::Other`, because new variants would break programs that match on all.
-const DECRYPTING: &str = "decrypting ";
-const AUTHENTICATING: &str = "authenticating ";
-const RETRIEVING: &str = "retrieving ";
-const IDENTIFYING: &str = "identifying ";
-/// A kind of `Error::Denied`.
-const LISTING_FOLDER: &str = "listing the folder ";
-/// A kind of `Error::Unavailable`.
-pub(crate) const READING_THROUGH: &str = "the backups are read through ";
-
-pub(crate) const NO_HARD_LINKS: &str = "the file system does not support hard links";
+pub(crate) const NOT_AUTHENTIC: &str =
+    "it is not authentic: it was changed, moved, or written without the key";
 pub(crate) const HARD_LINK_ADVICE: &str =
     "they keep writers from replacing each other's backups, so use a local disk, NFS or a bucket";
 pub(crate) const CLOCK_ADVICE: &str = "the clocks of this machine and the store differ too much, so synchronize them, for example with NTP";
@@ -46,12 +39,14 @@ pub enum Error {
     )]
     NoCredentials(String),
     /// The credentials are valid but lack a permission.
-    #[error("the store refuses {what} ({detail}); {}", denial_advice(.detail))]
+    #[error("the store refuses {what} ({detail}); {}", .cause.advice())]
     Denied {
         /// The call and its object.
         what: String,
         /// The message of the store.
         detail: String,
+        /// Why it refuses.
+        cause: Denial,
     },
     /// Object lock still protects the object.
     #[error(
@@ -68,8 +63,29 @@ pub enum Error {
     #[error("{0}")]
     Untrusted(String),
     /// The store cannot be reached, reports an internal error, or the connection broke.
-    #[error("{}", unavailable(.0))]
+    #[error(
+        "the store is failing or cannot be reached ({0}); check that it is running and that its address is correct"
+    )]
     Unavailable(String),
+    /// A request through a proxy has failed.
+    #[error("the store is failing or cannot be reached ({detail}); {}", proxy_advice(*.needs_login))]
+    Proxy {
+        /// The failure, with the name of the proxy.
+        detail: String,
+        /// Whether the proxy asks for a user and a password.
+        needs_login: bool,
+    },
+    /// A sidecar or restore server does not answer, which says nothing about the store behind it.
+    #[error(
+        "the backups are read through {url}, which cannot be reached ({why}); check that the pod or process at that \
+         address is running"
+    )]
+    ServerUnreachable {
+        /// The address of the server.
+        url: String,
+        /// The error of the connection.
+        why: String,
+    },
     /// No answer or no progress within a timeout.
     #[error("timed out {0}; check the connection to the store")]
     Timeout(String),
@@ -82,8 +98,21 @@ pub enum Error {
         /// The object or backup.
         what: String,
         /// What is wrong with it.
-        problem: String,
+        problem: Damage,
     },
+    /// The object needs a key that is not there, see [`Self::key_missing`].
+    #[error("{0}")]
+    KeyMissing(String),
+    /// Keys are in use, but the object is not encrypted.
+    #[error("{0}")]
+    NotEncrypted(String),
+    /// The store lists the object but does not return it, because it is in an archive tier or its KMS key is disabled.
+    /// This says nothing about other objects, and a retry does not help.
+    #[error("{0}")]
+    Inaccessible(String),
+    /// The backup is in the folder of another cluster than the one of which it was taken.
+    #[error("{0}")]
+    OtherName(String),
     /// Written by a later version of this program.
     #[error("{what} has format {format}, which this version does not support; use a newer version")]
     UnknownFormat {
@@ -118,6 +147,50 @@ pub enum Error {
     },
 }
 
+/// What is wrong with a damaged object.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Damage {
+    /// It has failed its authentication.
+    #[error("{NOT_AUTHENTIC}")]
+    NotAuthentic,
+    /// Any other damage.
+    #[error("{0}")]
+    Other(String),
+}
+
+/// Why a store refuses a call.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Denial {
+    /// The credentials lack a permission.
+    Permission,
+    /// The server has refused the time of the request.
+    Clock,
+    /// The file system does not support hard links.
+    NoHardLinks,
+    /// The file system is read-only.
+    ReadOnly,
+    /// This user may not use a file or a folder.
+    FileAccess,
+    /// This user may not list this folder of a file system.
+    Folder(Key),
+}
+
+impl Denial {
+    fn advice(&self) -> &'static str {
+        match self {
+            Self::Permission => "grant the permission to these credentials",
+            Self::Clock => CLOCK_ADVICE,
+            Self::NoHardLinks => HARD_LINK_ADVICE,
+            Self::ReadOnly => {
+                "the disk is read-only, so mount it for writing, or look for disk errors in the kernel's log"
+            }
+            Self::FileAccess | Self::Folder(_) => {
+                "check the folder's owner, mode and mount options"
+            }
+        }
+    }
+}
+
 impl Error {
     /// A fixed word for events, conditions and metric labels.
     pub fn reason(&self) -> &'static str {
@@ -131,33 +204,41 @@ impl Error {
             Self::Throttled(_) => "Throttled",
             Self::WrongAddress(_) => "WrongAddress",
             Self::Untrusted(_) => "Untrusted",
-            Self::Unavailable(_) => "Unavailable",
+            Self::Unavailable(_) | Self::Proxy { .. } | Self::ServerUnreachable { .. } => {
+                "Unavailable"
+            }
             Self::Timeout(_) => "Timeout",
             Self::Full(_) => "Full",
             Self::Damaged { .. } => "Damaged",
             Self::UnknownFormat { .. } => "UnknownFormat",
             Self::BadInput(_) => "BadInput",
             Self::Unsupported(_) => "Unsupported",
-            Self::Other { what, .. } if what.starts_with(DECRYPTING) => "KeyMissing",
-            Self::Other { what, .. } if what.starts_with(AUTHENTICATING) => "NotEncrypted",
-            Self::Other { what, .. } if what.starts_with(RETRIEVING) => "Inaccessible",
-            Self::Other { what, .. } if what.starts_with(IDENTIFYING) => "OtherName",
+            Self::KeyMissing(_) => "KeyMissing",
+            Self::NotEncrypted(_) => "NotEncrypted",
+            Self::Inaccessible(_) => "Inaccessible",
+            Self::OtherName(_) => "OtherName",
             Self::Disk { .. } | Self::Other { .. } => "Other",
         }
     }
 
     /// Whether the same call may succeed soon by itself. False for [`Error::Throttled`]: that call was already retried.
     pub fn is_retryable(&self) -> bool {
-        matches!(self, Self::Unavailable(_) | Self::Timeout(_))
+        matches!(
+            self,
+            Self::Unavailable(_)
+                | Self::Proxy { .. }
+                | Self::ServerUnreachable { .. }
+                | Self::Timeout(_)
+        )
     }
 
-    /// The object needs a key that is not there. Its [reason](Self::reason) is `KeyMissing`.
+    /// The object needs the key `id`, which is not there.
     pub fn key_missing(what: impl std::fmt::Display, id: encryption::KeyId) -> Self {
-        let detail = format!(
-            "it needs the key {id}; add that key to the key file (--key-file, or key.txt in the cluster's Secret), \
-             or name its Secret in the restore's keySecret. With escrow, `age -d -i ESCROW_KEY key.age` recovers it from the backup's folder"
-        );
-        Self::Other { what: format!("{DECRYPTING}{what}"), detail }
+        Self::KeyMissing(format!(
+            "decrypting {what} failed: it needs the key {id}; add that key to the key file (--key-file, or key.txt in \
+             the cluster's Secret), or name its Secret in the restore's keySecret. With escrow, `age -d -i ESCROW_KEY \
+             key.age` recovers it from the backup's folder"
+        ))
     }
 
     /// An object cannot be encrypted.
@@ -165,75 +246,83 @@ impl Error {
         Self::Other { what: format!("encrypting {what}"), detail: error.to_string() }
     }
 
-    /// Keys are in use, but the object is not encrypted. Its [reason](Self::reason) is `NotEncrypted`.
     pub(crate) fn not_encrypted(what: &str) -> Self {
-        let detail = "it is not encrypted, so anybody with access to the store could have written it; if you trust \
-                      it, restore it without a key (in Kubernetes, with keySecret: \"\")"
-            .to_owned();
-        Self::Other { what: format!("{AUTHENTICATING}{what}"), detail }
+        Self::NotEncrypted(format!(
+            "authenticating {what} failed: it is not encrypted, so anybody with access to the store could have written \
+             it; if you trust it, restore it without a key (in Kubernetes, with keySecret: \"\")"
+        ))
     }
 
-    /// The backup is in the folder of another cluster than `namespace`/`name`, of which it was taken. Its
-    /// [reason](Self::reason) is `OtherName`.
+    /// The backup was taken of `namespace`/`name`, but is in the folder of another cluster.
     pub(crate) fn other_name(what: &str, namespace: &str, name: &str) -> Self {
-        let detail = format!(
-            "it is valid only as a backup of {namespace}/{name}; restore it from v1/{namespace}/{name}, and move its \
-             folder back there unless it is a spare copy"
-        );
-        Self::Other { what: format!("{IDENTIFYING}{what}"), detail }
+        Self::OtherName(format!(
+            "identifying {what} failed: it is valid only as a backup of {namespace}/{name}; restore it from \
+             v1/{namespace}/{name}, and move its folder back there unless it is a spare copy"
+        ))
     }
 
-    /// The object is in an archive tier. `answer` is the store's message. Its [reason](Self::reason) is
-    /// `Inaccessible`.
+    /// The object is in an archive tier. `answer` is the store's message.
     pub fn archived(what: impl std::fmt::Display, answer: &str) -> Self {
-        let detail = format!(
-            "it is in an archive tier ({answer}); restore it in the store, and exclude the backups from lifecycle \
-             rules that archive objects"
-        );
-        Self::Other { what: format!("{RETRIEVING}{what}"), detail }
+        Self::Inaccessible(format!(
+            "retrieving {what} failed: it is in an archive tier ({answer}); restore it in the store, and exclude the \
+             backups from lifecycle rules that archive objects"
+        ))
     }
 
-    /// The store has encrypted the object with a KMS key that it cannot use now. Its [reason](Self::reason) is
-    /// `Inaccessible`.
+    /// The store has encrypted the object with a KMS key that it cannot use now.
     pub(crate) fn kms_key_unusable(what: &str, answer: &str) -> Self {
-        let detail = format!(
-            "the store has encrypted it with a KMS key that is disabled or deleted ({answer}); enable that key"
-        );
-        Self::Other { what: format!("{RETRIEVING}{what}"), detail }
+        Self::Inaccessible(format!(
+            "retrieving {what} failed: the store has encrypted it with a KMS key that is disabled or deleted \
+             ({answer}); enable that key"
+        ))
+    }
+
+    /// A server refuses a call. `detail` has its answer.
+    pub fn denied(what: impl Into<String>, detail: String) -> Self {
+        let cause = if is_about_clock(&detail) { Denial::Clock } else { Denial::Permission };
+        Self::Denied { what: what.into(), detail, cause }
     }
 
     /// This user may not list a folder of a file system.
-    pub(crate) fn folder_denied(folder: &str, error: &std::io::Error) -> Self {
+    pub(crate) fn folder_denied(folder: Key, error: &std::io::Error) -> Self {
+        let what = format!("listing the folder {folder}");
         let detail = format!("{error}; {}", owner_advice());
-        Self::Denied { what: format!("{LISTING_FOLDER}{folder}"), detail }
+        Self::Denied { what, detail, cause: Denial::Folder(folder) }
     }
 
-    /// The folder of [`Self::folder_denied`].
-    pub(crate) fn denied_folder(&self) -> Option<&str> {
-        let Self::Denied { what, .. } = self else { return None };
-        what.strip_prefix(LISTING_FOLDER)
-    }
-
-    /// Whether the store lists the object but does not return it, because it is in an archive tier or its KMS key is
-    /// disabled. This says nothing about other objects, and a retry does not help.
+    /// Whether this is [`Self::Inaccessible`].
     pub fn is_inaccessible(&self) -> bool {
-        self.reason() == "Inaccessible"
+        matches!(self, Self::Inaccessible(_))
     }
 
     /// Whether the object may be intact, and could be read with other keys, under another name, by a later version, or
-    /// once the store [returns it](Self::is_inaccessible). Such an object must not be marked as damaged, and no older
-    /// one may take its place.
+    /// once the store [returns it](Self::Inaccessible). Such an object must not be marked as damaged, and no older one
+    /// may take its place.
     pub fn is_unread(&self) -> bool {
         matches!(
-            self.reason(),
-            "UnknownFormat" | "KeyMissing" | "NotEncrypted" | "Inaccessible" | "OtherName"
+            self,
+            Self::UnknownFormat { .. }
+                | Self::KeyMissing(_)
+                | Self::NotEncrypted(_)
+                | Self::Inaccessible(_)
+                | Self::OtherName(_)
         )
     }
 
     /// Shorthand for [`Error::Damaged`].
     #[expect(clippy::needless_pass_by_value, reason = "as map_err and format! give them")]
     pub fn damaged(what: impl ToString, problem: impl ToString) -> Self {
-        Self::Damaged { what: what.to_string(), problem: problem.to_string() }
+        Self::Damaged { what: what.to_string(), problem: Damage::Other(problem.to_string()) }
+    }
+
+    /// The object was damaged, forged or moved.
+    pub(crate) fn not_authentic(what: impl std::fmt::Display) -> Self {
+        Self::Damaged { what: what.to_string(), problem: Damage::NotAuthentic }
+    }
+
+    /// Whether the object has failed its authentication.
+    pub fn is_not_authentic(&self) -> bool {
+        matches!(self, Self::Damaged { problem: Damage::NotAuthentic, .. })
     }
 }
 
@@ -269,33 +358,11 @@ fn bucket_advice(bucket: &str) -> &'static str {
     }
 }
 
-fn unavailable(detail: &str) -> String {
-    if detail.starts_with(READING_THROUGH) {
-        return format!("{detail}; check that the pod or process at that address is running");
-    }
-    // The second phrase is hyper's, for a refused tunnel.
-    let advice = if detail.contains("status 407") || detail.contains("proxy authorization required")
-    {
+fn proxy_advice(needs_login: bool) -> &'static str {
+    if needs_login {
         "set a valid user and password in the proxy's URL"
-    } else if detail.contains("the proxy ") {
+    } else {
         "check that the proxy is running, and that it allows and can reach the store"
-    } else {
-        "check that it is running and that its address is correct"
-    };
-    format!("the store is failing or cannot be reached ({detail}); {advice}")
-}
-
-fn denial_advice(detail: &str) -> &'static str {
-    if is_about_clock(detail) {
-        CLOCK_ADVICE
-    } else if detail.contains(NO_HARD_LINKS) {
-        HARD_LINK_ADVICE
-    } else if detail.contains("Read-only file system") {
-        "the disk is read-only, so mount it for writing, or look for disk errors in the kernel's log"
-    } else if detail.contains("(os error ") {
-        "check the folder's owner, mode and mount options"
-    } else {
-        "grant the permission to these credentials"
     }
 }
 
@@ -327,6 +394,12 @@ pub(crate) fn chain(error: &(dyn std::error::Error + 'static)) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_silent_server_is_not_called_a_failing_store() {
+        let error = Error::ServerUnreachable { url: "https://kv:19999".into(), why: "no".into() };
+        assert!(error.is_retryable() && !error.to_string().contains("store"), "{error}");
+    }
 
     #[test]
     fn a_scheme_in_place_of_a_name_is_not_a_bucket_to_create() {

@@ -8,7 +8,7 @@ use crate::{
     digest::Digest,
     layout::{ArchivePath, BackupId, DATA},
     manifest::{
-        Cluster, Counts, EtcdId, FORMAT, GZIP, Manifest, Member, Raw, Reason, Source, Stored,
+        Cluster, Counts, EtcdId, FORMAT, Field, GZIP, Manifest, Member, Raw, Reason, Source, Stored,
     },
     store::Store,
 };
@@ -77,6 +77,14 @@ pub(crate) fn manifest(revision: u64, started: &str) -> Manifest {
         locked_until: None,
         log: None,
         spec: Some(serde_json::json!({"size": 3})),
+        ancestry: Field::default(),
+        attachments: Field::default(),
+        auth_revision: Field::default(),
+        encryption: Field::default(),
+        file: Field::default(),
+        fingerprints: Field::default(),
+        follows: Field::default(),
+        lineage: Field::default(),
         unknown: unknown(),
     }
 }

@@ -54,14 +54,13 @@
 //!
 //! The layers are private, so code can move between them without changing a public path. This file and `public.rs`
 //! define those paths. For the same reason, each log event names its `target`, which users select with `--log`.
-//! `compat` holds what only programs written for earlier releases need, and no layer imports it.
 //!
 //! # Where a change goes
 //!
 //! - **A kind of store** is a module in `stores/` that implements [`store::Store`]. `stores/location/` parses its URL
 //!   and opens it, and `tests/conformance` checks it. No higher layer changes.
-//! - **A field of the manifest** goes into `Extensions` in `formats/manifest/extensions.rs`, because the released
-//!   [`manifest::Manifest`] cannot grow.
+//! - **A field of the manifest** is a [`manifest::Field`] of [`manifest::Manifest`], so that an invalid value does not
+//!   make the backup unreadable.
 //! - **A retention rule** goes into `deleting/retention.rs` for backups, or `deleting/log/retention.rs` for the change
 //!   log. Both only decide, and call no store.
 //!
@@ -85,7 +84,6 @@
 
 mod base;
 mod choosing;
-mod compat;
 mod deleting;
 pub mod error;
 mod formats;
@@ -98,11 +96,12 @@ mod writing;
 
 pub use base::{digest, key};
 pub use choosing::compatibility;
-pub use deleting::{abandoned, hidden, keep};
+pub use deleting::{abandoned, hidden, keep, prune, retention};
 pub use error::{Error, Result};
 pub use formats::{authenticity, encoding, gzip, layout, lineage, manifest, verification};
 pub use listing::inventory;
-pub use public::{attachments, catalogue, download, log, prune, retention, store, timeline};
+pub use public::{attachments, catalogue, log, store, timeline};
+pub use restoring::download;
 pub use stores::location;
 pub use writing::attempt;
 

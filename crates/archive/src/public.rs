@@ -1,4 +1,4 @@
-//! The public modules whose items come from several layers or from `compat`. Only other crates and tests import them.
+//! The public modules whose items come from several layers. Only other crates and tests import them.
 
 /// Small files that are stored with an encrypted backup, such as the keys of a control plane.
 pub mod attachments {
@@ -9,22 +9,12 @@ pub mod attachments {
 /// Lists backups, reads their manifests, and chooses one of them.
 pub mod catalogue {
     pub use crate::choosing::newest::*;
-    pub use crate::compat::catalogue::*;
     pub use crate::listing::catalogue::*;
-}
-
-/// Reads the data of a backup, checks every byte, and resumes after a broken connection. The bytes must not be used
-/// until `Download::next` has returned `None`.
-pub mod download {
-    pub use crate::compat::download::*;
-    pub use crate::restoring::download::*;
 }
 
 /// The change log: every change of an etcd cluster, in the order in which etcd made them. `formats/log.rs` defines its
 /// format.
 pub mod log {
-    #[expect(deprecated, reason = "released names stay")]
-    pub use crate::compat::log::staying;
     pub use crate::deleting::log::delete::delete;
     pub use crate::deleting::log::retention::{
         Base, Expired, Hole, LONGEST, Reach, discontinued, expired, first, holes, needed,
@@ -34,22 +24,8 @@ pub mod log {
     pub use crate::writing::places::{Conflict, conflict, place};
 }
 
-/// Deletes backups, each with its manifest first.
-pub mod prune {
-    pub use crate::compat::prune::*;
-    pub use crate::deleting::prune::*;
-}
-
-/// Decides which backups are kept, and why. `deleting/retention.rs` describes the rules.
-pub mod retention {
-    pub use crate::compat::retention::*;
-    pub use crate::deleting::retention::*;
-}
-
 /// The interface to object stores, and its implementations. Every call has a timeout and uses bounded memory.
 pub mod store {
-    #[expect(deprecated, reason = "released names stay")]
-    pub use crate::compat::store::Patience;
     pub use crate::formats::keyed::Keyed;
     pub use crate::stores::{
         Entry, Hidden, Moved, PART, PARTS_IN_FLIGHT, Parts, Put, Reading, Span, Store, Timeouts,
@@ -65,7 +41,6 @@ pub mod timeline {
         refusal::Refusal,
         timeline::{Choice, Log, Snapshot, Timeline},
     };
-    pub use crate::compat::timeline::read;
     pub use crate::listing::log::source::{Source, StoredLog};
     pub use crate::restoring::{
         pieces::Pieces,

@@ -23,7 +23,6 @@ mod reading;
 pub(crate) mod retried;
 pub mod s3;
 mod scattered;
-pub(crate) mod server;
 pub(crate) mod whole_bucket;
 
 pub use interface::{

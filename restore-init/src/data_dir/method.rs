@@ -48,7 +48,7 @@ impl Method {
     pub(crate) fn of_backup(plan: &RestorePlan) -> Result<Self, RestoreError> {
         let version = &plan.manifest.source.etcd_version;
         // A snapshot file records only the minor version, with 0 as its patch.
-        if !(is_known(version) || (plan.extensions.is_from_file() && version == "3.5.0")) {
+        if !(is_known(version) || (plan.manifest.is_from_file() && version == "3.5.0")) {
             return Err(needs_etcdutl(version));
         }
         print(format_args!(

@@ -71,7 +71,7 @@ async fn check_source(config: &Config, marker: &Marker) -> Result<(), RestoreErr
     let From::File(path) = &config.from else { return Ok(()) };
     // `check_exactness` refuses an inexact result.
     let options = FileOptions::new(config.key_file.as_deref(), true);
-    match FileSource::open_with(path, options).await {
+    match FileSource::open(path, options).await {
         Ok(file) if marker.report.cluster_uid.as_deref() == Some(file.uid()) => Ok(()),
         Ok(_) => refuse("was restored from another snapshot"),
         Err(error) => refuse(&format!("cannot be compared with the snapshot ({error})")),

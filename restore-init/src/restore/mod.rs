@@ -190,7 +190,7 @@ async fn prepare(
         report.waits.store += start.elapsed();
     }
     let method = method.map_or_else(|| Method::of_backup(&plan), Ok)?;
-    plan.extend(source::left_out(config, &reader).await);
+    plan.warnings.extend(source::left_out(config, &reader).await);
     let by = match config.bump {
         Some(jump) => Some(jump.distance(&reader, &plan).await?),
         None => None,

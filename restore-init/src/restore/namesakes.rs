@@ -6,7 +6,7 @@ use archive_reader::RestorePlan;
 use crate::{output::print, progress};
 
 pub(super) fn announce(plan: &RestorePlan) {
-    let (lineage, ancestry) = (plan.extensions.lineage.valid(), plan.extensions.ancestry.valid());
+    let (lineage, ancestry) = (plan.manifest.lineage.valid(), plan.manifest.ancestry.valid());
     let others: Vec<_> = plan
         .namesakes
         .iter()

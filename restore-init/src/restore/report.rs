@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use api::restore::{EXIT_AGAIN, EXIT_REFUSED, EXIT_USAGE, Fault, RESTORED, RestoreReport};
 use archive::manifest::Manifest;
-use archive_reader::{Code, RestorePlan};
+use archive_reader::{Code, RestorePlan, Warning};
 
 use super::waits::{Waits, rounded};
 use crate::data_dir::etcdutl::Bump;
@@ -45,16 +45,16 @@ pub(crate) struct Report {
 
 impl Report {
     /// A report that does not repeat these warnings.
-    pub(crate) fn after(warned: &[String]) -> Self {
-        Self { warned: warned.to_vec(), ..Self::default() }
+    pub(crate) fn after(warned: &[Warning]) -> Self {
+        Self { warned: warned.iter().map(ToString::to_string).collect(), ..Self::default() }
     }
 
     /// Prints the plan's new warnings, and adds them to the remarks.
     pub(crate) fn warn(&mut self, plan: &RestorePlan) {
         self.warning_codes = Some(plan.warning_codes());
         // `archive` logs these, but this program prints no log events.
-        let of_manifest = plan.extensions.warnings(&format!("backup {}", plan.manifest.id));
-        for warning in plan.warnings.iter().chain(&of_manifest) {
+        let of_manifest = plan.manifest.warnings(&format!("backup {}", plan.manifest.id));
+        for warning in plan.warnings.iter().map(|it| &it.text).chain(&of_manifest) {
             if self.warned.contains(warning) {
                 continue;
             }
@@ -80,7 +80,7 @@ impl Report {
         self.bump = bump.by;
         self.remarks.extend(bump.remark.map(str::to_owned));
         self.warn(plan);
-        if !plan.extensions.is_from_file() {
+        if !plan.manifest.is_from_file() {
             announce(plan);
         }
         self.set_revision(plan)
@@ -175,8 +175,7 @@ fn announce(plan: &RestorePlan) {
         None if plan.target.is_latest() => "the newest",
         None => "the closest to that moment",
     };
-    let key =
-        plan.extensions.encryption.valid().map(|it| format!(", encrypted with key {}", it.key));
+    let key = plan.manifest.encryption.valid().map(|it| format!(", encrypted with key {}", it.key));
     let [raw, stored] = [raw.size, stored.size].map(progress::size);
     print(format_args!(
         "restoring backup {id} ({how}) of {}/{} (UID {}), taken at {started} from etcd {}: {raw}, {stored} \

@@ -89,7 +89,7 @@ pub(crate) async fn open(config: &Config) -> Result<Reader, RestoreError> {
         From::File(path) => {
             let mut options = FileOptions::new(None, config.target.or_earlier);
             options.keys = Ok(keys);
-            Ok(Reader::new(FileSource::open_with(path, options).await?))
+            Ok(Reader::new(FileSource::open(path, options).await?))
         }
         From::Sidecar { url, tls_dir, only } => {
             let mut client = sidecar(url, tls_dir)?;
@@ -109,7 +109,7 @@ pub(super) async fn copy(config: &Config) -> Result<Option<Reader>, RestoreError
     let status = match client.status(None).await {
         // Without an answer the backup must not be given up, because the copy may be good.
         Err(SidecarError::Unreachable(why)) => {
-            return Err(archive::internal::server_unreachable(url.as_str(), &why).into());
+            return Err(archive::Error::ServerUnreachable { url: url.to_string(), why }.into());
         }
         Err(error @ SidecarError::Timeout(_)) => {
             return Err(archive::Error::Unavailable(format!("{url}: {error}")).into());

@@ -12,7 +12,7 @@ pub(super) fn note_same_id(plan: &mut RestorePlan, cluster: &NewCluster) {
     let id = EtcdId(cluster.id());
     // A snapshot file has no cluster ID, but the same token gives the same member IDs.
     let members = plan.manifest.members.iter().map(|member| member.id.0);
-    let is_that_of_backup = match plan.extensions.file.valid() {
+    let is_that_of_backup = match plan.manifest.file.valid() {
         Some(_) => cluster.member_ids() == members.collect(),
         None => plan.manifest.cluster.etcd_cluster_id == id,
     };

@@ -8,7 +8,7 @@ use archive::{
     gzip::Compressor,
     layout::ArchivePath,
     manifest::{
-        Cluster, Counts, EtcdId, FORMAT, GZIP, Manifest, Member, Raw, Reason, Source,
+        Cluster, Counts, EtcdId, FORMAT, Field, GZIP, Manifest, Member, Raw, Reason, Source,
         Stored as StoredObject,
     },
     store::{Store, Timeouts, files::Files},
@@ -192,6 +192,14 @@ fn describe(raw: &[u8], stored: &[u8], version: &str, attempt: &Attempt) -> Mani
         auth_enabled: contents.auth_enabled,
         locked_until: None,
         spec: None,
+        ancestry: Field::default(),
+        attachments: Field::default(),
+        auth_revision: Field::default(),
+        encryption: Field::default(),
+        file: Field::default(),
+        fingerprints: Field::default(),
+        follows: Field::default(),
+        lineage: Field::default(),
         unknown: none(),
     }
 }

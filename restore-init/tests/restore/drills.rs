@@ -198,7 +198,7 @@ async fn a_hundred_drills_under_writes_leases_and_compaction_raise_no_false_alar
 async fn the_report_names_an_invalid_field_of_the_manifest() {
     let original = Original::start(V).await;
     let backup = Stored::of_bytes(&original.snapshot(), "3.6.0", |manifest| {
-        manifest.unknown.insert("lineage".to_owned(), "plum".into());
+        manifest.lineage = serde_json::from_value("plum".into()).unwrap();
     })
     .await;
     let mut drill = command(&backup, &original);

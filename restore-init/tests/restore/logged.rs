@@ -89,7 +89,7 @@ async fn begin(backup: &Stored, after: u64) -> (Files, RunId, Writer) {
     let run = RunId::new(start, 7);
     let info = RunInfo::new(run, &archive(), backup.manifest.cluster.etcd_cluster_id);
     let store = Files::open(backup.folder.path(), Timeouts::default()).await.unwrap();
-    info.write(&store, &archive()).await.unwrap();
+    info.write(&store, &archive(), None).await.unwrap();
     let etcd = backup.manifest.cluster.etcd_cluster_id.0;
     (store, run, Writer::new(run, etcd, Position::begin(run, after), start))
 }

@@ -93,7 +93,7 @@ async fn strict_refuses_an_unrelated_etcd_before_it_writes_anything() {
     backup
         .add_edited(&original, |manifest| {
             let first = archive::lineage::Lineage::first(earlier);
-            manifest.set_lineage(&first.next(&manifest.cluster.uid, earlier, manifest.id));
+            manifest.lineage = Some(first.next(&manifest.cluster.uid, earlier, manifest.id)).into();
         })
         .await;
 
@@ -115,7 +115,7 @@ async fn strict_refuses_an_unrelated_etcd_before_it_writes_anything() {
 async fn a_backup_with_an_invalid_lineage_is_restored_with_one_warning() {
     let (snapshot, target) = (Original::start(V).await.snapshot(), Target::new());
     let backup = Stored::of_bytes(&snapshot, "3.6.0", |manifest| {
-        manifest.unknown.insert("lineage".to_owned(), "plum".into());
+        manifest.lineage = serde_json::from_value("plum".into()).unwrap();
     })
     .await;
 

@@ -35,7 +35,7 @@ async fn write_from(store: &dyn Store, continues: Option<Place>, revisions: i64)
     let time = |revision| now() - SignedDuration::from_secs(revisions - revision);
     let run = RunId::new(time(0), fastrand::u32(..));
     let info = RunInfo { continues, ..RunInfo::new(run, &archive(), EtcdId(7)) };
-    info.write(store, &archive()).await.unwrap();
+    info.write(store, &archive(), None).await.unwrap();
     let from =
         info.continues.map(|place| Position { revision: place.revision, chain: place.chain });
     let (mut at, mut places) = (from.unwrap_or(Position::begin(run, 0)), Vec::new());

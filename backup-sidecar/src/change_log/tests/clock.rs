@@ -46,7 +46,7 @@ async fn exact(store: &Arc<dyn Store>, second: i64) -> Option<u64> {
     let source = StoredLog { store: store.clone(), archive: archive() };
     let log = Log::read(&source, "u1".to_owned(), Moment::Time(at(second))).await.unwrap();
     let (_, mark) = log.mark?;
-    (log.clock_error().is_none() && mark.answered == at(second)).then_some(mark.revision)
+    (log.clock_jump.is_none() && mark.answered == at(second)).then_some(mark.revision)
 }
 
 #[tokio::test(start_paused = true)]

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use api::proof::pause_after;
 use archive::{
-    internal::Extensions,
     layout::BackupId,
     log::{Auth, UsersChanged},
     manifest::Manifest,
@@ -105,7 +104,7 @@ impl Pair {
         if live.auth.enabled && !backup.auth_enabled {
             return Some(UsersChanged { revision: backup.revision });
         }
-        let is_outdated = match Extensions::of(backup).auth_revision.into_valid() {
+        let is_outdated = match backup.auth_revision.valid().copied() {
             // A reverted disk has a lower revision. After a change, the backup may instead be newer than the last poll.
             Some(stored) if self.changed.is_none() => stored != live.auth.revision,
             Some(stored) => stored < live.auth.revision,
@@ -145,7 +144,7 @@ impl Pair {
 
 #[cfg(test)]
 mod tests {
-    use archive::{internal::Field, layout::ArchivePath};
+    use archive::{layout::ArchivePath, manifest::Field};
 
     use super::*;
     use crate::scheduler::tests::world;
@@ -159,8 +158,7 @@ mod tests {
         let mut manifest = world::manifest(&archive, 5, at(second), at(second));
         (manifest.auth_enabled, manifest.cluster.etcd_cluster_id.0) = (auth.enabled, 7);
         if auth.enabled {
-            let auth_revision = Field::Valid(auth.revision);
-            Extensions { auth_revision, ..Extensions::default() }.add_to(&mut manifest);
+            manifest.auth_revision = Field::new(auth.revision);
         }
         manifest
     }

@@ -106,7 +106,7 @@ pub(super) async fn run(args: FetchArgs) -> anyhow::Result<()> {
     check(&args, &opened, &plan)?;
     let has_moment = at.moment.is_some() || args.at.or(args.at_or_last_backup).is_some();
     if let Some(id) = at.backup.filter(|_| !has_moment) {
-        plan.extend(Box::pin(opened.reader.warnings_if_alone(id)).await);
+        plan.warnings.extend(Box::pin(opened.reader.warnings_if_alone(id)).await);
     }
     if written.other_users == Some(OtherUsers::Opened)
         || opened.reader.lacks_later_passwords(&plan).await?
@@ -293,9 +293,8 @@ async fn database(
         }
         opened.reader.note_damage(&plan.archive, plan.manifest.id, error.to_string());
         let Ok(mut other) = opened.plan(target).await else { return Err(error) };
-        let skipped = plan.coded_warnings.iter().filter(|it| it.code == Code::SkippedBackup);
-        let skipped: Vec<_> =
-            skipped.filter(|it| !other.coded_warnings.contains(it)).cloned().collect();
+        let skipped = plan.warnings.iter().filter(|it| it.code == Code::SkippedBackup);
+        let skipped: Vec<_> = skipped.filter(|it| !other.warnings.contains(it)).cloned().collect();
         other.extend(skipped);
         other.warn(Code::SkippedBackup, format!("{error}; skipping it"));
         check(args, opened, &other)

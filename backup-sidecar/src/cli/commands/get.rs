@@ -212,7 +212,7 @@ fn existing(
             Ok(row)
         }
         found => {
-            plan.warnings.iter().chain(&plan.inexact).for_each(output::warn);
+            plan.warnings.iter().map(|it| &it.text).chain(&plan.inexact).for_each(output::warn);
             let deleted =
                 found.map(|row| format!("it was deleted in revision {}; ", row.mod_revision));
             bail!(

@@ -108,7 +108,7 @@ async fn report_end(opened: &Opened, latest: Target) {
         Ok(plan) => plan,
         Err(error) => return output::warn(format!("the latest changes may be missing: {error:#}")),
     };
-    plan.warnings.iter().chain(&plan.inexact).for_each(output::warn);
+    plan.warnings.iter().map(|it| &it.text).chain(&plan.inexact).for_each(output::warn);
     let Some(time) = plan.time else { return };
     let end =
         format!("the history ends at revision {} as of {}", plan.revision, output::time(time));

@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use anyhow::bail;
-use archive::{internal::Extensions, layout::ArchivePath, manifest::ImportedFile};
+use archive::{layout::ArchivePath, manifest::ImportedFile};
 use archive_reader::{ArchiveSource, FileOptions, FileSource, Reader, Selection, Target};
 
 use crate::backup::{import, job::Progress};
@@ -78,14 +78,13 @@ pub(super) async fn run(args: ImportArgs) -> anyhow::Result<()> {
     let transferred = || [counts.received(), counts.expected(), counts.sent()];
     let (manifest, key_drop) =
         pin!(Bar::new("import", opened.is_quiet).follow(transferred, storing)).await?;
-    let extensions = Extensions::of(&manifest);
-    let imported = extensions.file.valid();
+    let imported = manifest.file.valid();
     if let Some(entry) = imported.and_then(|file| file.entry.as_ref()) {
         output::note(format!("using the entry {entry:?}"));
     }
     imported.and_then(ImportedFile::caveat).iter().for_each(output::warn);
     super::once::warn_of_drop(&opened, &args.store, key_drop.as_deref());
-    super::once::print_result(&opened, &manifest, &extensions, args.store.json)?;
+    super::once::print_result(&opened, &manifest, args.store.json)?;
     super::once::print_next_step(&opened, &args.store, &manifest);
     Ok(())
 }

@@ -8,7 +8,6 @@ use anyhow::{Context, anyhow, bail};
 use archive::{
     abandoned,
     attachments::Attached,
-    internal::Extensions,
     keep,
     manifest::{Manifest, Reason},
 };
@@ -141,10 +140,9 @@ pub(super) async fn run(args: OnceArgs) -> anyhow::Result<()> {
         }
         BackupOutcome::Stored { manifest, key_drop, .. } => {
             warn_of_drop(&opened, &args.store, key_drop.as_deref());
-            let extensions = Extensions::of(manifest);
-            print_result(&opened, manifest, &extensions, args.store.json)?;
+            print_result(&opened, manifest, args.store.json)?;
             if args.reason == ReasonArg::Scheduled {
-                warn_if_first(&opened, manifest, &extensions);
+                warn_if_first(&opened, manifest);
             }
             if args.keep {
                 let kept = keep::begin(&*opened.store, &manifest.archive()?, manifest.id).await;
@@ -152,10 +150,9 @@ pub(super) async fn run(args: OnceArgs) -> anyhow::Result<()> {
             }
             remove_abandoned(&opened, manifest).await;
             if needs_review(manifest) {
-                Box::pin(review(&opened, &backup, manifest, &extensions, accepted.as_deref()))
-                    .await?;
+                Box::pin(review(&opened, &backup, manifest, accepted.as_deref())).await?;
             }
-            extensions.attachments.valid().and_then(Attached::problem)
+            manifest.attachments.valid().and_then(Attached::problem)
         }
     };
     backup.members.warn_of_v2_keys().await;
@@ -182,8 +179,8 @@ pub(super) fn warn_of_drop(opened: &OpenStore, args: &StoreArgs, key_drop: Optio
 }
 
 /// The folder of a missing mount, or a mistyped prefix, looks like a new store.
-fn warn_if_first(opened: &OpenStore, manifest: &Manifest, extensions: &Extensions) {
-    if extensions.follows.valid().is_some_and(|earlier| earlier.last_started().is_none()) {
+fn warn_if_first(opened: &OpenStore, manifest: &Manifest) {
+    if manifest.follows.valid().is_some_and(|earlier| earlier.last_started().is_none()) {
         output::warn(format!(
             "this is the first backup of {} in {}; if you expected earlier ones, check the store's URL, and that its \
              volume is mounted",
@@ -198,7 +195,6 @@ async fn review(
     opened: &OpenStore,
     backup: &EtcdBackup,
     manifest: &Manifest,
-    extensions: &Extensions,
     accepted: Option<&str>,
 ) -> anyhow::Result<()> {
     let archive = &manifest.archive()?;
@@ -208,7 +204,7 @@ async fn review(
         () = interrupted() => None,
     };
     // Clusters with UIDs of the user's choice may share a name on purpose, and cron would send a mail for each backup.
-    let is_first = extensions.lineage.valid().is_some_and(|lineage| lineage.began == manifest.id);
+    let is_first = manifest.lineage.valid().is_some_and(|lineage| lineage.began == manifest.id);
     if is_first || matches!(backup.owner, Owner::ByEtcd { .. }) {
         problem.iter().for_each(output::warn);
     }
@@ -254,18 +250,17 @@ async fn remove_abandoned(opened: &OpenStore, manifest: &Manifest) {
 pub(super) fn print_result(
     opened: &OpenStore,
     manifest: &Manifest,
-    extensions: &Extensions,
     is_json: bool,
 ) -> anyhow::Result<()> {
     if is_json {
         return output::json(manifest);
     }
     let data = manifest.archive()?.object(manifest.id, &manifest.stored.object)?;
-    let key = extensions.encryption.valid().map(|it| format!(", encrypted with key {}", it.key));
+    let key = manifest.encryption.valid().map(|it| format!(", encrypted with key {}", it.key));
     output::hint(format!(
         "stored revision {} of {}: {} as {} at {}{}",
         manifest.revision,
-        extensions
+        manifest
             .file
             .valid()
             .map_or_else(|| manifest.source.member.clone(), |it| format!("{:?}", it.name)),

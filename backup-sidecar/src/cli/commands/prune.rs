@@ -76,7 +76,7 @@ pub(super) async fn run(args: PruneArgs) -> anyhow::Result<()> {
         return Ok(());
     }
     let bar = Bar::new("deleting", opened.is_quiet);
-    let pruned = retention::carry_out(store, &inventory, &decision, rules.store_time).await?;
+    let pruned = retention::carry_out(store, &inventory, &decision).await?;
     let removed = abandoned::remove(store, &left).await;
     for backup in unmarked {
         keep::begin(store, &backup.archive, backup.id).await?;

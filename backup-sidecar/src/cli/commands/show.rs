@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use anyhow::ensure;
 use archive::{
-    internal::Extensions,
     layout::LATEST,
     log::Place,
     manifest::{ImportedFile, Manifest},
@@ -68,8 +67,7 @@ pub(super) async fn run(args: ShowArgs) -> anyhow::Result<()> {
     }
     let committed = opened.reader.source().manifest(&backup.archive, backup.id).await?;
     let manifest = &committed.manifest;
-    let extensions = Extensions::of(manifest);
-    let file = extensions.file.valid();
+    let file = manifest.file.valid();
     file.and_then(ImportedFile::caveat).iter().for_each(output::warn);
     let source = opened.reader.source();
     source.warnings().iter().chain(&source.inexact()).for_each(output::warn);
@@ -99,11 +97,11 @@ pub(super) async fn run(args: ShowArgs) -> anyhow::Result<()> {
         ("etcdutl's hash", hash.map_or_else(unhashed, |hash| format!("{hash:x}"))),
         ("data", data),
     ]);
-    let facts = facts.chain(extensions.encryption.valid().map(|it| {
+    let facts = facts.chain(manifest.encryption.valid().map(|it| {
         let escrow = it.escrow.as_ref().map_or(0, |escrow| escrow.recipients.len());
         ("encrypted", format!("with key {}; escrow recipients: {escrow}", it.key))
     }));
-    let facts = facts.chain(extensions.attachments.valid().map(|it| {
+    let facts = facts.chain(manifest.attachments.valid().map(|it| {
         let names = it.names().collect::<Vec<_>>().join(", ");
         let parts = Some(names).filter(|names| !names.is_empty()).into_iter().chain(it.problem());
         ("attachments", parts.collect::<Vec<_>>().join("; "))

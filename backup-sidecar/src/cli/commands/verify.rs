@@ -7,7 +7,7 @@ mod unrecorded;
 use std::collections::BTreeMap;
 
 use anyhow::{Context, bail, ensure};
-use archive::{attachments, internal::Extensions};
+use archive::attachments;
 use archive_reader::{Backup, FileSource, Finding, Target};
 use serde_json::json;
 
@@ -163,7 +163,7 @@ async fn warn_of_file(opened: &OpenStore, backup: &Backup) {
     }
     match opened.reader.source().manifest(&backup.archive, backup.id).await {
         Ok(committed) => {
-            let file = Extensions::of(&committed.manifest).file.into_valid();
+            let file = committed.manifest.file.into_valid();
             file.and_then(|file| file.caveat()).iter().for_each(output::warn);
         }
         Err(error) => {
@@ -178,10 +178,8 @@ async fn check_escrow(opened: &OpenStore, backup: &Backup) -> archive::Result<()
         return Ok(());
     }
     let committed = opened.reader.source().manifest(&backup.archive, backup.id).await?;
-    let encryption = Extensions::of(&committed.manifest).encryption;
-    crate::copy::escrowed(&*opened.store, &backup.archive, backup.id, encryption.valid())
-        .await
-        .map(drop)
+    let encryption = committed.manifest.encryption.valid();
+    crate::copy::escrowed(&*opened.store, &backup.archive, backup.id, encryption).await.map(drop)
 }
 
 struct AttachmentProblem {
@@ -223,7 +221,7 @@ async fn verify_file(args: &VerifyArgs) -> anyhow::Result<()> {
         },
     };
     plan.warnings.iter().for_each(output::warn);
-    if let Some(entry) = plan.extensions.file.valid().and_then(|file| file.entry.as_ref()) {
+    if let Some(entry) = plan.manifest.file.valid().and_then(|file| file.entry.as_ref()) {
         output::note(format!("using the entry {entry:?}"));
     }
     let (file, revision) = (reader.source().name(), plan.revision);

@@ -17,7 +17,7 @@ pub(super) struct CopiedData {
 
 impl CopiedData {
     pub(super) fn of(plan: &RestorePlan) -> Self {
-        let follows = plan.extensions.follows.valid();
+        let follows = plan.manifest.follows.valid();
         let stored_before = follows.and_then(|follows| follows.seen(plan.archive.uid()));
         Self { revision: plan.revision, stored_before: stored_before.unwrap_or_default() }
     }

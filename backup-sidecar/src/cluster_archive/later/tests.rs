@@ -46,7 +46,7 @@ async fn back_up_declining(
     let mut manifest = manifest(&path(uid), revision, at(hour), at(hour));
     manifest.spec = Some(json!({"restore": restore}));
     if !declined.is_null() {
-        manifest.unknown.insert("ancestry".into(), json!({"declined": declined}));
+        manifest.ancestry = serde_json::from_value(json!({"declined": declined})).unwrap();
     }
     let attempt = Attempt::begin(store.store.clone(), path(uid), at(hour)).await.unwrap();
     let mut upload = attempt.upload(None).await.unwrap();

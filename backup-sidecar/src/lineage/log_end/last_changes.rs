@@ -148,7 +148,7 @@ async fn read_positions(
 /// The runs since etcd was last restored or replaced. A new run cannot continue the earlier ones, even if the etcd that
 /// wrote them comes back.
 pub(super) fn present_history(runs: &[Run]) -> &[Run] {
-    let begins_history = |run: &Run| run.info.as_ref().is_some_and(RunInfo::is_other_history);
+    let begins_history = |run: &Run| run.info.as_ref().is_some_and(|info| info.is_other_history);
     runs.iter().rposition(begins_history).and_then(|first| runs.get(first..)).unwrap_or(runs)
 }
 

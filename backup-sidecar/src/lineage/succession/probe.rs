@@ -6,7 +6,7 @@ use std::slice;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use archive::{internal::Extensions, manifest::Manifest};
+use archive::manifest::Manifest;
 use etcd::{ClusterId, Error};
 use futures::future::join_all;
 use tokio::{net::TcpStream, time::timeout};
@@ -25,9 +25,8 @@ pub(super) async fn is_still_served(
     earlier: &Manifest,
     newcomer: &Manifest,
 ) -> Result<bool> {
-    let extensions = Extensions::of(earlier);
     // The members of an imported file may be anywhere, and its cluster ID is unknown.
-    if extensions.is_from_file() {
+    if earlier.is_from_file() {
         return Ok(false);
     }
     let cluster = earlier.cluster.etcd_cluster_id;
@@ -45,7 +44,7 @@ pub(super) async fn is_still_served(
     let tls = connection.tls.as_ref().map(TlsFiles::read).transpose()?;
     // Send the password only if the backup is encrypted, which authenticates its manifest. Otherwise anybody who can
     // write to the store could forge the addresses.
-    let user = connection.user()?.filter(|_| extensions.is_encrypted());
+    let user = connection.user()?.filter(|_| earlier.is_encrypted());
     let options = ConnectOptions {
         tls: tls.as_ref(),
         user: user.as_ref(),

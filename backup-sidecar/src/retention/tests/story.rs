@@ -103,9 +103,9 @@ impl Story {
         info.after = Some(self.revision);
         info.continues = continues;
         if is_restored {
-            info.set_other_history();
+            info.is_other_history = true;
         }
-        info.write(&store, &self.archive).await.unwrap();
+        info.write(&store, &self.archive, None).await.unwrap();
         self.run = Some((run, store));
     }
 

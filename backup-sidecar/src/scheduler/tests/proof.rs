@@ -38,7 +38,7 @@ async fn with_log() -> (World, Vec<Key>) {
     world.log = SharedLog::new(log, SignedDuration::from_hours(24));
     let world = with_one_backup(world).await;
     let (store, archive) = (&*world.store, &world.archive);
-    RunInfo::new(pieces[0].0.run, archive, EtcdId(ETCD)).write(store, archive).await.unwrap();
+    RunInfo::new(pieces[0].0.run, archive, EtcdId(ETCD)).write(store, archive, None).await.unwrap();
     let mut keys = Vec::new();
     for (mut step, bytes) in pieces {
         step.piece.time += SignedDuration::from_millis(300);
@@ -56,7 +56,7 @@ pub(super) async fn add_backup_with_attachment(world: &World) -> Key {
     let (now, digest) = (world.clock.now(), Digest::of(b"sealed"));
     let mut backup = manifest(&world.archive, world.runner.revision.fetch_add(1, SeqCst), now, now);
     let attached = json!({"sha256": digest, "files": {"token": digest}});
-    backup.unknown.insert("attachments".into(), attached);
+    backup.attachments = serde_json::from_value(attached).unwrap();
     let key = world.archive.object(backup.id, ATTACHMENTS).unwrap();
     world.store.put_if_absent(&key, "sealed".into(), None).await.unwrap();
     put(&*world.store, &world.archive, &backup, GZIPPED.into()).await;

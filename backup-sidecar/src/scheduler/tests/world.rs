@@ -8,7 +8,9 @@ use std::time::Duration;
 use ::archive::{
     digest::Digest,
     layout::{ArchivePath, BackupId, DATA},
-    manifest::{Cluster, Counts, EtcdId, FORMAT, GZIP, Manifest, Raw, Reason, Source, Stored},
+    manifest::{
+        Cluster, Counts, EtcdId, FORMAT, Field, GZIP, Manifest, Raw, Reason, Source, Stored,
+    },
     retention,
     store::{Put, Store, objects::Objects},
 };
@@ -201,6 +203,14 @@ pub(crate) fn manifest(
         auth_enabled: false,
         locked_until: None,
         spec: None,
+        ancestry: Field::default(),
+        attachments: Field::default(),
+        auth_revision: Field::default(),
+        encryption: Field::default(),
+        file: Field::default(),
+        fingerprints: Field::default(),
+        follows: Field::default(),
+        lineage: Field::default(),
         unknown: unknown(),
     }
 }

@@ -3,10 +3,7 @@
 use std::time::Duration;
 
 use api::sidecar::BackupList;
-use archive::{
-    internal::Extensions,
-    layout::{BackupId, LATEST},
-};
+use archive::layout::{BackupId, LATEST};
 use axum::body::Body;
 use axum::extract::{Path, RawQuery, State};
 use axum::http::{HeaderMap, Method, StatusCode, header};
@@ -87,7 +84,7 @@ pub(super) async fn data(
     let id = resolve_id(stores, &id, uid).await?;
     let archive = stores.holder(id, uid).await?;
     let manifest = archive.committed(id, uid).await?.manifest;
-    let is_plain = !Extensions::of(&manifest).is_encrypted();
+    let is_plain = !manifest.is_encrypted();
     let (size, tag) = (manifest.stored.size, format!("\"{}\"", manifest.stored.sha256));
     let wanted = |name| headers.get(name).and_then(|value| value.to_str().ok());
     let is_same = wanted(header::IF_RANGE).is_none_or(|condition| condition == tag);

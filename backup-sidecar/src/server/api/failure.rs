@@ -97,7 +97,7 @@ mod tests {
 
     #[test]
     fn each_error_of_the_store_has_its_status() {
-        let denied = Error::Denied { what: "list".into(), detail: "AccessDenied".into() };
+        let denied = Error::denied("list", "AccessDenied".into());
         for (error, status) in [
             (Error::NotFound("the backup".into()), 404),
             (Error::BadInput("write another".into()), 400),

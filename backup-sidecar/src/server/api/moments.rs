@@ -74,7 +74,7 @@ pub(super) async fn check(
     }
     // With `uid`, the caller has chosen against the other archives.
     let is_chosen = parameters.text("uid").is_some();
-    let warnings = plan.coded_warnings.iter().filter(|it| {
+    let warnings = plan.warnings.iter().filter(|it| {
         !is_chosen || it.later.as_ref().is_none_or(|later| later.archive == plan.archive)
     });
     let notes = plan.inexact.iter().chain(warnings.map(|it| &it.text)).cloned();

@@ -27,7 +27,7 @@ pub(super) async fn list(
     let usable = catalog.backups.iter().map(AsRef::as_ref);
     let usable: Vec<&Backup> =
         usable.filter(|one| one.is_good() && !refused.contains(&one.stored.id.as_str())).collect();
-    // A passed drill is not enough: that of an earlier release may have compared the backup with its own source.
+    // A passed drill is not enough: an older record may be of a drill that compared the backup with its own source.
     let is_doubted = |one: &Backup| corrupt_source(one, &members).is_some();
     let skipped = if usable.first().is_some_and(|newest| is_doubted(newest)) {
         count_skipped(&usable, stores.log(None).await?, is_doubted)

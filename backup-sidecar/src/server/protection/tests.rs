@@ -72,7 +72,7 @@ impl Site {
         world.copy = has_copy.then(Arc::default);
         if let Some((step, _)) = pieces.front() {
             let info = RunInfo::new(step.run, &world.archive, EtcdId(ETCD));
-            info.write(&*world.store, &world.archive).await.unwrap();
+            info.write(&*world.store, &world.archive, None).await.unwrap();
         }
         world.start();
         let (log, _work) = ChangeLog::new(LogMetrics::default());

@@ -152,7 +152,7 @@ impl RetiredArchives {
             log.delete(store, archive).await?;
             tracing::info!(%archive, "the change log from before a restore has expired");
         }
-        let pruned = carry_out(store, inventory, &decision, rules.store_time).await?;
+        let pruned = carry_out(store, inventory, &decision).await?;
         pruned.failed.into_iter().next().map_or(Ok(()), |(_, error)| Err(error))
     }
 

@@ -86,7 +86,7 @@ async fn a_rehearsal_is_selected_only_if_it_has_all_writes_of_production() {
             let (archive, time) =
                 (ArchivePath::new("shop", "kv", uid).unwrap(), time.parse().unwrap());
             let mut backup = manifest(&archive, revision, time, time);
-            backup.unknown.insert("ancestry".into(), ancestry);
+            backup.ancestry = serde_json::from_value(ancestry).unwrap();
             put(&*site.world.store, &archive, &backup, GZIPPED.into()).await;
         }
         let survey: Survey = site.get(PATH).await.json();

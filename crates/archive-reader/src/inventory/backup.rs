@@ -8,9 +8,8 @@ use api::sidecar::StoredBackup;
 use archive::{
     Error,
     attachments::Attached,
-    authenticity::is_not_authentic,
     catalogue::{Committed, Listed},
-    internal::{Ancestry, Extensions},
+    internal::Ancestry,
     inventory::{Obstacle, Usability},
     key::Key,
     layout::{ArchivePath, BackupId},
@@ -91,19 +90,18 @@ impl Backup {
             revision: to_i64(manifest.revision),
             ..described_by_id(store_url, archive, manifest.id)
         };
-        let extensions = Extensions::of(manifest);
         Self {
             archive: archive.clone(),
             id: manifest.id,
             stored,
             source_member: Some(manifest.source.member_id),
             listed: None,
-            encryption: extensions.encryption.into_valid(),
-            attachments: extensions.attachments.into_valid(),
-            follows: extensions.follows.into_valid(),
-            lineage: extensions.lineage.into_valid(),
-            ancestry: extensions.ancestry.into_valid(),
-            auth_revision: extensions.auth_revision.into_valid(),
+            encryption: manifest.encryption.valid().cloned(),
+            attachments: manifest.attachments.valid().cloned(),
+            follows: manifest.follows.valid().cloned(),
+            lineage: manifest.lineage.valid().cloned(),
+            ancestry: manifest.ancestry.valid().cloned(),
+            auth_revision: manifest.auth_revision.valid().copied(),
             locked_until: manifest.locked_until,
             live_keys: manifest.counts.live_keys,
             unreadable: None,
@@ -142,7 +140,7 @@ impl Backup {
             locked_until: None,
             live_keys: None,
             unreadable,
-            has_wrong_mac: is_not_authentic(error),
+            has_wrong_mac: error.is_not_authentic(),
             snapshot: None,
         }
     }

@@ -66,7 +66,7 @@ impl Inventory {
         }
         // A backup whose manifest cannot be read has no `snapshot`.
         let snapshots = self.backups_of(archive).filter_map(|backup| backup.snapshot()).collect();
-        let logs = vec![Log { uid: archive.uid().to_owned(), runs, mark: None }];
+        let logs = vec![Log::new(archive.uid().to_owned(), runs)];
         let history = |timeline: Timeline| {
             let ids: BTreeSet<_> = timeline.snapshots.iter().map(|snapshot| snapshot.id).collect();
             let backups = self.backups_of(archive).filter(|backup| ids.contains(&backup.id));

@@ -41,17 +41,8 @@ pub(super) enum Need {
 }
 
 impl Inventory {
-    /// The backups of an archive that must stay for its change log.
-    pub fn needed_by_log(
-        &self,
-        archive: &ArchivePath,
-        rule: LogRule,
-        store_time: Timestamp,
-    ) -> BTreeSet<BackupId> {
-        self.log_needs(archive, rule, store_time).into_keys().collect()
-    }
-
-    /// Like [`Self::needed_by_log`], with the reason for each backup. [`Need::Start`] overrides the other reasons.
+    /// The backups of an archive that must stay for its change log, each with the reason. [`Need::Start`] overrides the
+    /// other reasons.
     pub(super) fn log_needs(
         &self,
         archive: &ArchivePath,
@@ -149,8 +140,8 @@ impl Inventory {
         let newest_first = || self.runs_of(archive).iter().rev().map(|stored| &stored.run);
         // `is_other_history`: etcd was restored before this run, and kept its cluster ID. A new cluster ID leaves no
         // choice in this archive: it comes from a restore by the operator, or without one it starts another archive.
-        let first = newest_first()
-            .find(|run| run.info.as_ref().is_some_and(log::RunInfo::is_other_history));
+        let first =
+            newest_first().find(|run| run.info.as_ref().is_some_and(|info| info.is_other_history));
         first.or(newest_first().next()).map(|run| run.id)
     }
 

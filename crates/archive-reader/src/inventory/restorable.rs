@@ -29,7 +29,7 @@ impl Inventory {
     /// backup cannot be used.
     pub fn latest_from(&self, backup: &Backup) -> Option<(u64, Vec<Step>)> {
         let runs = self.log_of(&backup.archive, Pieces::Usable);
-        let logs = vec![Log { uid: backup.archive.uid().to_owned(), runs, mark: None }];
+        let logs = vec![Log::new(backup.archive.uid().to_owned(), runs)];
         let timeline = Timeline { snapshots: vec![backup.snapshot()?], logs };
         let choice = timeline.choose(Moment::Latest).ok()?;
         Some((choice.revision, choice.pieces))

@@ -189,7 +189,7 @@ impl Inventory {
         // This only affects the wording: the newest backup of any other archive is called "the newest of its UID".
         let newest_archive = backups.first().map(|backup| &backup.archive);
         let judged = groups.into_values().flat_map(|group| {
-            retention::judge_in_order(&group, newest_archive, &rules.policy, &pinned, rules.now)
+            retention::judge(&group, newest_archive, &rules.policy, &pinned, rules.now)
         });
         let by_archive_and_id: BTreeMap<_, _> =
             backups.iter().map(|backup| ((&backup.archive, backup.id), backup)).collect();

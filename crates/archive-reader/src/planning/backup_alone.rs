@@ -29,7 +29,7 @@ impl Reader {
         // the store. The changes of declined runs may have only a warning without it.
         let has_declined = !latest.declined_runs.is_empty();
         let later_data = latest
-            .coded_warnings
+            .warnings
             .into_iter()
             .filter(|it| it.later.is_some() || has_declined && it.code == Code::LaterData);
         let warnings = omitted_log

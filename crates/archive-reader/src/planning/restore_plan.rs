@@ -6,7 +6,6 @@ use std::fmt;
 use archive::{
     catalogue::Committed,
     digest::Digest,
-    internal::Extensions,
     layout::{ArchivePath, BackupId},
     log::{Position, RunId, Step},
     manifest::Manifest,
@@ -51,9 +50,6 @@ pub struct RestorePlan {
     pub archive: ArchivePath,
     /// The backup's manifest.
     pub manifest: Manifest,
-    /// The fields that later releases added to the manifest, parsed. Whoever replaces `manifest` must replace them too.
-    /// Only for our own crates. Boxed, because many futures hold a plan.
-    pub extensions: Box<Extensions>,
     /// The SHA-256 of the manifest's bytes.
     pub digest: Digest,
     /// The last revision that is restored. Later revisions in the backup are left out.
@@ -66,15 +62,10 @@ pub struct RestorePlan {
     /// Why this is not exactly what was asked for. Callers must tell users, and write nothing without their consent.
     pub inexact: Option<String>,
     /// Whether the plan is inexact only because the time is in the past and the archive has no change log at all. It is
-    /// then the last backup before that time, which `fetch --time` and `run --to` accept without consent, because
-    /// scripts that were written for release eb27553c rely on that.
+    /// then the last backup before that time, which `fetch --time` and `run --to` accept without consent.
     pub lacks_only_log: bool,
     /// What users should know although the result is exact.
-    pub warnings: Vec<String>,
-    /// The entries of [`Self::warnings`], each with its kind. [`Self::warn`] adds to both.
-    pub coded_warnings: Vec<Warning>,
-    /// For `latest`, the later data that [`Self::warnings`] names.
-    pub later: Vec<Later>,
+    pub warnings: Vec<Warning>,
     /// The newest backup and its stored size for each other UID of this name, so that users notice a wrong choice.
     pub namesakes: BTreeMap<String, (BackupId, u64)>,
     /// The pieces to apply to the backup, in order.
@@ -100,14 +91,11 @@ impl RestorePlan {
             digest,
             revision: manifest.revision,
             time: Some(manifest.id.start()),
-            extensions: Box::new(Extensions::of(&manifest)),
             manifest,
             is_marked: false,
             inexact: None,
             lacks_only_log: false,
             warnings: Vec::new(),
-            coded_warnings: Vec::new(),
-            later: Vec::new(),
             namesakes: BTreeMap::new(),
             pieces: Vec::new(),
             joint: None,
@@ -118,12 +106,17 @@ impl RestorePlan {
 
     /// Adds a warning.
     pub fn warn(&mut self, code: Code, text: String) {
-        self.extend([Warning::new(code, text)]);
+        self.warnings.push(Warning::new(code, text));
+    }
+
+    /// For `latest`, the later data that the warnings name.
+    pub fn later(&self) -> impl Iterator<Item = &Later> {
+        self.warnings.iter().filter_map(|warning| warning.later.as_ref())
     }
 
     /// The kinds of its warnings, and whether it is inexact.
     pub fn warning_codes(&self) -> BTreeSet<Code> {
-        let codes = self.coded_warnings.iter().map(|warning| warning.code);
+        let codes = self.warnings.iter().map(|warning| warning.code);
         codes.chain(self.inexact.is_some().then_some(Code::Inexact)).collect()
     }
 
@@ -141,16 +134,6 @@ impl RestorePlan {
         self.revision = revision;
         self.time = last_piece_time.or(Some(self.manifest.id.start()));
         self.inexact = Some(missing_after(revision, problem));
-    }
-}
-
-impl Extend<Warning> for RestorePlan {
-    fn extend<T: IntoIterator<Item = Warning>>(&mut self, warnings: T) {
-        for warning in warnings {
-            self.warnings.push(warning.text.clone());
-            self.later.extend(warning.later.clone());
-            self.coded_warnings.push(warning);
-        }
     }
 }
 
@@ -192,9 +175,9 @@ impl Held {
             revision: plan.revision,
             // Without a time, the data would count as older than everything in the store.
             time: plan.time.or(Some(plan.manifest.id.start())),
-            follows: plan.extensions.follows.valid().cloned(),
-            lineage: plan.extensions.lineage.valid().cloned(),
-            ancestry: plan.extensions.ancestry.valid().cloned(),
+            follows: plan.manifest.follows.valid().cloned(),
+            lineage: plan.manifest.lineage.valid().cloned(),
+            ancestry: plan.manifest.ancestry.valid().cloned(),
         }
     }
 }

@@ -30,7 +30,7 @@ impl Reader {
                 plan.time = Some(time);
                 // Looks for later changes that the choice lacks. `follows` says what was stored before the backup,
                 // which does not count as later even if a wrong clock has dated it so.
-                let follows = plan.extensions.follows.valid();
+                let follows = plan.manifest.follows.valid();
                 inexact::latest(timeline, choice, time, follows, &plan.declined_runs)
             }
             Moment::Time(wanted) => {

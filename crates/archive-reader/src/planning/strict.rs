@@ -17,8 +17,7 @@ impl Reader {
         let is_in_scope = |warning: &&Warning| {
             warning.later.as_ref().is_none_or(|later| self.source.selects(&later.archive))
         };
-        let reasons =
-            plan.coded_warnings.iter().filter(|warning| warning.is_doubt()).filter(is_in_scope);
+        let reasons = plan.warnings.iter().filter(|warning| warning.is_doubt()).filter(is_in_scope);
         let reasons: Vec<_> = reasons.map(|warning| warning.text.as_str()).collect();
         // The suggested `--backup` would leave out the change log unless the command has `--at`. A revision or a time
         // is already in the user's command, but `latest` may only be the default.

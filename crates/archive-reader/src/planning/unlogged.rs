@@ -143,7 +143,7 @@ pub(super) async fn period_at(
 pub(super) async fn note(reader: &Reader, plan: &mut RestorePlan, timeline: &Timeline) {
     let Some(Moment::Time(time)) = plan.target.moment else { return };
     // A clock that went back is the more important problem.
-    if plan.inexact.is_none() || timeline.logs.iter().any(|log| log.clock_error().is_some()) {
+    if plan.inexact.is_none() || timeline.logs.iter().any(|log| log.clock_jump.is_some()) {
         return;
     }
     let Some(period) = period_at(reader, &plan.archive, timeline, time).await else { return };

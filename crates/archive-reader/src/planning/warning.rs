@@ -1,5 +1,7 @@
 //! What users should know about the selected data, in a form that programs can act on.
 
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
 
 use crate::inventory::later_data::{Later, LaterKind};
@@ -64,6 +66,12 @@ impl Warning {
     /// `--allow-inexact`.
     pub fn is_doubt(&self) -> bool {
         matches!(self.code, Code::LaterData | Code::UnrelatedEtcd | Code::SeveralHistories)
+    }
+}
+
+impl fmt::Display for Warning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
     }
 }
 

@@ -296,7 +296,7 @@ mod tests {
         };
         let run =
             Run { id: RunId::new(time, 1), info: None, pieces: pieces.iter().map(piece).collect() };
-        let logs = vec![Log { uid: String::new(), runs: vec![run], mark: None }];
+        let logs = vec![Log::new(String::new(), vec![run])];
         let history = Timeline { snapshots: backups.iter().map(snapshot).collect(), logs };
         let text = |part| match part {
             Part::Log(revisions) => format!("log {revisions:?}"),

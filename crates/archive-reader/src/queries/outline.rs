@@ -205,7 +205,7 @@ impl History {
     }
 
     pub fn of(archive: ArchivePath, etcd: EtcdId, timeline: Timeline) -> Self {
-        let begins = |run: &&Run| run.info.as_ref().is_some_and(RunInfo::is_other_history);
+        let begins = |run: &&Run| run.info.as_ref().is_some_and(|info| info.is_other_history);
         let run = runs(&timeline).iter().find(begins).map(|run| run.id.to_string());
         let name = format!("{}/{}/{}", archive.uid(), String::from(etcd), run.unwrap_or_default());
         let stretches = logged(&timeline).iter().map(|it| pieces(&timeline, it)).collect();
@@ -323,8 +323,7 @@ pub(super) mod fixture {
             info: None,
             pieces: pieces.iter().map(piece).collect(),
         };
-        let logs =
-            vec![Log { uid: "uid".into(), runs: runs.iter().map(run).collect(), mark: None }];
+        let logs = vec![Log::new("uid".into(), runs.iter().map(run).collect())];
         let timeline = Timeline { snapshots: backups.iter().rev().map(snapshot).collect(), logs };
         let history = History::of(ArchivePath::new("_", "kv", "uid").unwrap(), EtcdId(1), timeline);
         Outline { catalog: Catalog::default(), warnings: Vec::new(), histories: vec![history] }

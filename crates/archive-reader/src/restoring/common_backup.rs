@@ -5,7 +5,6 @@
 
 use archive::{
     catalogue::Committed,
-    internal::Extensions,
     layout::{ArchivePath, BackupId},
     manifest::Manifest,
     timeline::{self, Choice, Moment, Snapshot},
@@ -23,7 +22,7 @@ impl Reader {
         let newest = &plan.manifest;
         if plan.target.backup.is_some()
             || plan.revision != newest.revision
-            || plan.extensions.is_from_file()
+            || plan.manifest.is_from_file()
             || has_users(newest)
         {
             return Ok(());
@@ -38,7 +37,6 @@ impl Reader {
         for way in ways {
             let usable = self.usable(&plan.archive, &way, newest, &all).await?;
             let Some(committed) = usable else { continue };
-            *plan.extensions = Extensions::of(&committed.manifest);
             plan.manifest = committed.manifest;
             plan.digest = committed.digest;
             plan.pieces = way.pieces;
@@ -92,8 +90,8 @@ impl Reader {
 
 /// Whether a clock that went back has sorted this backup before one that was already stored.
 fn is_backdated(manifest: &Manifest, all: &[BackupId]) -> bool {
-    let follows = Extensions::of(manifest).follows;
-    let seen = follows.valid().and_then(|follows| follows.seen(&manifest.cluster.uid)?.backup);
+    let seen =
+        manifest.follows.valid().and_then(|follows| follows.seen(&manifest.cluster.uid)?.backup);
     seen.is_some_and(|seen| seen > manifest.id && all.contains(&seen))
 }
 

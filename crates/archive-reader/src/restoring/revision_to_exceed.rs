@@ -21,7 +21,7 @@ impl Reader {
             return Err(Error::Other { what: what(), detail });
         }
         // The manifest also knows the archives that have expired since, or that this store never had.
-        let ends = [stored, plan.extensions.follows.valid().cloned().unwrap_or_default()];
+        let ends = [stored, plan.manifest.follows.valid().cloned().unwrap_or_default()];
         let highest = ends.iter().filter_map(Follows::highest_revision);
         let highest = highest.fold(plan.revision, u64::max);
         if highest > HIGHEST_PLAUSIBLE {

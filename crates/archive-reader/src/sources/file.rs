@@ -21,10 +21,9 @@ use archive::{
     catalogue::Committed,
     digest::Digest,
     download::Origin,
-    internal::{Extensions, Field},
     layout::{ArchivePath, BackupId, OUTSIDE_KUBERNETES},
     log::{Run, Step},
-    manifest::{EtcdId, ImportedFile, Manifest, Source},
+    manifest::{EtcdId, Field, ImportedFile, Manifest, Source},
     timeline,
 };
 use async_trait::async_trait;
@@ -53,13 +52,8 @@ impl FileSource {
     /// The start of every [`Self::uid`].
     pub const UID_PREFIX: &str = "file-";
 
-    /// Reads and checks the whole file. `-` is standard input.
-    pub async fn open(path: &Path) -> crate::base::error::Result<Self> {
-        Self::open_with(path, FileOptions::new(None, false)).await
-    }
-
-    /// Like [`Self::open`], with keys and the consent to a repair. See also [`ArchiveSource::inexact`].
-    pub async fn open_with(path: &Path, options: FileOptions) -> crate::base::error::Result<Self> {
+    /// Reads and checks the whole file. `-` is standard input. See also [`ArchiveSource::inexact`].
+    pub async fn open(path: &Path, options: FileOptions) -> crate::base::error::Result<Self> {
         let path = path.to_owned();
         let file = blocking(move || SnapshotFile::open(&path, options)).await??;
         let sha256 = Digest::from(file.found.checked.sha256).to_string();
@@ -113,9 +107,8 @@ fn manifest(
         unknown: Map::new(),
     };
     let started = seconds(started);
-    let mut manifest = describe(file.found.checked.clone(), archive, EtcdId(0), source, started);
-    Extensions { file: Field::Valid(description), ..Extensions::default() }.add_to(&mut manifest);
-    manifest
+    let manifest = describe(file.found.checked.clone(), archive, EtcdId(0), source, started);
+    Manifest { file: Field::new(description), ..manifest }
 }
 
 #[async_trait]

@@ -8,7 +8,6 @@ use archive::{
     catalogue::Committed,
     digest::Digest,
     download::{Origin, retry},
-    internal::Extensions,
     layout::{ArchivePath, BackupId, OUTSIDE_KUBERNETES},
     log::{Run, Step},
     manifest::Manifest,
@@ -108,8 +107,7 @@ impl ArchiveSource for SidecarSource {
             let mut backup = Backup::served(path(&stored.cluster_uid)?, stored)?;
             // Without the manifest, which may need another key, clocks and revisions decide.
             let committed = other.manifest(&backup.archive, backup.id).await.ok();
-            backup.follows =
-                committed.and_then(|it| Extensions::of(&it.manifest).follows.into_valid());
+            backup.follows = committed.and_then(|it| it.manifest.follows.into_valid());
             newest.push(backup);
         }
         Ok(newest)
@@ -199,15 +197,13 @@ impl Origin for Data {
 fn translate(url: &str, error: SidecarError) -> Error {
     match error {
         SidecarError::Timeout(_) => Error::Timeout(format!("asking {url}")),
-        SidecarError::Unreachable(why) => archive::internal::server_unreachable(url, &why),
+        SidecarError::Unreachable(why) => Error::ServerUnreachable { url: url.to_owned(), why },
         SidecarError::Refused { status, reason, message } => match (&*reason, status.as_u16()) {
             ("Damaged", _) | (_, 416) => Error::damaged(url, message),
-            ("KeyMissing" | "NotEncrypted" | "Inaccessible" | "OtherName", _) => match message
-                .split_once(" failed: ")
-            {
-                Some((what, detail)) => Error::Other { what: what.into(), detail: detail.into() },
-                None => other(url, message),
-            },
+            ("KeyMissing", _) => Error::KeyMissing(message),
+            ("NotEncrypted", _) => Error::NotEncrypted(message),
+            ("Inaccessible", _) => Error::Inaccessible(message),
+            ("OtherName", _) => Error::OtherName(message),
             (_, 404) => Error::NotFound(message),
             (_, 401 | 403) => Error::Credentials(message),
             (_, 429 | 500..) => Error::Unavailable(message),

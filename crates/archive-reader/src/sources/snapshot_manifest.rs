@@ -3,7 +3,9 @@
 use archive::{
     digest::Digest,
     layout::{ArchivePath, BackupId, DATA},
-    manifest::{Cluster, Counts, EtcdId, FORMAT, Manifest, Member, Raw, Reason, Source, Stored},
+    manifest::{
+        Cluster, Counts, EtcdId, FORMAT, Field, Manifest, Member, Raw, Reason, Source, Stored,
+    },
 };
 use jiff::Timestamp;
 use serde_json::Map;
@@ -55,6 +57,14 @@ pub fn describe(
         locked_until: None,
         log: None,
         spec: None,
+        ancestry: Field::default(),
+        attachments: Field::default(),
+        auth_revision: Field::default(),
+        encryption: Field::default(),
+        file: Field::default(),
+        fingerprints: Field::default(),
+        follows: Field::default(),
+        lineage: Field::default(),
         unknown: Map::new(),
     }
 }

@@ -6,14 +6,14 @@
 
 use std::cmp::Reverse;
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 use super::timeline::LONGEST_PAUSE;
 use crate::{
     error::Result,
     formats::{
         cluster::EtcdId,
-        log::{Listed, Mark, Run, RunId, RunInfo, Step},
+        log::{CLOCK_TOLERANCE, Listed, Mark, Run, RunId, RunInfo, Step},
     },
     listing::log::source::Source,
 };
@@ -31,18 +31,23 @@ use stretch::Stretch;
 const MAX_SEARCHED_PIECES: usize = 200;
 const MAX_SEARCHED_BYTES: u64 = 32 << 20;
 
-/// Returns the last mark that was answered by `time`, and its etcd cluster ID. The mark is adjusted in two cases:
+/// The last mark that was answered by a time.
+pub(super) struct Found {
+    pub(super) cluster: EtcdId,
+    pub(super) mark: Mark,
+    /// How far the clock went back around the mark.
+    pub(super) clock_jump: Option<SignedDuration>,
+}
+
+/// Finds the last mark that was answered by `time`.
 ///
-/// - If other marks show that the clock went back, `asked` is set to `answered` plus the size of that jump.
-///   [`Log::clock_error`](super::timeline::Log::clock_error) reads the jump from there. `Log` is a released,
-///   exhaustive struct, so it cannot gain a field for the jump.
-/// - Otherwise, if the next mark shows that nothing changed until `time`, and no other mark casts doubt on its time,
-///   `answered` is set to `time`. Callers take a mark's age from `answered`, so they then treat it as current.
+/// If the next mark shows that nothing changed until `time`, and no other mark casts doubt on either of them, `answered`
+/// is set to `time`. Callers take a mark's age from `answered`, so they then treat it as current.
 pub(super) async fn at_time(
     source: &dyn Source,
     runs: &[Run],
     time: Timestamp,
-) -> Result<Option<(EtcdId, Mark)>> {
+) -> Result<Option<Found>> {
     let mut stretches = stretch::all(runs);
     // Stretches may overlap. The first one that begins after `time` may have the next mark.
     stretches.truncate(stretches.partition_point(|stretch| stretch.begin <= time) + 1);
@@ -70,20 +75,23 @@ pub(super) async fn at_time(
     let next =
         sample.first_after_time().filter(|next| follows_last(next) && is_idle(&last, next, time));
     let mut mark = last.mark;
-    if let Some(jump) = sample.find_backward_jump(&last).await? {
-        mark.asked = mark.answered.checked_add(jump).unwrap_or(Timestamp::MAX);
-    } else if let Some(next) = next
+    let jump = sample.find_backward_jump(&last).await?;
+    if jump.is_none()
+        && let Some(next) = next
         && sample.find_backward_jump(&next).await?.is_none()
     {
         mark.answered = time;
     }
-    Ok(Some((last.cluster, mark)))
+    // The clock may also have gone back between the question and the answer.
+    let during_read = Some(mark.asked.duration_since(mark.answered));
+    let clock_jump = jump.or(during_read.filter(|jump| *jump > CLOCK_TOLERANCE));
+    Ok(Some(Found { cluster: last.cluster, mark, clock_jump }))
 }
 
 /// Whether the marks before and after `time` show that nothing changed from `last` until `time`.
 fn is_idle(last: &SampledMark, next: &SampledMark, time: Timestamp) -> bool {
     // If the writer's clock jumped ahead between the marks, `next` may really be from before `time`. The log does not
-    // record a jump during a restart of the writer, and earlier releases record none, so only the store's clock shows
+    // record a jump during a restart of the writer, and a run without `is_clock_checked` records none, so only the store's clock shows
     // it. A mark is ahead of the store if it is dated clearly later than the store dates its piece. If `last` is ahead
     // too, the two clocks already differed, which is no sign of a jump.
     let has_jumped = next.is_ahead_of_store() && !last.is_ahead_of_store();
@@ -126,7 +134,7 @@ fn first_piece_reaching(stretch: &Stretch<'_>, time: Timestamp) -> usize {
 /// Selects the pieces after `time` in which the clock may have gone back although their names do not show it. The most
 /// likely come first, up to the limits of the search.
 ///
-/// This only concerns runs of earlier releases, which lack `is_clock_checked`. After a jump back, they repeat the
+/// This only concerns older runs, which lack `is_clock_checked`. After a jump back, they repeat the
 /// highest time in the names until the clock reaches it again. So pieces are grouped by that time, and larger groups
 /// rank higher. The last group of a stretch ranks highest whatever its size, because the stretch may have ended before
 /// the clock caught up.
@@ -136,7 +144,7 @@ fn pieces_that_may_hide_jump<'a>(
 ) -> Vec<(RunId, &'a Listed)> {
     let mut ranked = Vec::new();
     for stretch in stretches {
-        if stretch.run.info.as_ref().is_some_and(RunInfo::is_clock_checked) {
+        if stretch.run.info.as_ref().is_some_and(|info| info.is_clock_checked) {
             continue;
         }
         let (_, later) = stretch.pieces.split_at(first_piece_reaching(stretch, time));

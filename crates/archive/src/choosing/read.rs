@@ -1,7 +1,7 @@
 //! Builds the input of a timeline from change logs and manifests.
 
 use super::{
-    marks,
+    marks::{self, Found},
     moment::Moment,
     timeline::{Log, Snapshot},
 };
@@ -24,11 +24,15 @@ impl Log {
     /// cannot be read.
     pub async fn read(source: &dyn Source, uid: String, moment: Moment) -> Result<Self> {
         let mut runs = list_runs(source, &uid).await?;
-        let Moment::Time(time) = moment else { return Ok(Self { uid, runs, mark: None }) };
+        let Moment::Time(time) = moment else { return Ok(Self::new(uid, runs)) };
         for _ in 0..MAX_SEARCHES {
             let not_found = match marks::at_time(source, &runs, time).await {
                 Err(error @ Error::NotFound(_)) => error,
-                mark => return Ok(Self { uid, runs, mark: mark? }),
+                Err(error) => return Err(error),
+                Ok(None) => return Ok(Self::new(uid, runs)),
+                Ok(Some(Found { cluster, mark, clock_jump })) => {
+                    return Ok(Self { uid, runs, mark: Some((cluster, mark)), clock_jump });
+                }
             };
             // The missing piece may be part of a merged one by now, so search again if the listing has changed.
             // Returning `NotFound` would tell callers that the log lacks the time, so they would restore older data.

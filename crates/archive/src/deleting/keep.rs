@@ -1,21 +1,13 @@
 //! Keeps a backup indefinitely: retention does not delete the backup until a person releases it.
 //!
 //! The marker object `wanted-99990101T000000Z.json` records this. Readers leave markers of the same kind.
-//!
-//! The first release knows neither that special time nor change logs, and the second does not see an encrypted log. But
-//! both keep a backup for a day after its newest marker. So a backup that they must not delete gets a marker dated in the
-//! year 9997; the second release ignores those of 9998. That marker is replaced every hour, and does not affect this
-//! release's retention.
 
 use bytes::Bytes;
-use jiff::Timestamp;
 
-use super::log::delete::delete;
 use crate::{
-    base::key::Key,
     error::Result,
-    formats::layout::{ArchivePath, BackupId, FOR_GOOD, HELD, Kind, ObjectPath},
-    listing::catalogue::{Listed, WANTED},
+    formats::layout::{ArchivePath, BackupId, FOR_GOOD},
+    listing::catalogue::WANTED,
     stores::Store,
 };
 
@@ -34,38 +26,15 @@ pub async fn end(store: &dyn Store, archive: &ArchivePath, id: BackupId) -> Resu
     store.delete(&archive.wanted(id, FOR_GOOD)?).await
 }
 
-/// Renews the marker that keeps earlier releases from deleting the backup, or removes the marker.
-pub async fn hold(store: &dyn Store, one: &Listed, is_held: bool, now: Timestamp) -> Result<()> {
-    let new = note(&one.archive, one.id, now)?;
-    if is_held && !one.others.contains(&new) {
-        begin_hold(store, &one.archive, one.id, now).await?;
-    }
-    let is_note = |key: &Key| ObjectPath::parse(key).is_some_and(|path| path.kind == Kind::Held);
-    let old = one.others.iter().filter(|key| is_note(key) && !(is_held && **key == new));
-    delete(store, &old.cloned().collect::<Vec<_>>()).await
-}
-
-/// Keeps earlier releases from deleting a new backup for a day.
-pub async fn begin_hold(
-    store: &dyn Store,
-    archive: &ArchivePath,
-    id: BackupId,
-    now: Timestamp,
-) -> Result<()> {
-    store.put_if_absent(&note(archive, id, now)?, Bytes::from_static(WANTED), None).await.map(drop)
-}
-
-/// Objects are written once, so each hour has a name of its own.
-fn note(archive: &ArchivePath, id: BackupId, now: Timestamp) -> Result<Key> {
-    let time = Timestamp::from_second(HELD.as_second() + now.as_second() / 3600);
-    archive.wanted(id, time.unwrap_or(HELD))
-}
-
 #[cfg(test)]
 mod tests {
+    use jiff::Timestamp;
+
     use super::*;
     use crate::{
-        catalogue, fixture, prune,
+        abandoned,
+        catalogue::{self, Listed},
+        fixture,
         retention::{self, Fate, Policy},
         store::objects::Objects,
     };
@@ -83,11 +52,11 @@ mod tests {
             is_damaged: false,
             locked_until: None,
         };
-        let candidates: Vec<_> = all.iter().map(candidate).collect();
+        let candidates: Vec<_> = all.iter().map(|one| ((), candidate(one))).collect();
         let policy = Policy { max_backups: Some(1), ..Policy::default() };
-        let verdicts = retention::judge(&candidates, &policy, &pinned, now);
+        let verdicts = retention::judge(&candidates, Some(()), &policy, &pinned, now);
         let is_note = |key: &&crate::key::Key| key.as_str().contains("/wanted-");
-        (all[1].others.iter().filter(is_note).count(), verdicts[1].fate == Fate::Keep)
+        (all[1].others.iter().filter(is_note).count(), verdicts[1].1.fate == Fate::Keep)
     }
 
     #[tokio::test]
@@ -114,28 +83,19 @@ mod tests {
     }
 
     #[tokio::test]
-    #[expect(deprecated, reason = "released names stay")]
-    async fn pruning_renews_the_note_that_earlier_releases_go_by() {
-        let store = Objects::memory();
-        let id = fixture::store(&store, 5, "10:00:00").await;
-        begin(&store, &fixture::archive(), id).await.unwrap();
-        begin_hold(&store, &fixture::archive(), id, Timestamp::UNIX_EPOCH).await.unwrap();
-        let before = listed(&store).await;
-        assert_eq!(prune::pinned(&store, &before, id.start()).await.unwrap(), [id].into());
-        let after = listed(&store).await;
-        assert_ne!(after[0].others, before[0].others);
-        assert!(after[0].is_kept && after[0].others.len() == 4, "{:?}", after[0].others);
-        assert_eq!(after[0].wanted, None, "no client reads it");
-    }
-
-    #[tokio::test]
-    async fn the_note_for_earlier_releases_keeps_nothing_in_this_one() {
-        let (store, now) = (Objects::memory(), fixture::at("12:00:00"));
-        fixture::store(&store, 5, "10:00:00").await;
+    async fn a_stored_marker_of_the_year_9997_keeps_nothing_and_is_removed() {
+        let (store, now) = (Objects::memory(), Timestamp::now());
+        let old = fixture::store(&store, 5, "10:00:00").await;
         fixture::store(&store, 9, "11:00:00").await;
-        for (is_held, notes) in [(true, 1), (true, 1), (false, 0)] {
-            hold(&store, &listed(&store).await[1], is_held, now).await.unwrap();
-            assert_eq!(judged(&store, now).await, (notes, false));
+        let folder = fixture::archive().backup(old.start()).unwrap();
+        for name in ["wanted-99970106T184107Z.json", "wanted-99980101T000000Z.json"] {
+            store.put_if_absent(&folder.join(name).unwrap(), WANTED.into(), None).await.unwrap();
         }
+        assert_eq!(judged(&store, now).await, (2, false));
+
+        begin(&store, &fixture::archive(), old).await.unwrap();
+        let found = abandoned::find(&store, &folder, now).await.unwrap();
+        abandoned::remove(&store, &found).await.unwrap();
+        assert_eq!(judged(&store, now).await, (1, true), "the marker of `keep` stays");
     }
 }

@@ -19,6 +19,7 @@ use crate::{
 const MARGIN: SignedDuration = SignedDuration::from_hours(24);
 
 /// The records that are over a day older than the last of their kind, both by the store's clock and by their names.
+/// Also all markers of the kind [`Kind::Held`], which have no effect.
 pub(super) fn find(folder: &Folder) -> Vec<Entry> {
     let records = || {
         let entries = folder.entries.iter();
@@ -34,10 +35,11 @@ pub(super) fn find(folder: &Folder) -> Vec<Entry> {
             named.duration_since(*time) > MARGIN && modified.duration_since(entry.modified) > MARGIN
         })
     });
-    outdated.map(|(_, _, entry)| entry.clone()).collect()
+    let held = folder.entries.iter().filter(|(kind, _)| *kind == Kind::Held);
+    outdated.map(|(_, _, entry)| entry).chain(held.map(|(_, entry)| entry)).cloned().collect()
 }
 
-/// `None` for an object that no later one replaces. [`super::keep::hold`] removes its own markers.
+/// `None` for an object that no later one replaces.
 fn time_in_name(kind: Kind) -> Option<Timestamp> {
     match kind {
         Kind::Verified(time)

@@ -85,7 +85,7 @@ pub enum Fate {
 
 /// Judges all backups of several archives. `A` identifies the archive, and `newest` is the archive with the newest
 /// backup of the cluster's name. The caller orders the backups, because clocks do not show how archives follow each other.
-pub fn judge_in_order<A: Copy + Ord>(
+pub fn judge<A: Copy + Ord>(
     newest_first: &[(A, Candidate)],
     newest: Option<A>,
     policy: &Policy,

@@ -2,13 +2,8 @@
 
 use encryption::Keys;
 
-use super::{
-    manifest::{Manifest, extensions::Extensions},
-    signature::is_signed,
-};
+use super::{manifest::Manifest, signature::is_signed};
 use crate::error::{Error, Result};
-
-pub use super::signature::NOT_AUTHENTIC;
 
 /// Fails unless one of the keys has signed the manifest, whose stored form is `bytes`. Without keys every manifest
 /// passes, so that backups can be listed, pruned and copied; the data of an encrypted one cannot be read then.
@@ -16,8 +11,7 @@ pub fn check_manifest(keys: &Keys, what: &str, manifest: &Manifest, bytes: &[u8]
     if keys.is_empty() {
         return Ok(());
     }
-    let encryption = Extensions::of(manifest).encryption;
-    let id = encryption.valid().ok_or_else(|| Error::not_encrypted(what))?.key;
+    let id = manifest.encryption.valid().ok_or_else(|| Error::not_encrypted(what))?.key;
     if !keys.contains(id) {
         return Err(Error::key_missing(what, id));
     }
@@ -25,10 +19,5 @@ pub fn check_manifest(keys: &Keys, what: &str, manifest: &Manifest, bytes: &[u8]
     if path.is_ok_and(|path| is_signed(keys, id, &path, bytes)) {
         return Ok(());
     }
-    Err(Error::damaged(what, NOT_AUTHENTIC))
-}
-
-/// Whether an object has failed its authentication. The released [`Error`] cannot gain a variant for that.
-pub fn is_not_authentic(error: &Error) -> bool {
-    matches!(error, Error::Damaged { problem, .. } if problem == NOT_AUTHENTIC)
+    Err(Error::not_authentic(what))
 }

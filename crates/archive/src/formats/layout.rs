@@ -48,8 +48,8 @@ pub const LATEST: &str = "latest";
 pub const PIN: SignedDuration = SignedDuration::from_hours(24);
 /// The time in the name of the marker that keeps a backup indefinitely, see [`crate::keep`].
 pub(crate) const FOR_GOOD: Timestamp = Timestamp::constant(253_370_764_800, 0);
-/// Times from here to [`FOR_GOOD`], the years 9997 and 9998, name the markers for earlier releases.
-pub(crate) const HELD: Timestamp = Timestamp::constant(253_307_692_800, 0);
+/// Times from here to [`FOR_GOOD`], the years 9997 and 9998, name markers of the kind [`Kind::Held`].
+const HELD: Timestamp = Timestamp::constant(253_307_692_800, 0);
 /// The object that reserves a folder for one writer.
 pub const ATTEMPT: &str = "attempt.json";
 
@@ -259,7 +259,7 @@ pub(crate) enum Kind {
     Proven(Timestamp),
     Disproven(Timestamp),
     Wanted(Timestamp),
-    /// Earlier releases treat this marker as [`Self::Wanted`], see [`crate::keep`].
+    /// A marker that releases up to 0.1.2 have stored. It is named like [`Self::Wanted`], but is not a pin.
     Held,
     Removing(Timestamp),
     /// Written by a later version, or by hand.

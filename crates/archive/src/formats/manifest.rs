@@ -13,7 +13,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::{
+    attachments::Attached,
     layout::{ArchivePath, BackupId},
+    lineage::Lineage,
     log::Place,
 };
 use crate::{
@@ -23,18 +25,21 @@ use crate::{
 
 pub(crate) mod ancestry;
 mod bloom_filter;
-pub(crate) mod extensions;
+mod field;
 pub(crate) mod fingerprints;
 pub(crate) mod follows;
 mod parse;
 
 pub use super::cluster::{Cluster, EtcdId};
+use ancestry::Ancestry;
+pub use field::Field;
+use fingerprints::Fingerprints;
 pub use follows::{Follows, Seen};
 
 /// The format of unencrypted backups.
 pub const FORMAT: u64 = 1;
-/// The format of encrypted backups. It has its own number, because earlier releases would take an unknown encoding for
-/// damage, and restore an older backup.
+/// The format of encrypted backups. It has its own number, because a reader that knows no encryption would take the
+/// encoding for damage, and restore an older backup.
 pub const ENCRYPTED_FORMAT: u64 = 2;
 /// Plain gzip, possibly of several members in a row.
 pub const GZIP: &str = "gzip";
@@ -91,7 +96,32 @@ pub struct Manifest {
     /// The Cluster's spec at the time, without secrets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spec: Option<Value>,
-    /// The fields that were added after this struct was released, and those of later versions.
+    /// What the Cluster began from. Absent unless the sidecar of a Cluster wrote the backup, and in older backups.
+    #[serde(default, skip_serializing_if = "Field::is_absent")]
+    pub ancestry: Field<Ancestry>,
+    /// The small files that are stored with the backup. Absent if none was to be attached.
+    #[serde(default, skip_serializing_if = "Field::is_absent")]
+    pub attachments: Field<Attached>,
+    /// The revision of the users and roles. Absent without authentication, for an import, and in older backups.
+    #[serde(default, skip_serializing_if = "Field::is_absent")]
+    pub auth_revision: Field<u64>,
+    /// The keys. Absent if the backup is not encrypted.
+    #[serde(default, skip_serializing_if = "Field::is_absent")]
+    pub encryption: Field<Encryption>,
+    /// The snapshot file that the backup was made from. Absent if it was taken from a running etcd.
+    #[serde(default, skip_serializing_if = "Field::is_absent")]
+    pub file: Field<ImportedFile>,
+    /// Hashes of some keys. Absent for a Cluster, an import, an etcd that refused the reads, and in older backups.
+    #[serde(default, skip_serializing_if = "Field::is_absent")]
+    pub fingerprints: Field<Fingerprints>,
+    /// What was already stored under the cluster's name. Absent if the writer could not list the store, and in older
+    /// backups.
+    #[serde(default, skip_serializing_if = "Field::is_absent")]
+    pub follows: Field<Follows>,
+    /// The history that the backup belongs to. Absent for an import, and in older backups.
+    #[serde(default, skip_serializing_if = "Field::is_absent")]
+    pub lineage: Field<Lineage>,
+    /// Fields of later versions, and the signature `mac`.
     #[serde(flatten)]
     pub unknown: Map<String, Value>,
 }
@@ -126,7 +156,9 @@ impl Encryption {
 }
 
 /// The snapshot file that a backup was made from. The time of its data is unknown, and its etcd cluster ID is 0.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+///
+/// Default values are not written, because a restored data directory records the digest of its file's manifest.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ImportedFile {
     /// The file's name, without its folder.
@@ -137,10 +169,10 @@ pub struct ImportedFile {
     /// Whether the file ended with the SHA-256 that etcd appends to a snapshot.
     pub has_checksum: bool,
     /// Whether the file has a CORRUPT alarm that may be for the member that it came from.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_corrupt_alarm: bool,
     /// What the import has found damaged or has left out.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
 
@@ -292,6 +324,16 @@ impl Manifest {
     /// The archive according to the manifest.
     pub fn archive(&self) -> Result<ArchivePath> {
         ArchivePath::new(&self.cluster.namespace, &self.cluster.name, &self.cluster.uid)
+    }
+
+    /// Whether the backup is encrypted.
+    pub fn is_encrypted(&self) -> bool {
+        self.encryption.valid().is_some()
+    }
+
+    /// Whether the data is from a snapshot file, and not from a running etcd.
+    pub fn is_from_file(&self) -> bool {
+        self.file.valid().is_some()
     }
 
     /// The manifest's bytes, ending in a line feed.

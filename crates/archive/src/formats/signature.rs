@@ -11,10 +11,6 @@ use crate::{
     error::{Error, Result},
 };
 
-/// The problem of an object that was damaged, forged or moved.
-pub const NOT_AUTHENTIC: &str =
-    "it is not authentic: it was changed, moved, or written without the key";
-
 const END: &[u8] = b"\n}\n";
 const BEFORE_MAC: &[u8] = b"  \"mac\": \"";
 const AFTER_MAC: &[u8] = b"\"\n}\n";

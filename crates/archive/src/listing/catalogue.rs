@@ -334,8 +334,7 @@ pub async fn read_with_bytes(
         let claimed = &manifest.cluster;
         let is_in_copied_folder =
             manifest.id == id && manifest.archive().is_ok_and(|own| own.uid() == archive.uid());
-        if is_in_copied_folder && !authenticated.as_ref().is_err_and(authenticity::is_not_authentic)
-        {
+        if is_in_copied_folder && !authenticated.as_ref().is_err_and(Error::is_not_authentic) {
             return Err(Error::other_name(&what, &claimed.namespace, &claimed.name));
         }
         return Err(Error::damaged(

@@ -9,8 +9,7 @@ use crate::{
     formats::{
         attachments::{Attached, Files, MAX_SIZE},
         layout::{ATTACHMENTS, ArchivePath, BackupId},
-        manifest::{Manifest, extensions::Extensions},
-        signature::NOT_AUTHENTIC,
+        manifest::Manifest,
     },
     stores::{Span, Store},
 };
@@ -18,13 +17,13 @@ use crate::{
 /// Reads, checks and decrypts the attachments of a backup, without reading its data. `None` if the manifest names
 /// none. Fails like [`read_stored`], or for lack of the key.
 pub async fn read(store: &dyn Store, manifest: &Manifest) -> Result<Option<Files>> {
-    let Some(attached) = Extensions::of(manifest).attachments.into_valid() else { return Ok(None) };
+    let Some(attached) = manifest.attachments.valid() else { return Ok(None) };
     let archive = manifest.archive()?;
-    let stored = read_stored(store, &archive, manifest.id, &attached).await?;
+    let stored = read_stored(store, &archive, manifest.id, attached).await?;
     let key = archive.object(manifest.id, ATTACHMENTS)?;
     let tar = store.keys().decrypt(key.as_str(), &stored).map_err(|error| match error {
         OpenError::KeyMissing(id) => Error::key_missing(&key, id),
-        _ => Error::damaged(&key, NOT_AUTHENTIC),
+        _ => Error::not_authentic(&key),
     })?;
     Files::unpack(&tar, attached.missing).map(Some).map_err(|error| Error::damaged(&key, error))
 }

@@ -8,7 +8,7 @@ use std::sync::{Arc, Once};
 use http::Uri;
 use hyper_util::client::proxy::matcher::Matcher;
 
-use crate::error::chain;
+use crate::error::{Error, chain};
 
 const VARIABLES: [&str; 6] =
     ["HTTPS_PROXY", "https_proxy", "HTTP_PROXY", "http_proxy", "ALL_PROXY", "all_proxy"];
@@ -30,8 +30,11 @@ pub(super) struct Proxy {
 
 /// A request through a proxy has failed.
 #[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub(super) struct ProxyError(String);
+#[error("{text}")]
+pub(super) struct ProxyError {
+    text: String,
+    needs_login: bool,
+}
 
 impl Proxies {
     /// `None` if no variable names a proxy.
@@ -70,7 +73,11 @@ fn is_proxy_url(url: &str) -> bool {
 impl Proxy {
     /// The error of a request that got no answer.
     pub(super) fn failure(&self, error: &(dyn StdError + 'static)) -> ProxyError {
-        ProxyError(format!("the request through the proxy {} failed: {}", self.host, chain(error)))
+        let cause = chain(error);
+        // hyper reports a refused tunnel only in these words.
+        let needs_login = cause.contains("proxy authorization required");
+        let text = format!("the request through the proxy {} failed: {cause}", self.host);
+        ProxyError { text, needs_login }
     }
 
     /// The error for an answer that is not the store's. It would otherwise pass for a missing permission or throttling.
@@ -90,14 +97,21 @@ impl Proxy {
             }
             _ => return None,
         };
-        Some(ProxyError(format!("the proxy {} {problem}", self.host)))
+        let text = format!("the proxy {} {problem}", self.host);
+        Some(ProxyError { text, needs_login: status == 407 })
     }
 }
 
 impl ProxyError {
-    /// Whether this error or one of its causes is a `ProxyError`.
-    pub(super) fn is_cause_of(error: &(dyn StdError + 'static)) -> bool {
-        std::iter::successors(Some(error), |&error| error.source()).any(<dyn StdError>::is::<Self>)
+    /// The first `ProxyError` among this error and its causes.
+    pub(super) fn among_causes<'a>(error: &'a (dyn StdError + 'static)) -> Option<&'a Self> {
+        std::iter::successors(Some(error), |&error| error.source())
+            .find_map(<dyn StdError>::downcast_ref)
+    }
+
+    /// The error of the call, which `detail` describes.
+    pub(super) fn to_error(&self, detail: String) -> Error {
+        Error::Proxy { detail, needs_login: self.needs_login }
     }
 }
 

@@ -23,10 +23,7 @@ use crate::{
         layout::{
             ATTACHMENTS, ATTEMPT, ArchivePath, BackupId, DATA, ENCRYPTED_DATA, ESCROWED_KEYS,
         },
-        manifest::{
-            ENCRYPTED_FORMAT, Encryption, Escrowed, Manifest,
-            extensions::{Extensions, Field},
-        },
+        manifest::{ENCRYPTED_FORMAT, Encryption, Escrowed, Field, Manifest},
         signature,
     },
     listing::catalogue,
@@ -114,8 +111,7 @@ impl Attempt {
             let recipients = keys.escrow().iter().map(encryption::Escrow::hash).collect();
             encryption.escrow = Some(Escrowed { recipients, sha256: Digest::of(&bytes) });
         }
-        let encryption = Field::Valid(encryption);
-        Extensions { encryption, ..Extensions::default() }.add_to(manifest);
+        manifest.encryption = Field::new(encryption);
         manifest.format = ENCRYPTED_FORMAT;
         ENCRYPTED_DATA.clone_into(&mut manifest.stored.object);
         manifest.stored.encodings = Encoding { is_encrypted: true }.names();
@@ -139,8 +135,7 @@ impl Attempt {
         if retry(put).await? == Put::AlreadyThere {
             return Err(Error::AlreadyExists(path.to_string()));
         }
-        let attachments = Field::Valid(files.describe(&bytes, &keys));
-        Extensions { attachments, ..Extensions::default() }.add_to(manifest);
+        manifest.attachments = Field::new(files.describe(&bytes, &keys));
         Ok(())
     }
 
@@ -167,7 +162,7 @@ impl Attempt {
         let data = self.archive.object(manifest.id, &manifest.stored.object)?;
         self.check_data(&data, manifest).await?;
         let (key, mut bytes) = (self.archive.manifest(manifest.id)?, manifest.to_bytes()?);
-        if let Some(encryption) = Extensions::of(manifest).encryption.valid() {
+        if let Some(encryption) = manifest.encryption.valid() {
             bytes = signature::sign(&self.store.keys(), encryption.key, &key, &bytes)?;
         }
         // With retries, because a failure of this small call loses the whole backup. A second put of the same bytes

@@ -37,7 +37,8 @@ async fn the_log_does_not_wait_for_other_writers_and_replaces_no_piece() {
             // The server returns no encrypted piece.
             assert_eq!(put.unwrap(), if is_plain { expected } else { Put::AlreadyThere });
         }
-        let written = RunInfo::new(step.run, &archive, EtcdId(7)).write(&store, &archive).await;
+        let written =
+            RunInfo::new(step.run, &archive, EtcdId(7)).write(&store, &archive, None).await;
         assert!(written.is_err(), "other bytes are read back");
         let heads = server.heads();
         let methods: Vec<_> = heads.iter().filter_map(|head| head.split(' ').next()).collect();

@@ -1,15 +1,15 @@
 //! What describes stored data. The first byte selects the parser.
 
-use std::collections::BTreeSet;
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 use archive::layout::ArchivePath;
 use archive::log::{self, RunInfo};
 use archive::manifest::Manifest;
-use archive::retention::{self, Candidate, Fate, Policy};
+use archive::retention::{Fate, Policy};
 use archive::store::{Store, objects::Objects};
 use archive::verification::Verification;
 use archive::{Error, catalogue, compatibility};
+use archive_reader::{Reader, Rules, Scope, StoreSource};
 use bytes::Bytes;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
@@ -53,7 +53,7 @@ async fn run_json(bytes: &[u8]) {
     let key = run.info(&archive).unwrap();
     store.put_if_absent(&key, Bytes::copy_from_slice(bytes), None).await.unwrap();
     let Some(read) = valid(RunInfo::read(&store, &archive, run).await) else { return };
-    read.write(&other, &archive).await.unwrap();
+    read.write(&other, &archive, None).await.unwrap();
     let again = RunInfo::read(&other, &archive, run).await.unwrap();
     assert!(again == read || has_fractions(bytes), "{read:?} became {again:?}");
 }
@@ -68,19 +68,22 @@ async fn listing(text: &str) {
             store.put_if_absent(&key, content.to_owned().into(), None).await.unwrap();
         }
     }
-    let (mut candidates, mut bases) = (Vec::new(), Vec::new());
     for listed in catalogue::list(&store, &archive).await.unwrap() {
         let committed = catalogue::read(&store, &archive, listed.id).await;
         assert!(!matches!(committed, Err(Error::NotFound(_))), "{} is only listed", listed.id);
-        candidates.push(Candidate::of(&listed, &committed));
-        bases.push(log::Base { is_sound: true, ..log::Base::of(&listed, &committed) });
     }
+    let scope = Scope::new(Some(archive.namespace()), Some(archive.cluster()), Some(archive.uid()));
+    let reader = Reader::new(StoreSource::new(Arc::new(store.clone()), "", scope));
+    let inventory = reader.inventory().await.unwrap();
+    let backups = &inventory.catalog.backups;
     let (now, one) = (Timestamp::MAX, Some(1));
     let policy = Policy { keep_hourly: one, keep_weekly: one, ..Policy::default() };
-    let verdicts = retention::judge(&candidates, &policy, &BTreeSet::new(), now);
-    let newest = candidates.iter().map(|candidate| candidate.id).max();
-    assert!(verdicts.iter().all(|it| Some(it.id) != newest || it.fate == Fate::Keep));
+    let verdicts = inventory.decide(&Rules::new(policy, now)).verdicts;
+    let newest = backups.iter().map(|backup| backup.id).max();
+    assert!(verdicts.iter().all(|(_, it)| Some(it.id) != newest || it.fate == Fate::Keep));
 
+    let bases: Vec<_> =
+        backups.iter().map(|backup| log::Base { is_sound: true, ..backup.base(None) }).collect();
     let runs = log::list(&store, &archive).await.unwrap();
     assert!(log::holes(&runs, &bases).holes.iter().all(|hole| hole.first <= hole.last));
     let expired = log::expired(&runs, &bases, now, SignedDuration::from_hours(24));

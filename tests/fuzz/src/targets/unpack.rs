@@ -12,7 +12,7 @@ pub(super) fn run(input: &[u8]) {
     std::fs::write(&path, input).unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
     runtime.block_on(async {
-        let Ok(file) = FileSource::open_with(&path, FileOptions::new(None, true)).await else {
+        let Ok(file) = FileSource::open(&path, FileOptions::new(None, true)).await else {
             return;
         };
         let mut blocks = file.database().await.unwrap();

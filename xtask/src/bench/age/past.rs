@@ -13,7 +13,7 @@ use archive::{
     key::Key,
     layout::{ATTEMPT, ArchivePath, BackupId},
     log::{self, Change, Entry, Mark, Place, Position, RunId, RunInfo, Writer},
-    manifest::{Manifest, Reason},
+    manifest::{Field, Manifest, Reason},
     verification::{Depth, Verification},
 };
 use jiff::{SignedDuration, Timestamp};
@@ -134,11 +134,11 @@ impl<'a> Past<'a> {
         if revision < self.template.manifest.revision {
             manifest.compact_revision = revision;
         }
-        manifest.unknown.remove("follows");
-        if let Some(Value::Object(lineage)) = manifest.unknown.get_mut("lineage") {
+        manifest.follows = Field::default();
+        if let Some(mut lineage) = manifest.lineage.valid().cloned() {
             let first = self.first()?;
-            let began = BackupId::new(first.revision, first.time);
-            lineage.insert("began".to_owned(), began.to_string().into());
+            lineage.began = BackupId::new(first.revision, first.time);
+            manifest.lineage = Field::new(lineage);
         }
         Ok(manifest)
     }
@@ -170,7 +170,7 @@ impl<'a> Past<'a> {
         let etcd = self.template.manifest.cluster.etcd_cluster_id;
         let mut info = RunInfo::new(run, &self.archive, etcd);
         (info.after, info.continues) = (Some(moment.revision), continues);
-        info.set_clock_checked();
+        info.is_clock_checked = true;
         self.write(&run.info(&self.archive)?, &serde_json::to_vec_pretty(&info)?, moment.time)?;
         Ok(run)
     }

@@ -99,7 +99,7 @@ pub(super) async fn write(
     let (store, archive) = (store.open(Timeouts::default()).await?, backup.archive()?);
     let (mut time, etcd) = (backup.id.start(), backup.cluster.etcd_cluster_id);
     let (run, mut revision) = (RunId::new(time, 1), backup.revision);
-    RunInfo::new(run, &archive, etcd).write(&*store, &archive).await?;
+    RunInfo::new(run, &archive, etcd).write(&*store, &archive, None).await?;
     let mut writer = Writer::new(run, etcd.0, Position::begin(run, revision), time);
     for mark in 1..=MARKS {
         let last = backup.revision + u64::from(revisions) * u64::from(mark) / u64::from(MARKS);

@@ -33,8 +33,8 @@ async fn after_a_restore_a_backup_of_the_earlier_history_does_not_count() {
     back_up(&*store, 10, 30).await;
     let run = RunId::new(now(), 1);
     let mut info = RunInfo { after: Some(20), ..RunInfo::new(run, &archive(), EtcdId(7)) };
-    info.set_other_history();
-    info.write(&*store, &archive()).await.unwrap();
+    info.is_other_history = true;
+    info.write(&*store, &archive(), None).await.unwrap();
     let (maintenance, mut orders) = maintenance(&store, SignedDuration::from_hours(1));
     assert_eq!(both(&maintenance).await.0, None);
     assert!(orders.try_recv().is_ok());
@@ -75,7 +75,7 @@ async fn a_restart_ends_the_promise_until_a_backup_leads_to_the_new_run() {
     assert_eq!(both(&maintenance).await.0, None, "the store does not have the new run yet");
 
     let info = RunInfo { after: Some(50), ..RunInfo::new(run, &archive(), EtcdId(7)) };
-    info.write(&*store, &archive()).await.unwrap();
+    info.write(&*store, &archive(), None).await.unwrap();
     assert_eq!(both(&maintenance).await.0, None);
     back_up(&*store, 50, -2).await;
     assert!(both(&maintenance).await.0 > Some(run.start()));

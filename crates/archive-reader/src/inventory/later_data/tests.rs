@@ -39,7 +39,7 @@ fn backup(uid: &str, revision: u64, second: i64, seen: Option<&[&Backup]>) -> Ba
         for one in seen {
             follows.add_backup(&one.archive, one.id);
         }
-        manifest.set_follows(&follows);
+        manifest.follows = Some(follows).into();
     }
     Backup::new("", &path(uid), &Committed { manifest, digest: Digest::of(b"") })
 }

@@ -29,7 +29,7 @@ async fn back_up(store: &Arc<dyn Store>, uid: &str, revision: u64, minute: u32) 
     manifest.started = start;
     manifest.stored.size = 5;
     let before = reader(store).source().names().await.unwrap().unwrap();
-    manifest.set_follows(&Follows::of(&before));
+    manifest.follows = Some(Follows::of(&before)).into();
     let attempt = Attempt::begin(store.clone(), manifest.archive().unwrap(), start).await.unwrap();
     let mut upload = attempt.upload(None).await.unwrap();
     upload.write("plums".into()).await.unwrap();

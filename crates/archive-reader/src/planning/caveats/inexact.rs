@@ -166,7 +166,7 @@ pub(crate) fn last_seen(timeline: &Timeline, choice: &Choice<'_>, wanted: Timest
 }
 
 /// Returns why the state at `wanted` is uncertain, if the chosen revision is that of the log's mark, and the writer's
-/// clock went back around that mark. `Log::clock_error` says by how much.
+/// clock went back around that mark. `Log::clock_jump` says by how much.
 pub(crate) fn clock_went_back(
     timeline: &Timeline,
     choice: &Choice<'_>,
@@ -177,7 +177,7 @@ pub(crate) fn clock_went_back(
     Some(format!(
         "the clock of the change log went back by about {} s, so the state at {} is uncertain; find the revision with \
          `history`",
-        log.clock_error()?.as_secs(),
+        log.clock_jump?.as_secs(),
         seconds(wanted)
     ))
 }
@@ -237,7 +237,7 @@ pub(crate) fn reused_revision(timeline: &Timeline, choice: &Choice<'_>) -> Optio
     let mut since_restore = later
         .filter_map(|run| Some((run, run.info.as_ref()?)))
         .filter(|(_, info)| Some(info.cluster.etcd_cluster_id) == chosen.etcd_cluster)
-        .skip_while(|(_, info)| !info.is_other_history())
+        .skip_while(|(_, info)| !info.is_other_history)
         .peekable();
     let (first_run, _) = since_restore.peek()?;
     let restored = first_run.id.start();

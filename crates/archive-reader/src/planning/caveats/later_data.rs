@@ -28,13 +28,13 @@ impl Reader {
             let is_own_log = later.is_log_of(&plan.archive);
             if is_own_log && are_higher_revisions_declined(plan, overview) {
                 let text = format!("{later}, but they are from another etcd");
-                plan.extend([Warning { text, ..later.into() }]);
+                plan.warnings.push(Warning { text, ..later.into() });
             } else if is_own_log {
                 let why = missing_after(plan.revision, &later.to_string());
                 plan.inexact.get_or_insert(why);
             } else if !(names_backup && matches!(later.kind, LaterKind::Concurrent(_))) {
                 let warning: Warning = later.into();
-                plan.extend([warning]);
+                plan.warnings.push(warning);
             }
         }
     }
@@ -66,7 +66,7 @@ impl Reader {
             // The namespace and the name in a sidecar's paths are placeholders, so show only the UID.
             let uid = format!("UID {}", later.archive.uid());
             let text = later.to_string().replace(&later.archive.to_string(), &uid);
-            plan.extend([Warning { text, ..later.into() }]);
+            plan.warnings.push(Warning { text, ..later.into() });
         }
     }
 }

@@ -76,7 +76,7 @@ impl Reader {
     pub(crate) async fn warn_if_unrelated_to_earlier_etcd(&self, plan: &mut RestorePlan) {
         let user_has_chosen =
             plan.target.backup.is_some() || matches!(plan.target.moment, Some(Moment::Revision(_)));
-        let Some(lineage) = plan.extensions.lineage.valid().cloned() else { return };
+        let Some(lineage) = plan.manifest.lineage.valid().cloned() else { return };
         if user_has_chosen || lineage.is_settled() {
             return;
         }
@@ -113,7 +113,7 @@ impl Reader {
 fn warn_of_unsettled(plan: &mut RestorePlan, inventory: &Inventory) {
     // Use the newest backup of the planned etcd (`backups_of` lists newest first). Its manifest repeats the verdicts,
     // whose own objects a copy of the store may lack.
-    let began = plan.extensions.lineage.valid().map(|lineage| lineage.began);
+    let began = plan.manifest.lineage.valid().map(|lineage| lineage.began);
     let archive = plan.archive.clone();
     let mut backups = inventory.backups_of(&archive);
     let Some(newest) =

@@ -29,5 +29,6 @@ pub(crate) fn note_damaged(plan: &mut RestorePlan, catalog: &Catalog, chosen: &A
 pub(crate) fn note_unread(plan: &mut RestorePlan, catalog: &Catalog, chosen: &Arc<Backup>) {
     let newer = catalog.backups.iter().take_while(|backup| !Arc::ptr_eq(backup, chosen));
     let unread = newer.filter(|backup| backup.state() == State::Unread).last();
-    plan.extend(unread.map(|backup| Warning::new(Code::SkippedBackup, passed_over(backup))));
+    plan.warnings
+        .extend(unread.map(|backup| Warning::new(Code::SkippedBackup, passed_over(backup))));
 }

@@ -13,7 +13,7 @@ use crate::sources::ArchiveSource;
 /// If the plan's data comes from a snapshot file, clears the plan's time, and adds the file's problems that the
 /// manifest and `source` report, as warnings or as reasons for being inexact. A request for a time is always inexact.
 pub(crate) fn note(plan: &mut RestorePlan, source: &dyn ArchiveSource) {
-    let Some(file) = plan.extensions.file.valid() else { return };
+    let Some(file) = plan.manifest.file.valid() else { return };
     // The backup is dated by the import or by the file's modification, and the data may be much older.
     plan.time = None;
     for text in file.caveat().into_iter().chain(source.warnings()) {

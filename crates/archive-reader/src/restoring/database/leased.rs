@@ -64,7 +64,7 @@ impl Reader {
         file: &DatabaseFile,
         uncut: Option<File>,
     ) -> Result<Option<String>> {
-        if plan.target.is_latest() && plan.inexact.is_none() && plan.later.is_empty() {
+        if plan.target.is_latest() && plan.inexact.is_none() && plan.later().next().is_none() {
             return Ok(None);
         }
         if !read_watched(open(&file.path)?, to, |database| Ok(database.has_leases()?)).await? {
@@ -145,7 +145,7 @@ impl Reader {
     async fn has_later_data_elsewhere(&self, plan: &RestorePlan) -> archive::Result<bool> {
         let found = later(&Held::of_plan(plan), &[self.overview().await?]);
         // For a sidecar, only the plan knows of other UIDs.
-        Ok(found.iter().chain(&plan.later).any(|data| match data.kind {
+        Ok(found.iter().chain(plan.later()).any(|data| match data.kind {
             // That cluster has its own locks.
             LaterKind::Concurrent(_) => false,
             LaterKind::LowerRevisions(_) => true,

@@ -35,7 +35,7 @@ impl Timeline {
     pub fn by_history(&self) -> Vec<Self> {
         let to_timeline = |(id, history): (HistoryId<'_>, History<'_>)| Self {
             snapshots: history.snapshots.into_iter().cloned().collect(),
-            logs: vec![Log { uid: id.uid.to_owned(), runs: history.runs, mark: None }],
+            logs: vec![Log::new(id.uid.to_owned(), history.runs)],
         };
         self.histories().into_iter().map(to_timeline).collect()
     }
@@ -84,9 +84,8 @@ impl Timeline {
         };
         let runs = self.logs.iter().filter(|log| log.uid == uid).flat_map(|log| &log.runs);
         let infos = runs.filter_map(|run| run.info.as_ref());
-        let restores = infos.filter(|info| {
-            info.is_other_history() && Some(info.cluster.etcd_cluster_id) == cluster
-        });
+        let restores = infos
+            .filter(|info| info.is_other_history && Some(info.cluster.etcd_cluster_id) == cluster);
         let first_run = restores.map(|info| info.run).filter(has_started).max();
         HistoryId { uid, etcd_cluster: cluster, first_run }
     }

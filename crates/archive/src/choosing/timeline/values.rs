@@ -52,15 +52,14 @@ pub struct Log {
     pub runs: Vec<Run>,
     /// The last mark that was answered by the requested time, and the ID of its etcd cluster.
     pub mark: Option<(EtcdId, Mark)>,
+    /// How far the writer's clock went back, if that makes the time of [`Self::mark`] uncertain.
+    pub clock_jump: Option<SignedDuration>,
 }
 
 impl Log {
-    /// Returns how far the writer's clock went back, if that makes the time of [`Self::mark`] uncertain. [`Self::read`]
-    /// reports such a jump by dating `asked` that much after `answered`. `None` without a mark, or for a jump within
-    /// the tolerance.
-    pub fn clock_error(&self) -> Option<SignedDuration> {
-        let (_, mark) = self.mark?;
-        Some(mark.asked.duration_since(mark.answered)).filter(|jump| *jump > log::CLOCK_TOLERANCE)
+    /// A log in which no time was searched.
+    pub fn new(uid: String, runs: Vec<Run>) -> Self {
+        Self { uid, runs, mark: None, clock_jump: None }
     }
 
     /// Finds the run that wrote `mark`, from the names of the pieces. A name has the piece's revisions and the second

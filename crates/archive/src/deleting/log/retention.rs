@@ -57,7 +57,7 @@ pub fn expired(runs: &[Run], bases: &[Base], now: Timestamp, keep: SignedDuratio
         let over: Vec<_> = over.filter(|step| !staying.contains(&Some(*step))).collect();
         let is_last = runs.last().is_some_and(|last| last.id == run.id);
         // The run that begins another history is all that separates it from the earlier runs that stay.
-        let separates_histories = run.info.as_ref().is_some_and(RunInfo::is_other_history)
+        let separates_histories = run.info.as_ref().is_some_and(|info| info.is_other_history)
             && expired.runs.len() < earlier_runs;
         let is_needed = is_last || separates_histories;
         if over.len() == run.pieces.len() && run.id.start() < border && !is_needed {

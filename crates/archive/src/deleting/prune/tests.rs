@@ -116,7 +116,6 @@ async fn a_backup_that_a_reader_has_opened_since_the_list_is_kept() {
 
 /// The time of a file can be changed, so this test uses the store's real clock. The local one is years ahead.
 #[tokio::test]
-#[expect(deprecated, reason = "the released function keeps working")]
 async fn a_recent_read_is_judged_by_the_clock_of_the_store_and_not_by_that_of_the_sidecar() {
     let folder = tempfile::tempdir().unwrap();
     let timeouts = crate::store::Timeouts::default();
@@ -135,8 +134,9 @@ async fn a_recent_read_is_judged_by_the_clock_of_the_store_and_not_by_that_of_th
 
     // According to their names both notes are old at one of the times and new at the other.
     for now in [ahead, asked] {
-        let pinned = crate::prune::pinned(&store, &listed(&store).await, now).await;
-        assert_eq!(pinned, Ok([read].into()), "{now}");
+        let all = listed(&store).await;
+        let store_time = super::now(&store, &all[0], now).await.unwrap();
+        assert_eq!(crate::retention::pinned(&all, store_time), [read].into(), "{now}");
     }
     assert_eq!(objects(&store).await, before, "the note for the time is gone");
 }

@@ -3,11 +3,17 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::{
-    Error,
-    catalogue::Committed,
-    compat::retention::{judge, judge_together},
-};
+
+/// Judges the backups of one archive, which may be in any order.
+fn judge_alone(
+    backups: &[Candidate],
+    policy: &Policy,
+    pinned: &BTreeSet<BackupId>,
+    now: Timestamp,
+) -> Vec<Verdict> {
+    let backups: Vec<_> = backups.iter().map(|one| ((), *one)).collect();
+    judge(&backups, Some(()), policy, pinned, now).into_iter().map(|((), one)| one).collect()
+}
 
 fn one(start: &str) -> Candidate {
     let start: Timestamp = start.parse().unwrap();
@@ -22,7 +28,7 @@ fn now() -> Timestamp {
 
 /// The start times of the backups that are kept.
 fn kept(backups: &[Candidate], policy: &Policy) -> Vec<String> {
-    let verdicts = judge(backups, policy, &BTreeSet::new(), now());
+    let verdicts = judge_alone(backups, policy, &BTreeSet::new(), now());
     assert_eq!(verdicts.len(), backups.len());
     let kept = verdicts.iter().filter(|verdict| verdict.fate == Fate::Keep);
     kept.map(|verdict| verdict.id.start().to_string()).collect()
@@ -121,52 +127,19 @@ fn those_of_a_clock_that_was_ahead_push_nothing_out() {
     assert_eq!(kept(&all, &policy), expected);
 }
 
-#[test]
-fn one_without_its_data_takes_no_good_ones_place() {
-    use crate::{digest::Digest, fixture, layout::ArchivePath};
-
-    let listed = |revision, time: &str, stored_size| Listed {
-        archive: ArchivePath::new("prod", "orders", "0e1f-77").unwrap(),
-        id: BackupId::new(revision, fixture::at(time)),
-        committed: fixture::at(time),
-        stored_size,
-        verified: None,
-        damaged: None,
-        wanted: None,
-        is_kept: false,
-        others: Vec::new(),
-        shares_its_folder: false,
-        is_disproven: false,
-    };
-    let manifest = fixture::manifest(7, "2026-11-22T12:00:00Z");
-    let whole = manifest.stored.size;
-    let committed = Ok(Committed { manifest, digest: Digest::of(b"") });
-    let unreadable = Err(Error::damaged("plum", "it is no JSON"));
-    let policy = Policy { max_backups: Some(1), ..Policy::default() };
-    for (stored_size, read) in
-        [(None, &committed), (Some(whole - 1), &committed), (Some(whole), &unreadable)]
-    {
-        let good = Candidate::of(&listed(5, "10:00:00", Some(whole)), &committed);
-        let bad = Candidate::of(&listed(7, "12:00:00", stored_size), read);
-        assert!(bad.is_damaged && !good.is_damaged);
-        let stay = kept(&[good, bad], &policy);
-        assert_eq!(stay.len(), 2, "{stored_size:?}");
-    }
-}
-
-/// Five backups before a restore and three after it, in two archives.
+/// Five backups before a restore and three after it, in two archives, newest first.
 fn restored() -> Vec<(&'static str, Candidate)> {
     let of = |archive, hours: std::ops::Range<u8>| {
         hours.map(move |hour| (archive, one(&format!("2026-11-24T{hour:02}:00:00Z"))))
     };
-    of("before", 1..6).chain(of("after", 6..9)).collect()
+    of("before", 1..6).chain(of("after", 6..9)).rev().collect()
 }
 
 #[test]
 fn after_a_restore_the_rules_count_over_both_archives() {
     let kept = |number| {
         let policy = Policy { keep_last: Some(number), ..Policy::default() };
-        let verdicts = judge_together(restored(), &policy, &BTreeSet::new(), now());
+        let verdicts = judge(&restored(), Some("after"), &policy, &BTreeSet::new(), now());
         assert_eq!(verdicts.len(), 8);
         let kept = verdicts.into_iter().filter(|(_, one)| one.fate == Fate::Keep);
         kept.map(|(archive, one)| (archive, one.id.start().strftime("%H").to_string(), one.why))
@@ -182,14 +155,14 @@ fn after_a_restore_the_rules_count_over_both_archives() {
 #[test]
 fn the_newest_good_one_of_each_archive_stays_though_both_have_one_of_the_same_name() {
     let mut backups = restored();
-    let same = backups[4].1;
-    backups.push(("after", same));
+    let same = backups[3].1;
+    backups.insert(3, ("after", same));
     for (_, damaged) in backups.iter_mut().filter(|(of, one)| *of == "before" && one.id == same.id)
     {
         damaged.is_damaged = true;
     }
     let policy = Policy { keep_last: Some(1), ..Policy::default() };
-    let verdicts = judge_together(backups, &policy, &BTreeSet::new(), now());
+    let verdicts = judge(&backups, Some("after"), &policy, &BTreeSet::new(), now());
     let stays = |archive, hour: &str| {
         let is_it = |(of, one): &&(&str, Verdict)| {
             *of == archive && one.id.start().strftime("%H").to_string() == hour
@@ -207,7 +180,7 @@ fn what_is_pinned_stays_and_what_is_locked_goes_later() {
     oldest.locked_until = Some("2026-11-25T00:00:00Z".parse().unwrap());
     let policy = Policy { max_backups: Some(1), ..Policy::default() };
     let pinned = BTreeSet::from([middle.id]);
-    let verdicts = judge(&[oldest, middle, newest], &policy, &pinned, now());
+    let verdicts = judge_alone(&[oldest, middle, newest], &policy, &pinned, now());
     let said: Vec<_> = verdicts.iter().map(|one| (one.fate, one.why.as_str())).collect();
     assert_eq!(
         said,
@@ -217,8 +190,12 @@ fn what_is_pinned_stays_and_what_is_locked_goes_later() {
             (Fate::Later, "locked by the store until 2026-11-25T00:00:00Z"),
         ]
     );
-    let after =
-        judge(&[oldest, middle, newest], &policy, &pinned, "2026-11-25T00:00:00Z".parse().unwrap());
+    let after = judge_alone(
+        &[oldest, middle, newest],
+        &policy,
+        &pinned,
+        "2026-11-25T00:00:00Z".parse().unwrap(),
+    );
     assert_eq!((after[2].fate, after[2].why.as_str()), (Fate::Delete, "no rule keeps it"));
 }
 
@@ -258,7 +235,7 @@ fn policies() -> impl Strategy<Value = Policy> {
 }
 
 fn stay(backups: &[Candidate], policy: &Policy) -> BTreeSet<BackupId> {
-    let verdicts = judge(backups, policy, &BTreeSet::new(), now());
+    let verdicts = judge_alone(backups, policy, &BTreeSet::new(), now());
     verdicts.into_iter().filter(|one| one.fate == Fate::Keep).map(|one| one.id).collect()
 }
 
@@ -300,7 +277,7 @@ proptest! {
 
     #[test]
     fn nothing_has_two_verdicts_and_none_is_without_a_reason(backups in candidates(), policy in policies()) {
-        let verdicts = judge(&backups, &policy, &BTreeSet::new(), now());
+        let verdicts = judge_alone(&backups, &policy, &BTreeSet::new(), now());
         prop_assert_eq!(verdicts.iter().map(|one| one.id).collect::<BTreeSet<_>>().len(), backups.len());
         prop_assert!(verdicts.iter().all(|one| !one.why.is_empty()));
     }

@@ -8,11 +8,7 @@ use tokio::task::spawn_blocking;
 use crate::{
     base::key::Key,
     error::{Error, Result},
-    formats::{
-        log,
-        manifest::ENCRYPTED_FORMAT,
-        signature::{self, NOT_AUTHENTIC},
-    },
+    formats::{log, manifest::ENCRYPTED_FORMAT, signature},
 };
 
 const FORMAT: &str = "format";
@@ -26,7 +22,7 @@ pub(super) fn sign_info(keys: &Keys, id: KeyId, path: &Key, plain: &[u8]) -> Res
 /// Without the key `id` the file is not checked. The run can then be listed, but none of its pieces can be read.
 pub(super) fn open_info(keys: &Keys, id: KeyId, path: &Key, stored: &[u8]) -> Result<Bytes> {
     if keys.contains(id) && !signature::is_signed(keys, id, path, stored) {
-        return Err(Error::damaged(path, NOT_AUTHENTIC));
+        return Err(Error::not_authentic(path));
     }
     let mut fields = fields(path, stored)?;
     fields.remove("mac");

@@ -5,7 +5,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use futures::{StreamExt, stream, stream::BoxStream};
 
-use crate::{base::key::Key, error::Result, formats::layout::ArchivePath, stores::Entry};
+use crate::{
+    base::key::Key,
+    error::{Denial, Error, Result},
+    formats::layout::ArchivePath,
+    stores::Entry,
+};
 
 type Entries = BoxStream<'static, Result<Entry>>;
 
@@ -52,17 +57,18 @@ struct Listing {
 impl Listing {
     async fn next(&mut self) -> Option<Result<Entry>> {
         while let Some(entry) = self.entries.next().await {
-            let Err(error) = &entry else { return Some(entry) };
-            let denied = error.denied_folder().and_then(|folder| folder.parse().ok());
-            let Some(denied) = denied.filter(|folder| self.may_skip(folder)) else {
+            let Err(error @ Error::Denied { cause: Denial::Folder(denied), .. }) = &entry else {
                 return Some(entry);
             };
+            if !self.may_skip(denied) {
+                return Some(entry);
+            }
             if self.skipped.lock().insert(denied.clone()) {
                 (self.skipped.warn)(&format!(
                     "a folder is skipped, and may hold later data: {error}"
                 ));
             }
-            self.met.insert(denied);
+            self.met.insert(denied.clone());
         }
         // Only a complete listing shows that a folder has become readable, or is gone.
         let is_listed = |key: &Key| *key == self.folder || key.below(&self.folder).is_some();

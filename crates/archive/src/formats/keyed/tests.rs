@@ -14,7 +14,7 @@ async fn an_expired_run_is_forgotten_and_the_others_keep_their_key() {
     let store = Keyed::new(Arc::new(Objects::memory()), keys.clone());
     let [old, new] = ["10:00:00", "11:00:00"].map(|time| RunId::new(at(time), 1));
     for run in [old, new] {
-        RunInfo::new(run, &archive(), EtcdId(7)).write(&store, &archive()).await.unwrap();
+        RunInfo::new(run, &archive(), EtcdId(7)).write(&store, &archive(), None).await.unwrap();
     }
     log::list(&store, &archive()).await.unwrap();
     assert_eq!(store.runs().len(), 2);

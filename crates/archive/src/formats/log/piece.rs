@@ -14,7 +14,7 @@ use super::{
     source::{Source, Threads},
     wire::{self, Problem, Value},
 };
-use crate::{base::digest::Digest, formats::signature::NOT_AUTHENTIC};
+use crate::{base::digest::Digest, error::NOT_AUTHENTIC};
 
 /// The maximum size of an entry. etcd limits a row to 1.5 MiB by default, and the client rejects responses over 32 MiB.
 const LARGEST_ENTRY: u64 = 34 << 20;
@@ -194,7 +194,9 @@ impl Fault {
     fn of(self, piece: &str) -> Error {
         match self {
             Self::Problem(problem) => damaged(piece, problem),
-            Self::Store(crate::error::Error::Damaged { problem, .. }) => damaged(piece, &problem),
+            Self::Store(crate::error::Error::Damaged { problem, .. }) => {
+                damaged(piece, &problem.to_string())
+            }
             Self::Store(error) => error.into(),
         }
     }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use jiff::Timestamp;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Map, Value};
 
 use super::{chain::Position, constants::FORMAT, name::RunId};
@@ -19,10 +19,8 @@ use crate::{
 /// A `run.json` normally has a few hundred bytes.
 const MAX_SIZE: u64 = 1 << 20;
 
-/// The field of a run that starts another history. It lives in [`RunInfo::unknown`], so that the struct keeps its fields.
+/// The name of [`RunInfo::is_other_history`] in JSON.
 pub(crate) const OTHER_HISTORY: &str = "otherHistory";
-/// The field of a run whose writer records the jumps of its clock.
-const CLOCK_CHECKED: &str = "clockChecked";
 
 /// A place in a change log. The chain covers all changes of the run up to the revision. A backup's manifest stores a
 /// place in the field `log`.
@@ -72,9 +70,23 @@ pub struct RunInfo {
     /// The end of the earlier run that this run continues without a gap.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub continues: Option<Place>,
+    /// Whether the writer starts a new piece when its clock goes back, so that the names of the pieces show it.
+    #[serde(rename = "clockChecked", default, deserialize_with = "is_true")]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_clock_checked: bool,
+    /// Whether etcd was restored before this run and kept its cluster ID, so that the revision numbers of earlier runs
+    /// and backups may mean other changes.
+    #[serde(rename = "otherHistory", default, deserialize_with = "is_true")]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_other_history: bool,
     /// Fields of later versions.
     #[serde(flatten)]
     pub unknown: Map<String, Value>,
+}
+
+/// Any other value counts as false, so that it does not make the run unreadable.
+fn is_true<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
+    Ok(Value::deserialize(deserializer)? == true)
 }
 
 impl RunInfo {
@@ -96,38 +108,15 @@ impl RunInfo {
             writer,
             after: None,
             continues: None,
+            is_clock_checked: false,
+            is_other_history: false,
             unknown,
         }
     }
 
-    /// Records that etcd was restored before this run and kept its cluster ID, so that the revision numbers of earlier
-    /// runs and backups may mean other changes.
-    pub fn set_other_history(&mut self) {
-        self.unknown.insert(OTHER_HISTORY.to_owned(), Value::Bool(true));
-    }
-
-    /// See [`Self::set_other_history`].
-    pub fn is_other_history(&self) -> bool {
-        self.unknown.get(OTHER_HISTORY) == Some(&Value::Bool(true))
-    }
-
-    /// Records that the writer starts a new piece when its clock goes back, so that the names of the pieces show it.
-    pub fn set_clock_checked(&mut self) {
-        self.unknown.insert(CLOCK_CHECKED.to_owned(), Value::Bool(true));
-    }
-
-    /// See [`Self::set_clock_checked`].
-    pub fn is_clock_checked(&self) -> bool {
-        self.unknown.get(CLOCK_CHECKED) == Some(&Value::Bool(true))
-    }
-
-    /// Writes `run.json`. Fails if another writer has created this run.
-    pub async fn write(&self, store: &dyn Store, archive: &ArchivePath) -> Result<()> {
-        self.write_locked(store, archive, None).await
-    }
-
-    /// Like [`Self::write`]. The store refuses to delete the object before `lock_until`.
-    pub async fn write_locked(
+    /// Writes `run.json`, which the store refuses to delete before `lock_until`. Fails if another writer has created
+    /// this run.
+    pub async fn write(
         &self,
         store: &dyn Store,
         archive: &ArchivePath,

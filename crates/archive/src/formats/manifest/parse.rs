@@ -2,10 +2,7 @@
 
 use serde_json::Value;
 
-use super::{
-    ENCRYPTED_FORMAT, Manifest, check_format,
-    extensions::{ENCRYPTION, Extensions},
-};
+use super::{ENCRYPTED_FORMAT, Manifest, check_format};
 use crate::error::{Error, Result};
 
 impl Manifest {
@@ -15,20 +12,43 @@ impl Manifest {
             Error::damaged(what, format!("its manifest is not valid JSON: {error}"))
         })?;
         let is_encrypted = value.get("format") == Some(&ENCRYPTED_FORMAT.into())
-            && value.get(ENCRYPTION).is_some();
+            && value.get("encryption").is_some();
         if !is_encrypted {
             check_format(what, &value)?;
         }
-        let manifest: Self = serde_json::from_value(value).map_err(|error| {
+        let mut manifest: Self = serde_json::from_value(value).map_err(|error| {
             Error::damaged(what, format!("its manifest is incomplete: {error}"))
         })?;
-        let extensions = Extensions::of(&manifest);
-        if is_encrypted && !extensions.is_encrypted() {
+        if !is_encrypted {
+            manifest.encryption.reject(&format!("format {} is not encrypted", manifest.format));
+        } else if !manifest.is_encrypted() {
             return Err(Error::damaged(what, "its manifest does not name its key"));
         }
-        for warning in extensions.warnings(what) {
+        for warning in manifest.warnings(what) {
             tracing::warn!(target: "archive::manifest", "{warning}");
         }
         Ok(manifest)
+    }
+
+    /// A warning for each invalid field. `what` is the backup's name.
+    pub fn warnings(&self, what: &str) -> Vec<String> {
+        let problems = [
+            ("ancestry", self.ancestry.problem()),
+            ("attachments", self.attachments.problem()),
+            ("authRevision", self.auth_revision.problem()),
+            ("encryption", self.encryption.problem()),
+            ("file", self.file.problem()),
+            ("fingerprints", self.fingerprints.problem()),
+            ("follows", self.follows.problem()),
+            ("lineage", self.lineage.problem()),
+        ];
+        let warning = |(name, problem): (&str, Option<&str>)| {
+            Some(format!(
+                "ignoring the invalid field {name} in the manifest of {what}: {}; if a newer version wrote the backup, \
+                 use that version",
+                problem?
+            ))
+        };
+        problems.into_iter().filter_map(warning).collect()
     }
 }

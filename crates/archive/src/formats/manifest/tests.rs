@@ -4,7 +4,6 @@ use std::path::Path;
 
 use serde_json::json;
 
-use super::extensions::{Extensions, Field};
 use super::*;
 use crate::fixture;
 
@@ -71,8 +70,8 @@ fn a_reason_of_a_later_version_is_read() {
     assert_eq!(read.reason, Reason::Other);
 }
 
-/// Together they have every field of [`Extensions`] but `file`.
-const RELEASED: [&str; 4] = [
+/// Together they have every [`Field`] but `file`.
+const STORED: [&str; 4] = [
     "archive/v1/shop/kv/0e1f-77/snapshots/20261226T182128Z/manifest-0000000000000004.json",
     "escrowed/v1/shop/kv/0e1f-77/snapshots/20261230T043845Z/manifest-0000000000000001.json",
     "af83306d/v1/shop/kv/restored/snapshots/20261231T015910Z/manifest-000000003b9aca02.json",
@@ -80,16 +79,21 @@ const RELEASED: [&str; 4] = [
 ];
 
 #[test]
-fn extensions_are_written_with_the_bytes_that_releases_stored() {
+fn optional_fields_are_written_with_the_bytes_that_are_stored() {
     let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../backup-sidecar/tests/golden");
-    for path in RELEASED {
+    for path in STORED {
         let stored = std::fs::read(golden.join(path)).unwrap();
         let mut manifest = Manifest::from_bytes(path, &stored).unwrap();
-        let extensions = Extensions::of(&manifest);
-        assert_eq!(extensions.warnings(path), Vec::<String>::new());
+        assert_eq!(manifest.warnings(path), Vec::<String>::new());
+        assert!(manifest.unknown.keys().all(|name| name == "mac"), "{path}");
 
-        manifest.unknown.retain(|name, _| name == "mac");
-        extensions.add_to(&mut manifest);
+        manifest.ancestry = manifest.ancestry.into_valid().into();
+        manifest.attachments = manifest.attachments.into_valid().into();
+        manifest.auth_revision = manifest.auth_revision.into_valid().into();
+        manifest.encryption = manifest.encryption.into_valid().into();
+        manifest.fingerprints = manifest.fingerprints.into_valid().into();
+        manifest.follows = manifest.follows.into_valid().into();
+        manifest.lineage = manifest.lineage.into_valid().into();
         assert_eq!(manifest.to_bytes().unwrap(), Bytes::from(stored), "{path}");
     }
 }
@@ -110,41 +114,49 @@ fn an_imported_file_is_written_without_its_default_values() {
             r#"{"entry":"db","hasChecksum":true,"hasCorruptAlarm":true,"name":"a","warnings":["w"]}"#,
         ),
     ] {
-        let manifest = manifest().with_file(&file);
-        assert_eq!(serde_json::to_string(&manifest.unknown["file"]).unwrap(), stored);
-        assert_eq!(manifest.file(), Some(file));
+        assert_eq!(serde_json::to_string(&Field::new(file.clone())).unwrap(), stored);
+        assert_eq!(serde_json::from_str::<Field<_>>(stored).unwrap().valid(), Some(&file));
     }
+}
+
+/// Reads a manifest with these values, and checks that it is written back with them.
+fn read_with(fields: &[(&str, Value)]) -> Result<Manifest> {
+    let mut stored = json!(manifest());
+    for (name, value) in fields {
+        stored[name] = value.clone();
+    }
+    let read = Manifest::from_bytes("backup 7", stored.to_string().as_bytes())?;
+    assert_eq!(serde_json::from_slice::<Value>(&read.to_bytes()?).unwrap(), stored);
+    Ok(read)
 }
 
 #[test]
 fn an_invalid_field_gets_a_warning_and_is_written_back_unchanged() {
-    for name in ["attachments", "authRevision", "encryption", "file", "follows", "lineage"] {
-        let mut written = manifest();
-        written.unknown.insert(name.to_owned(), json!("plum"));
-        let stored = written.to_bytes().unwrap();
-
-        let mut read = Manifest::from_bytes("backup 7", &stored).unwrap();
-        let extensions = Extensions::of(&read);
-        let warnings = extensions.warnings("backup 7");
-        let expected = format!("field {name} in the manifest of backup 7");
-        assert!(matches!(&warnings[..], [only] if only.contains(&expected)), "{warnings:?}");
-
-        extensions.add_to(&mut read);
-        assert_eq!(read.to_bytes().unwrap(), stored);
+    let names = "ancestry attachments authRevision encryption file fingerprints follows lineage";
+    for name in names.split(' ') {
+        for value in [json!("plum"), json!(-1), Value::Null] {
+            let warnings = read_with(&[(name, value)]).unwrap().warnings("backup 7");
+            let expected = format!("field {name} in the manifest of backup 7");
+            assert!(matches!(&warnings[..], [only] if only.contains(&expected)), "{warnings:?}");
+        }
     }
 }
 
 #[test]
+fn an_optional_field_keeps_what_a_later_version_has_put_into_it() {
+    let ancestry = json!({"firstRevision": 7, "later": [1]});
+    let read = read_with(&[("ancestry", ancestry)]).unwrap();
+    assert_eq!(read.ancestry.valid().unwrap().first_revision, Some(7));
+}
+
+#[test]
 fn only_the_encrypted_format_has_a_key_and_it_needs_a_valid_one() {
-    let mut manifest = manifest();
-    manifest.unknown.insert("encryption".to_owned(), json!({"key": "0123456789abcdef"}));
-    assert!(matches!(Extensions::of(&manifest).encryption, Field::Invalid(_)));
-    assert_eq!(manifest.encryption(), None);
-
-    manifest.format = ENCRYPTED_FORMAT;
-    assert!(Extensions::of(&manifest).is_encrypted());
-
-    manifest.unknown.insert("encryption".to_owned(), json!({"key": 7}));
-    let error = Manifest::from_bytes("x", &manifest.to_bytes().unwrap()).unwrap_err();
-    assert_eq!(error.reason(), "Damaged");
+    let read = |format: u64, key: Value| {
+        read_with(&[("format", format.into()), ("encryption", json!({"key": key}))])
+    };
+    let plain = read(FORMAT, json!("0123456789abcdef")).unwrap();
+    assert!(!plain.is_encrypted());
+    assert!(plain.warnings("x").concat().contains("format 1 is not encrypted"));
+    assert!(read(ENCRYPTED_FORMAT, json!("0123456789abcdef")).unwrap().is_encrypted());
+    assert_eq!(read(ENCRYPTED_FORMAT, json!(7)).unwrap_err().reason(), "Damaged");
 }

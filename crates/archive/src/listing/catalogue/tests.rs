@@ -5,7 +5,6 @@ use bytes::Bytes;
 use super::*;
 use crate::{
     choosing::newest::*,
-    compat::catalogue::*,
     fixture::{self, *},
     store::objects::Objects,
 };
@@ -238,7 +237,6 @@ fn a_store_that_was_copied_and_a_clock_that_was_ahead_change_no_order() {
 }
 
 #[test]
-#[expect(deprecated, reason = "released functions keep working")]
 fn revisions_decide_within_an_archive_and_the_time_between_archives() {
     let backups = [
         listed("a", 100, "09:00:00", "12:00:00"),
@@ -250,22 +248,4 @@ fn revisions_decide_within_an_archive_and_the_time_between_archives() {
     let is = |uid: &str, revision| Some((uid.to_owned(), revision));
     assert_eq!(chosen(newest(&backups)), is("b", 3));
     assert_eq!(chosen(newest(&backups[..2])), is("a", 120));
-    assert_eq!(chosen(at_time(&backups[..2], at("08:59:59"))), is("a", 120));
-    assert_eq!(chosen(at_time(&backups, at("06:00:00"))), None);
-    assert_eq!(chosen(at_revision(&backups[..2], 119)), is("a", 100));
-    assert_eq!(chosen(at_revision(&backups[..2], 99)), None);
-}
-
-#[test]
-fn an_id_that_two_archives_have_needs_the_uid() {
-    let backups =
-        [listed("a", 100, "09:00:00", "12:00:00"), listed("b", 100, "09:00:00", "12:00:00")];
-    let id = backups[0].id;
-    assert_eq!(by_id(&backups, id, Some("b")).unwrap().archive.uid(), "b");
-    assert!(by_id(&backups, id, None).unwrap_err().to_string().contains("specify the UID"));
-    let missing = by_id(&backups, BackupId::new(1, at("09:00:00")), None).unwrap_err();
-    assert_eq!(
-        missing.to_string(),
-        "the backup 0000000000000001-20261122T090000Z is not in the store"
-    );
 }

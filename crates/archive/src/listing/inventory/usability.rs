@@ -2,8 +2,8 @@
 
 use crate::error::Error;
 
-/// The state of a backup, or of a run of a change log. Match on it without a wildcard: each state needs a decision, so
-/// the type is exhaustive on purpose.
+/// The state of a backup, or of a run of a change log. Match on it without a wildcard, because each state needs a
+/// decision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Usability {
     /// Nothing is known against it. A reader without any key cannot check signatures, and counts encrypted items as
@@ -38,15 +38,15 @@ pub enum Obstacle {
 impl Usability {
     /// What a failed read says about the object. `None` if the error concerns the whole store, such as a timeout.
     pub fn of(error: &Error) -> Option<Self> {
-        match error.reason() {
-            "NotFound" => Some(Self::Incomplete),
-            "Damaged" => Some(Self::Damaged),
-            "NotEncrypted" => Some(Self::Unsigned),
-            "KeyMissing" => Some(Self::Unreadable(Obstacle::KeyMissing)),
-            "Inaccessible" => Some(Self::Unreadable(Obstacle::Inaccessible)),
-            "Denied" => Some(Self::Unreadable(Obstacle::Denied)),
-            "UnknownFormat" => Some(Self::Unreadable(Obstacle::LaterFormat)),
-            "OtherName" => Some(Self::Unreadable(Obstacle::OtherName)),
+        match error {
+            Error::NotFound(_) => Some(Self::Incomplete),
+            Error::Damaged { .. } => Some(Self::Damaged),
+            Error::NotEncrypted(_) => Some(Self::Unsigned),
+            Error::KeyMissing(_) => Some(Self::Unreadable(Obstacle::KeyMissing)),
+            Error::Inaccessible(_) => Some(Self::Unreadable(Obstacle::Inaccessible)),
+            Error::Denied { .. } => Some(Self::Unreadable(Obstacle::Denied)),
+            Error::UnknownFormat { .. } => Some(Self::Unreadable(Obstacle::LaterFormat)),
+            Error::OtherName(_) => Some(Self::Unreadable(Obstacle::OtherName)),
             _ => None,
         }
     }

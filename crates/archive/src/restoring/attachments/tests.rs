@@ -43,7 +43,7 @@ async fn files_come_back_with_the_key_and_only_with_it() {
     assert!(!format!("{all:?}").contains("plum"));
     let (store, manifest) = attach(&all, &new_keys()).await.unwrap();
     assert_eq!(read(&store, &manifest).await.unwrap(), Some(all.clone()));
-    let problem = manifest.attachments().unwrap().problem();
+    let problem = manifest.attachments.valid().unwrap().problem();
     assert_eq!(problem.unwrap(), "cannot attach token: it is gone");
 
     for keys in [new_keys(), Keys::default()] {
@@ -52,13 +52,13 @@ async fn files_come_back_with_the_key_and_only_with_it() {
     }
     assert_eq!(attach(&all, &Keys::default()).await.unwrap_err().reason(), "BadInput");
     let (_, plain) = attach(&Files::default(), &Keys::default()).await.unwrap();
-    assert_eq!(plain.attachments(), None);
+    assert_eq!(plain.attachments.valid(), None);
 }
 
 #[tokio::test]
 async fn the_files_of_another_backup_are_refused_even_with_their_digest() {
     let (store, manifest) = attach(&files(&[("token", b"plum")]), &new_keys()).await.unwrap();
-    let attached = manifest.attachments().unwrap();
+    let attached = manifest.attachments.valid().cloned().unwrap();
     let stored = read_stored(&store, &fixture::archive(), manifest.id, &attached).await.unwrap();
     let other = Manifest { id: BackupId::new(8, fixture::at("11:00:00")), ..manifest };
     assert_eq!(read(&store, &other).await.unwrap_err().reason(), "NotFound");
@@ -72,7 +72,7 @@ async fn the_files_of_another_backup_are_refused_even_with_their_digest() {
 async fn only_a_new_or_changed_file_or_another_key_makes_a_difference() {
     let keys = new_keys();
     let stored = files(&[("a", b"plum"), ("b", b"plum")]);
-    let attached = attach(&stored, &keys).await.unwrap().1.attachments().unwrap();
+    let attached = attach(&stored, &keys).await.unwrap().1.attachments.valid().cloned().unwrap();
     assert_ne!(attached.files["a"], attached.files["b"], "equal content must not show");
     let differ = |all: &[(&str, &[u8])]| files(all).differ_from(Some(&attached), &keys);
     assert!(!differ(&[("a", b"plum"), ("b", b"plum")]));

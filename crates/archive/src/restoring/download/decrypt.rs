@@ -9,10 +9,7 @@ use super::inbox::Inbox;
 use crate::{
     base::key::Key,
     error::{Error, Result},
-    formats::{
-        manifest::{Manifest, extensions::Extensions},
-        signature::NOT_AUTHENTIC,
-    },
+    formats::manifest::Manifest,
 };
 
 /// The size of a chunk in the age format.
@@ -28,8 +25,7 @@ impl Decryption {
     /// Fails if the backup's key is missing.
     pub(super) fn of(what: &str, keys: Keys, manifest: &Manifest) -> Result<Self> {
         let unnamed = || Error::Unsupported(format!("{what}, which does not name its key"));
-        let encryption = Extensions::of(manifest).encryption;
-        let id = encryption.valid().ok_or_else(unnamed)?.key;
+        let id = manifest.encryption.valid().ok_or_else(unnamed)?.key;
         if !keys.contains(id) {
             return Err(Error::key_missing(what, id));
         }
@@ -57,7 +53,7 @@ impl Decryption {
         };
         // The manifest names a key that we have, so another key in the data's header is damage, too.
         let passed = pass_on();
-        passed.map_err(|_| arriving.error.unwrap_or_else(|| Error::damaged(what, NOT_AUTHENTIC)))?
+        passed.map_err(|_| arriving.error.unwrap_or_else(|| Error::not_authentic(what)))?
     }
 }
 

@@ -6,7 +6,6 @@ use std::time::Duration;
 use flate2::{Compression, write::GzEncoder};
 
 use super::*;
-use crate::compat::download::persist;
 use crate::manifest::ENCRYPTED_FORMAT;
 use crate::{digest::Digest, fixture, layout::ENCRYPTED_DATA, store::objects::Objects};
 
@@ -114,7 +113,7 @@ async fn an_encrypted_download_resumes_in_the_header_in_a_chunk_and_at_its_end()
     let mut manifest = manifest(&raw, &stored);
     (manifest.format, manifest.stored.object) = (ENCRYPTED_FORMAT, ENCRYPTED_DATA.to_owned());
     manifest.stored.encodings = Encoding { is_encrypted: true }.names();
-    manifest.unknown.insert("encryption".to_owned(), serde_json::json!({"key": key}));
+    manifest.encryption = serde_json::from_value(serde_json::json!({"key": key})).unwrap();
 
     let header = stored.len() - plain.len() - TAG * plain.len().div_ceil(1 << 16);
     let cuts = [0, 50, header + 100, header + (1 << 16) + TAG, stored.len() - 1];
@@ -137,7 +136,7 @@ async fn a_store_that_never_answers_again_ends_in_its_error() {
 #[tokio::test(start_paused = true)]
 async fn a_question_is_asked_again_as_long_as_that_may_help() {
     let asked = async |mut answers: Vec<Result<u8>>| {
-        let answer = persist(async || answers.pop().unwrap()).await;
+        let answer = retry(|| std::future::ready(answers.pop().unwrap())).await;
         (answer, answers.len())
     };
     assert_eq!(asked(vec![Ok(7), Err(unavailable()), Err(unavailable())]).await, (Ok(7), 0));

@@ -25,7 +25,7 @@ impl Location {
         timeouts: Timeouts,
     ) -> Result<Arc<dyn Store>> {
         Ok(match self {
-            Self::S3 { settings, .. } => Arc::new(S3::open_in(settings, env, timeouts).await),
+            Self::S3 { settings, .. } => Arc::new(S3::open(settings, env, timeouts).await),
             Self::Files(folder) => Arc::new(Files::open(folder, timeouts).await?),
             Self::Gcs { bucket, prefix } => {
                 let file = env.path(GCS_KEY_FILE);
@@ -54,7 +54,7 @@ impl Location {
     ) -> Result<Arc<dyn Store>> {
         match self {
             Self::S3 { settings, .. } => {
-                Ok(Arc::new(S3::open_in(settings, env, timeouts).await.check_open()?))
+                Ok(Arc::new(S3::open(settings, env, timeouts).await.check_open()?))
             }
             other => other.connect(env, timeouts).await,
         }

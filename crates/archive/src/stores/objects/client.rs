@@ -90,4 +90,8 @@ impl Objects {
     pub(in crate::stores) fn translate(&self, what: &str, error: object_store::Error) -> Error {
         error::translate(&self.name, what, error)
     }
+
+    pub(super) fn translate_read(&self, key: &Key, error: object_store::Error) -> Error {
+        error::translate_read(&self.name, key.as_str(), error)
+    }
 }

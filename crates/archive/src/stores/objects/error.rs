@@ -10,11 +10,27 @@ use object_store::Error as Foreign;
 use rustix::io::Errno;
 
 use crate::{
-    error::{
-        CLOCK_ADVICE, Error, HARD_LINK_ADVICE, NO_HARD_LINKS, chain, is_about_clock, owner_advice,
-    },
+    error::{CLOCK_ADVICE, Denial, Error, HARD_LINK_ADVICE, chain, is_about_clock, owner_advice},
     stores::{ca_bundle, proxy::ProxyError},
 };
+
+const NO_HARD_LINKS: &str = "the file system does not support hard links";
+
+/// Like [`translate`], for reading the object `key`, which the store may list but not return. Azure's status for an
+/// archived blob is 409, which `object_store` reports as "already exists".
+pub(super) fn translate_read(store: &str, key: &str, error: Foreign) -> Error {
+    let detail = without_xml(&chain(&error));
+    let says = |hits: &[&str]| hits.iter().any(|hit| detail.contains(hit));
+    // Leaves out the words of `object_store`, which name the wrong cause.
+    let answer = detail.split_once("status code: ").map_or(&*detail, |(_, answer)| answer);
+    if says(&["BlobArchived", "BlobBeingRehydrated"]) {
+        Error::archived(key, answer)
+    } else if says(&["KeyVaultEncryptionKeyNotFound", "Cloud KMS key is disabled"]) {
+        Error::kms_key_unusable(key, answer)
+    } else {
+        translate(store, &format!("reading {key}"), error)
+    }
+}
 
 /// `store` is the store's name, `what` the call and its object.
 #[expect(clippy::needless_pass_by_value, reason = "as map_err gives it")]
@@ -23,11 +39,10 @@ pub(in crate::stores) fn translate(store: &str, what: &str, error: Foreign) -> E
     if let Some(error) = ca_bundle::refused("the store", &detail()) {
         return error;
     }
-    if let Some(error) = inaccessible(what, &detail()) {
-        return error;
+    if let Some(error) = ProxyError::among_causes(&error) {
+        return error.to_error(detail());
     }
     match &error {
-        _ if ProxyError::is_cause_of(&error) => Error::Unavailable(detail()),
         _ if io_error(&error).is_some_and(|io| io.kind() != io::ErrorKind::NotFound) => {
             from_io(what, &error)
         }
@@ -38,30 +53,12 @@ pub(in crate::stores) fn translate(store: &str, what: &str, error: Foreign) -> E
             Error::AlreadyExists(path.clone())
         }
         _ if is_about_key(&detail()) => Error::Credentials(detail()),
-        Foreign::PermissionDenied { .. } => {
-            Error::Denied { what: what.to_owned(), detail: detail() }
-        }
+        Foreign::PermissionDenied { .. } => Error::denied(what, detail()),
         Foreign::Unauthenticated { .. } => Error::Credentials(detail()),
         Foreign::NotSupported { .. } | Foreign::NotImplemented { .. } => {
             Error::Unsupported(detail())
         }
         _ => from_text(store, what, detail()),
-    }
-}
-
-/// The store lists the object but does not return it. Azure's status for an archived blob is 409, which
-/// `object_store` reports as "already exists".
-fn inaccessible(what: &str, detail: &str) -> Option<Error> {
-    let key = what.strip_prefix("reading ")?;
-    let says = |hits: &[&str]| hits.iter().any(|hit| detail.contains(hit));
-    // Leaves out the words of `object_store`, which name the wrong cause.
-    let answer = detail.split_once("status code: ").map_or(detail, |(_, answer)| answer);
-    if says(&["BlobArchived", "BlobBeingRehydrated"]) {
-        Some(Error::archived(key, answer))
-    } else if says(&["KeyVaultEncryptionKeyNotFound", "Cloud KMS key is disabled"]) {
-        Some(Error::kms_key_unusable(key, answer))
-    } else {
-        None
     }
 }
 
@@ -84,20 +81,22 @@ fn from_io(what: &str, error: &Foreign) -> Error {
     if let Some(errno) = errno.filter(|errno| lacks_hard_links(*errno, &detail)) {
         let (what, detail) = (what.to_owned(), format!("{NO_HARD_LINKS}: {errno}"));
         return match kind {
-            io::ErrorKind::PermissionDenied => Error::Denied { what, detail },
+            io::ErrorKind::PermissionDenied => {
+                Error::Denied { what, detail, cause: Denial::NoHardLinks }
+            }
             _ => Error::Other { what, detail: format!("{detail}; {HARD_LINK_ADVICE}") },
         };
     }
+    let denied = |detail, cause| Error::Denied { what: what.to_owned(), detail, cause };
     match kind {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Error::Full(detail),
         io::ErrorKind::AlreadyExists => Error::AlreadyExists(what.to_owned()),
         // Another user has written the folder, on a volume that does not support `fsGroup`.
         io::ErrorKind::PermissionDenied if errno != Some(Errno::PERM) => {
-            Error::Denied { what: what.to_owned(), detail: format!("{detail}; {}", owner_advice()) }
+            denied(format!("{detail}; {}", owner_advice()), Denial::FileAccess)
         }
-        io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem => {
-            Error::Denied { what: what.to_owned(), detail }
-        }
+        io::ErrorKind::PermissionDenied => denied(detail, Denial::FileAccess),
+        io::ErrorKind::ReadOnlyFilesystem => denied(detail, Denial::ReadOnly),
         io::ErrorKind::TimedOut => Error::Timeout(what.to_owned()),
         io::ErrorKind::ConnectionRefused
         | io::ErrorKind::ConnectionReset
@@ -165,7 +164,7 @@ fn from_text(store: &str, what: &str, detail: String) -> Error {
     } else if says(&["401 Unauthorized"]) {
         Error::Credentials(detail)
     } else if says(&["403 Forbidden", "(code: 403)"]) {
-        Error::Denied { what: what.to_owned(), detail }
+        Error::denied(what, detail)
     } else if says(&["429 Too Many Requests", "503 Service", "SlowDown", "ServerBusy"]) {
         Error::Throttled(detail)
     } else if says(&["error sending request", "500 Internal", "502 Bad", "504 Gateway"]) {
@@ -193,7 +192,7 @@ mod tests {
     }
 
     fn reason(error: Foreign) -> &'static str {
-        translate("the bucket b", "reading x", error).reason()
+        translate_read("the bucket b", "x", error).reason()
     }
 
     #[test]
@@ -249,7 +248,7 @@ mod tests {
                     blob.</Message></Error>";
         let source = Box::new(answered("409 Conflict", body));
         let error = Foreign::AlreadyExists { path: "x".into(), source };
-        let error = translate("the container b", "reading x", error);
+        let error = translate_read("the container b", "x", error);
         assert!(error.is_inaccessible() && error.is_unread(), "{error}");
         let words =
             "retrieving x failed: it is in an archive tier (409 Conflict: BlobArchived: This";

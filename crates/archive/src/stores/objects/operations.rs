@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::{StreamExt, TryStreamExt, future, stream, stream::BoxStream};
+use futures::{StreamExt, TryFutureExt, TryStreamExt, future, stream, stream::BoxStream};
 use jiff::Timestamp;
 use object_store::{GetOptions, GetRange, ObjectMeta, ObjectStoreExt, PutMode, PutPayload};
 
@@ -112,8 +112,7 @@ impl Objects {
                 }
                 let until = end.min(from.saturating_add(piece));
                 let got = this.inner.get_range(&path, from..until).await;
-                let bytes =
-                    got.map_err(|error| this.translate(&format!("reading {name}"), error))?;
+                let bytes = got.map_err(|error| this.translate_read(&name, error))?;
                 Ok(Some((bytes, until)))
             }
         });
@@ -161,9 +160,11 @@ impl Store for Objects {
             Some(end) => GetRange::Bounded(span.start..end),
             None => GetRange::Offset(span.start),
         });
-        let (path, what) = (self.path(key), format!("reading {key}"));
+        let path = self.path(key);
         let options = GetOptions { range, ..GetOptions::default() };
-        let got = match self.call("reading", key, self.inner.get_opts(&path, options)).await {
+        let get =
+            self.inner.get_opts(&path, options).map_err(|error| self.translate_read(key, error));
+        let got = match with_timeout(self.timeouts.call, || format!("reading {key}"), get).await {
             // Gives a better message than the stores do.
             Err(error @ Error::Other { .. }) if span != Span::ALL => {
                 let size = self.head(key).await?.size;
@@ -172,8 +173,8 @@ impl Store for Objects {
             got => got?,
         };
         let (size, length) = (got.meta.size, got.range.end.saturating_sub(got.range.start));
-        let this = self.clone();
-        let stream = got.into_stream().map_err(move |error| this.translate(&what, error));
+        let (this, name) = (self.clone(), key.clone());
+        let stream = got.into_stream().map_err(move |error| this.translate_read(&name, error));
         Ok(Reading::new(key, size, length, self.timeouts.idle, stream))
     }
 

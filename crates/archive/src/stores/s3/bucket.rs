@@ -46,11 +46,7 @@ pub struct S3 {
 
 impl S3 {
     /// If the credentials or the endpoint in `env` are wrong, every later call fails.
-    pub(crate) async fn open_in(
-        settings: &Settings,
-        env: &Environment,
-        timeouts: Timeouts,
-    ) -> Self {
+    pub(crate) async fn open(settings: &Settings, env: &Environment, timeouts: Timeouts) -> Self {
         let what = || format!("opening the bucket {}", settings.bucket);
         let opened =
             with_timeout(timeouts.call, what, Box::pin(connect(settings, env, timeouts))).await;

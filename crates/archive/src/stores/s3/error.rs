@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     error::{Error, chain},
-    stores::ca_bundle,
+    stores::{ca_bundle, proxy::ProxyError},
 };
 
 /// `store` is the name of the store, `key` the object.
@@ -56,7 +56,10 @@ where
             let detail = chain(error);
             // Some servers and proxies close the connection on a request that they do not support.
             let may_lack_feature = call.is_write() && detail.contains("connection closed before");
-            Failed { error: no_answer(endpoint, &detail), may_lack_feature }
+            Failed {
+                error: no_answer(endpoint, &detail, ProxyError::among_causes(error)),
+                may_lack_feature,
+            }
         }
     }
 }
@@ -89,7 +92,7 @@ pub(super) fn broken(what: &str, error: &(dyn StdError + 'static)) -> Error {
 }
 
 /// No answer: the request was not sent, or the connection broke.
-fn no_answer(endpoint: &Endpoint, detail: &str) -> Error {
+fn no_answer(endpoint: &Endpoint, detail: &str, proxy: Option<&ProxyError>) -> Error {
     let address = &endpoint.url;
     let lower = detail.to_lowercase();
     if let Some(error) = ca_bundle::refused(address, detail) {
@@ -104,7 +107,11 @@ fn no_answer(endpoint: &Endpoint, detail: &str) -> Error {
             "{address} does not support TLS; use {plain} as the endpoint, or another port"
         ));
     }
-    Error::Unavailable(format!("{address}: {detail}"))
+    let detail = format!("{address}: {detail}");
+    match proxy {
+        Some(proxy) => proxy.to_error(detail),
+        None => Error::Unavailable(detail),
+    }
 }
 
 #[cfg(test)]

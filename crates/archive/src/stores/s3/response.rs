@@ -164,12 +164,8 @@ impl<'a> Response<'a> {
         match self.status {
             401 => Error::Credentials(detail),
             // Amazon's message already names the permission.
-            403 if detail.contains("s3:") || detail.contains("kms:") => {
-                Error::Denied { what, detail }
-            }
-            403 => {
-                Error::Denied { what, detail: format!("{detail}; this requires {}", call.rights) }
-            }
+            403 if detail.contains("s3:") || detail.contains("kms:") => Error::denied(what, detail),
+            403 => Error::denied(what, format!("{detail}; this requires {}", call.rights)),
             404 => Error::NotFound(key.to_owned()),
             412 => Error::AlreadyExists(key.to_owned()),
             416 => Error::BadInput(format!("{what}: the range is outside the object")),

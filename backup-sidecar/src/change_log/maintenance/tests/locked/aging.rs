@@ -52,7 +52,7 @@ async fn objects_by_day(keys: &Keys, lock: Option<SignedDuration>) -> Vec<[usize
         let continues = (run != first_run).then(|| Place::new(first_run, &at));
         let info = RunInfo::new(run, &archive(), EtcdId(7));
         let info = RunInfo { after: Some(REVISION), continues, ..info };
-        info.write(&*store, &archive()).await.unwrap();
+        info.write(&*store, &archive(), None).await.unwrap();
         for _ in 0..3 {
             time += DAY / 3;
             *near.time.lock().unwrap() = time;

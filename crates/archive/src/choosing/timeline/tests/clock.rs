@@ -30,7 +30,7 @@ async fn stored(runs: &[&[Marks<'_>]]) -> StoredLog {
         let run = RunId::new(time, 7);
         let mut position = end.as_ref().map_or(Position::begin(run, 1), Place::position);
         let info = RunInfo { continues: end, ..RunInfo::new(run, &archive, EtcdId(1)) };
-        info.write(&*store, &archive).await.unwrap();
+        info.write(&*store, &archive, None).await.unwrap();
         for marks in *pieces {
             let mut writer = Writer::new(run, 1, position, time);
             for &(second, revision) in *marks {
@@ -55,7 +55,7 @@ async fn stored(runs: &[&[Marks<'_>]]) -> StoredLog {
 async fn found(source: &StoredLog, second: i64) -> (u64, bool) {
     let log = Log::read(source, "0e1f".to_owned(), Moment::Time(at(second))).await.unwrap();
     let (_, mark) = log.mark.unwrap();
-    (mark.revision, log.clock_error().is_none() && mark.answered >= at(second - 2))
+    (mark.revision, log.clock_jump.is_none() && mark.answered >= at(second - 2))
 }
 
 #[tokio::test]
@@ -80,6 +80,14 @@ async fn a_jump_back_is_found_many_pieces_later() {
     assert_eq!(found(&stored(&[&pieces]).await, OFF + 9).await, (9, true));
     pieces.push(&[(300, 300)]);
     assert_eq!(found(&stored(&[&pieces]).await, OFF + 9).await, (9, false));
+}
+
+#[tokio::test]
+async fn a_jump_back_is_reported_with_its_size_and_leaves_the_mark_as_it_is() {
+    let source = stored(&[&[&[(100, 2)]], &[&[(40, 3)]]]).await;
+    let log = Log::read(&source, "0e1f".to_owned(), Moment::Time(at(100))).await.unwrap();
+    assert_eq!(log.mark.unwrap().1, Mark { asked: at(100), answered: at(100), revision: 2 });
+    assert_eq!(log.clock_jump, Some(jiff::SignedDuration::from_secs(60)));
 }
 
 #[tokio::test]

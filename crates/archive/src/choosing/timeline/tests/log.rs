@@ -50,7 +50,7 @@ fn timeline(runs: Vec<Run>, mark: Option<(&str, u64)>) -> Timeline {
     });
     Timeline {
         snapshots: vec![backup("10:30:00", 600, 700), backup("10:00:00", 100, 400)],
-        logs: vec![Log { uid: "0e1f-77".into(), runs, mark }],
+        logs: vec![Log { uid: "0e1f-77".into(), runs, mark, clock_jump: None }],
     }
 }
 
@@ -122,7 +122,7 @@ fn the_earlier_ways_to_a_revision_do_not_depend_on_later_backups() {
 fn a_backup_belongs_to_the_history_of_its_run_whatever_the_clocks_say() {
     let mut restored = Run { id: RunId::new(at("10:30:00"), 2), ..run(2, &[(5, 6, "09:00:00")]) };
     restored.info = Some(info(restored.id));
-    restored.info.as_mut().unwrap().set_other_history();
+    restored.info.as_mut().unwrap().is_other_history = true;
     let undone = run(1, &[(4, 9, "10:20:00")]);
     let of =
         |run: &Run, time, revision| Snapshot { run: Some(run.id), ..backup(time, 0, revision) };
@@ -240,7 +240,7 @@ async fn backup_and_log_make_the_database_of_any_revision() {
     let archive = fixture::archive();
     fixture::store(&*store, 3, "10:00:00").await;
     let run = RunId::new(at("10:00:00"), 7);
-    info(run).write(&*store, &archive).await.unwrap();
+    info(run).write(&*store, &archive, None).await.unwrap();
     put(&*store, run, written(run)).await;
     let folder = tempfile::tempdir().unwrap();
     let file = tempfile::tempfile().unwrap();
@@ -277,7 +277,7 @@ async fn a_log_with_another_chain_than_the_manifest_names_leads_nowhere() {
     let store: Arc<dyn Store> = Arc::new(Objects::memory());
     let (archive, run) = (fixture::archive(), RunId::new(at("10:00:00"), 7));
     fixture::store(&*store, 3, "10:00:00").await;
-    info(run).write(&*store, &archive).await.unwrap();
+    info(run).write(&*store, &archive, None).await.unwrap();
     let own = Position::begin(run, 3);
     let mut writer = Writer::new(run, 0xcdf81, own, at("10:00:00"));
     let rows = vec![Row { deletes: false, value: value(b'd', 4, 4, 1, 0).into() }];
@@ -330,7 +330,7 @@ async fn a_time_is_found_while_nothing_changes_and_behind_a_piece_without_marks(
     let store: Arc<dyn Store> = Arc::new(Objects::memory());
     let (archive, run) = (fixture::archive(), RunId::new(at("10:00:00"), 7));
     fixture::store(&*store, 3, "10:00:00").await;
-    info(run).write(&*store, &archive).await.unwrap();
+    info(run).write(&*store, &archive, None).await.unwrap();
     let (busy, answered) = (written(run), at("10:10:00"));
     let mut idle = Writer::new(run, 0xcdf81, busy.last(), answered);
     idle.add(&Entry::Mark(Mark { asked: answered, answered, revision: 6 })).unwrap();
@@ -391,7 +391,7 @@ fn a_revision_of_two_histories_with_one_cluster_id_is_refused() {
     let runs = |restored: &Run| vec![run(1, &[(401, 900, "10:20:00")]), restored.clone()];
     assert_eq!(found(&timeline(runs(&restored), None), Moment::Revision(650)), Ok((400, 1, 650)));
 
-    restored.info.as_mut().unwrap().set_other_history();
+    restored.info.as_mut().unwrap().is_other_history = true;
     let timeline = timeline(runs(&restored), None);
     for twice in [650, 720] {
         let refused = found(&timeline, Moment::Revision(twice)).unwrap_err();
@@ -404,7 +404,7 @@ fn a_revision_of_two_histories_with_one_cluster_id_is_refused() {
 #[test]
 fn a_history_that_starts_in_the_second_of_an_earlier_backup_is_another_one() {
     let (undone, mut restored) = (run(1, &[(4, 6, "10:00:00")]), run(2, &[]));
-    restored.info.as_mut().unwrap().set_other_history();
+    restored.info.as_mut().unwrap().is_other_history = true;
     let of =
         |run: &Run, time, revision| Snapshot { run: Some(run.id), ..backup(time, 0, revision) };
     let snapshots = vec![of(&restored, "10:00:01", 13), of(&undone, "10:00:00", 3)];

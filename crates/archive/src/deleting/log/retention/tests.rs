@@ -255,7 +255,7 @@ proptest! {
 #[test]
 fn the_beginning_of_another_history_stays_as_long_as_an_earlier_run() {
     let mut boundary = run(2, 100..100, None);
-    boundary.info.as_mut().unwrap().set_other_history();
+    boundary.info.as_mut().unwrap().is_other_history = true;
     let runs = [run(1, 0..100, None), boundary, run(3, 190..200, None)];
     assert_eq!(expired(&runs, &[base(30, 0)], at(200), HOUR).runs, []);
     assert_eq!(expired(&runs, &[base(120, 0)], at(200), HOUR).runs, [runs[0].id, runs[1].id]);

@@ -29,15 +29,28 @@ async fn put(store: &dyn Store, pieces: &[Stored]) {
     }
 }
 
+#[test]
+fn the_flags_of_a_run_are_stored_only_if_set_and_an_invalid_one_is_unset() {
+    let plain = info(run(1), None);
+    let both = RunInfo { is_clock_checked: true, is_other_history: true, ..plain.clone() };
+    let mut stored = serde_json::json!(plain);
+    assert!(stored.get("clockChecked").is_none() && stored.get(OTHER_HISTORY).is_none());
+    (stored["clockChecked"], stored[OTHER_HISTORY]) = (true.into(), true.into());
+    assert_eq!(serde_json::json!(both), stored);
+    assert_eq!(serde_json::from_value::<RunInfo>(stored.clone()).unwrap(), both);
+    (stored["clockChecked"], stored[OTHER_HISTORY]) = ("plum".into(), 1.into());
+    assert_eq!(serde_json::from_value::<RunInfo>(stored).unwrap(), plain);
+}
+
 #[tokio::test]
 async fn a_log_is_listed_apart_from_the_backups() {
     let store = Arc::new(Objects::memory());
     assert_eq!(list(&*store, &archive()).await.unwrap(), []);
     fixture::store(&*store, 5, "10:00:00").await;
-    info(run(1), None).write(&*store, &archive()).await.unwrap();
-    info(run(1), None).write(&*store, &archive()).await.unwrap();
+    info(run(1), None).write(&*store, &archive(), None).await.unwrap();
+    info(run(1), None).write(&*store, &archive(), None).await.unwrap();
     let other = RunInfo { writer: "quince-1".into(), ..info(run(1), None) };
-    assert_eq!(other.write(&*store, &archive()).await.unwrap_err().reason(), "AlreadyExists");
+    assert_eq!(other.write(&*store, &archive(), None).await.unwrap_err().reason(), "AlreadyExists");
     let pieces = write(run(1), 0, &vec![vec![vec![1]]; 4], 2);
     put(&*store, &pieces).await;
     let runs = list(&*store, &archive()).await.unwrap();

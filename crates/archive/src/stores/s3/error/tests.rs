@@ -2,7 +2,7 @@ use super::*;
 
 fn translated(detail: &str) -> Error {
     let endpoint = Endpoint::new("b", Some("https://minio:9000".to_owned()), "us-east-1");
-    no_answer(&endpoint, detail)
+    no_answer(&endpoint, detail, None)
 }
 
 #[test]
