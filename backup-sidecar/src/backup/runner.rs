@@ -11,7 +11,6 @@ use archive::{
     attempt::Attempt,
     digest::Digest,
     inventory::Listing,
-    keep,
     layout::ArchivePath,
     manifest::{Manifest, Reason},
     store::Store,
@@ -282,13 +281,14 @@ impl EtcdBackup {
         };
         // The records relate this backup to those stored before. They tell readers which etcd and which Clusters came
         // earlier, and order the backups of different UIDs without clocks.
-        Box::pin(new.add_records(&mut manifest, before.as_ref(), &self.cluster_info)).await;
+        let records = Box::pin(new.records(before.as_ref(), &self.cluster_info)).await;
         let is_encrypted = !store.keys().is_empty();
         let logs_in = self.members.user.is_some() && manifest.auth_enabled;
         if circumstances.can_use_hash(is_encrypted, logs_in) {
             progress.next_stage();
             manifest.keys_hash = Box::pin(new.hash_if_idle()).await;
         }
+        records.add_to(&mut manifest);
         let spec = self.cluster_info.read().await.spec;
         // An encrypted backup has the spec as one of its files, because its manifest omits the spec.
         let attached_spec = spec.filter(|_| attachments::include_spec(&*store));

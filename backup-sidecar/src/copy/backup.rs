@@ -84,7 +84,6 @@ pub(super) async fn check(
             Finding::Damaged(problem) => Err(Error::damaged(side.store.name(), problem)),
             Finding::Removed => Err(Error::NotFound(format!("backup {id}"))),
             Finding::Unknown(error) => Err(error),
-            other => return Ok(Some(format!("{other:?}"))),
         }
     };
     mark_if_damaged(side, archive, id, committed.digest, checked).await

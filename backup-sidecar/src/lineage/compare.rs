@@ -105,7 +105,7 @@ async fn is_encrypted(store: &dyn Store, backup: &catalogue::Listed) -> archive:
 /// not. Both may be intended, but are more often a wrong file or a forgotten flag.
 async fn warn_of_other_keys(store: &dyn Store, newest: &catalogue::Listed) {
     match catalogue::read(store, &newest.archive, newest.id).await {
-        Err(error @ archive::Error::KeyMissing(_)) => tracing::warn!(
+        Err(archive::Error::KeyMissing(_)) => tracing::warn!(
             "the key file cannot decrypt the newest backup, {}; if it is the wrong file, a restore will need both",
             newest.id
         ),

@@ -295,7 +295,7 @@ async fn database(
         let Ok(mut other) = opened.plan(target).await else { return Err(error) };
         let skipped = plan.warnings.iter().filter(|it| it.code == Code::SkippedBackup);
         let skipped: Vec<_> = skipped.filter(|it| !other.warnings.contains(it)).cloned().collect();
-        other.extend(skipped);
+        other.warnings.extend(skipped);
         other.warn(Code::SkippedBackup, format!("{error}; skipping it"));
         check(args, opened, &other)
             .inspect_err(|_| other.warnings.iter().for_each(output::warn))?;

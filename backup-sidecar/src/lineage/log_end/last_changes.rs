@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 
 use archive::{
     layout::ArchivePath,
-    log::{self, PieceReader, Position, Run, RunId, RunInfo, Step},
+    log::{self, PieceReader, Position, Run, RunId, Step},
     store::Store,
 };
 use etcd::MAX_BEHIND;

@@ -148,7 +148,7 @@ impl fmt::Display for RestorePlan {
         let id = self.manifest.id;
         write!(f, "revision {} ", self.revision)?;
         // `file` is set if the data comes from a snapshot file, whose time is unknown.
-        if let Some(file) = self.extensions.file.valid() {
+        if let Some(file) = self.manifest.file.valid() {
             write!(f, "of the file {:?}{}", file.name, file.entry_note())?;
             // An import compresses the file, so its manifest has encodings. A file that is read in place has none.
             let is_stored = !self.manifest.stored.encodings.is_empty();

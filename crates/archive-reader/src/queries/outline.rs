@@ -8,7 +8,7 @@ use std::path::Path;
 
 use archive::{
     layout::ArchivePath,
-    log::{self, Run, RunInfo, Step},
+    log::{self, Run, Step},
     manifest::EtcdId,
     timeline::{Choice, Moment, Timeline},
 };

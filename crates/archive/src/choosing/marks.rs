@@ -13,7 +13,7 @@ use crate::{
     error::Result,
     formats::{
         cluster::EtcdId,
-        log::{CLOCK_TOLERANCE, Listed, Mark, Run, RunId, RunInfo, Step},
+        log::{CLOCK_TOLERANCE, Listed, Mark, Run, RunId, Step},
     },
     listing::log::source::Source,
 };

@@ -50,11 +50,6 @@ pub async fn newest_whole(store: &dyn Store, backups: &[Listed]) -> Result<Optio
     Ok(None)
 }
 
-/// The newest backup, even if it is damaged. Between archives the time decides.
-pub fn newest(backups: &[Listed]) -> Option<&Listed> {
-    newest_of(backups.iter())
-}
-
 /// Takes the highest ID of each archive (IDs sort by revision first), and of those backups the latest by time. That
 /// time is the backup's start, or when the store received its manifest if that is earlier.
 pub(crate) fn newest_of<'a>(backups: impl Iterator<Item = &'a Listed>) -> Option<&'a Listed> {

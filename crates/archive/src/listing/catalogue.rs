@@ -9,10 +9,9 @@
 //! and a drill stores `Proven` or `Disproven`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::{Stream, StreamExt, TryStreamExt, stream};
+use futures::TryStreamExt;
 use jiff::Timestamp;
 
 use crate::{
@@ -29,7 +28,6 @@ use crate::{
     stores::{Entry, Span, Store},
 };
 
-const CONCURRENT_READS: usize = 32;
 /// The content of a pin, the object `wanted-<UTC>.json`. Only its name matters.
 pub(crate) const WANTED: &[u8] = b"{}\n";
 /// A manifest has a few kilobytes plus the spec, which Kubernetes limits to 1.5 MB.
@@ -360,23 +358,6 @@ pub async fn pin(
     let key = archive.wanted(id, now)?;
     let lock_until = None;
     store.put_if_absent(&key, Bytes::from_static(WANTED), lock_until).await.map(drop)
-}
-
-/// Reads many manifests, up to 32 concurrently, in the order of `backups`. Gives [`Error::NotFound`] for a backup
-/// that was deleted since it was listed.
-pub fn read_all(
-    store: &Arc<dyn Store>,
-    backups: Vec<Listed>,
-) -> impl Stream<Item = (Listed, Result<Committed>)> + Send + 'static {
-    let store = store.clone();
-    let read_manifest = move |listed: Listed| {
-        let store = store.clone();
-        async move {
-            let committed = read(&*store, &listed.archive, listed.id).await;
-            (listed, committed)
-        }
-    };
-    stream::iter(backups).map(read_manifest).buffered(CONCURRENT_READS)
 }
 
 #[cfg(test)]

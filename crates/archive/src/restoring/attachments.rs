@@ -25,7 +25,9 @@ pub async fn read(store: &dyn Store, manifest: &Manifest) -> Result<Option<Files
         OpenError::KeyMissing(id) => Error::key_missing(&key, id),
         _ => Error::not_authentic(&key),
     })?;
-    Files::unpack(&tar, attached.missing).map(Some).map_err(|error| Error::damaged(&key, error))
+    Files::unpack(&tar, attached.missing.clone())
+        .map(Some)
+        .map_err(|error| Error::damaged(&key, error))
 }
 
 /// The bytes of `files.age`, which needs no key. Fails with [`Error::NotFound`] if the object is missing, and with

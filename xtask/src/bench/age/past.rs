@@ -17,7 +17,6 @@ use archive::{
     verification::{Depth, Verification},
 };
 use jiff::{SignedDuration, Timestamp};
-use serde_json::Value;
 
 use crate::bench::history::day::put_row;
 

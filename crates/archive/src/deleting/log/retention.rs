@@ -4,9 +4,7 @@ use std::collections::BTreeSet;
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::formats::log::{
-    Listed, PieceName, Run, RunId, RunInfo, Step, lineage, origin, reach, tip,
-};
+use crate::formats::log::{Listed, PieceName, Run, RunId, Step, lineage, origin, reach, tip};
 
 mod base;
 mod stretches;

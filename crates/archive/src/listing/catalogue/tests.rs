@@ -1,5 +1,7 @@
 //! Listing, reading and choosing backups.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 
 use super::*;
@@ -152,10 +154,11 @@ async fn a_damaged_manifest_is_shown_as_damaged_and_hides_no_other() {
         put(&*store, archive().manifest(id).unwrap(), bytes).await;
     }
     let all = list(&*store, &archive()).await.unwrap();
-    let read: Vec<_> = read_all(&store, all).collect().await;
+    let reading = all.iter().map(|listed| read(&*store, &listed.archive, listed.id));
+    let read = futures::future::join_all(reading).await;
     let reasons: Vec<_> = read
         .iter()
-        .map(|(_, read)| {
+        .map(|read| {
             read.as_ref().map_or_else(Error::reason, |committed| {
                 assert_eq!(committed.manifest.id, good);
                 "good"
@@ -218,7 +221,7 @@ fn a_list_is_newest_first_over_all_archives() {
     for _ in 0..expected.len() {
         backups.rotate_left(1);
         assert_eq!(newest_first(backups.clone()), expected);
-        assert_eq!(newest(&backups), expected.first());
+        assert_eq!(newest_of(backups.iter()), expected.first());
     }
 }
 
@@ -226,14 +229,14 @@ fn a_list_is_newest_first_over_all_archives() {
 fn a_store_that_was_copied_and_a_clock_that_was_ahead_change_no_order() {
     let copied =
         [listed("before", 9, "09:00:00", "15:00:01"), listed("now", 3, "10:00:00", "15:00:00")];
-    assert_eq!(newest(&copied), Some(&copied[1]));
+    assert_eq!(newest_of(copied.iter()), Some(&copied[1]));
     let ahead =
         [listed("before", 9, "20:00:00", "09:00:00"), listed("now", 3, "10:00:00", "10:00:00")];
-    assert_eq!(newest(&ahead), Some(&ahead[1]));
+    assert_eq!(newest_of(ahead.iter()), Some(&ahead[1]));
     // Within one second the store's clock decides, if it is precise enough.
     let quick =
         [listed("a", 3, "10:00:00", "10:00:00.7"), listed("b", 3, "10:00:00", "10:00:00.2")];
-    assert_eq!(newest(&quick), Some(&quick[0]));
+    assert_eq!(newest_of(quick.iter()), Some(&quick[0]));
 }
 
 #[test]
@@ -246,6 +249,6 @@ fn revisions_decide_within_an_archive_and_the_time_between_archives() {
     let chosen =
         |found: Option<&Listed>| found.map(|one| (one.archive.uid().to_owned(), one.id.revision()));
     let is = |uid: &str, revision| Some((uid.to_owned(), revision));
-    assert_eq!(chosen(newest(&backups)), is("b", 3));
-    assert_eq!(chosen(newest(&backups[..2])), is("a", 120));
+    assert_eq!(chosen(newest_of(backups.iter())), is("b", 3));
+    assert_eq!(chosen(newest_of(backups[..2].iter())), is("a", 120));
 }

@@ -65,7 +65,7 @@ async fn the_files_of_another_backup_are_refused_even_with_their_digest() {
     let key = fixture::archive().object(other.id, ATTACHMENTS).unwrap();
     store.put_if_absent(&key, stored, None).await.unwrap();
     let error = read(&store, &other).await.unwrap_err();
-    assert!(error.to_string().ends_with(NOT_AUTHENTIC), "{error}");
+    assert!(error.is_not_authentic(), "{error}");
 }
 
 #[tokio::test]

@@ -17,7 +17,7 @@ use crate::{
         compress,
     },
     store::{Store, objects::Objects},
-    timeline::{OtherUsers, Pieces, StoredLog, read, rebuild},
+    timeline::{OtherUsers, Pieces, StoredLog, rebuild},
 };
 
 fn at(text: &str) -> Timestamp {
@@ -42,6 +42,18 @@ fn info(run: RunId) -> RunInfo {
 fn backup(time: &str, compact_revision: u64, revision: u64) -> Snapshot {
     let id = BackupId::new(revision, at(time));
     Snapshot { id, compact_revision, ..snapshot(0xcdf81, 0, 0, 1) }
+}
+
+/// The backups and the change log of the fixture's archive.
+async fn stored_timeline(store: &Arc<dyn Store>, moment: Moment) -> crate::Result<Timeline> {
+    let (archive, mut snapshots) = (fixture::archive(), Vec::new());
+    for listed in catalogue::list(&**store, &archive).await? {
+        let committed = catalogue::read(&**store, &archive, listed.id).await?;
+        snapshots.push(Snapshot::from(&committed.manifest));
+    }
+    let uid = archive.uid().to_owned();
+    let log = Log::read(&StoredLog { store: store.clone(), archive }, uid, moment).await?;
+    Ok(Timeline { snapshots, logs: vec![log] })
 }
 
 fn timeline(runs: Vec<Run>, mark: Option<(&str, u64)>) -> Timeline {
@@ -252,8 +264,7 @@ async fn backup_and_log_make_the_database_of_any_revision() {
         ("latest", vec![(b'a', 2), (b'c', 1)]),
     ] {
         let moment = text.parse().unwrap_or(Moment::Latest);
-        let backups = catalogue::list(&*store, &archive).await.unwrap();
-        let timeline = read(&store, backups, moment).await.unwrap();
+        let timeline = stored_timeline(&store, moment).await.unwrap();
         let Choice { pieces, revision, .. } = timeline.choose(moment).unwrap();
         let log = StoredLog { store: store.clone(), archive: archive.clone() };
         let pieces = Pieces::download(&log, pieces, folder.path(), EtcdId(0xcdf81));
@@ -283,8 +294,7 @@ async fn a_log_with_another_chain_than_the_manifest_names_leads_nowhere() {
     let rows = vec![Row { deletes: false, value: value(b'd', 4, 4, 1, 0).into() }];
     writer.add(&Entry::Change(Change { revision: 4, rows, more: false })).unwrap();
     put(&*store, run, writer).await;
-    let backups = catalogue::list(&*store, &archive).await.unwrap();
-    let mut timeline = read(&store, backups, Moment::Latest).await.unwrap();
+    let mut timeline = stored_timeline(&store, Moment::Latest).await.unwrap();
     let log = StoredLog { store, archive };
     let other = RunId::new(at("09:00:00"), 1);
     let elsewhere = Position::begin(other, 3);
@@ -343,8 +353,8 @@ async fn a_time_is_found_while_nothing_changes_and_behind_a_piece_without_marks(
     for (time, expected) in
         [("10:05:00", Some((3, 1, 6))), ("10:10:01", Some((3, 1, 6))), ("10:15:00", None)]
     {
-        let (moment, backups) = (Moment::Time(at(time)), catalogue::list(&*store, &archive).await);
-        let timeline = read(&store, backups.unwrap(), moment).await.unwrap();
+        let moment = Moment::Time(at(time));
+        let timeline = stored_timeline(&store, moment).await.unwrap();
         assert_eq!(found(&timeline, moment).ok(), expected, "{time}");
     }
 }
