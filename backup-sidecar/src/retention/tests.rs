@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
 use archive::{
-    catalogue,
+    catalogue, keep,
     layout::BackupId,
     lineage::Lineage,
     log::Step,

@@ -11,7 +11,7 @@ use archive::{
     store::{Span, objects::Objects},
 };
 
-use archive::catalogue;
+use archive::{catalogue, keep};
 
 use super::*;
 use crate::change_log::merge::tests::Mortal;

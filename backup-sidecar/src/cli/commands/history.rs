@@ -183,7 +183,6 @@ fn print(
             Event::Restored => {
                 "etcd was restored or replaced here, which may have undone the changes above".to_owned()
             }
-            _ => return None,
         };
         bar.around(|| output::note(note));
         None

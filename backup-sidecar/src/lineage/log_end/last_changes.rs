@@ -175,7 +175,7 @@ mod tests {
     /// The two runs, with the second one continuing the first.
     fn linked(first: Run, mut second: Run) -> [Run; 2] {
         let archive = ArchivePath::new("default", "kv", "u1").unwrap();
-        let mut info = RunInfo::new(second.id, &archive, EtcdId(7));
+        let mut info = archive::log::RunInfo::new(second.id, &archive, EtcdId(7));
         info.continues = Some(Place::new(first.id, &position(0)));
         second.info = Some(info);
         [first, second]

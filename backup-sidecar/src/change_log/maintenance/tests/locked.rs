@@ -95,7 +95,7 @@ struct World {
 impl World {
     async fn new(default_retention: Option<SignedDuration>, keep: SignedDuration) -> Self {
         let (vault, run) = (Vault::store(default_retention), RunId::new(START, 1));
-        RunInfo::new(run, &archive(), EtcdId(7)).write(&*vault, &archive()).await.unwrap();
+        RunInfo::new(run, &archive(), EtcdId(7)).write(&*vault, &archive(), None).await.unwrap();
         let (maintenance, _) = maintenance(&vault, keep);
         maintenance.state.stored(run, 0, START, 1);
         Self { vault, run, end: Position::begin(run, 0), maintenance, locks: Locks::default() }
