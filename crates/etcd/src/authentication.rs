@@ -99,6 +99,12 @@ impl MemberClient {
     }
 
     /// Gives a role to a user.
+    ///
+    /// Add root and grant its role before changing any other user, or etcd 3.5 may later refuse root's calls. Its lookup
+    /// of a user reads one entry past the end of the buffer of uncommitted changes (`bucketBuffer.Range` in
+    /// `server/mvcc/backend/tx_buffer.go`; 3.6 checks the bound), and can find root there without its role. That lasts
+    /// from a change of another user until the next commit, 100 ms by default. If root comes first, the grant
+    /// overwrites that entry.
     pub async fn grant_role(&self, user: &str, role: &str) -> Result<(), Error> {
         let mut client = self.with_leader.auth_client();
         let granting = client.user_grant_role(user, role);

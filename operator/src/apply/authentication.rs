@@ -175,10 +175,11 @@ async fn switch_on(
     let EtcdUsers { root, clients } = users;
     if member.try_login(root).await.map_err(failed)? == Login::Off {
         let enabled = async {
-            member.set_user(clients).await?;
-            grant(member, clients.name(), restored, Login::Off).await?;
+            // Root gets its role before any other user changes: see `MemberClient::grant_role`.
             member.set_user(root).await?;
             member.grant_role(etcd::ROOT, etcd::ROOT).await?;
+            member.set_user(clients).await?;
+            grant(member, clients.name(), restored, Login::Off).await?;
             member.enable_authentication().await
         };
         return enabled.await.map(|()| false).map_err(failed);
@@ -352,6 +353,29 @@ mod tests {
         assert!(has_access(after_recovery(), true).await);
         member.revoke_role("kv-client", "kv-client").await.unwrap();
         assert!(!has_access(after_recovery(), true).await, "a revoked role is back");
+    }
+
+    /// Whether etcd 3.5 refuses root depends on which changes it commits together. Each limit groups them differently.
+    #[tokio::test]
+    #[ignore = "needs etcd"]
+    async fn root_keeps_its_role_after_another_user_is_added_on_real_etcd() {
+        let users = EtcdUsers {
+            root: User::new(etcd::ROOT, "quince"),
+            clients: User::new("kv-client", "plum"),
+        };
+        for limit in 4..=7 {
+            let limit = format!("--backend-batch-limit={limit}");
+            let flags = ["--backend-batch-interval=1h", &limit];
+            let etcd = Cluster::start_with(Version::V3_5, 1, &flags).await;
+            switch_on(&etcd.client(0).await, &users, None).await.unwrap();
+            let url = etcd.members[0].place.client_url.clone();
+            let endpoint = Endpoint { url, server_name: None };
+            let root = MemberClient::connect_as(&endpoint, None, &users.root, &Timeouts::default())
+                .await
+                .unwrap();
+            root.set_user(&User::new("app", "pear")).await.unwrap();
+            assert_eq!(root.unfreeze().await, Ok(()), "{limit}");
+        }
     }
 
     /// After a restore etcd has the passwords of the backup, and the Secrets of a new cluster have others.

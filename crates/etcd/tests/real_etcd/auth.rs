@@ -22,10 +22,10 @@ async fn authentication_is_switched_on_and_off_and_every_step_can_be_repeated(ve
     let (root, clients) = (User::new(ROOT, "quince"), User::new("kv-client", "plum"));
     assert_eq!(client.try_login(&root).await, Ok(Login::Off));
     for _ in 0..2 {
-        client.set_user(&clients).await.unwrap();
-        client.grant_keys(clients.name()).await.unwrap();
         client.set_user(&root).await.unwrap();
         client.grant_role(ROOT, ROOT).await.unwrap();
+        client.set_user(&clients).await.unwrap();
+        client.grant_keys(clients.name()).await.unwrap();
     }
     client.enable_authentication().await.unwrap();
 

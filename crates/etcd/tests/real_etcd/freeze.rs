@@ -12,7 +12,8 @@ use testbed::{
 testbed::on_each_version!(
     a_frozen_cluster_refuses_writes_and_deletions_and_is_read_and_copied,
     a_frozen_cluster_restricts_changes_of_users_to_root_except_on_3_5,
-    a_freeze_outlasts_a_nospace_alarm_except_on_3_5
+    a_freeze_outlasts_a_nospace_alarm_except_on_3_5,
+    root_ends_a_freeze_except_on_3_5_if_it_was_added_after_another_user
 );
 
 async fn a_frozen_cluster_refuses_writes_and_deletions_and_is_read_and_copied(version: Version) {
@@ -44,9 +45,9 @@ async fn a_frozen_cluster_restricts_changes_of_users_to_root_except_on_3_5(versi
     let cluster = Cluster::start(version, 1).await;
     let client = cluster.client(0).await;
     let (root, app) = (User::new(ROOT, "quince"), User::new("app", "plum"));
-    client.set_user(&app).await.unwrap();
     client.set_user(&root).await.unwrap();
     client.grant_role(ROOT, ROOT).await.unwrap();
+    client.set_user(&app).await.unwrap();
     client.enable_authentication().await.unwrap();
     let endpoint = Endpoint { url: cluster.members[0].place.client_url.clone(), server_name: None };
     let connect = async |user| MemberClient::connect_as(&endpoint, None, user, &TIMEOUTS).await;
@@ -65,6 +66,36 @@ async fn a_frozen_cluster_restricts_changes_of_users_to_root_except_on_3_5(versi
     assert_eq!(adds_a_user("during").await, version == Version::V3_5);
     connect(&root).await.unwrap().unfreeze().await.unwrap();
     assert!(!adds_a_user("after").await);
+}
+
+/// The fault that `grant_role` describes. If a release of 3.5 fixes it, that comment can name the release.
+async fn root_ends_a_freeze_except_on_3_5_if_it_was_added_after_another_user(version: Version) {
+    let (root, app) = (User::new(ROOT, "quince"), User::new("app", "plum"));
+    for is_root_first in [true, false] {
+        // Then only a snapshot and `auth enable` commit.
+        let cluster = Cluster::start_with(version, 1, &["--backend-batch-interval=1h"]).await;
+        let client = cluster.client(0).await;
+        if !is_root_first {
+            client.set_user(&app).await.unwrap();
+        }
+        client.set_user(&root).await.unwrap();
+        let mut snapshot = client.snapshot(TIMEOUTS.read).await.unwrap();
+        while snapshot.next().await.unwrap().is_some() {}
+        client.grant_role(ROOT, ROOT).await.unwrap();
+        if is_root_first {
+            client.set_user(&app).await.unwrap();
+        }
+        client.enable_authentication().await.unwrap();
+        let url = cluster.members[0].place.client_url.clone();
+        let endpoint = Endpoint { url, server_name: None };
+        let as_root = MemberClient::connect_as(&endpoint, None, &root, &TIMEOUTS).await.unwrap();
+        as_root.freeze().await.unwrap();
+        as_root.set_user(&User::new("during", "pear")).await.unwrap();
+
+        let is_refused = version == Version::V3_5 && !is_root_first;
+        let refusal = is_refused.then(|| Error::AuthRequired("permission denied".into()));
+        assert_eq!(as_root.unfreeze().await.err(), refusal, "root first: {is_root_first}");
+    }
 }
 
 /// That is why the planner clears no NOSPACE alarm during a freeze.
