@@ -27,7 +27,7 @@ jobs:
     env:
       CARGO_INCREMENTAL: "0"
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
       # The image lacks the components in rust-toolchain.toml.
       - run: rustup toolchain install --no-self-update
       - run: cargo xtask fuzz --minutes 10

@@ -26,7 +26,7 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
       - name: Build and pack the kubectl plugin
         shell: bash
         env:
@@ -41,7 +41,7 @@ jobs:
           cargo install --locked --path crates/kubectl-etcd --target "$TARGET" --root packed
           cp LICENSE packed/bin/
           (cd packed/bin && tar -czf "../../kubectl-etcd-$PLATFORM.tar.gz" -- *)
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         with:
           name: kubectl-etcd-${{ matrix.platform }}
           path: kubectl-etcd-*.tar.gz
@@ -54,9 +54,10 @@ jobs:
       packages: write # image and charts
       id-token: write # signatures
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
       - uses: docker/setup-buildx-action@v4
-      - uses: sigstore/cosign-installer@v3
+      # This action has no tag for its major version. It installs cosign 3, whose signatures are Sigstore bundles.
+      - uses: sigstore/cosign-installer@v4.1.2
       - uses: anchore/sbom-action/download-syft@v0
 
       - name: Name the version and the image
@@ -109,7 +110,7 @@ jobs:
             cosign sign --yes "$CHARTS/$chart:$VERSION"
           done
 
-      - uses: actions/download-artifact@v7
+      - uses: actions/download-artifact@v8
         with:
           pattern: kubectl-etcd-*
           merge-multiple: true

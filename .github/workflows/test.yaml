@@ -35,7 +35,7 @@ jobs:
         run: |
           setting=/proc/sys/kernel/apparmor_restrict_unprivileged_userns
           if [ -e "$setting" ]; then echo 0 >"$setting"; fi
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # some tests use earlier releases
       # Both belong to the runner's user. Git would refuse the checkout, and a test that has dropped root could not
@@ -43,17 +43,17 @@ jobs:
       - run: chown root:root "$GITHUB_WORKSPACE" "$HOME"
       # The image lacks clippy and rustfmt.
       - run: rustup toolchain install --no-self-update
-      - uses: actions/setup-go@v6
+      - uses: actions/setup-go@v7
         with:
           go-version: "1.26"
           cache: false
-      # It installs the oldest Kubernetes that we promise.
-      - uses: mamba-org/setup-micromamba@v2
-      # Kubernetes, etcd and MinIO as built from their modules: twenty minutes.
-      - uses: actions/cache@v5
+      # It installs the oldest Kubernetes that we promise, the S3 servers, nextest and cargo-deny.
+      - uses: mamba-org/setup-micromamba@v3
+      # What is installed from conda-forge or built from Go modules: twenty minutes.
+      - uses: actions/cache@v6
         with:
           path: ~/.cache/etcd-operator/programs
-          key: programs-${{ hashFiles('tests/programs/**', '!tests/programs/robustness/**', 'tests/src/localkube/toolset.rs', 'tests/src/localkube/conda.rs', 'crates/testbed/src/minio.rs') }}
+          key: programs-${{ hashFiles('tests/programs/**', '!tests/programs/robustness/**', 'tests/src/localkube/toolset.rs', 'tests/src/localkube/conda.rs', 'crates/testbed/src/minio.rs', 'crates/testbed/src/s3.rs') }}
       # A hosted runner has 14 GB of disk; xtask/src/test/parts.rs has the figures.
       - run: ${{ inputs.command || '.ci/run' }}
       - name: Keep the logs of the soak
@@ -70,7 +70,7 @@ jobs:
     runs-on: macos-15
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
       - run: rustup toolchain install --no-self-update
       - run: cargo install --locked --debug --path backup-sidecar --root installed
       - run: installed/bin/etcd-backup-sidecar fetch latest --store ./backup-sidecar/tests/golden/archive -o kv.db
