@@ -4,13 +4,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use ::tests::command::{command, run};
-use ::tests::localkube::{Error, cache, workspace};
+use ::tests::localkube::{Error, cache, tools, workspace};
 use ::tests::previous_release::{COMMIT, folder};
 use ::tests::progress::Progress;
 use anyhow::{Context, Result};
 
 use crate::images::{self, PROGRAMS};
-use crate::test::tools;
 
 const LIMIT: Duration = Duration::from_hours(1);
 

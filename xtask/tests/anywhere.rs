@@ -19,11 +19,10 @@ const AS_IS: &str = "env";
 const SUCCESS: &str = "# All 4 keys are back";
 
 /// Installs the script `nextest` as every tool.
-const PIP: &str = r#"
-    while [ $# -gt 0 ] && [ "$1" != --target ]; do shift; done
-    [ $# = 0 ] && exit
-    mkdir "$2/bin"
-    for tool in nextest deny; do cp "${0%/*}/nextest" "$2/bin/cargo-$tool"; done"#;
+const MICROMAMBA: &str = r#"
+    while [ "$1" != --prefix ]; do shift; done
+    mkdir -p "$2/bin"
+    cp "${0%/*}/nextest" "$2/bin/${3%=*}""#;
 /// Passes one test in each run. Each list has two, unless its filter excludes all.
 const NEXTEST: &str = r#"
     case $* in
@@ -54,7 +53,7 @@ impl Home {
         }
         // The binaries are compiled already, and other tests are running them.
         home.script("cargo", r#"touch "$0-ran""#);
-        for missing in ["go", "python3", "apt-get", "dpkg-query"] {
+        for missing in ["go", "micromamba", "apt-get", "dpkg-query"] {
             home.script(missing, "exit 127");
         }
         home
@@ -156,17 +155,14 @@ fn both_commands_do_what_the_machine_allows(launcher: &str, why: &str) {
 
     assert!(home.is_empty("cache"), "something was installed");
 
-    // This cargo passes every check, and has three tests in each list.
-    home.script("cargo", r"case $* in *--list*) printf '%s: test\n' a b c; esac");
+    // This cargo passes every check.
+    home.script("cargo", "");
     home.script("node", "echo v8.0.0");
-    let test = home.run(launcher, "test", 0);
-    let (_, last_lines) = test.split_once("Not run on this machine:\n").expect(&test);
-    assert!(last_lines.contains("the check of workflows: Go "), "{test}");
-    assert!(last_lines.contains("6 tests that need nextest"), "{test}");
-
-    home.script("python3", PIP);
+    home.script("micromamba", MICROMAMBA);
     home.script("nextest", NEXTEST);
     let test = home.run(launcher, "test", 0);
+    let (_, left_out) = test.split_once("Not run on this machine:\n").expect(&test);
+    assert!(left_out.contains("the check of workflows: Go "), "{test}");
     let last_lines = [
         "  2 tests that need etcd and other Go programs: Go 1.26 is not on PATH",
         &format!("  2 tests that need the local Kubernetes: {why}"),

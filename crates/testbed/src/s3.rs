@@ -13,19 +13,19 @@ use std::{
 
 use tempfile::TempDir;
 
-use crate::{member::send_signal, programs, waiting::until};
+use crate::{member::send_signal, store_process::installed, waiting::until};
 
-/// The version of `SeaweedFS`. It names the cache folder into which `cargo xtask test` installs the server.
-pub const VERSION: &str = "4.48";
+/// The version of `SeaweedFS` from conda-forge, and of the demo's image. Without micromamba, the tests compile the
+/// later one in `tests/programs/seaweedfs`.
+pub const VERSION: &str = "4.18";
 pub const ACCESS_KEY: &str = "testbed";
 pub const SECRET_KEY: &str = "testbed-secret";
 
 /// The flags of every start: small, only S3, without telemetry.
-pub const FLAGS: [&str; 8] = [
+pub const FLAGS: [&str; 7] = [
     "-s3",
     "-s3.iam=false",
     "-s3.port.iceberg=0",
-    "-s3.port.lance=0",
     "-volume.max=60",
     "-master.volumeSizeLimitMB=256",
     "-master.telemetry=false",
@@ -91,7 +91,13 @@ impl Server {
         let log = std::fs::File::options().create(true).append(true).open(log).unwrap();
         let [master, volume, filer, s3] = [1, 3, 5, 7].map(|offset| self.port(offset));
         let flag = |name: &str, value: &dyn std::fmt::Display| format!("-{name}={value}");
-        let child = Command::new(program())
+        let tuning = std::env::vars_os().filter(|(name, _)| name == "GOMAXPROCS" || name == "GOGC");
+        let child = Command::new(installed("seaweedfs/weed", "cargo xtask test"))
+            // The server reads variables as flags, and makes an administrator of `AWS_ACCESS_KEY_ID`.
+            .env_clear()
+            .envs(tuning)
+            // Later versions would all listen on the same port. It is a variable because 4.18 refuses the flag.
+            .env("S3_PORT_LANCE", "0")
             .args(["-logtostderr=true", "server"])
             .args(FLAGS)
             .args([flag("ip", &self.address), flag("ip.bind", &self.address)])
@@ -240,15 +246,4 @@ fn free_block() -> TcpListener {
         remove_sockets(port).then_some(listener)
     });
     listening.expect("a free block of ports")
-}
-
-/// The program's path. Panics with instructions if the program is missing.
-fn program() -> PathBuf {
-    let path = programs::cache().join(format!("tools/weed-{VERSION}/bin/weed"));
-    assert!(
-        path.is_file(),
-        "{} is missing: run `cargo xtask test` once, which installs it",
-        path.display()
-    );
-    path
 }

@@ -15,7 +15,7 @@ const LIMIT: Duration = Duration::from_mins(10);
 
 /// Packages that are installed together.
 pub(super) struct Prebuilt {
-    name: &'static str,
+    pub(super) name: &'static str,
     pub(super) version: &'static str,
     /// The packages of that version.
     packages: &'static [&'static str],
@@ -40,6 +40,20 @@ pub(super) const MINIO: Prebuilt = Prebuilt {
     packages: &["minio-server"],
     others: &[],
 };
+pub(super) const SEAWEEDFS: Prebuilt = Prebuilt {
+    name: "seaweedfs",
+    version: testbed::s3::VERSION,
+    packages: &["seaweedfs"],
+    others: &[],
+};
+pub(super) const NEXTEST: Prebuilt = Prebuilt {
+    name: "cargo-nextest",
+    version: "0.9.132",
+    packages: &["cargo-nextest"],
+    others: &[],
+};
+pub(super) const DENY: Prebuilt =
+    Prebuilt { name: "cargo-deny", version: "0.19.0", packages: &["cargo-deny"], others: &[] };
 
 impl Prebuilt {
     /// How long [`Self::installed`] takes. `None` if the programs are missing and micromamba is not on PATH.
@@ -69,7 +83,7 @@ impl Prebuilt {
         Ok(cache::folder()?.join("programs").join(parts.join("-")))
     }
 
-    /// The programs need no other file of their environment, so the folder may be renamed.
+    /// The programs are static or find their libraries by a relative path, so the folder may be renamed.
     async fn install(&self, folder: PathBuf) -> Result<(), Error> {
         let mut create = command(INSTALLER);
         create.args(["create", "--yes", "--quiet", "--override-channels"]);

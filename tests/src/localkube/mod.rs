@@ -37,6 +37,7 @@ mod state;
 pub mod status;
 pub mod stores;
 mod teardown;
+pub mod tools;
 pub(crate) mod toolset;
 mod up;
 

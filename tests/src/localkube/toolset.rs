@@ -1,5 +1,5 @@
-//! Kubernetes, CoreDNS, etcd, Helm and etcd's robustness test, built from their Go modules and kept in the user's cache
-//! folder.
+//! Kubernetes, CoreDNS, etcd, Helm, `SeaweedFS` and etcd's robustness test, built from their Go modules and kept in the
+//! user's cache folder.
 //!
 //! The go.mod files in `tests/programs/` have the versions of what is built here. A build's folder is named after its
 //! version and the hash of its inputs, so a fresh clone on the same machine finds it again. A link such as `etcd-3.6`
@@ -133,6 +133,17 @@ const HELM: Source = Source {
     expected: Duration::from_mins(3),
 };
 
+/// The S3 server of the tests, the demo and the benchmarks.
+const SEAWEEDFS: Source = Source {
+    folder: "seaweedfs",
+    module: "github.com/seaweedfs/seaweedfs",
+    builds: &[("tool", "")],
+    links_version: false,
+    compiler_flags: "-dwarf=false -l",
+    has_tests: false,
+    expected: Duration::from_mins(5),
+};
+
 /// Our driver of etcd's robustness test.
 const ROBUSTNESS: Source = Source {
     folder: "robustness",
@@ -224,6 +235,11 @@ pub async fn actionlint(progress: &Progress) -> Result<PathBuf, Error> {
 /// The program helm. The first call needs the network, which scenarios do not have.
 pub async fn helm(progress: &Progress) -> Result<PathBuf, Error> {
     Ok(HELM.soonest(&conda::HELM, progress).await?.program("helm"))
+}
+
+/// Provides the program weed, which `testbed` finds by the link `seaweedfs` in the cache folder.
+pub async fn seaweedfs(progress: &Progress) -> Result<(), Error> {
+    SEAWEEDFS.soonest(&conda::SEAWEEDFS, progress).await.map(drop)
 }
 
 /// The program that runs etcd's robustness test. The first call needs the network, which scenarios do not have.
@@ -369,7 +385,7 @@ mod tests {
     #[test]
     fn the_committed_modules_name_their_versions() {
         let etcds = ["etcd-3.5", "etcd-3.6", "etcd-3.7"].map(etcd);
-        for source in [KUBERNETES, HELM, ROBUSTNESS].into_iter().chain(etcds) {
+        for source in [KUBERNETES, HELM, SEAWEEDFS, ROBUSTNESS].into_iter().chain(etcds) {
             let folder = workspace().join("tests/programs").join(source.folder);
             let version = source.version(&folder).unwrap();
             assert!(source.folder.split('-').nth(1).is_none_or(|v| version[1..].starts_with(v)));

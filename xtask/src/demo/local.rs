@@ -80,7 +80,7 @@ async fn prepare(
     let expected = programs::expected(Etcd::Default)? + crate::images::expected(Profile::Dev)?;
     Box::pin(report.step(progress, "build the images", expected, images)).await?;
     if matches!(backups, Backups::Local) {
-        crate::test::tools::seaweedfs(progress).await?;
+        programs::seaweedfs(progress).await?;
     }
     let up = async {
         localkube::up(nodes, Etcd::Default, progress).await?;

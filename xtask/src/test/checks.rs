@@ -4,15 +4,15 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use ::tests::command::{self, CommandError, command};
-use ::tests::localkube::{programs, workspace};
+use ::tests::localkube::{programs, tools, workspace};
 use ::tests::progress::Progress;
 use anyhow::{Context, Result, ensure};
 use tokio::process::Command;
 use xtask_start::machine::{Machine, Need};
 
 use super::commands::cargo;
+use super::nextest;
 use super::stage::Stages;
-use super::{nextest, tools};
 
 /// The variable that `xtask/start` sets, and the script that it names.
 const WRAPPER: (&str, &str) = ("RUSTC_WORKSPACE_WRAPPER", "xtask/start/lint-and-compile");
@@ -50,13 +50,9 @@ pub(super) async fn without_compiling(stages: &mut Stages, machine: &Machine) ->
     }
     let tree = "cargo tree --workspace --locked --invert ring";
     stages.work("one TLS provider", tree, check_tls_provider()).await?;
-    let name = "licences and sources";
-    if stages.left_out.allows_check(machine, Need::Pip, name) {
-        let mut deny = command(tools::deny(&Progress::Silent).await?);
-        deny.current_dir(workspace()).args(["--workspace", "check", "--hide-inclusion-graph"]);
-        stages.command(name, deny.args(["licenses", "bans", "sources"])).await?;
-    }
-    Ok(())
+    let mut deny = command(tools::deny(&Progress::Silent).await?);
+    deny.current_dir(workspace()).args(["--workspace", "check", "--hide-inclusion-graph"]);
+    stages.command("licences and sources", deny.args(["licenses", "bans", "sources"])).await
 }
 
 /// The checks that take minutes, with their names.

@@ -2,16 +2,17 @@
 
 use ::tests::command::on_path;
 use ::tests::localkube::programs::{self, Etcd};
-use ::tests::localkube::{age, packages, patroni, stores};
+use ::tests::localkube::{age, packages, patroni, stores, tools};
 use ::tests::progress::Progress;
 use anyhow::Result;
 use xtask_start::machine::{Machine, Need};
 
-use super::{kubernetes, tools};
+use super::kubernetes;
 
 /// What the static checks need too.
 pub(super) async fn tools(machine: &Machine, progress: &Progress) -> Result<()> {
     tools::nextest(progress).await?;
+    tools::deny(progress).await?;
     if machine.has(Need::Node) {
         crate::page::install_packages(progress).await?;
     }
@@ -28,7 +29,6 @@ pub(super) async fn packages(
     if !machine.has(Need::Go) {
         return Ok(());
     }
-    tools::seaweedfs(progress).await?;
     if machine.has(Need::Browser) {
         crate::page::install_browser(progress).await?;
     }
@@ -52,6 +52,7 @@ pub(super) async fn programs(
     }
     programs::etcd_versions(progress).await?;
     age::install(progress).await?;
+    programs::seaweedfs(progress).await?;
     stores::minio(progress).await?;
     if has_scenarios {
         programs::build(Etcd::ScenariosOfCi, progress).await?;

@@ -26,7 +26,6 @@ mod scripts;
 mod selection;
 mod sources;
 mod stage;
-pub(crate) mod tools;
 
 use std::process::ExitCode;
 

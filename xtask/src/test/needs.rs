@@ -30,7 +30,7 @@ const MOUNTS: &[&str] = &[
 /// nextest's filter for the tests with this need.
 fn tests_with(need: Need) -> String {
     let filters = match need {
-        Need::Go | Need::Pip => &["all()"],
+        Need::Go => &["all()"],
         Need::Node | Need::Kubernetes => &["none()"],
         Need::Browser => BROWSER,
         Need::Gcc => &["test(the_static_analyzer_finds_nothing)"],

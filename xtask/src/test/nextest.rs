@@ -7,13 +7,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use ::tests::command::{command, run};
-use ::tests::localkube::{programs, workspace};
+use ::tests::localkube::{programs, tools, workspace};
 use ::tests::progress::Progress;
 use anyhow::{Context, Result};
 use tokio::process::Command;
 
 use super::commands::cargo;
-use super::{kubernetes, tools};
+use super::kubernetes;
 
 /// The profiles in `.config/nextest.toml`.
 const DEFAULT: &str = "default";

@@ -101,10 +101,9 @@ pub(super) enum Part {
 impl Part {
     fn needs(self) -> Vec<Need> {
         match self {
-            Self::CargoTest => Vec::new(),
-            Self::Model => vec![Need::Pip],
+            Self::CargoTest | Self::Model => Vec::new(),
             Self::Programs => vec![Need::Go],
-            Self::Checks | Self::Azurite => vec![Need::Go, Need::Pip, Need::Node],
+            Self::Checks | Self::Azurite => vec![Need::Go, Need::Node],
             Self::Servers | Self::Scripts => {
                 Need::ALL.into_iter().filter(|need| *need != Need::Kubernetes).collect()
             }

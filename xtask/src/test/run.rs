@@ -1,8 +1,5 @@
 //! The order of the stages in CI, and the steps that the parts of `--all` share with it.
 
-use std::time::Duration;
-
-use ::tests::command;
 use ::tests::localkube::programs::Kubernetes;
 use ::tests::localkube::{self, LocalKube, SpareCpu};
 use ::tests::progress::Progress;
@@ -10,7 +7,6 @@ use anyhow::{Context, Result};
 use tokio::process::Command;
 use xtask_start::machine::{Machine, Need};
 
-use super::commands::cargo;
 use super::needs::{self, Blocked};
 use super::nextest::{self, Nextest};
 use super::selection::Selection;
@@ -37,7 +33,7 @@ impl Run {
     /// Scenarios leave the CPUs idle for a third of their time. So they come first, and all other tests are compiled
     /// meanwhile.
     pub(super) async fn suite(&mut self) -> Result<()> {
-        if !self.machine.has(Need::Pip) || !self.machine.has(Need::Kubernetes) {
+        if !self.machine.has(Need::Kubernetes) {
             return Box::pin(self.selected(&Selection::everything())).await;
         }
         let compiling = [("compile the scenarios", nextest::compile(&nextest::SCENARIO_TARGETS))];
@@ -65,9 +61,6 @@ impl Run {
 
     /// The selected tests, as far as the machine allows. The cheap stages come first.
     pub(super) async fn selected(&mut self, selection: &Selection) -> Result<()> {
-        if let Some(why) = self.machine.obstacles.get(&Need::Pip).cloned() {
-            return Box::pin(self.without_nextest(&why)).await;
-        }
         let scenarios = selection.on_kubernetes();
         let obstacle = self.machine.obstacles.get(&Need::Kubernetes).cloned();
         let mut compiling = checks::compiling();
@@ -90,16 +83,6 @@ impl Run {
         if !self.stays_up && LocalKube::attach().is_ok() {
             localkube::down(&Progress::Silent).await?;
         }
-        Ok(())
-    }
-
-    /// Tests with servers rely on nextest to give each a process of its own, so only plain `cargo test` is left.
-    async fn without_nextest(&mut self, why: &str) -> Result<()> {
-        checks::all(&mut self.stages, &self.machine).await?;
-        self.stages.command("cargo test", &mut cargo(&["test", "--locked", "--quiet"])).await?;
-        let ignored = count_listed(&["--tests", "--", "--ignored"]).await?;
-        let scenarios = count_listed(&["--test=admission", "--test=scenarios", "--"]).await?;
-        self.stages.left_out.add_tests(ignored + scenarios, Need::Pip, why);
         Ok(())
     }
 
@@ -202,11 +185,4 @@ impl Run {
         let name = format!("scenarios on Kubernetes {}", version.programs(progress).await?.version);
         Ok((name, Nextest::on_kubernetes(filter).await?))
     }
-}
-
-/// The number of tests that `cargo test` lists with these arguments.
-async fn count_listed(arguments: &[&str]) -> Result<usize> {
-    let mut list = cargo(&["test", "--workspace", "--locked"]);
-    list.args(arguments).args(["--list", "--format=terse"]);
-    Ok(command::run(&mut list, Duration::from_hours(1)).await?.lines().count())
 }

@@ -17,7 +17,6 @@ pub const CONTAINERS: &str = probes::CONTAINERS;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Need {
     Go,
-    Pip,
     Node,
     Browser,
     Gcc,
@@ -30,9 +29,8 @@ pub enum Need {
 
 impl Need {
     /// Every need.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 9] = [
         Self::Go,
-        Self::Pip,
         Self::Node,
         Self::Browser,
         Self::Gcc,
@@ -47,7 +45,6 @@ impl Need {
     pub fn name(self) -> &'static str {
         match self {
             Self::Go => "etcd and other Go programs",
-            Self::Pip => "nextest and other programs from pip",
             Self::Node => "Node.js",
             Self::Browser => "a browser",
             Self::Gcc => "GCC",
@@ -63,7 +60,6 @@ impl Need {
     pub fn obstacle(self) -> Option<String> {
         let probed = match self {
             Self::Go => probes::go(),
-            Self::Pip => probes::pip(),
             Self::Node => probes::node(),
             Self::Browser => probes::browser(),
             Self::Gcc => probes::installed("gcc"),

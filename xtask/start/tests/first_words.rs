@@ -40,7 +40,7 @@ fn a_command_that_lacks_a_tool_fails_before_it_compiles() {
         ("demo --tls", "cannot run the local Kubernetes"),
         ("demo --context=kind", "kubectl"),
         ("test --strict", NO_GO),
-        ("test --all", "Python 3 with pip"),
+        ("test --all", "npm is not on PATH"),
         ("test --keep", "the local Kubernetes"),
     ] {
         let said = said(line, false);

@@ -29,7 +29,7 @@ impl Programs {
     /// Builds the programs unless `as_built`, and installs the others.
     pub(in crate::bench) async fn get(as_built: bool, progress: &Progress) -> Result<Self> {
         packages::install(&["gzip", "rclone", "curl"], progress).await?;
-        crate::test::tools::seaweedfs(progress).await?;
+        programs::seaweedfs(progress).await?;
         programs::build(programs::Etcd::Default, progress).await?;
         if !as_built {
             progress.step("compile the programs", Duration::from_mins(4), build()).await?;

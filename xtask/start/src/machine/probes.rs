@@ -29,12 +29,6 @@ fn can_build_our_modules(settings: &str) -> bool {
     is_new || settings.trim_end().ends_with("auto")
 }
 
-pub(super) fn pip() -> Result<()> {
-    let has_pip = output("python3 -m pip --version").is_ok();
-    ensure!(has_pip || can_install(), "Python 3 with pip is not on PATH");
-    Ok(())
-}
-
 pub(super) fn node() -> Result<()> {
     installable("npm")?;
     let Ok(version) = output("node --version") else { return installable("node") };
