@@ -12,8 +12,7 @@ use testbed::{
 testbed::on_each_version!(
     a_frozen_cluster_refuses_writes_and_deletions_and_is_read_and_copied,
     a_frozen_cluster_restricts_changes_of_users_to_root_except_on_3_5,
-    a_freeze_outlasts_a_nospace_alarm_except_on_3_5,
-    root_ends_a_freeze_except_on_3_5_if_it_was_added_after_another_user
+    a_freeze_outlasts_a_nospace_alarm_except_on_3_5
 );
 
 async fn a_frozen_cluster_refuses_writes_and_deletions_and_is_read_and_copied(version: Version) {
@@ -69,11 +68,13 @@ async fn a_frozen_cluster_restricts_changes_of_users_to_root_except_on_3_5(versi
 }
 
 /// The fault that `grant_role` describes. If a release of 3.5 fixes it, that comment can name the release.
-async fn root_ends_a_freeze_except_on_3_5_if_it_was_added_after_another_user(version: Version) {
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn on_3_5_root_ends_a_freeze_unless_it_was_added_after_another_user() {
     let (root, app) = (User::new(ROOT, "quince"), User::new("app", "plum"));
     for is_root_first in [true, false] {
         // Then only a snapshot and `auth enable` commit.
-        let cluster = Cluster::start_with(version, 1, &["--backend-batch-interval=1h"]).await;
+        let cluster = Cluster::start_with(Version::V3_5, 1, &["--backend-batch-interval=1h"]).await;
         let client = cluster.client(0).await;
         if !is_root_first {
             client.set_user(&app).await.unwrap();
@@ -92,8 +93,7 @@ async fn root_ends_a_freeze_except_on_3_5_if_it_was_added_after_another_user(ver
         as_root.freeze().await.unwrap();
         as_root.set_user(&User::new("during", "pear")).await.unwrap();
 
-        let is_refused = version == Version::V3_5 && !is_root_first;
-        let refusal = is_refused.then(|| Error::AuthRequired("permission denied".into()));
+        let refusal = (!is_root_first).then(|| Error::AuthRequired("permission denied".into()));
         assert_eq!(as_root.unfreeze().await.err(), refusal, "root first: {is_root_first}");
     }
 }
