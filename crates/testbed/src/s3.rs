@@ -3,7 +3,7 @@
 //! Signatures, `If-None-Match: *` and object lock are enforced as Amazon's are.
 
 use std::{
-    io::{Read, Write},
+    io::{BufRead, BufReader, Write},
     net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, TcpStream},
     path::PathBuf,
     process::{Child, Command, Stdio},
@@ -200,7 +200,8 @@ impl Server {
         let head = "HTTP/1.1\r\nHost: testbed\r\nConnection: close\r\nContent-Length: 0\r\n\r\n";
         stream.write_all(format!("{request} {head}").as_bytes()).ok()?;
         let mut answer = String::new();
-        stream.read_to_string(&mut answer).ok()?;
+        // 4.18 does not always close the connection.
+        BufReader::new(stream).read_line(&mut answer).ok()?;
         answer.split_whitespace().nth(1)?.parse().ok()
     }
 }

@@ -3,14 +3,16 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use http_body_util::{BodyExt, Full};
+use hyper::Request;
+use hyper::body::Bytes;
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 
 use super::wait::within;
 
 const LIMIT: Duration = Duration::from_secs(10);
-
-const END_OF_HEAD: &[u8] = b"\r\n\r\n";
 
 /// Status code and body of `GET path` at `address` (`IP:port`).
 pub async fn get(address: &str, path: &str) -> Result<(u16, String)> {
@@ -26,25 +28,18 @@ pub(super) async fn call(
     body: &[u8],
 ) -> Result<(u16, Vec<u8>)> {
     let what = format!("{method} {address}{path}");
-    let answer = within(&what, LIMIT, ask(method, address, path, body)).await??;
-    let end = answer.windows(END_OF_HEAD.len()).position(|bytes| bytes == END_OF_HEAD);
-    let (head, rest) = answer.split_at_checked(end.unwrap_or_default()).unwrap_or_default();
-    let head = std::str::from_utf8(head).context("the answer's head is no text")?;
-    let code = head.split(' ').nth(1).context("the answer is no HTTP")?;
-    Ok((code.parse()?, rest.get(END_OF_HEAD.len()..).unwrap_or_default().to_vec()))
+    within(&what, LIMIT, Box::pin(ask(method, address, path, body))).await?
 }
 
-/// HTTP/1.0, so that the server ends the connection after the answer.
-async fn ask(method: &str, address: &str, path: &str, body: &[u8]) -> Result<Vec<u8>> {
-    let mut stream = TcpStream::connect(address).await.with_context(|| address.to_owned())?;
-    let head = format!(
-        "{method} {path} HTTP/1.0\r\nHost: {address}\r\nAccept: application/json\r\n\
-         Content-Length: {}\r\n\r\n",
-        body.len()
-    );
-    stream.write_all(head.as_bytes()).await?;
-    stream.write_all(body).await?;
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer).await?;
-    Ok(answer)
+/// The response ends by its framing, because `SeaweedFS` 4.18 does not always close the connection when asked to.
+async fn ask(method: &str, address: &str, path: &str, body: &[u8]) -> Result<(u16, Vec<u8>)> {
+    let stream = TcpStream::connect(address).await.with_context(|| address.to_owned())?;
+    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+    // It ends when the request is done or dropped, and its errors reach the request.
+    tokio::spawn(connection);
+    let request = Request::builder().method(method).uri(path);
+    let request = request.header("host", address).header("accept", "application/json");
+    let request = request.body(Full::new(Bytes::copy_from_slice(body)))?;
+    let (head, body) = sender.send_request(request).await?.into_parts();
+    Ok((head.status.as_u16(), body.collect().await?.to_bytes().into()))
 }

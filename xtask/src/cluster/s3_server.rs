@@ -13,7 +13,7 @@ use kube::api::PostParams;
 use kube::runtime::wait::await_condition;
 use serde_json::{Value, json};
 use testbed::s3::{FLAGS, SECRET_KEY, identities};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
 use super::calls::within;
 use super::forward::Forward;
@@ -198,7 +198,8 @@ async fn ask_once(namespace: &Namespace, line: &str) -> Result<()> {
         let request = format!("{line} HTTP/1.0\r\nHost: {NAME}\r\nContent-Length: 0\r\n\r\n");
         stream.write_all(request.as_bytes()).await?;
         let mut answer = String::new();
-        stream.read_to_string(&mut answer).await?;
+        // The server does not always close the connection.
+        BufReader::new(stream).read_line(&mut answer).await?;
         Ok::<_, std::io::Error>(answer)
     };
     let answer = within("calling the S3 server", asking).await?;

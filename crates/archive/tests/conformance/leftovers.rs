@@ -35,9 +35,10 @@ async fn are_found_and_removed(endpoint: &str) {
     // Some uploads have the same key, as after many crashes during one backup.
     let (of_one, of_others) = sample_or_all((30, 25), (600, 500));
     let archive = ArchivePath::new("shop", "kv", "u-1").unwrap();
+    // SeaweedFS 4.18 does not say when an upload began, so only the times in their keys make them young.
     let start = |n: usize| -> Timestamp {
         let n = i64::try_from(n).unwrap();
-        "2020-01-01T00:00:00Z".parse::<Timestamp>().unwrap() + jiff::SignedDuration::from_secs(n)
+        "2098-01-01T00:00:00Z".parse::<Timestamp>().unwrap() + jiff::SignedDuration::from_secs(n)
     };
     let data = |n: usize| archive.data(BackupId::new(1, start(n))).unwrap();
     let names: Vec<_> = std::iter::repeat_n(0, of_one)
@@ -74,6 +75,8 @@ async fn the_next_page_of_unfinished_uploads_begins_where_the_last_ended() {
     if let Some(url) = child::inside() {
         let store = open(&url, Timeouts::default()).await;
         let found = store.unfinished(&key("v1")).await.unwrap();
+        let initiated: Timestamp = "2026-01-01T00:00:00Z".parse().unwrap();
+        assert!(found.iter().all(|upload| upload.modified == initiated));
         let ids: BTreeSet<_> = found.iter().map(|upload| &upload.upload).collect();
         return assert_eq!((found.len(), ids.len()), (2500, 2500));
     }
