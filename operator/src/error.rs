@@ -30,6 +30,8 @@ pub enum Error {
     Kubernetes {
         /// The purpose of the call.
         what: &'static str,
+        /// Whether the call creates an object.
+        is_creation: bool,
         /// Its answer.
         #[source]
         source: Box<kube::Error>,
@@ -230,7 +232,8 @@ mod tests {
                      request is 10m";
         let status = kube::core::Status::failure(words, "Forbidden").with_code(403).boxed();
         let source = Box::new(kube::Error::Api(status));
-        let message = Error::Kubernetes { what: "creating a pod", source }.message();
+        let message =
+            Error::Kubernetes { what: "creating a pod", is_creation: true, source }.message();
         assert_eq!(message, format!("the Kubernetes API refused (creating a pod): {words}"));
     }
 
@@ -238,7 +241,8 @@ mod tests {
     fn a_cause_that_the_error_contains_is_not_repeated() {
         let io = std::io::Error::other("connection reset");
         let source = Box::new(kube::Error::ReadEvents(io));
-        let message = Error::Kubernetes { what: "reading a pod", source }.message();
+        let message =
+            Error::Kubernetes { what: "reading a pod", is_creation: false, source }.message();
         assert_eq!(message.matches("connection reset").count(), 1, "{message}");
     }
 }

@@ -101,7 +101,7 @@ pub use values::record::{
     RestoreStage, RunningCluster,
 };
 pub use values::revision::{
-    Image, ImageChange, ImageFailure, ImagePull, MemberRevision, NOT_STARTED, PullState, Refusal,
-    Rollout, StartFailure, Unschedulable,
+    Image, ImageChange, ImageFailure, ImagePull, MemberRevision, NOT_STARTED, PodRefusal,
+    PullState, Refusal, Rollout, StartFailure, Unschedulable,
 };
 pub use values::{names, version};

@@ -67,10 +67,10 @@ impl Decision {
         Self { cluster: ValidatedCluster { problems, ..self.cluster }, ..self }
     }
 
-    /// Decides again, since Kubernetes has refused a pod in these words.
+    /// Decides again, since Kubernetes has refused a pod or its PVC.
     #[must_use]
-    pub fn after_refusal(mut self, why: String) -> Self {
-        self.current.observed.pod_refusal = Some(why);
+    pub fn after_refusal(mut self, refusal: planner::PodRefusal) -> Self {
+        self.current.observed.pod_refusal = Some(refusal);
         (self.plan, self.prospects) = plan(&self.cluster, &self.current, now());
         self
     }
@@ -102,7 +102,7 @@ pub async fn decide(
     // Each of the following may depend on those before it.
     let refused = &history.refused_pods;
     let member = member_key(&cluster.desired.template, current.cluster.metadata.generation);
-    current.observed.pod_refusal = refused.recent(&member, now()).map(str::to_owned);
+    current.observed.pod_refusal = refused.recent(&member, now()).cloned();
     current.observed.pull_refusal = refused.pull(&current.observed.record);
     current.observed.pods = current.with_outdated_pods(&cluster, &ctx.init_image);
     current.observed.archive = Box::pin(archive(&current, &ctx.backup.watches, from)).await;

@@ -176,9 +176,7 @@ pub async fn report_undecided(
 fn with_failure(plan: Plan, attempt: &StepAttempt) -> Plan {
     let why = match attempt {
         Ok(Some(StepOutcome::NotYet(why))) => why.clone(),
-        Ok(Some(StepOutcome::Refused(why))) => {
-            format!("Kubernetes refuses a pod with this template: {why}")
-        }
+        Ok(Some(StepOutcome::Refused(refusal))) => refusal.describe(),
         Ok(_) => return plan,
         Err(error) if plan.phase == Phase::Running && plan.requeue == Requeue::AtRest => {
             return Plan { message: error.message(), ..plan };

@@ -46,7 +46,7 @@ fn translate(what: &'static str, error: kube::Error) -> Error {
         {
             Error::Conflict { what }
         }
-        _ => Error::Kubernetes { what, source: Box::new(error) },
+        _ => Error::Kubernetes { what, is_creation: false, source: Box::new(error) },
     }
 }
 
@@ -86,11 +86,11 @@ fn has_temporary_code(error: &Error) -> bool {
 /// Whether a policy or a validation rule refuses this write until a person acts. An update that is merely invalid does not
 /// count, because it may have lost a race.
 pub fn is_ruled_out(error: &Error) -> bool {
-    let Error::Kubernetes { what, source } = error else { return false };
+    let Error::Kubernetes { is_creation, source, .. } = error else { return false };
     let kube::Error::Api(status) = source.as_ref() else { return false };
     is_unacceptable(error)
         && !has_temporary_code(error)
-        && (is_denial(status) || what.starts_with("creating"))
+        && (is_denial(status) || *is_creation)
         && planner::internal::refusal_needs_user(&status.message)
 }
 

@@ -58,7 +58,7 @@ impl<K: Namespaced> Objects<K> {
         K: Serialize,
     {
         tracing::info!(kind = %K::kind(&()), name = object.name_any(), "{what}");
-        Box::pin(with_timeout(what, self.0.create(&post_params(), object))).await
+        self.post(object, &post_params(), what).await
     }
 
     /// Fails as [`Self::create`] would, and creates nothing.
@@ -66,8 +66,18 @@ impl<K: Namespaced> Objects<K> {
     where
         K: Serialize,
     {
-        let params = PostParams { dry_run: true, ..post_params() };
-        Box::pin(with_timeout(what, self.0.create(&params, object))).await
+        self.post(object, &PostParams { dry_run: true, ..post_params() }, what).await
+    }
+
+    async fn post(&self, object: &K, params: &PostParams, what: &'static str) -> Result<K, Error>
+    where
+        K: Serialize,
+    {
+        let mut created = Box::pin(with_timeout(what, self.0.create(params, object))).await;
+        if let Err(Error::Kubernetes { is_creation, .. }) = &mut created {
+            *is_creation = true;
+        }
+        created
     }
 
     /// Replaces the object. Fails with [`Error::Conflict`] if the object has changed since it was read.

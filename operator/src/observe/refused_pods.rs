@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use jiff::{SignedDuration, Timestamp};
-use planner::{Record, Refusal};
+use planner::{PodRefusal, Record, Refusal};
 
 /// After this time the operator tries again: a quota may have room by then, or a missing class may exist.
 const ASK_AGAIN_AFTER: SignedDuration = SignedDuration::from_mins(1);
@@ -13,7 +13,8 @@ const ASK_AGAIN_AFTER: SignedDuration = SignedDuration::from_mins(1);
 pub struct RefusedPods(HashMap<String, LastRefusal>);
 
 struct LastRefusal {
-    refusal: Refusal,
+    refusal: PodRefusal,
+    since: Timestamp,
     at: Timestamp,
 }
 
@@ -24,22 +25,24 @@ pub fn member_key(template: &str, generation: Option<i64>) -> String {
 
 impl RefusedPods {
     /// Why Kubernetes refused a pod with this template or image a short time ago. The operator does not try again yet.
-    pub fn recent(&self, refused: &str, now: Timestamp) -> Option<&str> {
+    pub fn recent(&self, refused: &str, now: Timestamp) -> Option<&PodRefusal> {
         let last = self.0.get(refused)?;
-        (now.duration_since(last.at) < ASK_AGAIN_AFTER).then_some(last.refusal.why.as_str())
+        (now.duration_since(last.at) < ASK_AGAIN_AFTER).then_some(&last.refusal)
     }
 
     /// Why Kubernetes refuses the pod that pulls the image of the rollout. It stays while the operator tries again.
     pub fn pull(&self, record: &Record) -> Option<Refusal> {
         let image = &record.rollout.as_ref()?.to.reference;
-        self.0.get(image).map(|last| last.refusal.clone())
+        self.0
+            .get(image)
+            .map(|last| Refusal { why: last.refusal.message.clone(), since: last.since })
     }
 
     /// Remembers why a pod with this template or image was refused.
-    pub fn note(&mut self, refused: &str, why: String, at: Timestamp) {
+    pub fn note(&mut self, refused: &str, refusal: PodRefusal, at: Timestamp) {
         self.0.retain(|_, last| at.duration_since(last.at) < ASK_AGAIN_AFTER * 2);
-        let since = self.0.get(refused).map_or(at, |last| last.refusal.since);
-        self.0.insert(refused.to_owned(), LastRefusal { refusal: Refusal { why, since }, at });
+        let since = self.0.get(refused).map_or(at, |last| last.since);
+        self.0.insert(refused.to_owned(), LastRefusal { refusal, since, at });
     }
 }
 
@@ -54,18 +57,22 @@ mod tests {
     #[test]
     fn a_refusal_holds_for_a_minute_and_for_the_template_of_that_pod() {
         let mut refused = RefusedPods::default();
-        refused.note("as-now", "exceeded quota".into(), at(0));
-        assert_eq!(refused.recent("as-now", at(59)), Some("exceeded quota"));
+        refused.note("as-now", PodRefusal::of_pod("exceeded quota"), at(0));
+        assert_eq!(refused.recent("as-now", at(59)), Some(&PodRefusal::of_pod("exceeded quota")));
         assert_eq!(refused.recent("as-now", at(60)), None);
         assert_eq!(refused.recent("other", at(1)), None);
-        refused.note("other", "why".into(), at(120));
+        refused.note("other", PodRefusal::of_pod("why"), at(120));
         assert_eq!(refused.0.len(), 1, "old refusals are forgotten");
     }
 
     #[test]
     fn a_corrected_spec_does_not_inherit_a_refusal() {
         let mut refused = RefusedPods::default();
-        refused.note(&member_key("same", Some(1)), "the PVC is too large".into(), at(0));
+        refused.note(
+            &member_key("same", Some(1)),
+            PodRefusal::of_pod("the PVC is too large"),
+            at(0),
+        );
         assert!(refused.recent(&member_key("same", Some(1)), at(1)).is_some());
         assert_eq!(refused.recent(&member_key("same", Some(2)), at(1)), None);
     }
@@ -88,8 +95,8 @@ mod tests {
             stopped: None,
         };
         let mut refused = RefusedPods::default();
-        refused.note("etcd:v3.7.3", "exceeded quota".into(), at(5));
-        refused.note("etcd:v3.7.3", "exceeded quota".into(), at(66));
+        refused.note("etcd:v3.7.3", PodRefusal::of_pod("exceeded quota"), at(5));
+        refused.note("etcd:v3.7.3", PodRefusal::of_pod("exceeded quota"), at(66));
         let pull = |to| refused.pull(&Record { rollout: Some(rollout(to)), ..Record::default() });
         assert_eq!(pull("etcd:v3.7.3").map(|it| it.since), Some(at(5)));
         assert_eq!(pull("etcd:v3.7.4"), None);

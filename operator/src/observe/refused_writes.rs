@@ -45,6 +45,7 @@ mod tests {
         let status = Status::failure("no", "Reason").with_code(code);
         Error::Kubernetes {
             what: "applying an object",
+            is_creation: false,
             source: Box::new(kube::Error::Api(status.boxed())),
         }
     }
@@ -66,7 +67,11 @@ mod tests {
             (apply, 422, "metadata.uid: field is immutable", false),
         ] {
             let status = Status::failure(words, "Reason").with_code(code).boxed();
-            let error = Error::Kubernetes { what, source: Box::new(kube::Error::Api(status)) };
+            let error = Error::Kubernetes {
+                what,
+                is_creation: what == create,
+                source: Box::new(kube::Error::Api(status)),
+            };
             assert_eq!(crate::k8s::is_ruled_out(&error), expected, "{words}");
         }
     }

@@ -1,5 +1,7 @@
 //! The result of a step.
 
+use planner::PodRefusal;
+
 /// The result of a step that did not fail.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StepOutcome {
@@ -7,6 +9,6 @@ pub enum StepOutcome {
     Done,
     /// etcd refuses the step for now or is not ready for it, with this message.
     NotYet(String),
-    /// Kubernetes refuses a pod with the spec's template, in these words. The member keeps its pod.
-    Refused(String),
+    /// Kubernetes refuses a pod with the spec's template, or its PVC. The member keeps its pod.
+    Refused(PodRefusal),
 }

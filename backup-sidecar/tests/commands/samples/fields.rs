@@ -2,11 +2,7 @@
 
 use std::fs;
 
-use archive::{
-    digest::Digest,
-    internal::{Extensions, LiveKey},
-    manifest::Manifest,
-};
+use archive::{digest::Digest, internal::LiveKey, manifest::Manifest};
 use serde_json::json;
 
 use super::{backups, stored};
@@ -16,13 +12,9 @@ fn manifest(folder: &str, file: &str) -> Manifest {
     Manifest::from_bytes(folder, &fs::read(stored(folder).file(file)).unwrap()).unwrap()
 }
 
-fn extensions(file: &str) -> Extensions {
-    Extensions::of(&manifest("eb67677e", file))
-}
-
 #[test]
 fn the_revision_of_the_users_is_read() {
-    assert_eq!(manifest("28d06b8e", "manifest-000000003b9aca02").auth_revision(), Some(3));
+    assert_eq!(manifest("28d06b8e", "manifest-000000003b9aca02").auth_revision.valid(), Some(&3));
 }
 
 /// With that file, the sample restores without a warning.
@@ -58,7 +50,8 @@ async fn a_hold_keeps_no_backup() {
 
 #[test]
 fn fingerprints_match_their_keys_and_no_others() {
-    let sample = extensions("manifest-0000000000000003").fingerprints.into_valid().unwrap();
+    let sample =
+        manifest("eb67677e", "manifest-0000000000000003").fingerprints.into_valid().unwrap();
     let hash = |bytes: &[u8]| Some(Digest::of(bytes));
     for (name, revision, value, is_foreign) in [
         ("/fig", 2, "green", false),
@@ -83,7 +76,7 @@ fn fingerprints_match_their_keys_and_no_others() {
 
 #[test]
 fn an_ancestry_names_the_source_and_the_declined_data() {
-    let ancestry = extensions("manifest-000000003b9aca04").ancestry.into_valid().unwrap();
+    let ancestry = manifest("eb67677e", "manifest-000000003b9aca04").ancestry.into_valid().unwrap();
     assert_eq!(ancestry.first_revision, Some(1_000_000_003));
     assert_eq!(ancestry.ancestors.entries().collect::<Vec<_>>(), [("first", 3)]);
     assert_eq!(ancestry.declined.entries().collect::<Vec<_>>(), [("rehearsal", 9)]);

@@ -282,7 +282,7 @@ fn what_follows(view: &ClusterView<'_>, member: &Member) -> Option<String> {
         }
         Prospect::Kept(Exception::NoPlace) if member.learner => last_attempt(view, member.number?),
         Prospect::Kept(Exception::NoPlace) => match &view.observed.pod_refusal {
-            Some(why) => format!("it is kept, because Kubernetes refuses its successor: {why}"),
+            Some(it) => format!("it is kept, because Kubernetes refuses its successor: {}", it.message),
             None => "it is kept until there is a place for its successor".into(),
         },
         Prospect::Kept(Exception::OwnAccess) if !member.healthy => {

@@ -8,7 +8,7 @@ use crate::values::backups::{Archive, DataPosition, RestoreSource};
 use crate::values::databases::DatabaseState;
 use crate::values::node::NodeState;
 use crate::values::record::{Record, RunningCluster};
-use crate::values::revision::{MemberRevision, Refusal};
+use crate::values::revision::{MemberRevision, PodRefusal, Refusal};
 
 /// Everything observed that a decision depends on. The default describes a Cluster that was just created. The operator
 /// must fill every field, because an empty one means that the thing does not exist.
@@ -41,7 +41,7 @@ pub struct Observed {
     /// The members' databases.
     pub space: DatabaseState,
     /// Why the API server refused a pod with the spec's template, if that was less than a minute ago.
-    pub pod_refusal: Option<String>,
+    pub pod_refusal: Option<PodRefusal>,
     /// Why, and since when, the API server refuses the pod that pulls the new image. It stays set during the retries.
     pub pull_refusal: Option<Refusal>,
     /// Members that share a node.

@@ -128,6 +128,29 @@ pub enum PullState {
     Refused(Refusal),
 }
 
+/// The API server refuses a new pod, or its PVC.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PodRefusal {
+    /// The API server's message. That of a webhook does not say what it has denied.
+    pub message: String,
+    /// Whether the PVC was refused, and not the pod.
+    pub is_claim: bool,
+}
+
+impl PodRefusal {
+    /// The refusal of the pod itself.
+    pub fn of_pod(message: impl Into<String>) -> Self {
+        Self { message: message.into(), is_claim: false }
+    }
+
+    /// A sentence that names the refused object.
+    pub fn describe(&self) -> String {
+        let object =
+            if self.is_claim { "the new member's PVC" } else { "a pod with this template" };
+        format!("Kubernetes refuses {object}: {}", self.message)
+    }
+}
+
 /// Kubernetes' refusal of a pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {

@@ -44,7 +44,7 @@ impl Cluster {
     }
 
     fn with_refusal(mut self) -> Self {
-        self.observed.pod_refusal = Some("exceeded quota".into());
+        self.observed.pod_refusal = Some(planner::PodRefusal::of_pod("exceeded quota"));
         self
     }
 

@@ -240,7 +240,8 @@ fn the_successor_of_a_lost_member_gets_the_last_good_template() {
     let joining = missing().waiting(FOURTH).recreated(FOURTH).unschedulable(FOURTH, 3_600);
     assert_eq!(joining.fail_template().new_pod_template(), "earlier");
     let mut refused = missing();
-    refused.observed.pod_refusal = Some("no PriorityClass with name high was found".into());
+    refused.observed.pod_refusal =
+        Some(planner::PodRefusal::of_pod("no PriorityClass with name high was found"));
     assert_eq!(refused.fail_template().new_pod_template(), "earlier");
 }
 

@@ -47,7 +47,7 @@ impl Cluster {
     }
 
     fn refused(mut self) -> Self {
-        self.observed.pod_refusal = Some("exceeded quota".into());
+        self.observed.pod_refusal = Some(planner::PodRefusal::of_pod("exceeded quota"));
         self
     }
 

@@ -174,7 +174,7 @@ fn a_member_makes_room_for_its_successor_if_the_others_hold_the_quorum() {
 #[test]
 fn a_refused_pod_does_not_block_a_change_of_the_image() {
     let refused = |mut cluster: Cluster| {
-        cluster.observed.pod_refusal = Some("exceeded quota".into());
+        cluster.observed.pod_refusal = Some(planner::PodRefusal::of_pod("exceeded quota"));
         cluster
     };
     let cluster = refused(replacing(SECOND));
@@ -394,7 +394,9 @@ fn each_refusal_of_a_new_member_has_its_own_remedy() {
         (pod, "violates PodSecurity", "correct spec.pod", true),
     ] {
         let mut cluster = replacing(SECOND);
-        cluster.observed.pod_refusal = Some(format!("{kind} \"new\" is forbidden: {why}"));
+        let message = format!("{kind} \"new\" is forbidden: {why}");
+        cluster.observed.pod_refusal =
+            Some(planner::PodRefusal { message, is_claim: kind == claim });
         let problem = cluster.problem().unwrap();
         assert!(problem.contains(&format!("): {remedy}")), "{problem}");
         assert_eq!(problem.contains("PVC"), kind == claim, "{problem}");

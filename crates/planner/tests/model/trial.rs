@@ -312,7 +312,8 @@ impl<'a> Trial<'a> {
 
     fn show_room(&mut self, observed: &mut Observed) {
         self.refused_at.take_if(|at| self.now.duration_since(*at) >= REFUSAL_TIME);
-        observed.pod_refusal = self.refused_at.map(|_| "exceeded quota".into());
+        observed.pod_refusal =
+            self.refused_at.map(|_| planner::PodRefusal::of_pod("exceeded quota"));
         let mut unscheduled = BTreeMap::new();
         for (&number, revision) in &mut observed.revisions {
             let since = self.unscheduled.get(&number).copied().unwrap_or(self.now);

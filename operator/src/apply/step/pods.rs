@@ -312,9 +312,6 @@ impl StepRunner<'_> {
 }
 
 fn refused(error: &Error) -> StepOutcome {
-    let why = message(error);
     let is_claim = matches!(error, Error::Kubernetes { what: CREATING_A_CLAIM, .. });
-    // A webhook does not say what it has denied, and the remedy depends on that.
-    let is_unnamed = is_claim && why.starts_with("admission webhook");
-    StepOutcome::Refused(if is_unnamed { format!("PVC: {why}") } else { why })
+    StepOutcome::Refused(planner::PodRefusal { message: message(error), is_claim })
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kube::runtime::reflector::ObjectRef;
-use planner::{Phase, Step};
+use planner::{Phase, PodRefusal, Step};
 
 use crate::apply::dry_run::DryRun;
 use crate::apply::quota::is_exceeded;
@@ -139,7 +139,7 @@ fn log(
     match attempt {
         Ok(StepOutcome::Done) => tracing::info!(namespace, name, ?step, "{why}"),
         // This repeats several times a second. The status reports it once.
-        Ok(StepOutcome::NotYet(wait) | StepOutcome::Refused(wait)) => {
+        Ok(StepOutcome::NotYet(wait) | StepOutcome::Refused(PodRefusal { message: wait, .. })) => {
             tracing::debug!(namespace, name, ?step, wait, "{why}");
         }
         Err(error) => {

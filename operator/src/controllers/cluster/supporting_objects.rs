@@ -57,7 +57,7 @@ async fn pull_image(decided: &Decision, ctx: &Context, history: &mut History) ->
         image_pull::follow_plan(&ctx.client, &ctx.metrics, cluster, current, wanted, may_ask)
             .await?;
     if let Some((why, wanted)) = refusal.zip(wanted) {
-        refused.note(&wanted.image.reference, why, now());
+        refused.note(&wanted.image.reference, planner::PodRefusal::of_pod(why), now());
     }
     Ok(())
 }

@@ -137,7 +137,7 @@ fn kept_for(exception: Exception, minute: i64) -> (Reconciled, i64) {
         Exception::OwnAccess => 10,
         Exception::NoPlace => {
             *state = PodState::Pending("PodInitializing".into());
-            observed.pod_refusal = Some("exceeded quota: all".into());
+            observed.pod_refusal = Some(planner::PodRefusal::of_pod("exceeded quota: all"));
             found.cluster.desired.replace_after = SignedDuration::ZERO;
             10
         }

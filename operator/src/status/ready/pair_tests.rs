@@ -255,8 +255,8 @@ impl Reconciled {
             Detail::Policy => (self.is_refused, self.is_ruled_out) = (true, true),
             Detail::PolicyForSuccessor => {
                 observed.record.rollout = Some(rollout("3.5.35"));
-                observed.pod_refusal =
-                    Some(format!("persistentvolumeclaims \"new\" is forbidden: {why}"));
+                let message = format!("persistentvolumeclaims \"new\" is forbidden: {why}");
+                observed.pod_refusal = Some(planner::PodRefusal { message, is_claim: true });
             }
             Detail::NoPolicy => observed.archive = Archive::NoPolicy,
             Detail::Unapproved => {

@@ -19,7 +19,6 @@ use jiff::{SignedDuration, Timestamp};
 use crate::members::authentication;
 use crate::members::cluster_view::template_for_new_pods;
 use crate::members::revisions::is_interrupted;
-use crate::running::rollout::refusal::Refused;
 use crate::running::rollout::target;
 use crate::values::desired::Desired;
 use crate::values::observed::{MemberPod, MemberVolume, Observed, PodState};
@@ -194,10 +193,8 @@ pub(super) fn blocked_by(
     if template_for_new_pods(desired, observed) != desired.template {
         return None;
     }
-    if let Some(why) = &observed.pod_refusal {
-        // The refusal's text tells whether it is about the pod or its PVC.
-        let object = Refused::of(why).object();
-        return Some((recreating, format!("Kubernetes refuses {object}: {why}")));
+    if let Some(refusal) = &observed.pod_refusal {
+        return Some((recreating, refusal.describe()));
     }
     let why = |number, revision: &MemberRevision| {
         let unschedulable = revision.unschedulable.as_ref().filter(|pending| is_late(pending, now));

@@ -30,8 +30,9 @@ pub fn rollout_needs_user(desired: &Desired, observed: &Observed, now: Timestamp
             && target(desired, observed).to.is_none_or(|to| to == rollout.to)
             && rollout.template.as_ref().is_none_or(|template| *template == desired.template)
     });
-    let is_refused = observed.pod_refusal.as_deref().is_some_and(refusal_needs_user)
-        && blocked_by(desired, observed, now).is_some();
+    let is_refused =
+        observed.pod_refusal.as_ref().is_some_and(|it| refusal_needs_user(&it.message))
+            && blocked_by(desired, observed, now).is_some();
     has_stopped || is_refused || failed_template(desired, observed).is_some()
 }
 

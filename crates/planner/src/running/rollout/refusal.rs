@@ -1,14 +1,22 @@
 //! Classifies the API server's refusal of a new member's pod or PVC. It reads the message, because the status code is
 //! the same for a quota and a policy.
 
+use crate::values::revision::PodRefusal;
+
+const OVER_QUOTA: [&str; 2] = ["exceeded quota", "status unknown for quota"];
+const MISSING_OBJECT: [&str; 2] = ["not found", "no PriorityClass"];
+
 /// Whether this refusal comes from a policy or a validation rule, so that only a person can help. A full quota does not
 /// count, because it may have room later.
 pub fn refusal_needs_user(message: &str) -> bool {
-    // These may pass without help: the pod names an object that does not exist yet, the operator does not have its RBAC
-    // role yet, or the API server is not ready for the request.
-    let transient = ["not found", "cannot create resource", "not yet ready", "at this time"];
-    matches!(Refused::of(message), Refused::Claim | Refused::Pod)
-        && !transient.iter().any(|words| message.contains(words))
+    // A missing object may still be created. These may pass without help too: the operator does not have its RBAC role
+    // yet, or the API server is not ready for the request.
+    let transient = ["cannot create resource", "not yet ready", "at this time"];
+    ![&OVER_QUOTA[..], &MISSING_OBJECT, &transient].iter().any(|phrases| has_any(message, phrases))
+}
+
+fn has_any(message: &str, phrases: &[&str]) -> bool {
+    phrases.iter().any(|phrase| message.contains(phrase))
 }
 
 /// What was refused, and why. `Claim` and `Pod` stand for all other reasons.
@@ -23,25 +31,13 @@ pub(super) enum Refused {
 }
 
 impl Refused {
-    pub(super) fn of(message: &str) -> Self {
-        let has_any = |words: &[&str]| words.iter().any(|phrase| message.contains(phrase));
-        // The operator adds the prefix "PVC: " if the message does not name the PVC itself.
-        let is_claim = has_any(&["persistentvolumeclaims \"", "PersistentVolumeClaim \""])
-            || message.starts_with("PVC: ");
-        match (is_claim, has_any(&["exceeded quota", "status unknown for quota"])) {
+    pub(super) fn of(PodRefusal { message, is_claim }: &PodRefusal) -> Self {
+        match (is_claim, has_any(message, &OVER_QUOTA)) {
             (true, true) => Self::ClaimOverQuota,
             (true, false) => Self::Claim,
             (false, true) => Self::PodOverQuota,
-            (false, false) if has_any(&["not found", "no PriorityClass"]) => Self::PodWithoutObject,
+            (false, false) if has_any(message, &MISSING_OBJECT) => Self::PodWithoutObject,
             (false, false) => Self::Pod,
-        }
-    }
-
-    /// Names the refused object in a message.
-    pub(super) fn object(self) -> &'static str {
-        match self {
-            Self::ClaimOverQuota | Self::Claim => "the new member's PVC",
-            Self::PodOverQuota | Self::PodWithoutObject | Self::Pod => "a pod with this template",
         }
     }
 

@@ -26,7 +26,7 @@ use crate::values::modes::Modes;
 use crate::values::observed::{Member, MemberPod, Observed, PodState};
 use crate::values::plan::{Phase, Plan, PlannedStep, RecordChange, Requeue, Step};
 use crate::values::record::FailedTemplate;
-use crate::values::revision::{ImageFailure, Rollout};
+use crate::values::revision::{ImageFailure, PodRefusal, Rollout};
 
 /// Rolls back the image of a member that does not come back with it.
 pub(crate) fn roll_back(view: &ClusterView<'_>) -> Option<PlannedStep> {
@@ -200,7 +200,7 @@ fn record_failed_template(
         return None;
     }
     let refusal = observed.pod_refusal.as_ref().filter(|_| needs_pods);
-    let refusal = refusal.map(|why| format!("Kubernetes refuses a pod with this template: {why}"));
+    let refusal = refusal.map(PodRefusal::describe);
     let failure = || {
         let mut with_new_template = with_desired_template(desired, observed);
         with_new_template.find_map(|(number, revision)| {

@@ -305,7 +305,7 @@ async fn a_member_keeps_its_pod_while_kubernetes_takes_no_other() {
             StepOutcome::Done => {
                 assert!(is_renewed && calls[1].method == Method::DELETE, "{memory}");
             }
-            StepOutcome::Refused(why) => assert!(!is_renewed, "{memory}: {why}"),
+            StepOutcome::Refused(why) => assert!(!is_renewed, "{memory}: {why:?}"),
             StepOutcome::NotYet(why) => panic!("{memory}: {why}"),
         }
     }
