@@ -242,6 +242,14 @@ pub async fn seaweedfs(progress: &Progress) -> Result<(), Error> {
     SEAWEEDFS.soonest(&conda::SEAWEEDFS, progress).await.map(drop)
 }
 
+/// Compiles weed, and links it where the tests of release 0.1.2 look for it. They do not work with conda-forge's
+/// version: they pass a flag that it lacks, and wait for it to close connections.
+pub async fn seaweedfs_for_previous_release(progress: &Progress) -> Result<(), Error> {
+    let folder = cache::folder()?.join("tools/weed-4.48/bin");
+    files::make_dir(&folder)?;
+    cache::point_to(&folder.join("weed"), &SEAWEEDFS.built(progress).await?.program("weed"))
+}
+
 /// The program that runs etcd's robustness test. The first call needs the network, which scenarios do not have.
 pub async fn robustness(progress: &Progress) -> Result<PathBuf, Error> {
     Ok(ROBUSTNESS.built(progress).await?.program("robustness"))

@@ -2,10 +2,9 @@
 //! binaries. They cover what `tests/released-names.txt` does not, such as exit codes and output.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use ::tests::localkube::{cache, npm, workspace};
+use ::tests::localkube::{npm, programs, workspace};
 use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
 
@@ -17,14 +16,6 @@ use crate::previous_release;
 
 const EXPECTED: &str = "tests/expected-failures.yaml";
 const REPLACED: [&str; 2] = ["etcd-backup-sidecar", "etcd-restore-init"];
-/// Where the tests of release 0.1.2 look for `SeaweedFS` in the cache.
-const THEIR_WEED: &str = "tools/weed-4.48/bin";
-/// Starts ours instead, and passes the flag that it may lack as a variable.
-const WEED: &str = r#"#!/bin/sh
-for flag; do shift; [ "$flag" = -s3.port.lance=0 ] || set -- "$@" "$flag"; done
-unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY
-S3_PORT_LANCE=0 exec "${0%/tools/*}/seaweedfs/weed" "$@"
-"#;
 
 /// The tests that may fail, as `BINARY NAME`, each with its explanation.
 #[derive(Deserialize)]
@@ -59,7 +50,7 @@ pub(super) async fn run(run: &mut Run) -> Result<()> {
     let source = previous_release::source()?;
     npm::link("history-page", &source.join("backup-sidecar/ui"), &run.progress).await?;
     replace_programs(&source.join("programs"))?;
-    provide_s3_server()?;
+    programs::seaweedfs_for_previous_release(&run.progress).await?;
     // Its tests in a module `released` need binaries that are older still, and the others here take minutes.
     let filter = format!("not (test(/(^|::)released::/) or {})", filters::only_with_all());
     let tests = Nextest::new(&source, &filter).await?.with_etcd().await?;
@@ -87,15 +78,6 @@ fn replace_programs(folder: &Path) -> Result<()> {
         copied.with_context(|| format!("replacing {name} in {}", folder.display()))?;
     }
     Ok(())
-}
-
-fn provide_s3_server() -> Result<()> {
-    let folder = cache::folder()?.join(THEIR_WEED);
-    let script = folder.join("weed");
-    std::fs::create_dir_all(&folder)
-        .and_then(|()| std::fs::write(&script, WEED))
-        .and_then(|()| std::fs::set_permissions(&script, PermissionsExt::from_mode(0o755)))
-        .with_context(|| format!("writing {}", script.display()))
 }
 
 #[cfg(test)]
