@@ -47,8 +47,7 @@ mod tests {
     fn only_a_proven_drill_has_passed() {
         use DrillResult::{Disproven, Proven, TooSlow, Undecided};
         for result in [Proven, TooSlow, Disproven, Undecided] {
-            let mut report = DrillReport::default();
-            report.result = result;
+            let mut report = DrillReport { result, ..DrillReport::default() };
             assert_eq!(after_drill(&report).contains("passed"), result == Proven);
         }
     }

@@ -243,7 +243,8 @@ pub(super) fn merge_catalogs(first: Catalog, copied: Result<Catalog>) -> Result<
 }
 
 fn to_catalog(backups: Vec<Supplied>) -> Catalog {
-    let mut catalog = Catalog::default();
-    catalog.backups = backups.into_iter().map(|supplied| supplied.backup).collect();
-    catalog
+    Catalog {
+        backups: backups.into_iter().map(|supplied| supplied.backup).collect(),
+        ..Catalog::default()
+    }
 }

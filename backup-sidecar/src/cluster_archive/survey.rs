@@ -59,8 +59,7 @@ impl StoreListing {
         } else {
             Holding::Nothing
         };
-        let mut inventory = Inventory::default();
-        inventory.archives = listing.archives;
+        let mut inventory = Inventory { archives: listing.archives, ..Inventory::default() };
         // The error of a listing says more than that of the clock, so it comes first.
         Ok(Self { holding, inventory, now: now? })
     }

@@ -72,8 +72,7 @@ impl LogPart {
         let listing = inventory::list(store, &backup.archive.folder()?, &is_selected).await;
         // `readable` turns a lasting error into `None`.
         let Some(listing) = readable(listing)? else { return Ok(None) };
-        let mut logs = Inventory::default();
-        logs.archives = listing.archives;
+        let mut logs = Inventory { archives: listing.archives, ..Inventory::default() };
         let Some((last, pieces)) = logs.latest_from(backup) else { return Ok(None) };
         let runs = logs.runs_of(&backup.archive).iter().map(|stored| &stored.run);
         let first = backup.id.revision().saturating_add(1);

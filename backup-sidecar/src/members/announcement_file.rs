@@ -23,7 +23,10 @@ impl AnnouncementFile {
     }
 
     pub(super) fn write(&self, cluster: &AnnouncedCluster) -> anyhow::Result<()> {
-        let announcement = Announcement::new(cluster.id.to_string(), cluster.endpoints.clone());
+        let announcement = Announcement {
+            etcd_cluster_id: cluster.id.to_string(),
+            endpoints: cluster.endpoints.clone(),
+        };
         let mut file = tempfile::NamedTempFile::new_in(self.0.parent().unwrap_or(&self.0))?;
         file.write_all(&serde_json::to_vec(&announcement)?)?;
         file.persist(&self.0)?;

@@ -74,12 +74,11 @@ fn find_missing(
         // A cluster whose certificates log in as root may never have had a password.
         let is_needed =
             secret != SavedSecret::Root || newest.stored.auth_enabled && holder.is_some();
-        (is_needed && !files.names().any(is_entry) && !has_it(newest)).then(|| {
-            let mut missing = MissingSecret::default();
-            missing.since = known.iter().find(|it| it.name == name).map_or_else(now, |it| it.since);
-            missing.backup = holder.map(|backup| backup.id.to_string());
-            missing.name = name;
-            missing
+        (is_needed && !files.names().any(is_entry) && !has_it(newest)).then(|| MissingSecret {
+            since: known.iter().find(|it| it.name == name).map_or_else(now, |it| it.since),
+            backup: holder.map(|backup| backup.id.to_string()),
+            name,
+            ..MissingSecret::default()
         })
     };
     [SavedSecret::ClientCa, SavedSecret::Root, SavedSecret::Jwt]

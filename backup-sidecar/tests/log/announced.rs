@@ -32,7 +32,8 @@ async fn only_the_announced_cluster_is_followed_and_it_gets_one_backup() {
     scene.cluster.members[0].kill();
     let sidecar = site.client();
     let announce = async |id: &str| {
-        let announcement = Announcement::new(id.into(), vec![url.clone()]);
+        let announcement =
+            Announcement { etcd_cluster_id: id.into(), endpoints: vec![url.clone()] };
         until("it is announced", async || sidecar.announce(&announcement).await.ok()).await;
     };
 
@@ -79,7 +80,8 @@ async fn a_backup_that_the_log_has_ordered_of_the_lost_cluster_is_not_taken_of_t
     let restored = Cluster::start_with(Version::V3_5, 1, &["--unsafe-no-fsync"]).await;
     scene.client = restored.client(0).await;
     let url = restored.members[0].place.client_url.clone();
-    let announcement = Announcement::new(id_of(&restored).await, vec![url]);
+    let announcement =
+        Announcement { etcd_cluster_id: id_of(&restored).await, endpoints: vec![url] };
     site.client().announce(&announcement).await.unwrap();
     scene.has_backups(1).await;
     scene.is_protected("after the announcement").await;

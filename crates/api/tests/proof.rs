@@ -50,8 +50,7 @@ impl Case {
     }
 
     fn report(&mut self, revision: i64) {
-        let mut reported = Reported::default();
-        reported.revision = revision;
+        let mut reported = Reported { revision, ..Reported::default() };
         self.facts.reported = Some(reported);
     }
 

@@ -133,8 +133,8 @@ async fn changed_users(
             users::lines("Users and roles that have changed:", &before, &after)
         }
         (Err(_), Ok(after)) => {
-            let mut none = UsersAndRoles::default();
-            none.auth_enabled = after.auth_enabled;
+            let mut none =
+                UsersAndRoles { auth_enabled: after.auth_enabled, ..UsersAndRoles::default() };
             users::lines(
                 "The earlier users and roles are not known. These were restored:",
                 &none,

@@ -64,7 +64,7 @@ fn announcement(at: &BackupContext<'_>, current: &ClusterState) -> Option<Announ
         Some(at.cluster.client_tls().clients.url(&host, ports::CLIENT))
     };
     let endpoints = numbers.iter().filter_map(url).collect();
-    Some(Announcement::new(ClusterId(recorded).to_string(), endpoints))
+    Some(Announcement { etcd_cluster_id: ClusterId(recorded).to_string(), endpoints })
 }
 
 #[cfg(test)]

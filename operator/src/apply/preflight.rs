@@ -48,9 +48,11 @@ impl PreflightCheck<'_> {
         no_room: &mut NoRoom,
         now: Timestamp,
     ) -> Preflight {
-        let mut preflight = Preflight::default();
-        preflight.backups_fail = store_problem(report).is_some();
-        preflight.unbound = self.unbound(now);
+        let mut preflight = Preflight {
+            backups_fail: store_problem(report).is_some(),
+            unbound: self.unbound(now),
+            ..Preflight::default()
+        };
         let tried = if self.is_due(now) { self.try_members().await } else { Ok(Room::Free) };
         let is_taken = matches!(tried, Ok(Room::Taken));
         preflight.no_room_since = no_room.note(is_taken, self.current.claims.len(), now);

@@ -174,8 +174,7 @@ mod tests {
         ] {
             let checks = json!({"started": at(started), "all": []});
             let report = json!({"lastSuccess": at(last), "next": at(1 << 33), "protection": {"evidence": {"checks": checks}}});
-            let mut facts = Facts::default();
-            facts.is_suspended = is_suspended;
+            let mut facts = Facts { is_suspended, ..Facts::default() };
             assert_eq!(
                 after_restart(&from_value(report).unwrap(), &facts, &status).is_some(),
                 expected
@@ -187,8 +186,7 @@ mod tests {
     fn a_divergence_gets_a_backup_only_after_its_recovery() {
         let now = Timestamp::UNIX_EPOCH;
         for (serving, expected) in [("c1", false), ("c2", true)] {
-            let mut facts = Facts::default();
-            facts.serving = Some((serving.into(), now));
+            let mut facts = Facts { serving: Some((serving.into(), now)), ..Facts::default() };
             let report = json!({"protection": {
                 "evidence": {"store": {"plan": {"etcdClusterId": "c1"}}},
                 "diverged": {"reason": "HistoryDiverged", "message": ""},

@@ -216,11 +216,13 @@ fn circumstances(
     current: &ClusterState,
     now: Timestamp,
 ) -> Circumstances {
-    let mut all = Circumstances::default();
-    all.in_place = in_place::read(current, now);
-    all.modes = cluster.modes.clone();
-    all.healing = current.healing.clone();
-    all.preflight = current.preflight.clone();
+    let mut all = Circumstances {
+        in_place: in_place::read(current, now),
+        modes: cluster.modes.clone(),
+        healing: current.healing.clone(),
+        preflight: current.preflight.clone(),
+        ..Circumstances::default()
+    };
     all.healing.foreign_data = foreign_data::numbers(&current.pods);
     all.failed_copy = freeze::problem(&current.cluster).map(|problem| problem.message);
     all.blocked = cluster.blocked().map(|problem| problem.message.clone());

@@ -56,9 +56,7 @@ pub fn report(pod: &Pod, now: Timestamp) -> Option<DrillReport> {
 
 /// The report of a drill that has failed for its own reasons.
 pub fn undecided(message: String) -> DrillReport {
-    let mut report = DrillReport::default();
-    report.message = message;
-    report
+    DrillReport { message, ..DrillReport::default() }
 }
 
 fn containers(status: &PodStatus) -> impl Iterator<Item = &ContainerStatus> {

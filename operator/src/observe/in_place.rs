@@ -78,13 +78,15 @@ pub fn is_open(request: &EtcdRestore, cluster: &Cluster) -> bool {
 /// The request and the record in the form that the planner reads.
 pub fn read(current: &ClusterState, now: Timestamp) -> InPlace {
     let cluster = &current.cluster;
-    let mut all = InPlace::default();
-    all.recorded = in_place::running(cluster).map(|row| {
-        let mut it =
-            InPlaceRestore::new(row.uid.clone(), backup(&row.selected.backup), row.began.0);
-        it.failure.clone_from(&row.failure);
-        it
-    });
+    let mut all = InPlace {
+        recorded: in_place::running(cluster).map(|row| {
+            let mut it =
+                InPlaceRestore::new(row.uid.clone(), backup(&row.selected.backup), row.began.0);
+            it.failure.clone_from(&row.failure);
+            it
+        }),
+        ..InPlace::default()
+    };
     let is_due = |request: &&EtcdRestore| match in_place::row(cluster, request) {
         Some(row) => row.finished.is_none(),
         // One that has begun and has no row has lost it with the status, and must not run twice.

@@ -29,10 +29,10 @@ impl HighestSeen {
             *self = Self { cluster_id: status.cluster_id.clone(), seen: None };
         }
         let own = answers.into_iter().filter(|(id, _)| Some(id.to_string()) == status.cluster_id);
-        let answered = own.map(|(_, revision)| {
-            let mut seen = SeenRevision::default();
-            (seen.revision, seen.time) = (revision, Some(seconds(now)));
-            seen
+        let answered = own.map(|(_, revision)| SeenRevision {
+            revision,
+            time: Some(seconds(now)),
+            ..SeenRevision::default()
         });
         // Of equal revisions the last one wins, which has the earliest time.
         let all = answered.chain(self.seen.take()).chain(status.records().seen_revision);
@@ -49,8 +49,8 @@ mod tests {
     fn the_revision_outlasts_the_members_and_the_operator_but_not_a_restore() {
         let (old, restored) = (ClusterId(1), ClusterId(2));
         let at = |second| Timestamp::from_second(second).unwrap();
-        let mut status = ClusterStatus::default();
-        status.cluster_id = Some(old.to_string());
+        let mut status =
+            ClusterStatus { cluster_id: Some(old.to_string()), ..ClusterStatus::default() };
         let mut highest = HighestSeen::default();
         let first = highest.update(&status, [(old, 9), (old, 8)], at(1));
         assert_eq!(first.as_ref().unwrap().revision, 9);

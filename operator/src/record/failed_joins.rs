@@ -31,9 +31,7 @@ pub fn add(status: &mut ClusterStatus, member: String, node: Option<String>) {
     let all = &mut status.records_mut().failed_joins;
     all.retain(|failed| failed.member != member);
     all.drain(..all.len().saturating_sub(MOST_FAILED_JOINS));
-    let mut failed = FailedJoin::default();
-    failed.member = member;
-    failed.node = node;
+    let mut failed = FailedJoin { member, node, ..FailedJoin::default() };
     all.push(failed);
 }
 

@@ -11,20 +11,23 @@ use crate::spec::pod_template::hash;
 
 /// A question whose ID depends only on its choices. Their texts must therefore not follow the clock.
 pub fn question(reason: &str, problem: String, choices: Vec<Choice>) -> Question {
-    let mut question = Question::default();
-    question.id = hash(&json!(choices).to_string());
-    question.reason = reason.into();
-    question.problem = problem;
-    question.choices = choices;
-    question
+    Question {
+        id: hash(&json!(choices).to_string()),
+        reason: reason.into(),
+        problem,
+        choices,
+        ..Question::default()
+    }
 }
 
 /// A choice that sets the annotation `key`, and has its name.
 pub fn choice(key: &str, value: String, effect: String, gives_up: String) -> Choice {
-    let mut choice = Choice::default();
-    choice.name = key.strip_prefix(api::annotations::PREFIX).unwrap_or(key).into();
-    choice.effect = effect;
-    choice.gives_up = gives_up;
+    let mut choice = Choice {
+        name: key.strip_prefix(api::annotations::PREFIX).unwrap_or(key).into(),
+        effect,
+        gives_up,
+        ..Choice::default()
+    };
     choice.annotations.insert(key.into(), value);
     choice
 }

@@ -62,10 +62,11 @@ mod tests {
     }
 
     fn record(fingerprint: &str, changed: Option<i64>) -> CredentialsRecord {
-        let mut record = CredentialsRecord::default();
-        record.fingerprint = fingerprint.into();
-        record.changed = changed.map(at).map(seconds);
-        record
+        CredentialsRecord {
+            fingerprint: fingerprint.into(),
+            changed: changed.map(at).map(seconds),
+            ..CredentialsRecord::default()
+        }
     }
 
     #[test]

@@ -72,15 +72,22 @@ impl<'a> Loss<'a> {
     /// Records what needs attention. Without a change log, the loss of changes since the last backup is expected.
     pub fn record(self, records: &mut Records, has_change_log: bool, time: &Time) {
         if self.stored.is_some() || self.log_refused.is_some() {
-            let mut dropped = DroppedChanges::default();
-            dropped.time = Some(time.clone());
-            (dropped.restored, dropped.stored) = (self.restored, self.stored);
+            let mut dropped = DroppedChanges {
+                time: Some(time.clone()),
+                restored: self.restored,
+                stored: self.stored,
+                ..DroppedChanges::default()
+            };
             records.dropped_changes = Some(dropped);
         }
         if let Some(seen) = self.seen.filter(|_| has_change_log) {
-            let mut lost = LostChanges::default();
-            (lost.time, lost.restored) = (Some(time.clone()), self.restored);
-            (lost.seen, lost.seen_time) = (seen.revision, seen.time);
+            let mut lost = LostChanges {
+                time: Some(time.clone()),
+                restored: self.restored,
+                seen: seen.revision,
+                seen_time: seen.time,
+                ..LostChanges::default()
+            };
             records.lost_changes = Some(lost);
         }
     }

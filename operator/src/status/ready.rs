@@ -246,11 +246,12 @@ mod tests {
     }
 
     fn status_with(generation: i64, reached: i32, conditions: Vec<Condition>) -> ClusterStatus {
-        let mut status = ClusterStatus::default();
-        status.observed_generation = Some(generation);
-        status.reached_size = reached;
-        status.conditions = conditions;
-        status
+        ClusterStatus {
+            observed_generation: Some(generation),
+            reached_size: reached,
+            conditions,
+            ..ClusterStatus::default()
+        }
     }
 
     /// The only cause is the work that `Progressing` reports.

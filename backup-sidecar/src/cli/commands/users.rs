@@ -37,8 +37,8 @@ pub(super) async fn run(args: UsersArgs) -> anyhow::Result<()> {
 async fn stored(args: &UsersArgs) -> anyhow::Result<UsersAndRoles> {
     let opened = Opened::new(&args.store, &args.scope).await?;
     let mut plan = opened.plan(args.at.unwrap_or_default()).await?;
-    let mut found = UsersAndRoles::default();
-    found.auth_enabled = plan.manifest.auth_enabled;
+    let mut found =
+        UsersAndRoles { auth_enabled: plan.manifest.auth_enabled, ..UsersAndRoles::default() };
     let buckets = &plan.manifest.counts.buckets;
     if ["authUsers", "authRoles"].iter().all(|name| buckets.get(*name) == Some(&0)) {
         return Ok(found);
@@ -61,8 +61,10 @@ async fn stored(args: &UsersArgs) -> anyhow::Result<UsersAndRoles> {
 async fn live(args: EtcdArgs) -> anyhow::Result<UsersAndRoles> {
     let members = EtcdConnection::try_from(args)?.find(None, Window::Small).await?;
     let client = &choice::choose(&members, Purpose::Regular, None)?.client;
-    let mut found = UsersAndRoles::default();
-    found.auth_enabled = client.auth_state().await?.is_enabled;
+    let mut found = UsersAndRoles {
+        auth_enabled: client.auth_state().await?.is_enabled,
+        ..UsersAndRoles::default()
+    };
     for name in client.user_names().await? {
         if let Some(roles) = client.roles(&name).await? {
             found.users.insert(name, roles.into_iter().collect());

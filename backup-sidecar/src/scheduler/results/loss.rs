@@ -68,10 +68,12 @@ impl Scheduler {
         }
         let missing = known.own.iter().filter(|one| !found.has(one.id)).count();
         tracing::warn!(missing, "backups have disappeared from the store; check what deletes them");
-        let mut lost = LostBackups::default();
-        lost.noticed = self.context.clock.now();
-        lost.backups = u64::try_from(missing).unwrap_or(u64::MAX);
-        lost.is_replaced = newest > Some(watched);
+        let mut lost = LostBackups {
+            noticed: self.context.clock.now(),
+            backups: u64::try_from(missing).unwrap_or(u64::MAX),
+            is_replaced: newest > Some(watched),
+            ..LostBackups::default()
+        };
         if !lost.is_replaced {
             self.unreplaced = Some(watched);
         }

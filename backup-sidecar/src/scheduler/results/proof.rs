@@ -134,21 +134,22 @@ impl Scheduler {
     }
 
     fn evidence_of(&self, found: &RecoveryPlan) -> StoreCheck {
-        let mut check = StoreCheck::default();
-        check.reported_revision = self.proof.reported;
-        check.deleted_revision = self.proof.deleted;
+        let mut check = StoreCheck {
+            reported_revision: self.proof.reported,
+            deleted_revision: self.proof.deleted,
+            ..StoreCheck::default()
+        };
         let Some(backup) = &found.backup else { return check };
         check.reported_revision = self.proof.reported.max(found.logged.map(u64::cast_signed));
         check.unreadable.clone_from(&backup.stored.damaged);
         check.missing_object = found.missing.as_ref().map(ToString::to_string);
         check.unexportable.clone_from(&found.export.problem);
-        check.plan = found.revision.map(|revision| {
-            let mut plan = Plan::default();
-            plan.backup = backup.id.to_string();
-            plan.started = backup.stored.start_time;
-            plan.etcd_cluster_id = backup.stored.etcd_cluster_id.clone().unwrap_or_default();
-            plan.revision = revision.cast_signed();
-            plan
+        check.plan = found.revision.map(|revision| Plan {
+            backup: backup.id.to_string(),
+            started: backup.stored.start_time,
+            etcd_cluster_id: backup.stored.etcd_cluster_id.clone().unwrap_or_default(),
+            revision: revision.cast_signed(),
+            ..Plan::default()
         });
         check
     }

@@ -12,7 +12,7 @@ const ID: &str = "cdf81";
 const SECOND: Duration = Duration::from_secs(1);
 
 async fn announce(world: &World, id: &str, url: &str) -> Result<(), Refusal> {
-    let announcement = Announcement::new(id.into(), vec![url.into()]);
+    let announcement = Announcement { etcd_cluster_id: id.into(), endpoints: vec![url.into()] };
     let (reply, answer) = oneshot::channel();
     world.commands.send(Command::Announce { announcement, reply }).await.unwrap();
     answer.await.unwrap()

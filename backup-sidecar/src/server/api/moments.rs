@@ -79,5 +79,5 @@ pub(super) async fn check(
     });
     let notes = plan.inexact.iter().chain(warnings.map(|it| &it.text)).cloned();
     let message = std::iter::once(plan.to_string()).chain(notes).collect::<Vec<_>>().join("; ");
-    json(StatusCode::OK, &CheckedPoint::new(plan.point(), message))
+    json(StatusCode::OK, &CheckedPoint { point: plan.point(), message })
 }

@@ -35,8 +35,8 @@ pub(super) async fn list(
         0
     };
     let suspects = usable.iter().enumerate().filter_map(|(index, one)| {
-        let mut suspect = SuspectBackup::default();
-        suspect.member = corrupt_source(one, &members)?;
+        let mut suspect =
+            SuspectBackup { member: corrupt_source(one, &members)?, ..SuspectBackup::default() };
         suspect.id.clone_from(&one.stored.id);
         suspect.is_proven = is_proven(one);
         suspect.is_skipped = index < skipped;

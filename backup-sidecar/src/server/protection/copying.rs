@@ -292,10 +292,10 @@ impl Copying {
         let now = self.clock.now();
         self.shared.status.update_evidence(|evidence| {
             let since = evidence.only_in_copy.map_or(now, |known| known.since);
-            evidence.only_in_copy = revision.map(|revision| {
-                let mut found = OnlyInCopy::default();
-                (found.revision, found.since) = (revision.cast_signed(), since);
-                found
+            evidence.only_in_copy = revision.map(|revision| OnlyInCopy {
+                revision: revision.cast_signed(),
+                since,
+                ..OnlyInCopy::default()
             });
         });
     }

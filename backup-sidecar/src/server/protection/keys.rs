@@ -61,10 +61,13 @@ impl KeySurvey {
         let row = |(id, position): (KeyId, Option<i32>)| {
             let (needs, count) =
                 (needs.remove(&id).unwrap_or_default(), |n| i64::try_from(n).unwrap_or(i64::MAX));
-            let mut row = KeyStatus::default();
-            (row.id, row.position) = (id.to_string(), position);
-            (row.backups, row.log_runs) = (count(needs.backups.len()), count(needs.runs.len()));
-            row
+            KeyStatus {
+                id: id.to_string(),
+                position,
+                backups: count(needs.backups.len()),
+                log_runs: count(needs.runs.len()),
+                ..KeyStatus::default()
+            }
         };
         // A store that is flooded with invented key IDs must not make the status grow.
         Some((

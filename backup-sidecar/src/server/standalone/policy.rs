@@ -92,11 +92,9 @@ fn parse(text: &str) -> Result<BackupPolicy, String> {
     if let Some(field) = unknown_field(&written, &serde_json::to_value(&policy).map_err(invalid)?) {
         return Err(format!("unknown field {field}; correct or remove it"));
     }
-    let copy = policy.copy.map(|of_copy| {
-        let mut copy = CopyPolicy::default();
-        copy.retention = of_copy.retention;
-        copy
-    });
+    let copy = policy
+        .copy
+        .map(|of_copy| CopyPolicy { retention: of_copy.retention, ..CopyPolicy::default() });
     Ok(BackupPolicy {
         schedule: policy.schedule,
         time_zone: policy.time_zone,

@@ -244,13 +244,6 @@ pub struct SelectedData {
     pub external: bool,
 }
 
-impl SelectedData {
-    /// Data from the cluster's own backups.
-    pub fn new(backup: PinnedBackup, revision: i64, message: String) -> Self {
-        Self { backup, revision, message, highest_revision: revision, external: false }
-    }
-}
-
 /// A restore in place, as the cluster records it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -286,17 +279,6 @@ pub struct InPlaceRestoreStatus {
 }
 
 impl InPlaceRestoreStatus {
-    /// A restore that has just begun.
-    pub fn new(
-        name: String,
-        uid: String,
-        asked: String,
-        selected: SelectedData,
-        began: Time,
-    ) -> Self {
-        Self { name, uid, asked, selected, began, finished: None, failure: None, undo: None }
-    }
-
     /// Whether the cluster has served the requested data.
     pub fn has_succeeded(&self) -> bool {
         self.finished.is_some() && self.failure.is_none()

@@ -28,7 +28,7 @@ pub(crate) use self::service::*;
 pub(crate) use self::storage::*;
 pub(crate) use self::tls::*;
 
-/// The rules at the root of today's CRD. Only these may name fields that the exhaustive types lack.
+/// The rules at the root of the Cluster's CRD.
 pub(crate) fn cluster() -> impl Iterator<Item = Rule> {
     let general = [NAME, VERSION_STAYS_UP, ONE_TOKEN_SETTING, JWT_STAYS, TOKEN_VARIABLE_STAYS];
     general.into_iter().chain(modes::TLS_CHANGES).chain(modes::STORAGE_CHANGES).chain(IF_NO_BACKUP)

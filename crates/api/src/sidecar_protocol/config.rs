@@ -60,10 +60,3 @@ pub struct Announcement {
     #[serde(default)]
     pub endpoints: Vec<String>,
 }
-
-impl Announcement {
-    /// The announcement of this cluster.
-    pub fn new(etcd_cluster_id: String, endpoints: Vec<String>) -> Self {
-        Self { etcd_cluster_id, endpoints }
-    }
-}

@@ -28,10 +28,3 @@ pub struct CheckedPoint {
     /// The same in words, with anything that differs from the request.
     pub message: String,
 }
-
-impl CheckedPoint {
-    /// The answer.
-    pub fn new(point: RestorePoint, message: String) -> Self {
-        Self { point, message }
-    }
-}

@@ -34,9 +34,11 @@ impl Reader {
         for archive in catalog.archives() {
             let source = self.source.log(&archive);
             let log = Log::read(&*source, archive.uid().to_owned(), Moment::Latest).await?;
-            let mut contents = Contents::default();
-            contents.runs = log.runs.into_iter().map(StoredRun::new).collect();
-            contents.damaged_pieces = self.source.damaged_pieces(&archive).await?;
+            let mut contents = Contents {
+                runs: log.runs.into_iter().map(StoredRun::new).collect(),
+                damaged_pieces: self.source.damaged_pieces(&archive).await?,
+                ..Contents::default()
+            };
             archives.insert(archive, contents);
         }
         Ok(archives)

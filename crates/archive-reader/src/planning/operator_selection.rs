@@ -135,10 +135,13 @@ impl Catalog {
     fn selector(&self) -> Selector<'_> {
         // All these backups have the same cluster name.
         let cluster = self.backups.first().map_or("", |backup| backup.archive.cluster());
-        let mut selector = Selector::new(cluster, self.backups.iter().map(|backup| &backup.stored));
         let ignored = [Usability::Unsigned, Usability::Unreadable(Obstacle::OtherName)];
         let unsigned = self.backups.iter().filter(|backup| ignored.contains(&backup.usability()));
-        selector.unsigned = unsigned.map(|backup| &backup.stored).collect();
+        let selector = Selector {
+            cluster,
+            backups: self.backups.iter().map(|backup| &backup.stored).collect(),
+            unsigned: unsigned.map(|backup| &backup.stored).collect(),
+        };
         selector
     }
 }

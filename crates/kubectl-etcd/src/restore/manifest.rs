@@ -12,9 +12,12 @@ use crate::restore::source::{Data, Source};
 
 /// It names the cluster's UID, so a copy in Git never rolls back a later cluster of the name.
 pub(super) fn restore(cluster: &Cluster, source: &Source, args: &RestoreArgs) -> EtcdRestore {
-    let mut spec = EtcdRestoreSpec::default();
-    (spec.cluster_name, spec.cluster_uid) = (cluster.name_any(), cluster.uid());
-    spec.without_passwords = args.without_passwords;
+    let mut spec = EtcdRestoreSpec {
+        cluster_name: cluster.name_any(),
+        cluster_uid: cluster.uid(),
+        without_passwords: args.without_passwords,
+        ..EtcdRestoreSpec::default()
+    };
     match &source.data {
         Data::Revision(revision) => spec.target = Some(target(*revision)),
         Data::Backup(name) => spec.backup = Some(name.clone()),

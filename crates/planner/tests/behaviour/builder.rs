@@ -105,9 +105,7 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     pub(crate) fn circumstances(&self) -> Circumstances {
-        let mut circumstances = Circumstances::default();
-        circumstances.healing = self.healing.clone();
-        circumstances
+        Circumstances { healing: self.healing.clone(), ..Circumstances::default() }
     }
 
     pub(crate) fn plan(&self) -> Plan {

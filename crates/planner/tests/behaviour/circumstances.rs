@@ -37,8 +37,8 @@ fn failure(plan: Plan) -> Option<String> {
 #[test]
 fn a_problem_with_the_spec_blocks_only_a_new_cluster_and_a_failed_copy_any() {
     let healing = cluster(3).without_pod(FIRST + 1);
-    let mut circumstances = Circumstances::default();
-    circumstances.blocked = Some("fix the spec".into());
+    let mut circumstances =
+        Circumstances { blocked: Some("fix the spec".into()), ..Circumstances::default() };
     let new = plan(&unserved(), &circumstances);
     assert_eq!((new.phase, new.step, &*new.message), (Phase::Failed, None, "fix the spec"));
     assert_eq!(plan(&unserved().paused(), &circumstances).phase, Phase::Paused);
@@ -52,8 +52,8 @@ fn a_problem_with_the_spec_blocks_only_a_new_cluster_and_a_failed_copy_any() {
 #[test]
 fn a_refused_password_is_named_instead_of_asking_for_one() {
     let locked = cluster(1).pod_is(FIRST, PodState::AuthRequired { ready: true }).no_quorum();
-    let mut circumstances = Circumstances::default();
-    circumstances.refused_login = Some("wrong password".into());
+    let mut circumstances =
+        Circumstances { refused_login: Some("wrong password".into()), ..Circumstances::default() };
     assert_eq!(plan(&locked, &circumstances).message, "wrong password");
     assert_eq!(plan(&cluster(1), &circumstances), cluster(1).plan());
 }

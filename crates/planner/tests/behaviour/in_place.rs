@@ -17,9 +17,7 @@ pub(crate) fn target() -> BackupRef {
 
 pub(crate) fn running(minutes: i64) -> InPlace {
     let it = InPlaceRestore::new("r".into(), target(), ago(SignedDuration::from_mins(minutes)));
-    let mut in_place = InPlace::default();
-    (in_place.requested, in_place.recorded) = (Some(it.clone()), Some(it));
-    in_place
+    InPlace { requested: Some(it.clone()), recorded: Some(it), ..InPlace::default() }
 }
 
 fn plan(cluster: &Cluster, in_place: &InPlace) -> Plan {

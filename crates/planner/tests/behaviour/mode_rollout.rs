@@ -44,11 +44,17 @@ impl Edit {
         let Cluster { desired, mut observed, .. } = cluster.clone().on_volumes();
         let mode = |number| if self.changed.contains(&number) { &self.to } else { &self.from };
         observed.volumes.retain(|&number, _| mode(number).storage != Storage::Pod);
-        let mut circumstances = Circumstances::default();
-        circumstances.modes = Modes {
-            members: observed.pods.keys().map(|&number| (number, mode(number).clone())).collect(),
-            wanted_tls: Some(self.to.tls),
-            wanted_storage: Some(self.to.storage.clone()),
+        let mut circumstances = Circumstances {
+            modes: Modes {
+                members: observed
+                    .pods
+                    .keys()
+                    .map(|&number| (number, mode(number).clone()))
+                    .collect(),
+                wanted_tls: Some(self.to.tls),
+                wanted_storage: Some(self.to.storage.clone()),
+            },
+            ..Circumstances::default()
         };
         planner::plan(&desired, &observed, &circumstances, now())
     }

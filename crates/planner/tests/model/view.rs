@@ -99,10 +99,12 @@ impl View {
     }
 
     pub(crate) fn circumstances(&self) -> Circumstances {
-        let mut all = Circumstances::default();
-        all.in_place = self.in_place();
-        all.preflight = self.preflight();
-        all.modes = self.modes();
+        let mut all = Circumstances {
+            in_place: self.in_place(),
+            preflight: self.preflight(),
+            modes: self.modes(),
+            ..Circumstances::default()
+        };
         let outage = Outage { since: long_ago(), running_since: None, is_replicated: false };
         all.healing.outages.extend(self.stuck.map(|number| (number, outage)));
         all.healing.moves_by_replacement = self.moving.is_some();
@@ -118,8 +120,10 @@ impl View {
     }
 
     fn preflight(&self) -> Preflight {
-        let mut preflight = Preflight::default();
-        preflight.no_room_since = self.is_quota_full.then(|| self.since());
+        let mut preflight = Preflight {
+            no_room_since: self.is_quota_full.then(|| self.since()),
+            ..Preflight::default()
+        };
         let first = self.status.restore.as_ref().map_or(u32::MAX, |restore| restore.first);
         let mut new = self.volumes.range(first..);
         if self.late && new.any(|(_, volume)| volume.content == Content::Unbound) {

@@ -19,8 +19,8 @@ pub(crate) struct Input {
 
 impl Input {
     pub(crate) fn plan(&self) -> Plan {
-        let mut circumstances = Circumstances::default();
-        circumstances.healing = self.healing.clone();
+        let mut circumstances =
+            Circumstances { healing: self.healing.clone(), ..Circumstances::default() };
         planner::plan(&self.desired, &self.observed, &circumstances, self.now)
     }
 

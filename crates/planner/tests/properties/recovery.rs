@@ -372,8 +372,10 @@ fn records_the_only_volume(input: &Planned) -> bool {
 }
 
 fn a_message_that_asks_has_a_question_which_its_answer_ends(input: &Planned) -> TestCaseResult {
-    let mut circumstances = planner::Circumstances::default();
-    circumstances.healing = input.healing.clone();
+    let mut circumstances = planner::Circumstances {
+        healing: input.healing.clone(),
+        ..planner::Circumstances::default()
+    };
     let (observed, now) = (&input.observed, input.now);
     let ask =
         |desired: &planner::Desired| planner::plan(desired, observed, &circumstances, now).question;

@@ -153,20 +153,18 @@ pub async fn check(
     let mut warnings = differences::warnings(cluster, &selected, Intent::Restore);
     warnings.extend(selected.warning.clone());
     let message = differences::with_warnings(checked.message, &warnings);
-    // Unlike `pins::pin`, `pinned` only converts the reference to the type that the status uses.
-    let backup_for_status = pinned(&backup);
-    let mut data = SelectedData::new(backup_for_status, checked.point.revision, message);
+    let revision = checked.point.revision;
     // The restored cluster continues above its source's revisions and its own, so that clients never see one revision
     // for two changes. This is the source's part: `record_restore` takes the cluster's own into account later.
     // `selected.highest_revision` covers all UIDs that have had the source's name. Later revisions in a change log are
     // covered by `REVISION_JUMP`, one billion, which the restore adds on top.
-    data.highest_revision = if external {
-        data.revision.max(selected.highest_revision)
+    let highest_revision = if external {
+        revision.max(selected.highest_revision)
     } else {
-        cluster_backups.iter().map(|backup| backup.revision).fold(data.revision, i64::max)
+        cluster_backups.iter().map(|backup| backup.revision).fold(revision, i64::max)
     };
-    data.external = external;
-    Ok(data)
+    // Unlike `pins::pin`, `pinned` only converts the reference to the type that the status uses.
+    Ok(SelectedData { backup: pinned(&backup), revision, message, highest_revision, external })
 }
 
 /// Whether authentication is on in the newest backup whose manifest can be read. `backups` has only one cluster's,

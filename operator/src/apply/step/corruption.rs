@@ -179,10 +179,11 @@ mod tests {
 
     #[test]
     fn a_restore_names_the_corrupt_member_behind_its_backup() {
-        let suspect = |id: &str, is_skipped| {
-            let mut one = SuspectBackup::default();
-            (one.id, one.member, one.is_skipped) = (id.into(), "a".into(), is_skipped);
-            one
+        let suspect = |id: &str, is_skipped| SuspectBackup {
+            id: id.into(),
+            member: "a".into(),
+            is_skipped,
+            ..SuspectBackup::default()
         };
         let suspects = [suspect("3", true), suspect("2", false)];
         let corrupt = [CorruptMember { member: NamedMember::new(10, "kv-0001"), backed_up: false }];

@@ -27,7 +27,16 @@ impl StepRunner<'_> {
             let selected = request.status.as_ref()?.selected.clone()?;
             let (name, asked) = (request.name_any(), in_place::asked(request));
             let began = Time(record.began);
-            Some(InPlaceRestoreStatus::new(name, record.id.clone(), asked, selected, began))
+            Some(InPlaceRestoreStatus {
+                name,
+                uid: record.id.clone(),
+                asked,
+                selected,
+                began,
+                finished: None,
+                failure: None,
+                undo: None,
+            })
         });
         self.update_status(|status| match running(status) {
             Some(row) => row.failure.clone_from(&record.failure),

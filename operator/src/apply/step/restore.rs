@@ -252,8 +252,11 @@ fn reset_records(records: &mut Records, kind: RestoreKind<'_>, description: Stri
     (records.credentials, records.restored_in_place) = (None, None);
     match kind {
         RestoreKind::InPlace(row) => {
-            let mut result = RestoredInPlace::default();
-            (result.name, result.description) = (row.name.clone(), description);
+            let mut result = RestoredInPlace {
+                name: row.name.clone(),
+                description,
+                ..RestoredInPlace::default()
+            };
             records.restored_in_place = Some(result);
         }
         RestoreKind::Recovery | RestoreKind::Repeat(_) => {
@@ -313,9 +316,11 @@ mod tests {
             message: None,
             revision: None,
         };
-        let mut status = ClusterStatus::default();
-        (status.restore, status.highest_revision) = (Some(restore), Some(50));
-        status
+        ClusterStatus {
+            restore: Some(restore),
+            highest_revision: Some(50),
+            ..ClusterStatus::default()
+        }
     }
 
     #[test]

@@ -53,8 +53,8 @@ fn hibernation_hides_neither_lost_backups_nor_a_missing_key() {
     for (report, expected) in
         [(json!({}), "Hibernated"), (lost(time, false), "BackupsLost"), (key, "KeyMissing")]
     {
-        let mut asleep = ClusterStatus::default();
-        asleep.phase = Some(Phase::Hibernated);
+        let mut asleep =
+            ClusterStatus { phase: Some(Phase::Hibernated), ..ClusterStatus::default() };
         let after = with_backups(asleep, &ClusterStatus::default(), &seen(time, report), at(time));
         assert_eq!(after.conditions[0].reason, expected);
     }

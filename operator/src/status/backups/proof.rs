@@ -33,18 +33,18 @@ pub fn facts(cluster: &ClusterStatus, is_suspended: bool) -> Facts {
         |it: &Condition| it.type_ == condition::AVAILABLE && it.status == status::TRUE;
     let restored = cluster.last_restore.as_ref().map(|last| last.time.0);
     let recent = cluster.backup_service_status.as_ref().and_then(|it| it.recent_backup.as_ref());
-    let mut facts = Facts::default();
-    facts.is_suspended = is_suspended;
-    facts.is_down = cluster.restore.is_some() || !cluster.conditions.iter().any(is_available);
-    facts.serving = cluster.cluster_id.clone().map(|id| (id, restored.unwrap_or_default()));
-    facts.credentials_changed = records.credentials.and_then(|it| it.changed).map(|time| time.0);
-    facts.reported = records.stored_revision.map(|revision| {
-        let mut reported = Reported::default();
-        reported.revision = revision;
-        reported.time = recent.and_then(|it| it.creation_time.parse().ok()).unwrap_or_default();
-        reported
-    });
-    facts
+    Facts {
+        is_suspended,
+        is_down: cluster.restore.is_some() || !cluster.conditions.iter().any(is_available),
+        serving: cluster.cluster_id.clone().map(|id| (id, restored.unwrap_or_default())),
+        credentials_changed: records.credentials.and_then(|it| it.changed).map(|time| time.0),
+        reported: records.stored_revision.map(|revision| Reported {
+            revision,
+            time: recent.and_then(|it| it.creation_time.parse().ok()).unwrap_or_default(),
+            ..Reported::default()
+        }),
+        ..Facts::default()
+    }
 }
 
 /// What a recovery would lack during a documented delay.

@@ -45,8 +45,7 @@ fn a_restart_hides_no_loss_of_what_was_reported_as_stored() {
     // No backup is left after encryption is added.
     for left in [None, Some(3)] {
         for (phase, well) in [(Phase::Running, "Suspended"), (Phase::Hibernated, "Hibernated")] {
-            let mut status = ClusterStatus::default();
-            status.phase = Some(phase);
+            let mut status = ClusterStatus { phase: Some(phase), ..ClusterStatus::default() };
             for (report, minute, expected) in [
                 (found(None, 0), 5, well),
                 (found(Some(26), 0), 6, well),

@@ -16,9 +16,13 @@ fn daily(stores: &[&'static str]) -> Drills {
 }
 
 fn ended(hours: i64, backup: &str, result: DrillResult, blame: Option<Blame>) -> Ended {
-    let mut report = DrillReport::default();
-    (report.result, report.blame, report.backup, report.seconds) =
-        (result, blame, Some(backup.into()), Some(13.2));
+    let mut report = DrillReport {
+        result,
+        blame,
+        backup: Some(backup.into()),
+        seconds: Some(13.2),
+        ..DrillReport::default()
+    };
     Ended { store: FIRST.into(), time: at(hours), request: None, report }
 }
 
@@ -138,8 +142,7 @@ fn a_drill_of_the_previous_store_proves_nothing() {
         with_drills(ClusterStatus::default(), &ClusterStatus::default(), &state("s3://old"), at(0));
     assert_eq!(proven.conditions[0].reason, "Proven");
     for phase in [Phase::Running, Phase::Hibernated] {
-        let mut after = ClusterStatus::default();
-        after.phase = Some(phase);
+        let mut after = ClusterStatus { phase: Some(phase), ..ClusterStatus::default() };
         let after = with_drills(after, &proven, &state("s3://new"), at(100));
         assert_eq!((after.conditions[0].reason.as_str(), after.drills.len()), ("NoDrillYet", 0));
     }

@@ -327,9 +327,11 @@ impl Operator {
     pub(super) fn stalls(&mut self, found: &Reconciled, minute: i64) -> bool {
         let (before, now) = (&self.status, at(minute));
         let (conditions, findings) = found.judge(&before.conditions, now);
-        let mut after = ClusterStatus::default();
-        after.observed_generation = Some(self.generation);
-        after.conditions = conditions;
+        let mut after = ClusterStatus {
+            observed_generation: Some(self.generation),
+            conditions,
+            ..ClusterStatus::default()
+        };
         self.status = with_ready(after, before, 0, findings, &mut self.clock, now);
         find(&self.status, STALLED).is_some()
     }

@@ -35,8 +35,11 @@ async fn an_etcd_with_jwt_is_joined_only_with_its_key_and_its_empty_return_is_re
         for secret in ["signing-key", "other-key"] {
             put_signing_key(sandbox, secret).await?;
         }
-        let mut setup = OldEtcdSetup::default();
-        (setup.jwt_secret, setup.has_short_names) = (Some("signing-key"), true);
+        let mut setup = OldEtcdSetup {
+            jwt_secret: Some("signing-key"),
+            has_short_names: true,
+            ..OldEtcdSetup::default()
+        };
         let old = with_password(sandbox, setup).await?;
         let mut spec = join(&old, "root");
         spec["adopt"] = json!({"endpoints": ["http://etcd-0.etcd:2379"]});
@@ -86,8 +89,7 @@ async fn etcd_3_5_17_needs_the_root_password_although_it_gives_its_status_to_eve
 
 async fn needs_the_root_password(name: &str, version: &str) -> Result<()> {
     Sandbox::run(name, async |sandbox| {
-        let mut setup = OldEtcdSetup::default();
-        setup.version = version;
+        let mut setup = OldEtcdSetup { version, ..OldEtcdSetup::default() };
         let old = with_password(sandbox, setup).await?;
         old.etcdctl(sandbox, "--user=root:plum user add app:pear").await?;
         sandbox.put_user("typo", ROOT, "plun").await?;

@@ -28,11 +28,6 @@ pub struct Selector<'a> {
 }
 
 impl<'a> Selector<'a> {
-    /// No backup counts as unsigned.
-    pub fn new(cluster: &'a str, backups: impl IntoIterator<Item = &'a StoredBackup>) -> Self {
-        Self { cluster, backups: backups.into_iter().collect(), unsigned: Vec::new() }
-    }
-
     /// `resolve` finds the wanted moment in the archive with a UID, or nothing if only the list can answer. The result
     /// is `None` if that moment's backup is newer than the list.
     pub async fn select<E, F: Future<Output = Result<Option<RestorePoint>, E>>>(
