@@ -53,12 +53,5 @@ COPY --from=build /out /
 ENV MALLOC_ARENA_MAX=2 MALLOC_TRIM_THRESHOLD_=131072 MALLOC_MMAP_THRESHOLD_=131072
 USER 65532:65532
 
-# Two names of earlier releases, which start another program of the same image.
-FROM programs AS etcd-restore-init
-ENTRYPOINT ["/usr/local/bin/etcd-restore-init"]
-
-FROM programs AS etcd-backup-sidecar
-ENTRYPOINT ["/usr/local/bin/etcd-backup-sidecar"]
-
 FROM programs AS etcd-operator
 ENTRYPOINT ["/usr/local/bin/etcd-operator"]

@@ -36,25 +36,18 @@ pub(crate) const TAG: &str = "dev";
 pub(crate) const PROGRAMS: [&str; 3] = [OPERATOR, "etcd-restore-init", "etcd-backup-sidecar"];
 pub(crate) const OPERATOR: &str = "etcd-operator";
 
-/// Builds the programs and packs the image if they changed. In earlier releases two of the programs had images
-/// of their own. The release profile packs the image under these names too.
+/// Builds the programs and packs the image if they changed.
 pub(crate) async fn make(profile: Profile) -> Result<()> {
     let progress = Progress::new();
     packages::install(packages::KUBERNETES, &progress).await?;
     build(profile, &progress).await?;
     plugin(&progress).await?;
     lay_out(profile).await?;
-    let names = match profile {
-        Profile::Dev => &[OPERATOR][..],
-        Profile::Release => &PROGRAMS,
-    };
-    for name in names {
-        let recipe = Recipe::of_programs(name, TAG, &files(), &PROGRAMS);
-        let archive = recipe.pack(&project_folder(), &progress).await?;
-        println!("{}  {}", archive.name, archive.path.display());
-        if profile == Profile::Release && *name == OPERATOR {
-            check_size(&archive).await?;
-        }
+    let recipe = Recipe::of_programs(OPERATOR, TAG, &files(), &PROGRAMS);
+    let archive = recipe.pack(&project_folder(), &progress).await?;
+    println!("{}  {}", archive.name, archive.path.display());
+    if profile == Profile::Release {
+        check_size(&archive).await?;
     }
     Ok(())
 }
@@ -201,11 +194,6 @@ mod tests {
             ours.contains("\nUSER 65532:65532\n") && ours.matches("COPY").count() == 1,
             "{ours}"
         );
-        for name in PROGRAMS {
-            let stage =
-                format!("\nFROM programs AS {name}\nENTRYPOINT [\"/usr/local/bin/{name}\"]\n");
-            assert!(ours.contains(&stage), "{name}");
-        }
         // The last stage is built by default.
         assert!(
             ours.ends_with("AS etcd-operator\nENTRYPOINT [\"/usr/local/bin/etcd-operator\"]\n")
