@@ -33,8 +33,9 @@ mod watcher;
 use std::sync::Arc;
 use std::time::Duration;
 
-use archive::{layout::ArchivePath, store::Store};
-use archive_reader::{Reader, internal::ScratchFolder};
+use archive::formats::layout::ArchivePath;
+use archive::stores::Store;
+use archive_reader::{Reader, ScratchFolder};
 use jiff::SignedDuration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;

@@ -7,7 +7,7 @@ mod difference;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use api::internal::{Check, Finding};
+use api::sidecar_protocol::{Check, Finding};
 use jiff::Timestamp;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -140,7 +140,7 @@ impl Checks {
     }
 
     /// The results now. One that has expired is unknown.
-    pub(crate) fn current(&self) -> api::internal::Checks {
+    pub(crate) fn current(&self) -> api::sidecar_protocol::Checks {
         let results = self.results.borrow().clone();
         for (subject, (finding, confirmed)) in results {
             let (_, minutes) = subject.claim();
@@ -158,7 +158,7 @@ impl Checks {
             needs_etcd: matches!(subject, Subject::Log | Subject::Users | Subject::Backlog),
             finding: finding.clone(),
         };
-        api::internal::Checks {
+        api::sidecar_protocol::Checks {
             started: self.started,
             needs_backup: false,
             all: self.results.borrow().iter().map(check).collect(),

@@ -22,18 +22,17 @@ pub(crate) mod survey;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::sidecar::store_identity;
-use archive::{
-    Error, Result,
-    catalogue::{self, Committed},
-    digest::Digest,
-    inventory::{Obstacle, Usability},
-    keep,
-    layout::{ArchivePath, BackupId},
-    location::StoreUrl,
-    manifest::Manifest,
-    store::{Keyed, Reading, Span, Store},
-};
+use api::sidecar_protocol::store_identity;
+use archive::base::digest::Digest;
+use archive::deleting::keep;
+use archive::formats::keyed::Keyed;
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::formats::manifest::Manifest;
+use archive::listing::catalogue::{self, Committed};
+use archive::listing::inventory::{Obstacle, Usability};
+use archive::stores::location::StoreUrl;
+use archive::stores::{Reading, Span, Store};
+use archive::{Error, Result};
 use archive_reader::{Backup, Catalog, Inventory, Reader, RestorePlan, Scope, StoreSource, Target};
 use bytes::Bytes;
 use futures::TryStreamExt;
@@ -141,7 +140,8 @@ impl ClusterArchive {
         let (own, earlier): (Vec<_>, _) = all.partition(|backup| backup.archive == self.path);
         // In a versioned bucket, deleted backups may still exist behind delete markers.
         if own.is_empty()
-            && let Some(hidden) = archive::hidden::hint(&*self.store, &self.path.folder()?).await
+            && let Some(hidden) =
+                archive::deleting::hidden::hint(&*self.store, &self.path.folder()?).await
         {
             tracing::warn!("{hidden}");
         }
@@ -333,10 +333,10 @@ impl ClusterArchive {
         &self,
         manifest: &Manifest,
         uid: Option<&str>,
-    ) -> Result<archive::download::Download> {
+    ) -> Result<archive::restoring::download::Download> {
         let archive = self.archive_of(uid)?;
         self.pins.add(&*self.store, &archive, manifest.id).await;
-        archive::download::Download::open(self.store.clone(), &archive, manifest)
+        archive::restoring::download::Download::open(self.store.clone(), &archive, manifest)
     }
 }
 

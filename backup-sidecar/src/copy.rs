@@ -19,14 +19,10 @@ mod side;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use archive::{
-    Error, Result,
-    catalogue::Listed,
-    inventory::Usability,
-    keep,
-    layout::{ArchivePath, BackupId},
-    retention::Policy,
-};
+use archive::deleting::{keep, retention::Policy};
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::listing::{catalogue::Listed, inventory::Usability};
+use archive::{Error, Result};
 use archive_reader::{Backup, Catalog, Inventory, State};
 use jiff::{SignedDuration, Timestamp};
 use serde::Serialize;
@@ -274,7 +270,7 @@ async fn repair(
     id: BackupId,
     done: &mut Summary,
 ) -> Result<()> {
-    let name = archive::store::Store::name(&bad.store);
+    let name = archive::stores::Store::name(&bad.store);
     let obstacle = match bad.lock_until(id.start()) {
         Some(until) => Some(format!("it is locked until {until}")),
         None => backup::check(good, archive, id).await?,
@@ -284,12 +280,15 @@ async fn repair(
             .push(format!("the damaged backup {id} in {name} was not repaired: {obstacle}"));
         return Ok(());
     }
-    let listed = archive::catalogue::list_in(&bad.store, archive, id.start()).await?;
+    let listed = archive::listing::catalogue::list_in(&bad.store, archive, id.start()).await?;
     // The damaged backup may be the only one with intact attachments.
-    let attached =
-        archive::catalogue::read(&good.store, archive, id).await?.manifest.attachments.into_valid();
+    let attached = archive::listing::catalogue::read(&good.store, archive, id)
+        .await?
+        .manifest
+        .attachments
+        .into_valid();
     attachments::copy(bad, good, archive, id, attached).await?;
-    archive::prune::delete(&bad.store, archive, id).await?;
+    archive::deleting::prune::delete(&bad.store, archive, id).await?;
     fault::point("mid-repair");
     if backup::copy(good, bad, archive, id).await?.is_none() {
         tracing::warn!(backup = %id, "the damaged backup in {name} was replaced");

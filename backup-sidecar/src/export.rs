@@ -20,9 +20,10 @@ mod sink;
 mod store;
 
 use anyhow::{Context, anyhow, bail};
-use api::v1beta1::{BackupPolicy, RestorePolicy, RestoreTarget};
-use api::{objects, restored};
-use archive::layout::OUTSIDE_KUBERNETES;
+use api::decisions::restored_spec;
+use api::names::objects;
+use api::resources::spec::{BackupPolicy, RestorePolicy, RestoreTarget};
+use archive::formats::layout::OUTSIDE_KUBERNETES;
 use archive_reader::{RestorePlan, printable};
 use encryption::Keys;
 use serde_json::{Value, json};
@@ -167,7 +168,7 @@ fn build(
         // upgrade. An imported snapshot file does not tell the exact version, so the saved `spec.version` then stays.
         let version = Some(plan.manifest.source.etcd_version.as_str());
         let version = version.filter(|_| !plan.manifest.is_from_file());
-        let mut spec = restored::spec(saved.spec.clone(), version, &restore)?;
+        let mut spec = restored_spec::spec(saved.spec.clone(), version, &restore)?;
         if let Some(namespace) = &args.rehearse_in {
             rehearsal::isolate(&mut spec, &location);
             notes.extend(rehearsal::certificates_note(&spec, namespace, cluster));
@@ -225,7 +226,7 @@ fn add_key_secret(
         return None;
     }
     let default_name = objects::backup_key(cluster);
-    let name = policy.and_then(|policy| restored::key_secret(cluster, policy));
+    let name = policy.and_then(|policy| restored_spec::key_secret(cluster, policy));
     let name = name.unwrap_or_else(|| default_name.clone());
     // The default name shows that the operator has created the Secret. It then gets the labels by which the new cluster
     // takes it over.

@@ -51,7 +51,7 @@ mod wanted;
 mod writing;
 
 use anyhow::bail;
-use api::sidecar::SidecarConfig;
+use api::sidecar_protocol::SidecarConfig;
 
 use crate::flags::config::own_cluster;
 use crate::members::EtcdConnection;

@@ -6,16 +6,13 @@ pub(crate) mod key_drop;
 
 use std::collections::BTreeSet;
 
-use archive::{
-    Error, Result,
-    inventory::Usability,
-    layout::ArchivePath,
-    log,
-    prune::{self, Pruned},
-    retention::Fate,
-    store::{Keyed, Store},
-};
-use archive_reader::{Backup, Decision, Inventory, LogRule, Rules, internal::awaits_choice};
+use archive::deleting::prune::{self, Pruned};
+use archive::deleting::retention::Fate;
+use archive::formats::{keyed::Keyed, layout::ArchivePath, log};
+use archive::listing::inventory::Usability;
+use archive::stores::Store;
+use archive::{Error, Result};
+use archive_reader::{Backup, Decision, Inventory, LogRule, Rules, awaits_choice};
 use bytes::Bytes;
 use jiff::Timestamp;
 
@@ -117,7 +114,7 @@ pub(crate) async fn delete_discontinued_logs(
     if contents.runs.iter().any(|stored| stored.usability == Usability::Unsigned) {
         // Only the store without keys can read and delete these runs.
         let store = &**store.inner();
-        let runs = log::list(store, archive).await?;
+        let runs = archive::listing::log::list(store, archive).await?;
         delete_discontinued(store, archive, &runs, inventory, now).await?;
     }
     Ok(())
@@ -133,8 +130,10 @@ async fn delete_discontinued(
     if runs.is_empty() {
         return Ok(());
     }
-    let now = or_last_write(log::now(store, archive, now).await, inventory)?;
-    log::discontinued(runs, &inventory.bases(archive, now), now).delete(store, archive).await
+    let now = or_last_write(archive::listing::log::now(store, archive, now).await, inventory)?;
+    archive::deleting::log::discontinued(runs, &inventory.bases(archive, now), now)
+        .delete(store, archive)
+        .await
 }
 
 #[cfg(test)]

@@ -34,7 +34,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ::api::{ports, sidecar::paths};
+use ::api::names::ports;
+use ::api::sidecar_protocol::paths;
 use anyhow::{Context, bail};
 use futures::future::OptionFuture;
 use tokio::sync::mpsc;
@@ -117,7 +118,7 @@ pub(crate) async fn run(args: Options) -> anyhow::Result<()> {
         owner: Owner::Known(settings.archive.clone()),
         cluster_info,
         copy: protection.copy_archive(),
-        lock: settings.config.store.parse::<archive::location::StoreUrl>()?.lock(),
+        lock: settings.config.store.parse::<archive::stores::location::StoreUrl>()?.lock(),
         rate: args.rate,
         // The spec is explicit about encryption.
         guards_encryption: false,

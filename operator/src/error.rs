@@ -105,7 +105,7 @@ pub enum Error {
     #[error(
         "the CRD of {kind} is {found}, but this operator is of release {current}; run `kubectl apply --server-side \
          --force-conflicts -k deploy/crds` in a checkout of {current}, or upgrade the chart with crds.enabled=true",
-        current = api::release::CURRENT
+        current = api::names::release::CURRENT
     )]
     OldDefinition {
         /// The kind that it defines.
@@ -148,11 +148,13 @@ impl Error {
             Self::Timeout { .. } => "KubernetesTimeout",
             Self::Conflict { .. } => "Conflict",
             Self::Kubernetes { .. } => "KubernetesRefused",
-            Self::Clash { .. } | Self::KeptVolume { .. } => api::condition::reason::NAME_CLASH,
-            Self::BackupsGoing { .. } => api::condition::reason::VOLUME_GOING,
+            Self::Clash { .. } | Self::KeptVolume { .. } => {
+                api::names::condition::reason::NAME_CLASH
+            }
+            Self::BackupsGoing { .. } => api::names::condition::reason::VOLUME_GOING,
             Self::Missing { .. } => "Missing",
             Self::Unusable { .. } => "Unusable",
-            Self::KeyMissing { .. } => api::condition::reason::KEY_MISSING,
+            Self::KeyMissing { .. } => api::names::condition::reason::KEY_MISSING,
             Self::OldDefinition { .. } => "OldDefinition",
             Self::Pki(_) => "CertificateFailed",
             Self::Sidecar { source, .. } => source.reason(),

@@ -26,8 +26,8 @@ pub(crate) fn config(authorities: &Path, chain: &Path, key: &Path) -> Result<Cli
         .map_err(|_| failed(authorities, &"it contains no certificate"))?;
     let own_key =
         PrivateKeyDer::from_pem_slice(pem(key)?.as_bytes()).map_err(|error| failed(key, &error))?;
-    let own = trust::internal::client_identity(read(chain)?, own_key)
-        .map_err(|error| failed(chain, &error))?;
+    let own =
+        trust::client_identity(read(chain)?, own_key).map_err(|error| failed(chain, &error))?;
     ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
         .with_safe_default_protocol_versions()
         .map(|builder| builder.dangerous().with_custom_certificate_verifier(Arc::new(trusted)))
@@ -37,7 +37,7 @@ pub(crate) fn config(authorities: &Path, chain: &Path, key: &Path) -> Result<Cli
 
 #[cfg(test)]
 mod tests {
-    use testbed::internal::{V1_CA, V1_CERTIFICATE, V1_KEY};
+    use testbed::{V1_CA, V1_CERTIFICATE, V1_KEY};
 
     #[test]
     fn a_client_certificate_may_be_of_version_1() {

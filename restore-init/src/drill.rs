@@ -18,9 +18,10 @@ mod votes;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use api::drill::{Blame, COPY, DrillReport, DrillResult};
-use archive::{compatibility, manifest::Manifest};
-use archive_reader::{RestorePlan, internal::ScratchFolder};
+use api::init_protocol::drill::{Blame, COPY, DrillReport, DrillResult};
+use archive::choosing::compatibility;
+use archive::formats::manifest::Manifest;
+use archive_reader::{RestorePlan, ScratchFolder};
 use etcd::MemberClient;
 use jiff::{SignedDuration, Timestamp};
 
@@ -69,7 +70,7 @@ pub(crate) async fn run(args: DrillArgs) -> (DrillReport, u8) {
         }
         (Err(Failure::Undecided(why)), _) => (DrillResult::Undecided, why),
         (Err(Failure::Usage(why)), _) => {
-            exit = Some(api::restore::EXIT_USAGE);
+            exit = Some(api::init_protocol::restore_report::EXIT_USAGE);
             (DrillResult::Undecided, why)
         }
     };

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use api::drill::{DrillReport, DrillResult};
+use api::init_protocol::drill::{DrillReport, DrillResult};
 
 /// After a restore that has succeeded. `is_repeated` means that an earlier run has restored the directory.
 pub(crate) fn after_restore(data_dir: &Path, has_others: bool, is_repeated: bool) -> String {
@@ -47,7 +47,7 @@ mod tests {
     fn only_a_proven_drill_has_passed() {
         use DrillResult::{Disproven, Proven, TooSlow, Undecided};
         for result in [Proven, TooSlow, Disproven, Undecided] {
-            let mut report = DrillReport { result, ..DrillReport::default() };
+            let report = DrillReport { result, ..DrillReport::default() };
             assert_eq!(after_drill(&report).contains("passed"), result == Proven);
         }
     }

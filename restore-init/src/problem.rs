@@ -2,7 +2,7 @@
 
 use std::{io, path::PathBuf, process::ExitStatus};
 
-use api::restore::Fault;
+use api::init_protocol::restore_report::Fault;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RestoreError {

@@ -2,9 +2,9 @@
 
 use std::{collections::BTreeSet, fs, io::Write, path::Path, process::ExitCode};
 
-use api::drill::{DrillReport, DrillResult};
-use api::internal::data_owner::EXIT_FOREIGN_DATA;
-use api::restore::{RESTORED, RestoreReport};
+use api::init_protocol::data_owner::EXIT_FOREIGN_DATA;
+use api::init_protocol::drill::{DrillReport, DrillResult};
+use api::init_protocol::restore_report::{RESTORED, RestoreReport};
 use archive_reader::Code;
 use serde::Serialize;
 

@@ -12,7 +12,7 @@
 use std::process::{Output, Stdio};
 use std::time::{Duration, Instant};
 
-use api::leaving::{AT_ONCE, END, END_CODE, STAY};
+use api::init_protocol::pre_stop::{AT_ONCE, END, END_CODE, STAY};
 use testbed::{
     cluster::Cluster,
     member::{Place, memory},
@@ -28,7 +28,7 @@ testbed::on_each_version!(
     a_member_of_a_deleted_cluster_ends_at_once_and_keeps_what_it_acknowledged,
     a_learner_has_no_vote,
 );
-testbed::internal::on_default_version!(
+testbed::on_default_version!(
     it_ends_when_no_operator_asks_it_to_stay,
     it_ends_with_etcd_and_when_its_time_is_over,
 );

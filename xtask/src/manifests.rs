@@ -120,9 +120,9 @@ fn write_or_compare(deploy: &Path, files: Vec<File>, check: bool) -> Result<()> 
 fn definitions() -> Result<Vec<File>> {
     let mut files = Vec::new();
     for (path, mut crd) in [
-        ("crds/clusters.etcd.coreos.com.yaml", api::crd::cluster()),
-        ("crds/backups.etcd.coreos.com.yaml", api::crd::backup()),
-        ("crds/etcdrestores.etcd.coreos.com.yaml", api::crd::etcd_restore()),
+        ("crds/clusters.etcd.coreos.com.yaml", api::resources::crd::cluster()),
+        ("crds/backups.etcd.coreos.com.yaml", api::resources::crd::backup()),
+        ("crds/etcdrestores.etcd.coreos.com.yaml", api::resources::crd::etcd_restore()),
     ] {
         // Pruning a CRD would delete all of its objects, including protected Clusters.
         let annotations = crd.metadata.annotations.get_or_insert_default();

@@ -37,11 +37,11 @@ const PLACES: [(&str, &str); 7] = [
 
 /// Warning Events that take their reason from the type of a condition.
 const NAMED_AFTER_CONDITIONS: [&str; 5] = [
-    api::condition::LATER_DATA,
-    api::condition::STALLED,
-    api::condition::STARTED_EMPTY,
-    api::condition::UNSUPPORTED_FIELD,
-    api::condition::UNSUPPORTED_VERSION,
+    api::names::condition::LATER_DATA,
+    api::names::condition::STALLED,
+    api::names::condition::STARTED_EMPTY,
+    api::names::condition::UNSUPPORTED_FIELD,
+    api::names::condition::UNSUPPORTED_VERSION,
 ];
 
 const NEED_NO_REMEDY: [&str; 5] = [

@@ -9,12 +9,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::saved::{SECRETS, SPEC};
-use archive::{
-    attachments::{self, Attached, Files, MAX_SIZE, Name},
-    manifest::Manifest,
-    store::Store,
-};
+use api::sidecar_protocol::attachments::{SECRETS, SPEC};
+use archive::formats::attachments::{Attached, Files, MAX_SIZE, Name};
+use archive::formats::manifest::Manifest;
+use archive::restoring::attachments;
+use archive::stores::Store;
 use encryption::Keys;
 use futures::future::join_all;
 use serde_json::Value;

@@ -9,7 +9,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use archive::{Result, attempt::Attempt, layout::ArchivePath, store::Store};
+use archive::Result;
+use archive::formats::layout::ArchivePath;
+use archive::stores::Store;
+use archive::writing::attempt::Attempt;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::clock::now;

@@ -1,6 +1,6 @@
 //! How a backup is taken, by its reason.
 
-use archive::manifest::Reason;
+use archive::formats::manifest::Reason;
 
 use crate::members::choice::Purpose;
 

@@ -3,13 +3,11 @@
 use std::sync::Arc;
 
 use anyhow::bail;
-use archive::{
-    catalogue,
-    layout::ArchivePath,
-    manifest::{Follows, Manifest},
-    store::Store,
-};
-use archive_reader::{FileSource, internal::KeyDrop};
+use archive::formats::layout::ArchivePath;
+use archive::formats::manifest::{Follows, Manifest};
+use archive::listing::catalogue;
+use archive::stores::Store;
+use archive_reader::{FileSource, KeyDrop};
 use futures::TryStreamExt;
 use jiff::SignedDuration;
 use tokio_util::sync::CancellationToken;

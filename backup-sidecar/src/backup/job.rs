@@ -7,12 +7,10 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use archive::{
-    digest::Digest,
-    manifest::{Manifest, Reason},
-    store::{Moved, Store},
-};
-use archive_reader::internal::KeyDrop;
+use archive::base::digest::Digest;
+use archive::formats::manifest::{Manifest, Reason};
+use archive::stores::{Moved, Store};
+use archive_reader::KeyDrop;
 use async_trait::async_trait;
 use etcd::ClusterId;
 use jiff::Timestamp;
@@ -165,7 +163,7 @@ impl Progress {
 
 #[cfg(test)]
 mod tests {
-    use archive::store::objects::Objects;
+    use archive::stores::objects::Objects;
 
     use super::*;
 

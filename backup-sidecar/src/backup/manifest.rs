@@ -2,15 +2,13 @@
 
 use std::time::Duration;
 
-use archive::{
-    Error,
-    attempt::Attempt,
-    layout::ArchivePath,
-    log::{self, Place},
-    manifest::{EtcdId, Manifest, Source},
-    store::Store,
-};
-use etcd::internal::count_locally;
+use archive::Error;
+use archive::formats::layout::ArchivePath;
+use archive::formats::log::Place;
+use archive::formats::manifest::{EtcdId, Manifest, Source};
+use archive::stores::Store;
+use archive::writing::{attempt::Attempt, places};
+use etcd::count_locally;
 use jiff::Timestamp;
 use serde_json::{Map, Value};
 use snapshot::Contents;
@@ -83,7 +81,8 @@ pub(super) async fn log_position(
     archive: &ArchivePath,
     manifest: &Manifest,
 ) -> Option<Place> {
-    let reading = log::place(store, archive, manifest.cluster.etcd_cluster_id, manifest.revision);
+    let reading =
+        places::place(store, archive, manifest.cluster.etcd_cluster_id, manifest.revision);
     let timed_out = |_| Err(Error::Timeout("reading the change log".into()).into());
     timeout(LOG_TIMEOUT, reading).await.unwrap_or_else(timed_out).unwrap_or_else(|error| {
         tracing::info!("the manifest will not record a position in the change log: {error}");

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use archive::manifest::Reason;
+use archive::formats::manifest::Reason;
 use etcd::{ClusterId, MemberId, Window};
 
 use super::handling::Handling;

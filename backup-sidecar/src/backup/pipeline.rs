@@ -15,10 +15,8 @@
 
 use std::pin::pin;
 
-use archive::{
-    encoding::Encoding,
-    store::{PART, Parts, Upload},
-};
+use archive::formats::encoding::Encoding;
+use archive::stores::{PART, Parts, Upload};
 use bytes::Bytes;
 use encryption::Encryptor;
 use futures::{Stream, TryStreamExt};

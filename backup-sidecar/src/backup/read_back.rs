@@ -2,11 +2,9 @@
 
 use std::sync::Arc;
 
-use archive::{
-    catalogue,
-    layout::{ArchivePath, BackupId},
-    store::Store,
-};
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::listing::catalogue;
+use archive::stores::Store;
 use archive_reader::Finding;
 use jiff::Timestamp;
 
@@ -49,13 +47,13 @@ pub(super) async fn run(
         // The check could not be completed, or its result could not be stored.
         Finding::Unknown(error) => Err(error.into()),
         // The backup was deleted before or during the check.
-        _ => Err(gone()),
+        Finding::Removed => Err(gone()),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use archive::store::objects::Objects;
+    use archive::stores::objects::Objects;
 
     use super::*;
     use crate::scheduler::tests::world::{manifest, put};

@@ -6,15 +6,13 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use archive::{
-    attachments::Files,
-    attempt::Attempt,
-    digest::Digest,
-    inventory::Listing,
-    layout::ArchivePath,
-    manifest::{Manifest, Reason},
-    store::Store,
-};
+use archive::base::digest::Digest;
+use archive::formats::attachments::Files;
+use archive::formats::layout::ArchivePath;
+use archive::formats::manifest::{Manifest, Reason};
+use archive::listing::inventory::Listing;
+use archive::stores::Store;
+use archive::writing::attempt::Attempt;
 use async_trait::async_trait;
 use etcd::{MemberId, Window};
 use jiff::{SignedDuration, Timestamp};

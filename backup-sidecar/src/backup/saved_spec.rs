@@ -3,7 +3,8 @@
 //! Each backup holds the spec, from which a lost Cluster can be created again. That must not undo a change of TLS, or
 //! of the volumes' storage class or access modes, because these cannot simply be edited once the cluster has data.
 
-use archive::{manifest::Manifest, store::Store};
+use archive::formats::manifest::Manifest;
+use archive::stores::Store;
 use serde_json::{Value, json};
 
 use crate::cluster_archive::stored_spec;

@@ -7,8 +7,8 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use api::saved::{SECRETS, SavedSecret};
-use archive::attachments::{Files, Name};
+use api::sidecar_protocol::attachments::{SECRETS, SavedSecret};
+use archive::formats::attachments::{Files, Name};
 
 const ATTEMPTS: usize = 5;
 

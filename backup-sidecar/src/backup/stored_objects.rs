@@ -1,11 +1,7 @@
 //! Checks whether the objects of the newest backup can stand in for those of a new one.
 
-use archive::{
-    attachments::Files,
-    layout::ArchivePath,
-    manifest::Manifest,
-    store::{Span, Store},
-};
+use archive::formats::{attachments::Files, layout::ArchivePath, manifest::Manifest};
+use archive::stores::{Span, Store};
 
 use super::attachments;
 use super::saved_spec::MemberSettings;

@@ -1,6 +1,6 @@
 //! Uploads the data of one backup.
 
-use archive::attempt::Attempt;
+use archive::writing::attempt::Attempt;
 use bytes::Bytes;
 use futures::Stream;
 use jiff::Timestamp;

@@ -3,13 +3,12 @@
 use std::fs::File;
 use std::sync::Arc;
 
-use archive::{
-    attachments, catalogue,
-    digest::Digest,
-    layout::{ArchivePath, BackupId},
-    store::Store,
-    verification::{Depth, Verification},
-};
+use archive::base::digest::Digest;
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::formats::verification::{Depth, Verification};
+use archive::listing::catalogue;
+use archive::restoring::attachments;
+use archive::stores::Store;
 use archive_reader::{Finding, OnProgress, Reader};
 
 use crate::clock::now;
@@ -91,7 +90,7 @@ pub(crate) async fn check(
 
 #[cfg(test)]
 mod tests {
-    use archive::store::objects::Objects;
+    use archive::stores::objects::Objects;
 
     use super::*;
     use crate::scheduler::tests::failing_store::{FailingStore, Faults};

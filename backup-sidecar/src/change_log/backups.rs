@@ -8,12 +8,10 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use archive::{
-    layout::ArchivePath,
-    manifest::{Encryption, Reason},
-    retention::Policy,
-    store::Store,
-};
+use archive::deleting::retention::Policy;
+use archive::formats::layout::ArchivePath;
+use archive::formats::manifest::{Encryption, Reason};
+use archive::stores::Store;
 use archive_reader::{Inventory, LogRule, Reader, Rules};
 use etcd::ClusterId;
 use futures::FutureExt;

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use archive::log::{Mark, Position};
+use archive::formats::log::{Mark, Position};
 use etcd::{Error, MemberClient, Revision, Watch, WatchEnd};
 use futures::future::{BoxFuture, FutureExt};
 use tokio::sync::mpsc;

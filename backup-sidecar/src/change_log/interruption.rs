@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use archive::layout::ArchivePath;
+use archive::formats::layout::ArchivePath;
 use etcd::{ClusterId, Error, WatchEnd};
 
 use crate::error::BackupError;
@@ -31,7 +31,7 @@ pub(super) enum Interruption {
     #[error(transparent)]
     Watch(#[from] WatchEnd),
     #[error(transparent)]
-    Log(#[from] archive::log::Error),
+    Log(#[from] archive::formats::log::Error),
     #[error("the upload queue is full; the watch is closed until the queue is empty")]
     Full,
     #[error("{0}")]

@@ -1,6 +1,6 @@
 //! Notices when the wall clock jumps, by comparing it with the monotonic clock.
 
-use archive::log::{CLOCK_TOLERANCE, Mark};
+use archive::formats::log::{CLOCK_TOLERANCE, Mark};
 use jiff::{SignedDuration, Timestamp};
 use tokio::time::Instant;
 

@@ -8,7 +8,8 @@ use tokio::time::Instant;
 
 /// How long a change may wait for the store.
 pub(super) fn allowed(max_loss: Duration) -> Duration {
-    api::internal::allowed_lag(max_loss.try_into().unwrap_or(SignedDuration::MAX)).unsigned_abs()
+    api::decisions::recoverability::allowed_lag(max_loss.try_into().unwrap_or(SignedDuration::MAX))
+        .unsigned_abs()
 }
 
 /// The changes that etcd had before a watch was opened. They are older than their arrival suggests.

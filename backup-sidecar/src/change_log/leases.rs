@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use archive::log::Lease;
+use archive::formats::log::Lease;
 use etcd::MemberClient;
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;

@@ -5,13 +5,13 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use archive::{
-    Error,
-    inventory::{Contents, Usability},
-    layout::{ArchivePath, BackupId},
-    log::{self, Expired, LONGEST, Reach, Run, RunInfo, Step},
-    store::Store,
-};
+use archive::Error;
+use archive::deleting::log::{Expired, LONGEST, Reach};
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::formats::log::{self, Run, RunInfo, Step};
+use archive::listing::inventory::{Contents, Usability};
+use archive::stores::Store;
+use archive::writing::places;
 use archive_reader::{Inventory, Reader};
 use futures::FutureExt;
 use jiff::{SignedDuration, Timestamp};
@@ -181,7 +181,7 @@ impl Maintenance {
         self.order_backup(&inventory, &runs, reach.since.is_some(), now());
         let compared = self.compare(&runs).await;
         let before = now();
-        let present = log::now(&*self.store, &self.archive, before).await;
+        let present = archive::listing::log::now(&*self.store, &self.archive, before).await;
         if let Ok(present) = present {
             // A slow store may have read its clock at any time during the request.
             let nearest = present.min(now()).max(before);
@@ -234,7 +234,7 @@ impl Maintenance {
 
     /// Reports two writers that disagree. A piece that cannot be read must not stop the rest of the work.
     async fn compare(&self, runs: &[Run]) -> log::Result<()> {
-        match log::conflict(&*self.store, &self.archive, runs).await {
+        match places::conflict(&*self.store, &self.archive, runs).await {
             Ok(conflict) => self.state.set_conflict(conflict.inspect(|it| tracing::error!("{it}"))),
             Err(log::Error::Store(error)) if Usability::of(&error).is_none() => {
                 return Err(error.into());

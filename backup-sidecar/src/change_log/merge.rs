@@ -4,15 +4,13 @@
 //! harmless: among overlapping pieces, readers take the one that reaches furthest. The next merge deletes the small
 //! ones. A bucket's default retention leaves all small pieces behind for days, so they must cost no requests later.
 
-use archive::{
-    Error,
-    layout::ArchivePath,
-    log::{
-        self, CLOCK_TOLERANCE, Listed, PieceName, PieceReader, Position, Run, RunId, Step, Writer,
-        compress,
-    },
-    store::{Put, Store},
+use archive::Error;
+use archive::formats::layout::ArchivePath;
+use archive::formats::log::{
+    self, CLOCK_TOLERANCE, Listed, PieceName, PieceReader, Position, Run, RunId, Step, Writer,
+    compress,
 };
+use archive::stores::{Put, Store};
 use jiff::{SignedDuration, Timestamp};
 
 /// A piece that spans this much time, or has this stored size, counts as already merged.

@@ -4,12 +4,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use archive::{
-    layout::ArchivePath,
-    log::{Place, Position, RunId, RunInfo},
-    manifest::EtcdId,
-    store::Store,
-};
+use archive::formats::layout::ArchivePath;
+use archive::formats::log::{Place, Position, RunId, RunInfo};
+use archive::formats::manifest::EtcdId;
+use archive::stores::Store;
 use async_trait::async_trait;
 use etcd::{ClusterId, MemberClient};
 use jiff::Timestamp;

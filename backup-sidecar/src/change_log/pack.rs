@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use archive::log::{Auth, CLOCK_TOLERANCE, Change, Entry, Lease, Mark, Position, Writer, compress};
+use archive::formats::log::{
+    Auth, CLOCK_TOLERANCE, Change, Entry, Lease, Mark, Position, Writer, compress,
+};
 use jiff::Timestamp;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
@@ -85,7 +87,7 @@ impl Open {
         }
     }
 
-    fn add(&mut self, entry: &Entry) -> archive::log::Result<()> {
+    fn add(&mut self, entry: &Entry) -> archive::formats::log::Result<()> {
         match entry {
             Entry::Change(_) => _ = self.changed.get_or_insert_with(Instant::now),
             Entry::Mark(mark) => {
@@ -123,7 +125,7 @@ pub(super) struct Packer {
 
 impl Packer {
     /// Fails only if changes come in a wrong order.
-    pub(super) async fn run(mut self) -> archive::log::Result<()> {
+    pub(super) async fn run(mut self) -> archive::formats::log::Result<()> {
         let mut open: Option<Open> = None;
         loop {
             let due = open.as_ref().map(|open| self.due(open));
@@ -148,7 +150,11 @@ impl Packer {
         if self.asked.is_waiting() { due + LEASES } else { due }
     }
 
-    async fn take(&self, open: &mut Option<Open>, event: Event) -> archive::log::Result<()> {
+    async fn take(
+        &self,
+        open: &mut Option<Open>,
+        event: Event,
+    ) -> archive::formats::log::Result<()> {
         let entry = match event {
             Event::Begin { run, at } => {
                 self.close(open).await?;
@@ -179,7 +185,7 @@ impl Packer {
         &self,
         open: &mut Option<Open>,
         time: Timestamp,
-    ) -> archive::log::Result<()> {
+    ) -> archive::formats::log::Result<()> {
         if open.as_ref().is_none_or(|open| open.time.duration_since(time) <= CLOCK_TOLERANCE) {
             return Ok(());
         }
@@ -194,7 +200,7 @@ impl Packer {
         &self,
         open: &mut Option<Open>,
         changes: Vec<Change>,
-    ) -> archive::log::Result<()> {
+    ) -> archive::formats::log::Result<()> {
         for Change { revision, rows, .. } in changes {
             let Some(writing) = open.as_mut() else { return Ok(()) };
             for part in Change::cut(revision, rows) {
@@ -208,7 +214,7 @@ impl Packer {
     }
 
     /// Hands the piece to the queue and begins the next one. Never waits for the store.
-    async fn close(&self, open: &mut Option<Open>) -> archive::log::Result<()> {
+    async fn close(&self, open: &mut Option<Open>) -> archive::formats::log::Result<()> {
         let Some(closed) = open.take() else { return Ok(()) };
         if !closed.has_news() {
             let begun = Instant::now();

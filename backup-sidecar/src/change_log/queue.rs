@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use archive::log::PieceName;
+use archive::formats::log::PieceName;
 use bytes::Bytes;
 use encryption::Keys;
 use jiff::Timestamp;

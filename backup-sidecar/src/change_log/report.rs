@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::internal::SLOW_STORE;
+use api::decisions::recoverability::SLOW_STORE;
 use jiff::Timestamp;
 use tokio::time::{Instant, sleep};
 
@@ -105,7 +105,7 @@ pub(super) async fn run(state: State, max_loss: Duration, clock: Clock) {
 
 #[cfg(test)]
 mod tests {
-    use archive::log::RunId;
+    use archive::formats::log::RunId;
 
     use super::*;
 

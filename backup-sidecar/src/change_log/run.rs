@@ -3,12 +3,10 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use archive::{
-    Error,
-    layout::ArchivePath,
-    log::{Place, Position, RunInfo},
-    store::Store,
-};
+use archive::Error;
+use archive::formats::layout::ArchivePath;
+use archive::formats::log::{Place, Position, RunInfo};
+use archive::stores::Store;
 use jiff::{SignedDuration, Timestamp};
 use tokio::time::Instant;
 
@@ -98,7 +96,7 @@ pub(super) fn lock_until(lock: Option<SignedDuration>) -> Option<Timestamp> {
 
 #[cfg(test)]
 mod tests {
-    use archive::manifest::EtcdId;
+    use archive::formats::manifest::EtcdId;
 
     use super::*;
 

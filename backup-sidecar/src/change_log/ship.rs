@@ -4,13 +4,10 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use archive::{
-    Error,
-    internal::with_last_failure,
-    layout::ArchivePath,
-    log::Step,
-    store::{Put, Store},
-};
+use archive::Error;
+use archive::formats::{layout::ArchivePath, log::Step};
+use archive::stores::retried::with_last_failure;
+use archive::stores::{Put, Store};
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, stream::FuturesOrdered};
 use jiff::{SignedDuration, Timestamp};
@@ -220,7 +217,8 @@ impl Shipper {
         let step = Step { piece: piece.name, run: piece.run.info.run };
         // Smaller pieces get their lock when they are merged.
         let until = lock_until(self.lock.filter(|_| length(&bytes) >= MERGED_SIZE));
-        let put = archive::log::write_piece(&*self.store, &self.archive, &step, bytes, until);
+        let put =
+            archive::formats::log::write_piece(&*self.store, &self.archive, &step, bytes, until);
         if put.await? == Put::AlreadyThere {
             let key = step.run.piece(&self.archive, &step.piece)?;
             // No other writer uses this run ID, so the existing piece has the same changes.

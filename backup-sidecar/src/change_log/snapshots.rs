@@ -1,6 +1,6 @@
 //! Requests backups. A run can only be restored on top of a backup from its start.
 
-use archive::log::RunId;
+use archive::formats::log::RunId;
 use tokio::sync::mpsc;
 
 use crate::backup::job::BackupJob;

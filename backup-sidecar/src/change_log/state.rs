@@ -5,8 +5,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use archive::layout::BackupId;
-use archive::log::{Conflict, Hole, Reach, RunId, Step};
+use archive::deleting::log::{Hole, Reach};
+use archive::formats::layout::BackupId;
+use archive::formats::log::{RunId, Step};
+use archive::writing::places::Conflict;
 use jiff::{SignedDuration, Timestamp};
 use serde::Serialize;
 use tokio::sync::{Notify, watch};

@@ -8,12 +8,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use archive::{
-    layout::ArchivePath,
-    log::{Change, Mark, Position, Row, RunId, RunInfo, list, path},
-    manifest::EtcdId,
-    store::{Store, Timeouts, files::Files, objects::Objects},
-};
+use archive::formats::layout::ArchivePath;
+use archive::formats::log::{Change, Mark, Position, Row, RunId, RunInfo, path};
+use archive::formats::manifest::EtcdId;
+use archive::listing::log::list;
+use archive::stores::files::Files;
+use archive::stores::objects::Objects;
+use archive::stores::{Store, Timeouts};
 use jiff::{SignedDuration, Timestamp};
 use testbed::{cluster, programs::Version, until};
 use tokio::sync::{mpsc, oneshot};

@@ -7,7 +7,9 @@ mod pair;
 
 use std::{sync::Arc, time::Duration};
 
-use archive::{compatibility, layout::ArchivePath, log::Auth, store::Store};
+use archive::choosing::compatibility;
+use archive::formats::{layout::ArchivePath, log::Auth};
+use archive::stores::Store;
 use etcd::MemberClient;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{sleep, timeout};
@@ -160,7 +162,7 @@ async fn observe(client: &MemberClient, last: Option<&Observed>) -> Result<Obser
 mod tests {
     use std::sync::atomic::Ordering::SeqCst;
 
-    use archive::store::objects::Objects;
+    use archive::stores::objects::Objects;
     use etcd::ClusterId;
 
     use super::*;

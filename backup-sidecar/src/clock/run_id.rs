@@ -1,6 +1,6 @@
 //! Names a new run of the change log after the time at which it begins.
 
-use archive::log::RunId;
+use archive::formats::log::RunId;
 use jiff::{SignedDuration, Timestamp};
 
 /// The random bits among the 32 bits in a run ID. The other bits hold the millisecond.

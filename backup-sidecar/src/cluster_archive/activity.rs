@@ -5,8 +5,9 @@
 //! if etcd is idle. A cluster that is deleted or hibernated takes a last backup, whose reason is `Final` or
 //! `BeforeHibernation`.
 
-use api::internal::survey::SHUTDOWN;
-use archive::{inventory::Contents, manifest::Reason};
+use api::sidecar_protocol::survey::SHUTDOWN;
+use archive::formats::manifest::Reason;
+use archive::listing::inventory::Contents;
 use archive_reader::reason_name;
 use jiff::{SignedDuration, Timestamp};
 
@@ -32,7 +33,7 @@ pub(crate) enum Activity {
     Deleted,
     /// The cluster has stopped after the backup for its hibernation.
     Hibernated,
-    /// The change log was last written this long ago. From [`api::internal::survey::STOPPED_AFTER`] on, the cluster
+    /// The change log was last written this long ago. From [`api::sidecar_protocol::survey::STOPPED_AFTER`] on, the cluster
     /// counts as stopped, even if only its log has stopped.
     SilentFor(SignedDuration),
     /// The stores have no piece of a change log, so they cannot tell.

@@ -22,11 +22,9 @@ pub(crate) mod substitutes;
 
 use std::sync::Arc;
 
-use archive::{
-    Error, Result,
-    layout::BackupId,
-    log::{self, Run, Step},
-};
+use archive::formats::layout::BackupId;
+use archive::formats::log::{self, Run, Step};
+use archive::{Error, Result};
 use archive_reader::{Catalog, RestorePlan, Target};
 use bytes::Bytes;
 
@@ -243,8 +241,5 @@ pub(super) fn merge_catalogs(first: Catalog, copied: Result<Catalog>) -> Result<
 }
 
 fn to_catalog(backups: Vec<Supplied>) -> Catalog {
-    Catalog {
-        backups: backups.into_iter().map(|supplied| supplied.backup).collect(),
-        ..Catalog::default()
-    }
+    Catalog { backups: backups.into_iter().map(|supplied| supplied.backup).collect() }
 }

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use archive::manifest::Manifest;
-use archive::store::{Keyed, Store, objects::Objects};
+use archive::formats::{keyed::Keyed, manifest::Manifest};
+use archive::stores::{Store, objects::Objects};
 use archive_reader::Target;
 use jiff::SignedDuration;
 

@@ -1,9 +1,8 @@
 //! Reads what the [`Judge`] needs from the first store and its copy.
 
-use api::internal::provenance::Rival;
+use api::sidecar_protocol::provenance::Rival;
 use archive::Result;
-use archive_reader::internal::{Branch, Judge, rivals};
-use archive_reader::{Catalog, Inventory};
+use archive_reader::{Branch, Catalog, Inventory, Judge, rivals};
 
 use super::both::{Stores, merge_catalogs};
 

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use archive::{
-    Result, abandoned, catalogue,
-    layout::{ArchivePath, BackupId},
-    prune::{self, Pruned},
-    retention::Policy,
-};
+use archive::Result;
+use archive::deleting::abandoned;
+use archive::deleting::prune::{self, Pruned};
+use archive::deleting::retention::Policy;
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::listing::catalogue;
 use archive_reader::{LogRule, Rules};
 use jiff::{SignedDuration, Timestamp};
 

@@ -3,11 +3,9 @@
 //! A drill restores a backup into a temporary etcd. Its result is a small object whose name has the time and the
 //! outcome, so that a listing shows it.
 
-use archive::{
-    Result,
-    layout::BackupId,
-    verification::{Depth, Verification},
-};
+use archive::Result;
+use archive::formats::layout::BackupId;
+use archive::formats::verification::{Depth, Verification};
 use jiff::Timestamp;
 
 use super::ClusterArchive;

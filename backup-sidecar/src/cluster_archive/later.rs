@@ -11,13 +11,13 @@ use std::collections::BTreeSet;
 use std::slice;
 use std::sync::Arc;
 
-use api::drill::{COPY, FIRST};
-use api::later::{Comparison, LaterArchive, Origin};
-use api::v1beta1::RestorePolicy;
-use archive::inventory::{Obstacle, Usability};
-use archive::{Result, layout::ArchivePath, layout::BackupId};
-use archive_reader::internal::Judge;
-use archive_reader::{Backup, Held, Inventory, LaterKind, State};
+use api::init_protocol::drill::{COPY, FIRST};
+use api::resources::spec::RestorePolicy;
+use api::sidecar_protocol::later_data::{Comparison, LaterArchive, Origin};
+use archive::Result;
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::listing::inventory::{Obstacle, Usability};
+use archive_reader::{Backup, Held, Inventory, Judge, LaterKind, State};
 use jiff::Timestamp;
 
 use super::ClusterArchive;

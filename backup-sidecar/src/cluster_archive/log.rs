@@ -1,10 +1,9 @@
 //! Reads the change log of this cluster, or with a `uid`, that of an earlier cluster of the same name.
 
-use archive::{
-    Result,
-    log::{self, PieceName, Run, RunId},
-    store::{Reading, Span},
-};
+use archive::Result;
+use archive::formats::log::{PieceName, Run, RunId};
+use archive::listing::log;
+use archive::stores::{Reading, Span};
 
 use super::{ClusterArchive, LIST_TIMEOUT, with_timeout};
 

@@ -8,13 +8,11 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use archive::{
-    Result,
-    inventory::Usability,
-    layout::ArchivePath,
-    log::{self, Listed, PieceName, PieceReader, Run, Step},
-    store::Store,
-};
+use archive::Result;
+use archive::formats::layout::ArchivePath;
+use archive::formats::log::{self, Listed, PieceName, PieceReader, Run, Step};
+use archive::listing::inventory::Usability;
+use archive::stores::Store;
 use bytes::Bytes;
 
 /// Removes the parts from a run, judging by names alone. Returns the remaining run, and the names of the parts sorted

@@ -5,15 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use archive::catalogue::Listed;
-use archive::layout::{ATTACHMENTS, ArchivePath, DATA, ENCRYPTED_DATA};
-use archive::{
-    Error, Result,
-    inventory::Usability,
-    key::Key,
-    log::{Step, read_piece},
-    store::{Span, Store},
-};
+use archive::base::key::Key;
+use archive::formats::layout::{ATTACHMENTS, ArchivePath, DATA, ENCRYPTED_DATA};
+use archive::formats::log::{Step, read_piece};
+use archive::listing::{catalogue::Listed, inventory::Usability};
+use archive::stores::{Span, Store};
+use archive::{Error, Result};
 use archive_reader::{Backup, Held, Inventory, LaterKind, later};
 use futures::future::join_all;
 

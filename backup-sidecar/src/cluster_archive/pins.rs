@@ -8,8 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use archive::layout::{ArchivePath, BackupId};
-use archive::{Result, catalogue, retention, store::Store};
+use archive::Result;
+use archive::deleting::retention;
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::listing::catalogue;
+use archive::stores::Store;
 use tokio::time::Instant;
 
 use crate::clock::Clock;

@@ -5,16 +5,13 @@
 
 use std::time::Duration;
 
-use api::internal::rebuild::ClientSettings;
-use api::saved::SPEC;
-use api::selection::Selection;
-use archive::{
-    Error, Result, attachments,
-    inventory::{Obstacle, Usability},
-    layout::BackupId,
-    manifest::Manifest,
-    store::Store,
-};
+use api::decisions::rebuild::ClientSettings;
+use api::sidecar_protocol::{Selection, attachments::SPEC};
+use archive::formats::{layout::BackupId, manifest::Manifest};
+use archive::listing::inventory::{Obstacle, Usability};
+use archive::restoring::attachments;
+use archive::stores::Store;
+use archive::{Error, Result};
 use serde_json::Value;
 
 use super::{ClusterArchive, both::Stores, with_timeout};

@@ -7,12 +7,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use api::internal::survey::{Holding, Survey, SurveyedBackup, SurveyedCluster};
-use api::selection::{Purpose, Selection};
-use archive::inventory::{Obstacle, Usability};
-use archive::{Error, Result, inventory, key::Key, layout::ArchivePath, store::Store};
-use archive_reader::internal::{Judge, Winner};
-use archive_reader::{Catalog, Inventory, Target};
+use api::sidecar_protocol::survey::{Holding, Survey, SurveyedBackup, SurveyedCluster};
+use api::sidecar_protocol::{Purpose, Selection};
+use archive::base::key::Key;
+use archive::formats::layout::ArchivePath;
+use archive::listing::inventory::{self, Obstacle, Usability};
+use archive::stores::Store;
+use archive::{Error, Result};
+use archive_reader::{Catalog, Inventory, Judge, Target, Winner};
 use futures::TryStreamExt;
 use jiff::Timestamp;
 
@@ -59,7 +61,7 @@ impl StoreListing {
         } else {
             Holding::Nothing
         };
-        let mut inventory = Inventory { archives: listing.archives, ..Inventory::default() };
+        let inventory = Inventory { archives: listing.archives, ..Inventory::default() };
         // The error of a listing says more than that of the clock, so it comes first.
         Ok(Self { holding, inventory, now: now? })
     }

@@ -4,13 +4,12 @@
 
 use std::collections::BTreeMap;
 
-use archive::{
-    Error, Result,
-    attachments::{Attached, read_stored},
-    catalogue::Listed,
-    layout::{ATTACHMENTS, ArchivePath, BackupId},
-    store::Store,
-};
+use archive::formats::attachments::Attached;
+use archive::formats::layout::{ATTACHMENTS, ArchivePath, BackupId};
+use archive::listing::catalogue::Listed;
+use archive::restoring::attachments::read_stored;
+use archive::stores::Store;
+use archive::{Error, Result};
 use archive_reader::{Backup, Catalog};
 use futures::{StreamExt, stream};
 use jiff::{SignedDuration, Timestamp};

@@ -2,15 +2,14 @@
 
 use std::sync::Arc;
 
-use archive::{
-    Error, Result, catalogue,
-    digest::Digest,
-    download::{self, Origin},
-    layout::{ArchivePath, BackupId, ESCROWED_KEYS},
-    manifest::{Encryption, Manifest},
-    store::{Span, Store, Upload},
-    verification::{Depth, Verification},
-};
+use archive::base::digest::Digest;
+use archive::formats::layout::{ArchivePath, BackupId, ESCROWED_KEYS};
+use archive::formats::manifest::{Encryption, Manifest};
+use archive::formats::verification::{Depth, Verification};
+use archive::listing::catalogue;
+use archive::restoring::download::{self, Origin};
+use archive::stores::{Span, Store, Upload};
+use archive::{Error, Result};
 use archive_reader::Finding;
 use bytes::Bytes;
 use futures::TryStreamExt;

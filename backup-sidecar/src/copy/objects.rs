@@ -1,6 +1,9 @@
 //! Writes small objects into the target of a copy.
 
-use archive::{Error, Result, internal::piece_stored_at, key::Key, store::Span};
+use archive::base::key::Key;
+use archive::formats::stored_piece::piece_stored_at;
+use archive::stores::Span;
+use archive::{Error, Result};
 use bytes::Bytes;
 use jiff::Timestamp;
 

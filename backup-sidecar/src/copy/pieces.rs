@@ -7,12 +7,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use archive::{
-    Error, Result,
-    inventory::{Contents, Obstacle, StoredRun, Usability},
-    log::{self, Expired, MAX_PIECE_SIZE, PieceName, PieceReader, Position, Run, RunId, Step},
-    store::{Span, Store},
+use archive::deleting::log::Expired;
+use archive::formats::log::{
+    self, MAX_PIECE_SIZE, PieceName, PieceReader, Position, Run, RunId, Step,
 };
+use archive::listing::inventory::{Contents, Obstacle, StoredRun, Usability};
+use archive::stores::{Span, Store};
+use archive::{Error, Result};
 use archive_reader::Inventory;
 use bytes::Bytes;
 use futures::{StreamExt, stream};

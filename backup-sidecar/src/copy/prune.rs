@@ -2,14 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use archive::{
-    Error, Result,
-    catalogue::Listed,
-    layout::BackupId,
-    log::{self, Expired},
-    prune,
-    retention::Fate,
-};
+use archive::deleting::{log::Expired, prune, retention::Fate};
+use archive::formats::layout::BackupId;
+use archive::listing::{catalogue::Listed, log};
+use archive::{Error, Result};
 use archive_reader::{Inventory, LockRule, LogRule, Rules};
 use jiff::{SignedDuration, Timestamp};
 

@@ -1,10 +1,8 @@
 //! Replaces the pieces that a verification has found damaged in one store with those of the other.
 
-use archive::{
-    Error, Result,
-    log::{self, MAX_PIECE_SIZE, Step},
-    store::{Span, Store},
-};
+use archive::formats::log::{self, MAX_PIECE_SIZE, Step};
+use archive::stores::{Span, Store};
+use archive::{Error, Result};
 use archive_reader::Inventory;
 
 use super::{Copier, Side, Summary, objects::put};

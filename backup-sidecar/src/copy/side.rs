@@ -1,6 +1,6 @@
 //! A store as the source or the target of a copy.
 
-use archive::store::Keyed;
+use archive::formats::keyed::Keyed;
 use archive_reader::Reader;
 use jiff::{SignedDuration, Timestamp};
 

@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use api::export_command::NOTED_KEY_ID;
-use archive::layout::BackupId;
+use api::decisions::export_command::NOTED_KEY_ID;
+use archive::formats::layout::BackupId;
 use archive_reader::{Target, input};
 use encryption::KeyId;
 

@@ -8,14 +8,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use anyhow::{Context, bail};
-use api::restore::REVISION_JUMP;
-use api::selection::{Purpose, Selection};
-use archive::{
-    inventory::Listing, layout::ArchivePath, location::StoreUrl, store::Store, timeline::Moment,
-};
-use archive_reader::internal::{Judge, Winner, with_directions};
+use api::init_protocol::restore_report::REVISION_JUMP;
+use api::sidecar_protocol::{Purpose, Selection};
+use archive::choosing::moment::Moment;
+use archive::formats::layout::ArchivePath;
+use archive::listing::inventory::Listing;
+use archive::stores::{Store, location::StoreUrl};
 use archive_reader::{
-    ArchiveSource, LaterKind, Reader, RestorePlan, Scope, State, StoreSource, Target, Warning,
+    ArchiveSource, Judge, LaterKind, Reader, RestorePlan, Scope, State, StoreSource, Target,
+    Warning, Winner, with_directions,
 };
 use encryption::Keys;
 
@@ -263,7 +264,9 @@ impl NameInStore<'_> {
             // Only the UID matters here. Planning in that archive will report the problem.
             Selection::Unusable { backup, .. } | Selection::TooEarly { oldest: backup } => *backup,
             Selection::Ambiguous { why } => bail!("{why}; choose one with --uid"),
-            _ => bail!("no cluster of this name has that backup; run `list` to see what is stored"),
+            Selection::Nothing => {
+                bail!("no cluster of this name has that backup; run `list` to see what is stored")
+            }
         };
         Ok(ArchivePath::new(&self.args.namespace, &self.args.cluster, &backup.cluster_uid)?)
     }

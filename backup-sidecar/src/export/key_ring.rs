@@ -8,12 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anyhow::anyhow;
-use archive::{
-    Error,
-    inventory::Listing,
-    layout::{ArchivePath, BackupId, ESCROWED_KEYS},
-    store::{Span, Store},
-};
+use archive::Error;
+use archive::formats::layout::{ArchivePath, BackupId, ESCROWED_KEYS};
+use archive::listing::inventory::Listing;
+use archive::stores::{Span, Store};
 use archive_reader::Reader;
 use encryption::{KeyError, KeyId, Keys};
 

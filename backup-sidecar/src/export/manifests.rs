@@ -3,7 +3,8 @@
 //! Each object is built anew instead of being copied from the store, so a forged backup cannot add other kinds of
 //! objects.
 
-use api::{annotations, labels, saved};
+use api::names::{annotations, labels};
+use api::sidecar_protocol::attachments;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Map, Value, json};
 
@@ -46,7 +47,7 @@ impl Manifests {
             .map(|(key, value)| ((*key).to_owned(), BASE64_STANDARD.encode(value).into()));
         let data: Map<String, Value> = data.collect();
         let metadata = if creator == CreatedBy::Operator {
-            json!({"name": name, "labels": saved::labels_of(&self.cluster)})
+            json!({"name": name, "labels": attachments::labels_of(&self.cluster)})
         } else {
             json!({"name": name})
         };

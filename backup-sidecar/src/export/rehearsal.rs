@@ -1,8 +1,8 @@
 //! `export --rehearse-in`: turns the rebuilt Cluster into one that can run beside production, in a new namespace.
 
-use api::v1beta1::RestoreLocation;
-use api::{labels, objects};
-use archive::layout::OUTSIDE_KUBERNETES;
+use api::names::{labels, objects};
+use api::resources::spec::RestoreLocation;
+use archive::formats::layout::OUTSIDE_KUBERNETES;
 use serde_json::{Map, Value};
 
 use super::args::ExportArgs;

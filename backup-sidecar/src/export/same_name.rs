@@ -2,8 +2,10 @@
 //! chosen, and newer clusters that do not. A newer cluster is typically an empty one that Argo CD or Flux has created
 //! after the loss.
 
-use archive::{catalogue, inventory::Listing, layout::ArchivePath, store::Store};
-use archive_reader::internal::Judge;
+use archive::formats::layout::ArchivePath;
+use archive::listing::{catalogue, inventory::Listing};
+use archive::stores::Store;
+use archive_reader::Judge;
 
 /// The revision of an etcd that has no keys yet.
 pub(super) const NEVER_WRITTEN: u64 = 1;

@@ -10,12 +10,12 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, anyhow};
-use api::saved::{SPEC, SavedSecret};
-use api::v1beta1::ClusterSpec;
-use archive::{
-    Error, attachments, catalogue::Listed, inventory::Usability, layout::BackupId,
-    manifest::Manifest,
-};
+use api::resources::ClusterSpec;
+use api::sidecar_protocol::attachments::{SPEC, SavedSecret};
+use archive::Error;
+use archive::formats::{layout::BackupId, manifest::Manifest};
+use archive::listing::{catalogue::Listed, inventory::Usability};
+use archive::restoring::attachments;
 use archive_reader::Backup;
 use bytes::Bytes;
 use serde::Deserialize;

@@ -7,8 +7,9 @@
 use std::fmt;
 
 use anyhow::{Context, bail};
-use api::internal::survey::STOPPED_AFTER;
-use archive::{catalogue, layout::ArchivePath};
+use api::sidecar_protocol::survey::STOPPED_AFTER;
+use archive::formats::layout::ArchivePath;
+use archive::listing::catalogue;
 use archive_reader::reason_name;
 use jiff::{SignedDuration, Timestamp};
 

@@ -3,10 +3,12 @@
 //! The saved backup policy names up to two stores, the first store and its copy. The URL may be either of them, or
 //! neither.
 
-use api::restored;
-use api::v1beta1::{AzureSource, BackupPolicy, ClaimSource, GcsSource, RestoreLocation, S3Source};
-use archive::key::Key;
-use archive::location::{Location, StoreUrl};
+use api::decisions::restored_spec;
+use api::resources::spec::{
+    AzureSource, BackupPolicy, ClaimSource, GcsSource, RestoreLocation, S3Source,
+};
+use archive::base::key::Key;
+use archive::stores::location::{Location, StoreUrl};
 
 use crate::error::Usage;
 
@@ -59,8 +61,8 @@ pub(super) fn location(
         );
         return (from_flag, Some(caveat));
     }
-    let first = policy.map(|policy| restored::first_store(cluster, policy));
-    let copy = policy.and_then(|policy| restored::second_store(cluster, policy));
+    let first = policy.map(|policy| restored_spec::first_store(cluster, policy));
+    let copy = policy.and_then(|policy| restored_spec::second_store(cluster, policy));
     let first_similarity = first.as_ref().and_then(|first| similarity(first, &from_flag));
     let copy_similarity = copy.as_ref().and_then(|copy| similarity(copy, &from_flag));
     // The more similar store wins, and `None` is less than any similarity. The last arm uses only the URL: there is no
@@ -156,7 +158,8 @@ fn from_url(url: &StoreUrl, cluster: &str) -> RestoreLocation {
                 Some(AzureSource { container, account, prefix, credentials_secret: None });
         }
         Location::Files(_) => {
-            location.pv = Some(ClaimSource { claim_name: api::objects::backup_claim(cluster) });
+            location.pv =
+                Some(ClaimSource { claim_name: api::names::objects::backup_claim(cluster) });
         }
     }
     location

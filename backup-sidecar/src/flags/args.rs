@@ -99,7 +99,7 @@ pub(crate) struct KeepArgs {
     pub keep_monthly: Option<u32>,
 }
 
-impl From<KeepArgs> for archive::retention::Policy {
+impl From<KeepArgs> for archive::deleting::retention::Policy {
     fn from(keep: KeepArgs) -> Self {
         Self {
             max_backups: keep.max_backups,
@@ -162,7 +162,7 @@ pub(crate) struct OwnerArgs {
 
     /// The cluster's Kubernetes namespace; _ outside Kubernetes
     #[arg(long, value_name = "NAMESPACE", env = "ETCD_BACKUP_NAMESPACE", value_parser = credentials::argument,
-          default_value = archive::layout::OUTSIDE_KUBERNETES)]
+          default_value = archive::formats::layout::OUTSIDE_KUBERNETES)]
     pub namespace: String,
 
     /// Accept the etcd with this UID as the successor of an earlier one whose data it lacks. The warning names the UID

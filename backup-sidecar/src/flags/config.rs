@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
-use api::sidecar::{SidecarConfig, paths};
-use archive::{layout::BackupId, location::StoreUrl, store::Timeouts};
+use api::sidecar_protocol::{SidecarConfig, paths};
+use archive::formats::layout::BackupId;
+use archive::stores::{Timeouts, location::StoreUrl};
 use archive_reader::input;
 use credentials::TextFile;
 use encryption::Keys;

@@ -11,15 +11,12 @@
 
 use std::time::Duration;
 
-use api::internal::provenance::{Others, Provenance, Start};
-use archive::{
-    Result, catalogue,
-    internal::Ancestry,
-    inventory::{Listing, Usability},
-    manifest::{Manifest, Reason},
-};
-use archive_reader::Inventory;
-use archive_reader::internal::{AncestryWriter, Branch, is_recorded};
+use api::sidecar_protocol::provenance::{Others, Provenance, Start};
+use archive::Result;
+use archive::formats::manifest::{Ancestry, Manifest, Reason};
+use archive::listing::catalogue;
+use archive::listing::inventory::{Listing, Usability};
+use archive_reader::{AncestryWriter, Branch, Inventory, is_recorded};
 
 use super::{continuity::NewBackup, earlier};
 use crate::cluster_archive::{branches, with_timeout};
@@ -199,7 +196,7 @@ fn complete_record(stored: &[Branch], uid: &str) -> Option<Ancestry> {
 
 #[cfg(test)]
 mod tests {
-    use api::internal::provenance::Data;
+    use api::sidecar_protocol::provenance::Data;
 
     use super::*;
 

@@ -6,10 +6,8 @@
 
 use std::time::Duration;
 
-use archive::{
-    layout::ArchivePath,
-    store::{Keyed, Store},
-};
+use archive::formats::{keyed::Keyed, layout::ArchivePath};
+use archive::stores::Store;
 use futures::future::BoxFuture;
 use tokio::time::timeout;
 

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::internal::{Progress, Regression};
-use archive::{
-    catalogue, inventory::Usability, layout::ArchivePath, log, manifest::Manifest, store::Store,
-};
+use api::decisions::progress::{Progress, Regression};
+use archive::choosing::newest;
+use archive::formats::{layout::ArchivePath, log, manifest::Manifest};
+use archive::listing::{catalogue, inventory::Usability};
+use archive::stores::Store;
 
 use super::{earlier, rules::Finding};
 use crate::error::BackupError;
@@ -49,7 +50,7 @@ pub(super) async fn newest_in(
     store: &dyn Store,
     backups: &[catalogue::Listed],
 ) -> Result<Option<Manifest>, BackupError> {
-    let newest = readable(catalogue::newest_whole(store, backups).await)?.flatten();
+    let newest = readable(newest::newest_whole(store, backups).await)?.flatten();
     Ok(newest.map(|newest| newest.committed.manifest))
 }
 
@@ -145,7 +146,7 @@ pub(crate) async fn why_behind_log(
     archive: &ArchivePath,
     member: &ReachableMember,
 ) -> Result<Option<String>, BackupError> {
-    let runs = readable(log::list(store, archive).await)?.unwrap_or_default();
+    let runs = readable(archive::listing::log::list(store, archive).await)?.unwrap_or_default();
     why_behind_runs(&runs, member).await
 }
 
@@ -179,7 +180,7 @@ pub(super) async fn why_behind_runs(
 mod tests {
     use std::sync::atomic::{AtomicBool, Ordering};
 
-    use archive::store::objects::Objects;
+    use archive::stores::objects::Objects;
 
     use super::*;
     use crate::scheduler::tests::hooked::{Call, Hook, Hooked};
@@ -211,7 +212,7 @@ mod tests {
         let fail = || store.hook.0.store(true, Ordering::SeqCst);
 
         fail();
-        assert!(readable(log::list(&store, &archive).await).is_err());
+        assert!(readable(archive::listing::log::list(&store, &archive).await).is_err());
         fail();
         assert_eq!(retried(|| newest_in(&store, &listed)).await.flatten().unwrap().id, one.id);
         fail();

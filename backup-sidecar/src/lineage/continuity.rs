@@ -4,18 +4,15 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use archive::{
-    digest::Digest,
-    internal::{Fingerprints, LiveKey},
-    layout::ArchivePath,
-    log::RunInfo,
-    manifest::{Manifest, Reason},
-    store::Store,
-};
+use archive::base::digest::Digest;
+use archive::formats::layout::ArchivePath;
+use archive::formats::log::RunInfo;
+use archive::formats::manifest::{Fingerprints, LiveKey, Manifest, Reason};
+use archive::stores::Store;
 use archive_reader::{Backup, Inventory};
 use async_trait::async_trait;
 use encryption::KeyId;
-use etcd::{Error, Fingerprint, MemberId, internal::current_revision};
+use etcd::{Error, Fingerprint, MemberId, current_revision};
 
 use super::compare::{position, readable};
 use super::driver::{Source, decide};

@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
-use archive::{
-    catalogue,
-    layout::{ArchivePath, BackupId},
-    manifest::Manifest,
-    store::Store,
-};
+use archive::choosing::newest;
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::formats::manifest::Manifest;
+use archive::listing::catalogue;
+use archive::stores::Store;
 use etcd::ClusterId;
 
 use super::{compare, owner::Owner, present::Present};
@@ -32,7 +31,7 @@ impl Destination {
     ) -> Result<Self, BackupError> {
         let archive = owner.current_archive(store, cluster, in_use).await?;
         let backups = catalogue::list(store, &archive).await?;
-        let newest = catalogue::newest_whole(store, &backups).await;
+        let newest = newest::newest_whole(store, &backups).await;
         let latest = match &newest {
             Ok(newest) => newest.as_ref().map(|it| it.listed.id),
             // A reader with other keys would still prefer it, and a new generation costs nothing.

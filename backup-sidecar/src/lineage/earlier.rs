@@ -8,16 +8,15 @@ use std::slice;
 use std::sync::Arc;
 use std::time::Duration;
 
-use archive::{
-    Error, Result,
-    inventory::{self, Listing, Usability},
-    layout::ArchivePath,
-    lineage::Lineage,
-    manifest::{Follows, Manifest},
-    store::Store,
+use archive::formats::layout::ArchivePath;
+use archive::formats::lineage::Lineage;
+use archive::formats::manifest::{Follows, Manifest};
+use archive::listing::inventory::{self, Listing, Usability};
+use archive::stores::Store;
+use archive::{Error, Result};
+use archive_reader::{
+    Backup, Held, Inventory, KeyDrop, LaterKind, Reader, Scope, State, StoreSource,
 };
-use archive_reader::internal::KeyDrop;
-use archive_reader::{Backup, Held, Inventory, LaterKind, Reader, Scope, State, StoreSource};
 use jiff::SignedDuration;
 use tokio::task::JoinSet;
 use tokio::time::timeout;

@@ -10,8 +10,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use archive::{digest::Digest, internal::LiveKey, store::Store};
-use archive_reader::{Backup, Destination, Reader, Target, internal::ScratchFolder};
+use archive::base::digest::Digest;
+use archive::formats::manifest::LiveKey;
+use archive::stores::Store;
+use archive_reader::{Backup, Destination, Reader, ScratchFolder, Target};
 use snapshot::{Database, Record};
 use tokio::{task::spawn_blocking, time::timeout};
 use tokio_util::sync::CancellationToken;

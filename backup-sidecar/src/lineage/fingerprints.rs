@@ -9,16 +9,13 @@
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
-use archive::{
-    digest::Digest,
-    internal::{Fingerprints, LiveKey},
-    manifest::Manifest,
-    store::Store,
-};
+use archive::base::digest::Digest;
+use archive::formats::manifest::{Fingerprints, LiveKey, Manifest};
+use archive::stores::Store;
 use encryption::{KeyId, Keys};
-use etcd::{Error, KeyValue, MemberClient, internal::read_locally};
+use etcd::{Error, KeyValue, MemberClient, read_locally};
 use futures::future::try_join_all;
-use snapshot::internal::KeySample;
+use snapshot::KeySample;
 use tokio::sync::OnceCell;
 
 /// Larger values are neither read nor compared.

@@ -1,12 +1,10 @@
 //! Compares etcd with its archive before a backup.
 
-use archive::{
-    catalogue,
-    layout::ArchivePath,
-    log::{self, RunId},
-    manifest::{Manifest, Reason},
-    store::Store,
-};
+use archive::formats::layout::ArchivePath;
+use archive::formats::log::RunId;
+use archive::formats::manifest::{Manifest, Reason};
+use archive::listing::{catalogue, log};
+use archive::stores::Store;
 use async_trait::async_trait;
 
 use super::compare::{self, readable, retried};

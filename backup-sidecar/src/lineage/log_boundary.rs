@@ -5,13 +5,12 @@
 //! a run itself, without any changes: a *boundary*. Otherwise a restore would apply the earlier etcd's changes to this
 //! backup, or this backup would hide that they are lost.
 
-use archive::{
-    Error,
-    layout::ArchivePath,
-    log::{self, RunId, RunInfo},
-    manifest::EtcdId,
-    store::Store,
-};
+use archive::Error;
+use archive::formats::layout::ArchivePath;
+use archive::formats::log::{RunId, RunInfo};
+use archive::formats::manifest::EtcdId;
+use archive::listing::log;
+use archive::stores::Store;
 use jiff::SignedDuration;
 
 use super::{compare, log_end};

@@ -5,13 +5,10 @@
 
 use std::fmt::Display;
 
-use archive::{
-    catalogue,
-    inventory::Usability,
-    layout::{ArchivePath, BackupId},
-    log::{self, Position, Run, RunId},
-    store::Store,
-};
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::formats::log::{self, Position, Run, RunId};
+use archive::listing::{catalogue, inventory::Usability};
+use archive::stores::Store;
 use etcd::{Error, MAX_BEHIND, WatchEnd};
 
 use super::compare::{readable, why_behind_runs};

@@ -10,14 +10,12 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
 
-use archive::{
-    digest::Digest,
-    internal::LiveKey,
-    inventory::{self, Usability},
-    layout::ArchivePath,
-    log::{self, Entry, PieceReader, Run, Step},
-    store::Store,
-};
+use archive::base::digest::Digest;
+use archive::formats::layout::ArchivePath;
+use archive::formats::log::{self, Entry, PieceReader, Run, Step};
+use archive::formats::manifest::LiveKey;
+use archive::listing::inventory::{self, Usability};
+use archive::stores::Store;
 use archive_reader::{Backup, Inventory};
 use futures::future::try_join_all;
 use snapshot::{Record, build};
@@ -72,7 +70,7 @@ impl LogPart {
         let listing = inventory::list(store, &backup.archive.folder()?, &is_selected).await;
         // `readable` turns a lasting error into `None`.
         let Some(listing) = readable(listing)? else { return Ok(None) };
-        let mut logs = Inventory { archives: listing.archives, ..Inventory::default() };
+        let logs = Inventory { archives: listing.archives, ..Inventory::default() };
         let Some((last, pieces)) = logs.latest_from(backup) else { return Ok(None) };
         let runs = logs.runs_of(&backup.archive).iter().map(|stored| &stored.run);
         let first = backup.id.revision().saturating_add(1);

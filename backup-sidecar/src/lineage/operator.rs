@@ -1,6 +1,6 @@
 //! Decides whether an operator looks after this etcd.
 
-use archive::layout::{ArchivePath, OUTSIDE_KUBERNETES};
+use archive::formats::layout::{ArchivePath, OUTSIDE_KUBERNETES};
 
 use crate::members::cluster_info::ClusterInfoSource;
 

@@ -5,7 +5,9 @@
 //! `etcd-ID`, `etcd-ID-2`, and so on. Only the change log and `serve --standalone` start a generation, and all later
 //! backups go into the latest one.
 
-use archive::{catalogue, layout::ArchivePath, store::Store};
+use archive::formats::layout::ArchivePath;
+use archive::listing::catalogue;
+use archive::stores::Store;
 
 use crate::error::Usage;
 
@@ -25,7 +27,7 @@ impl Owner {
     /// Checks the flags that name a cluster. Without a UID, the namespace must be the one for clusters outside
     /// Kubernetes.
     pub fn new(namespace: &str, cluster: &str, uid: Option<&str>) -> Result<Self, Usage> {
-        let outside = archive::layout::OUTSIDE_KUBERNETES;
+        let outside = archive::formats::layout::OUTSIDE_KUBERNETES;
         match uid {
             Some(uid) => ArchivePath::new(namespace, cluster, uid)
                 .map(Self::Known)

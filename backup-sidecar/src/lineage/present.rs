@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::internal::Progress;
+use api::decisions::progress::Progress;
 use etcd::{Error, MemberClient};
 
 use crate::error::BackupError;

@@ -1,11 +1,8 @@
 //! Assembles the records that relate a new backup to the earlier ones.
 
-use archive::{
-    internal::{Ancestry, Fingerprints},
-    inventory::Listing,
-    lineage::Lineage,
-    manifest::{Field, Follows, Manifest},
-};
+use archive::formats::lineage::Lineage;
+use archive::formats::manifest::{Ancestry, Field, Fingerprints, Follows, Manifest};
+use archive::listing::inventory::Listing;
 
 use super::{continuity::NewBackup, earlier};
 use crate::members::cluster_info::ClusterInfoSource;

@@ -1,6 +1,8 @@
 //! Detects that the first store was rolled back together with etcd.
 
-use archive::{layout::ArchivePath, log, store::Store};
+use archive::formats::layout::ArchivePath;
+use archive::listing::log;
+use archive::stores::Store;
 
 use super::{compare, log_end};
 use crate::error::BackupError;

@@ -9,10 +9,8 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use archive::{
-    inventory::{Listing, Obstacle, Usability},
-    lineage::{Lineage, Verdict},
-};
+use archive::formats::lineage::{Lineage, Verdict};
+use archive::listing::inventory::{Listing, Obstacle, Usability};
 use archive_reader::{Backup, Inventory, last_taken};
 use tokio::time::timeout;
 

@@ -15,19 +15,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
-use api::standalone::UNRELATED_ETCD;
-use archive::{
-    catalogue,
-    layout::ArchivePath,
-    lineage::{Lineage, Marker, Verdict},
-    manifest::Manifest,
-    store::Store,
-    timeline::Moment,
+use api::sidecar_protocol::standalone::UNRELATED_ETCD;
+use archive::choosing::moment::Moment;
+use archive::formats::layout::ArchivePath;
+use archive::formats::lineage::{Lineage, Marker, Verdict};
+use archive::formats::manifest::Manifest;
+use archive::listing::catalogue;
+use archive::stores::Store;
+use archive_reader::{
+    Backup, Inventory, Likeness, Reader, Sample, ScratchFolder, Target, Thresholds, last_taken,
+    shares_restore, verdict_by_origin,
 };
-use archive_reader::internal::{
-    Likeness, ScratchFolder, Thresholds, shares_restore, verdict_by_origin,
-};
-use archive_reader::{Backup, Inventory, Reader, Sample, Target, last_taken};
 use tokio::time::timeout;
 
 use super::continuity::{has_lost_majority, voters};

@@ -3,10 +3,8 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use archive::{
-    manifest::{Encryption, Manifest},
-    store::Store,
-};
+use archive::formats::manifest::{Encryption, Manifest};
+use archive::stores::Store;
 use async_trait::async_trait;
 use futures::future::BoxFuture;
 

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use api::sidecar::Announcement;
+use api::sidecar_protocol::Announcement;
 use etcd::ClusterId;
 
 use super::announced_cluster::{AnnouncedCluster, VALID_FOR};

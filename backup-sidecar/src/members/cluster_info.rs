@@ -6,8 +6,7 @@
 
 use std::path::{Path, PathBuf};
 
-use api::internal::provenance::Provenance;
-use api::sidecar::SidecarConfig;
+use api::sidecar_protocol::{SidecarConfig, provenance::Provenance};
 use credentials::TextFile;
 use etcd::ClusterId;
 use serde_json::Value;

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use api::sidecar::{SidecarConfig, paths};
+use api::sidecar_protocol::{SidecarConfig, paths};
 use credentials::TextFile;
 use etcd::{ClusterId, Endpoint, Tls, TlsError, User, Window};
 
@@ -129,13 +129,13 @@ impl EtcdConnection {
             .iter()
             .map(|url| Endpoint { url: url.clone(), server_name: self.server_name.clone() })
             .collect();
-        etcd::internal::find_v2_keys(&endpoints, tls.as_ref(), user.as_ref(), V2_TIMEOUT).await
+        etcd::find_v2_keys(&endpoints, tls.as_ref(), user.as_ref(), V2_TIMEOUT).await
     }
 
     /// For the commands that have no status.
     pub async fn warn_of_v2_keys(&self) {
         if self.has_v2_keys().await == Some(true) {
-            tracing::warn!("{}", api::proof::v2_keys_message());
+            tracing::warn!("{}", api::decisions::recoverability::v2_keys_message());
         }
     }
 

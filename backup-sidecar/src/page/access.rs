@@ -6,7 +6,7 @@
 use std::fmt;
 
 use anyhow::anyhow;
-use archive::digest::Digest;
+use archive::base::digest::Digest;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 
 /// The first segment of every path.

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context, anyhow};
-use archive::catalogue::Listed;
+use archive::listing::catalogue::Listed;
 use archive_reader::{Backup, Catalog, Reader, Target};
 use encryption::AtRest;
 use kube_objects::Names;

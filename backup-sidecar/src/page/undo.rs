@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::path::{Path, absolute};
 
-use archive::timeline::Moment;
+use archive::choosing::moment::Moment;
 use archive_reader::Target;
 use kube_objects::{Names, Namespaces};
 

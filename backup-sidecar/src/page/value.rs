@@ -1,6 +1,6 @@
 //! A value as the page shows it.
 
-use archive::digest::Digest;
+use archive::base::digest::Digest;
 use encryption::AtRest;
 use serde::Serialize;
 

@@ -6,8 +6,7 @@ use std::ffi::OsString;
 use std::sync::Arc;
 
 use anyhow::Context;
-use archive_reader::internal::ValueHasher;
-use archive_reader::{KeyRow, Keyspace, Rows, Selection, Sorted, Sorter, show_key};
+use archive_reader::{KeyRow, Keyspace, Rows, Selection, Sorted, Sorter, ValueHasher, show_key};
 use etcd::MemberClient;
 
 use super::difference::Difference;

@@ -3,7 +3,7 @@
 use std::io::IsTerminal;
 
 use anyhow::{Context, bail};
-use archive::timeline::Moment;
+use archive::choosing::moment::Moment;
 use archive_reader::{Code, RestorePlan, Target, Warning};
 
 use super::args::PutBackArgs;

@@ -7,7 +7,7 @@ use std::ffi::OsString;
 use std::sync::Arc;
 
 use anyhow::bail;
-use archive::timeline::Moment;
+use archive::choosing::moment::Moment;
 use archive_reader::{Code, Keyspace, RestorePlan, Selection, Target, Warning};
 use etcd::MemberClient;
 

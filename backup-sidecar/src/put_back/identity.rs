@@ -1,8 +1,8 @@
 //! Whether the running etcd is the cluster that was backed up, or a restore of it.
 
-use archive::lineage::Verdict;
-use archive::manifest::{EtcdId, Manifest};
-use archive::timeline::Moment;
+use archive::choosing::moment::Moment;
+use archive::formats::lineage::Verdict;
+use archive::formats::manifest::{EtcdId, Manifest};
 use archive_reader::{Backup, Code, Reader, RestorePlan, Scope, StoreSource, Target};
 
 use crate::members::source::ReachableMember;

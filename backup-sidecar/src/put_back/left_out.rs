@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 
-use archive::timeline::Moment;
+use archive::choosing::moment::Moment;
 use archive_reader::{Code, Keyspace, RestorePlan, Selection, Target, Warning};
 use etcd::MemberClient;
 

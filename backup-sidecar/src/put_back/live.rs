@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use archive_reader::{Selection, internal::ValueHasher};
+use archive_reader::{Selection, ValueHasher};
 use etcd::{KeyValue, MemberClient};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;

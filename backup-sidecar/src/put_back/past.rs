@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::sidecar::ClusterIdentity;
+use api::sidecar_protocol::ClusterIdentity;
 use archive_reader::{Keyspace, RestorePlan, Warning};
 
 use super::args::PutBackArgs;

@@ -9,7 +9,7 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use archive::digest::Digest;
+use archive::base::digest::Digest;
 use archive_reader::{RestorePlan, Selection, Sorted};
 use sha2::{Digest as _, Sha256};
 

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use archive::layout::{BackupId, LATEST};
-use archive::timeline::Moment;
+use archive::choosing::moment::Moment;
+use archive::formats::layout::{BackupId, LATEST};
 use archive_reader::{DatabaseFile, Destination, Keyspace, Leased, RestorePlan, Target};
 
 use super::opened::{Opened, temporary_folder};

@@ -4,13 +4,12 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Context;
-use archive::{
-    layout::{ArchivePath, LATEST},
-    location::StoreUrl,
-    store::{Keyed, Store},
+use archive::formats::keyed::Keyed;
+use archive::formats::layout::{ArchivePath, LATEST};
+use archive::stores::{Store, location::StoreUrl};
+use archive_reader::{
+    Backup, FileOptions, FileSource, Reader, Scope, ScratchFolder, StoreSource, with_directions,
 };
-use archive_reader::internal::{ScratchFolder, with_directions};
-use archive_reader::{Backup, FileOptions, FileSource, Reader, Scope, StoreSource};
 use encryption::Keys;
 
 use crate::cluster_archive::both::combined_store::{CombinedStore, copy_fails};

@@ -139,7 +139,7 @@ pub(crate) fn prefixes(prefixes: &[OsString]) -> Selection {
     Selection::new(Vec::new(), readings(prefixes))
 }
 
-/// A prefix with a backslash has two readings, because earlier releases knew no escapes.
+/// A prefix with a backslash has two readings, because that may be an escape or part of the key.
 fn readings(prefixes: &[OsString]) -> Vec<Vec<u8>> {
     let raw = prefixes.iter().map(|prefix| prefix.as_encoded_bytes());
     raw.flat_map(|raw| [raw.to_vec(), parse_key(raw)]).collect()

@@ -8,7 +8,7 @@ mod advice;
 use std::borrow::Cow;
 use std::path::Path;
 
-use archive::layout::BackupId;
+use archive::formats::layout::BackupId;
 use archive_reader::{
     ByName, ByPrefix, Destination, KeySizes, Keyspace, OnProgress, Reader, RestorePlan, SizeGroups,
     Sizes, Totals,

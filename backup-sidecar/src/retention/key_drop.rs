@@ -4,11 +4,13 @@ use std::iter::once;
 use std::path::{Path, absolute};
 use std::sync::Arc;
 
-use archive::{
-    catalogue::Committed, digest::Digest, layout::ArchivePath, manifest::Manifest, store::Store,
+use archive::base::digest::Digest;
+use archive::formats::{layout::ArchivePath, manifest::Manifest};
+use archive::listing::catalogue::Committed;
+use archive::stores::Store;
+use archive_reader::{
+    Backup, Decision, Inventory, KeyCount, KeyDrop, Reader, Scope, StoreSource, key_drops,
 };
-use archive_reader::internal::{Counted, KeyDrop, key_drops};
-use archive_reader::{Backup, Decision, Inventory, Reader, Scope, StoreSource};
 
 use crate::shell::quoted;
 
@@ -19,7 +21,7 @@ pub(crate) fn find<'a>(
     new: &'a Backup,
     before: impl IntoIterator<Item = &'a Arc<Backup>>,
 ) -> Option<KeyDrop> {
-    let later = Counted::of(new)?;
+    let later = KeyCount::of(new)?;
     let others = before.into_iter().map(|it| &**it).filter(|it| !later.is(it));
     key_drops(once(new).chain(others)).into_iter().find(|it| it.later == later)
 }
@@ -36,7 +38,7 @@ pub(crate) async fn find_in_overview(
     let new = Backup::new("", archive, &committed);
     let previous =
         overview.backups_of(archive).chain(&overview.catalog.backups).find(|it| it.is_good());
-    if previous.is_none_or(|it| Counted::of(it).is_some()) {
+    if previous.is_none_or(|it| KeyCount::of(it).is_some()) {
         let found = find(&new, &overview.catalog.backups);
         // The overview has the highest revision. If a lower one came after it, that backup may have had the drop.
         let last = new.follows.as_ref().and_then(|follows| follows.seen(archive.uid())?.last);
@@ -118,7 +120,7 @@ pub(crate) fn deletion_warnings(
     let remaining = key_drops(all().filter(|backup| !is_deleted(backup)));
     let warning = |KeyDrop { earlier, later, .. }: &KeyDrop| {
         let next_best = remaining.iter().find(|it| it.later == *later).map(|it| {
-            let Counted { id, keys, .. } = &it.earlier;
+            let KeyCount { id, keys, .. } = &it.earlier;
             format!(". Backup {id} has {keys}, and stays for now; to protect it, run `prune` with --keep {id}")
         });
         let revision = earlier.id.revision();

@@ -3,13 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
-use archive::{
-    catalogue, keep,
-    layout::BackupId,
-    lineage::Lineage,
-    log::Step,
-    retention::{Fate, Policy},
-};
+use archive::deleting::keep;
+use archive::deleting::retention::{Fate, Policy};
+use archive::formats::{layout::BackupId, lineage::Lineage, log::Step};
+use archive::listing::catalogue;
 use encryption::Keys;
 use jiff::SignedDuration;
 
@@ -188,6 +185,9 @@ async fn a_discontinued_log_stays_until_the_user_has_chosen_between_two_etcds() 
     let now = story.now + HOUR * 48;
     for (inventory, remaining_runs) in [(unsettled, 1), (settled, 0)] {
         delete_discontinued_logs(&keyed, archive, &inventory, false, now).await.unwrap();
-        assert_eq!(log::list(&keyed, archive).await.unwrap().len(), remaining_runs);
+        assert_eq!(
+            archive::listing::log::list(&keyed, archive).await.unwrap().len(),
+            remaining_runs
+        );
     }
 }

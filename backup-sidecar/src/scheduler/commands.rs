@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::sidecar::{BackupOrder, BackupRequest, RequestState, StoredBackup};
+use api::sidecar_protocol::{BackupOrder, BackupRequest, RequestState, StoredBackup};
 use etcd::ClusterId;
 use tokio::sync::oneshot;
 use tokio::time::Instant;

@@ -2,9 +2,12 @@
 
 use std::time::Duration;
 
-use api::saved::SPEC;
-use archive::layout::{BackupId, OUTSIDE_KUBERNETES};
-use archive::{Error, Result, attachments::read_stored, manifest::Encryption, store::Store};
+use api::sidecar_protocol::attachments::SPEC;
+use archive::formats::layout::{BackupId, OUTSIDE_KUBERNETES};
+use archive::formats::manifest::Encryption;
+use archive::restoring::attachments::read_stored;
+use archive::stores::Store;
+use archive::{Error, Result};
 use archive_reader::Backup;
 use tokio::time::Instant;
 
@@ -56,9 +59,11 @@ async fn problem(store: &dyn Store, backup: &Backup) -> Result<Option<&'static s
 mod tests {
     use std::sync::Arc;
 
-    use archive::layout::{ATTACHMENTS, ArchivePath, ESCROWED_KEYS};
-    use archive::store::{Keyed, objects::Objects};
-    use archive::{attempt::Attempt, digest::Digest};
+    use archive::base::digest::Digest;
+    use archive::formats::keyed::Keyed;
+    use archive::formats::layout::{ATTACHMENTS, ArchivePath, ESCROWED_KEYS};
+    use archive::stores::objects::Objects;
+    use archive::writing::attempt::Attempt;
     use encryption::Keys;
     use jiff::Timestamp;
     use serde_json::json;

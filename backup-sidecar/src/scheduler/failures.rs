@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use api::internal::{ATTEMPTS, refuses_any_write};
-use api::sidecar::Failing;
+use api::decisions::recoverability::{ATTEMPTS, refuses_any_write};
+use api::sidecar_protocol::Failing;
 use jiff::Timestamp;
 
 use crate::error::BackupError;

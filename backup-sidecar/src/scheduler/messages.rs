@@ -1,7 +1,7 @@
 //! What the API asks of the scheduler, and why it may refuse.
 
-use api::sidecar::{Announcement, BackupOrder, BackupRequest};
-use archive::layout::BackupId;
+use api::sidecar_protocol::{Announcement, BackupOrder, BackupRequest};
+use archive::formats::layout::BackupId;
 use etcd::ClusterId;
 use tokio::sync::oneshot;
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use api::sidecar::{BackupOrder, BackupRequest, RequestState, StoredBackup};
-use archive::{log::UsersChanged, manifest::Reason};
+use api::sidecar_protocol::{BackupOrder, BackupRequest, RequestState, StoredBackup};
+use archive::formats::{log::UsersChanged, manifest::Reason};
 use etcd::ClusterId;
 use tokio::time::Instant;
 

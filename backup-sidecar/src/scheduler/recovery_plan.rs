@@ -6,13 +6,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::saved::SPEC;
-use archive::{
-    Error, Result,
-    attachments::read_stored,
-    key::Key,
-    layout::{ATTACHMENTS, BackupId},
-};
+use api::sidecar_protocol::attachments::SPEC;
+use archive::base::key::Key;
+use archive::formats::layout::{ATTACHMENTS, BackupId};
+use archive::restoring::attachments::read_stored;
+use archive::{Error, Result};
 use archive_reader::{Backup, Inventory};
 use tokio::time::timeout;
 

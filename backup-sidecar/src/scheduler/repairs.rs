@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::proof::pause_after;
+use api::decisions::recoverability::pause_after;
 use tokio::time::Instant;
 
 /// A gap that opens this long after a pause has ended counts as a new one.

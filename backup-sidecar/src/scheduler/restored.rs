@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use api::sidecar::{Announcement, BackupOrder, RequestState, StoredBackup};
+use api::sidecar_protocol::{Announcement, BackupOrder, RequestState, StoredBackup};
 use etcd::ClusterId;
 use tokio::time::Instant;
 

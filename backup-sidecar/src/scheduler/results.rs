@@ -8,9 +8,9 @@ mod publish;
 
 use std::sync::Arc;
 
-use api::sidecar::{RequestState, SidecarStatus};
-use archive::manifest::Encryption;
-use archive::store::{Keyed, Store};
+use api::sidecar_protocol::{RequestState, SidecarStatus};
+use archive::formats::{keyed::Keyed, manifest::Encryption};
+use archive::stores::Store;
 use archive_reader::Backup;
 use jiff::Timestamp;
 use schedule::Last;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use archive::store::Store;
+use archive::stores::Store;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use jiff::Timestamp;

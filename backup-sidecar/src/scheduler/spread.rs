@@ -1,6 +1,6 @@
 //! Delays scheduled backups by a fixed time for each cluster, so that a fleet's do not all start in the same second.
 
-use archive::digest::Digest;
+use archive::base::digest::Digest;
 use jiff::{SignedDuration, Timestamp};
 use schedule::{Due, Last, Schedule};
 

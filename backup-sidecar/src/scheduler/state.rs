@@ -7,13 +7,11 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use api::sidecar::Failing;
-use archive::{
-    layout::{ArchivePath, BackupId},
-    retention,
-    store::Store,
-};
-use archive_reader::{Backup, internal::KeyDrop};
+use api::sidecar_protocol::Failing;
+use archive::deleting::retention;
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::stores::Store;
+use archive_reader::{Backup, KeyDrop};
 use encryption::Keys;
 use futures::future::BoxFuture;
 use jiff::Timestamp;

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use api::evidence::{Evidence, StoreCheck};
-use api::sidecar::{BackupRequest, ProtectionReport, RequestState, SidecarStatus};
+use api::sidecar_protocol::evidence::{Evidence, StoreCheck};
+use api::sidecar_protocol::{BackupRequest, ProtectionReport, RequestState, SidecarStatus};
 use jiff::Timestamp;
 use tokio::sync::watch;
 use tokio::time::timeout;

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use archive::{layout::BackupId, retention};
+use archive::deleting::retention;
+use archive::formats::layout::BackupId;
 use futures::{FutureExt, future::BoxFuture};
 use jiff::{SignedDuration, Timestamp};
 use tokio::time::Instant;

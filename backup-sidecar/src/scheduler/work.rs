@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::sidecar::RequestState;
-use archive::{manifest::Reason, store::Store};
+use api::sidecar_protocol::RequestState;
+use archive::formats::manifest::Reason;
+use archive::stores::Store;
 use archive_reader::reason_name;
 use futures::FutureExt;
 use tokio::time::Instant;

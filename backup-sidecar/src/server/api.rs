@@ -60,12 +60,12 @@ impl Api {
             .route("/v1/backups/{id}/manifest", get(backups::manifest))
             // Protects the backup from retention, or lifts that protection (204).
             .route("/v1/backups/{id}/keep", put(backups::keep).delete(backups::keep))
-            // Records the verdict of a drill (`api::drill`).
+            // Records the verdict of a drill (`api::init_protocol::drill`).
             .route("/v1/backups/{id}/drill", put(drills::record))
             // Takes the `etcdClusterId` and `endpoints` of a restored cluster (204). For three minutes, that ID
             // replaces the configured one, and those endpoints are also tried.
             .route("/v1/etcd", put(announcements::put))
-            // Takes the data that the cluster started with (`api::later`). Names the earlier clusters that have later
+            // Takes the data that the cluster started with (`api::sidecar_protocol::later_data`). Names the earlier clusters that have later
             // data in either store, and protects that data from pruning for a day.
             .route("/v1/later", post(later::post))
             // The other clusters of the name that a rebuild would restore in place of this one, or for which it would wait.
@@ -75,7 +75,7 @@ impl Api {
             .route("/v1/live", get(drills::live))
             // The IDs and names of the voters that answer.
             .route("/v1/live/members", get(drills::members))
-            // The backups of `?members=ID,…`, and which of them a recovery skips (`api::corruption`). Optional:
+            // The backups of `?members=ID,…`, and which of them a recovery skips (`api::sidecar_protocol::corruption`). Optional:
             // `refused=BACKUP,…`.
             .route("/v1/suspects", get(suspects::list))
             // The runs of the change log with their pieces, oldest first.
@@ -136,7 +136,7 @@ async fn status(State(api): State<Api>, RawQuery(query): RawQuery) -> Result<Res
         (Some(after), Some(wait)) => api.status().wait_for_change(after, wait).await,
         _ => api.status().current(),
     };
-    status.release = Some(api::release::CURRENT.to_owned());
+    status.release = Some(api::names::release::CURRENT.to_owned());
     json(StatusCode::OK, &api.with_log(status))
 }
 

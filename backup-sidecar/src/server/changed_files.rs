@@ -1,6 +1,6 @@
 //! Reports attached files and Secrets that differ from the newest backup, and makes a backup due for them.
 
-use archive::attachments::Files;
+use archive::formats::attachments::Files;
 use tokio::sync::mpsc;
 
 use crate::backup::attachments::{Attachments, Renewal};

@@ -5,9 +5,11 @@
 
 use std::time::Duration;
 
-use api::internal::provenance::Provenance;
-use api::proof::pause_after;
-use archive::{catalogue, inventory::Usability, layout::BackupId, store::Store};
+use api::decisions::recoverability::pause_after;
+use api::sidecar_protocol::provenance::Provenance;
+use archive::formats::layout::BackupId;
+use archive::listing::{catalogue, inventory::Usability};
+use archive::stores::Store;
 use archive_reader::Backup;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};

@@ -6,7 +6,7 @@
 use std::future::pending;
 use std::time::Duration;
 
-use api::sidecar::{BackupOrder, RequestState};
+use api::sidecar_protocol::{BackupOrder, RequestState};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep;
 

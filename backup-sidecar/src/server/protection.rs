@@ -10,8 +10,8 @@ mod tests;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::sidecar::{CopyReport, store_identity};
-use archive::location::StoreUrl;
+use api::sidecar_protocol::{CopyReport, store_identity};
+use archive::stores::location::StoreUrl;
 use encryption::Keys;
 use prometheus_client::registry::Registry;
 use tokio::sync::mpsc;

@@ -3,10 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::evidence::MissingSecret;
-use api::saved::SavedSecret;
-use api::v1beta1::ClusterSpec;
-use archive::attachments::Files;
+use api::resources::ClusterSpec;
+use api::sidecar_protocol::{attachments::SavedSecret, evidence::MissingSecret};
+use archive::formats::attachments::Files;
 use archive_reader::Backup;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
@@ -78,7 +77,6 @@ fn find_missing(
             since: known.iter().find(|it| it.name == name).map_or_else(now, |it| it.since),
             backup: holder.map(|backup| backup.id.to_string()),
             name,
-            ..MissingSecret::default()
         })
     };
     [SavedSecret::ClientCa, SavedSecret::Root, SavedSecret::Jwt]

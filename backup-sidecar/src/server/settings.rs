@@ -4,9 +4,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::sidecar::SidecarConfig;
-use api::v1beta1::{BackupPolicy, ChangeLog};
-use archive::{Error, layout::ArchivePath, location::StoreUrl, retention};
+use api::resources::spec::{BackupPolicy, ChangeLog};
+use api::sidecar_protocol::SidecarConfig;
+use archive::Error;
+use archive::deleting::retention;
+use archive::formats::layout::ArchivePath;
+use archive::stores::location::StoreUrl;
 use credentials::TextFile;
 use encryption::Keys;
 use jiff::SignedDuration;
@@ -52,7 +55,7 @@ impl From<ChangeLog> for ChangeLogPolicy {
     fn from(log: ChangeLog) -> Self {
         Self {
             max_loss: log.max_loss.map_or(MAX_LOSS, Duration::from),
-            keep: log.keep.map_or(KEEP, api::duration::Duration::get),
+            keep: log.keep.map_or(KEEP, api::resources::duration::Duration::get),
         }
     }
 }

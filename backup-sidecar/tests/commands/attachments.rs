@@ -4,7 +4,8 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use archive::{digest::Digest, manifest::Manifest};
+use archive::base::digest::Digest;
+use archive::formats::manifest::Manifest;
 use serde_json::{Value, json};
 use testbed::{
     minio::{Bucket, Server},

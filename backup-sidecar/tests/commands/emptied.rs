@@ -237,7 +237,7 @@ async fn advance(etcd: &Followed, revisions: u32) {
 async fn put_uncovered(etcd: &Followed, prefix: &str) {
     let revision = etcd.client.status().await.unwrap().revision.cast_unsigned() + 1;
     let names = (0..100).map(|number| format!("{prefix}/{number}").into_bytes());
-    let name = names.max_by_key(|name| snapshot::internal::rank(name, revision)).unwrap();
+    let name = names.max_by_key(|name| snapshot::rank(name, revision)).unwrap();
     etcd.client.put(&name, b"uncovered").await.unwrap();
 }
 

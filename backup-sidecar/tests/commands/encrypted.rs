@@ -20,7 +20,7 @@ use crate::{
 const V: Version = Version::V3_6;
 const SECRET: &str = "the-combination-of-the-safe";
 
-testbed::internal::on_default_version!(the_real_age_opens_everything_with_the_escrow_key_alone);
+testbed::on_default_version!(the_real_age_opens_everything_with_the_escrow_key_alone);
 
 fn text(path: &Path) -> &str {
     path.to_str().unwrap()

@@ -7,8 +7,9 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
-use api::{drill, export_command::export_command};
-use archive::manifest::{Manifest, Reason};
+use api::decisions::export_command::export_command;
+use api::init_protocol::drill;
+use archive::formats::manifest::{Manifest, Reason};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use encryption::Keys;
 use jiff::SignedDuration;

@@ -3,12 +3,9 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use archive::{
-    abandoned,
-    layout::{ArchivePath, OUTSIDE_KUBERNETES},
-    location::Location,
-    store::Timeouts,
-};
+use archive::deleting::abandoned;
+use archive::formats::layout::{ArchivePath, OUTSIDE_KUBERNETES};
+use archive::stores::{Timeouts, location::Location};
 use futures::TryStreamExt;
 use jiff::{SignedDuration, Timestamp};
 use testbed::{cluster::Cluster, programs::Version, s3};

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use archive::log::PieceName;
+use archive::formats::log::PieceName;
 use etcd::MemberClient;
 use serde_json::Value;
 use testbed::{cluster::Cluster, eventually, programs::Version, until};

@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-use archive::manifest::Manifest;
+use archive::formats::manifest::Manifest;
 use serde_json::Value;
 use tempfile::TempDir;
 pub use testbed::noise;

@@ -8,7 +8,7 @@ use crate::harness::{Archive, Run, fill, hold::FaultPoints};
 /// test interrupts the backup.
 const MEGABYTES: usize = 64;
 
-testbed::internal::on_default_version!(
+testbed::on_default_version!(
     a_change_of_leader_in_mid_stream_does_no_harm,
     a_member_that_restarts_in_mid_stream_fails_the_backup_and_the_next_one_works,
 );

@@ -12,7 +12,7 @@ use tokio::{
 
 use crate::harness::{Archive, Run};
 
-testbed::internal::on_default_version!(
+testbed::on_default_version!(
     a_follower_that_lags_behind_gives_way_to_the_leader,
     a_named_member_that_is_cut_off_is_refused_while_others_have_a_leader,
 );

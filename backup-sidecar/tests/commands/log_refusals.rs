@@ -8,10 +8,7 @@ use crate::{
     logged::stop,
 };
 
-testbed::internal::on_default_version!(
-    in_a_folder,
-    a_damaged_piece_and_another_history_are_refused,
-);
+testbed::on_default_version!(in_a_folder, a_damaged_piece_and_another_history_are_refused,);
 
 async fn is_refused(log: &Followed, revision: i64, nearest: &[i64]) -> String {
     let sentence = log.refusal(&["--revision", &revision.to_string()]).await;

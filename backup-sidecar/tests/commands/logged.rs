@@ -17,7 +17,7 @@ use crate::{
 
 const LIMIT: Duration = Duration::from_secs(30);
 
-testbed::internal::on_default_version!(
+testbed::on_default_version!(
     any_revision_comes_back_from_backup_and_log,
     a_time_is_what_was_written_by_then,
 );

@@ -11,7 +11,7 @@ use crate::harness::{Archive, output};
 
 const V: Version = Version::V3_6;
 
-testbed::internal::on_default_version!(any_revision_since_the_first_backup_can_be_fetched);
+testbed::on_default_version!(any_revision_since_the_first_backup_can_be_fetched);
 
 /// Each key with its value, version and create revision.
 pub type Keys = BTreeMap<Vec<u8>, (Vec<u8>, u64, u64)>;

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use archive::{layout::BackupId, manifest::Manifest};
+use archive::formats::{layout::BackupId, manifest::Manifest};
 use jiff::{SignedDuration, Timestamp};
 use testbed::{cluster::Cluster, programs::Version, until};
 

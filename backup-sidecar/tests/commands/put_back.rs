@@ -5,7 +5,7 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 
 use crate::harness::{Archive, Run, noise};
 
-testbed::internal::on_default_version!(keys_become_what_they_were_and_others_are_left_alone);
+testbed::on_default_version!(keys_become_what_they_were_and_others_are_left_alone);
 
 const V: Version = Version::V3_6;
 

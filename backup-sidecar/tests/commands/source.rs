@@ -19,7 +19,7 @@ async fn a_follower_is_asked_and_the_others_are_found_by_one_endpoint() {
     assert_eq!(manifest["members"].as_array().unwrap().len(), 3);
 }
 
-testbed::internal::on_default_version!(
+testbed::on_default_version!(
     a_lone_survivor_is_asked_only_on_request,
     a_learner_is_asked_only_by_name_before_a_recovery,
 );

@@ -17,7 +17,7 @@ use crate::{
 
 const SIDECAR: &str = env!("CARGO_BIN_EXE_etcd-backup-sidecar");
 
-testbed::internal::on_default_version!(a_grpc_proxy_is_named_as_the_obstacle);
+testbed::on_default_version!(a_grpc_proxy_is_named_as_the_obstacle);
 
 async fn a_grpc_proxy_is_named_as_the_obstacle(version: Version) {
     let Followed { cluster, archive, .. } = &Followed::new(version, Archive::in_a_folder()).await;

@@ -1,6 +1,7 @@
 //! Backups of a busy etcd are complete, and their manifests are correct.
 
-use archive::{digest::Digest, manifest::Manifest};
+use archive::base::digest::Digest;
+use archive::formats::manifest::Manifest;
 use serde_json::Value;
 use testbed::{cluster::Cluster, member::memory, programs::Version, s3, until};
 
@@ -9,7 +10,7 @@ use crate::harness::{Archive, fill, output};
 testbed::on_each_version!(
     a_backup_under_constant_writes_opens_with_etcdutl_and_is_what_its_manifest_says
 );
-testbed::internal::on_default_version!(a_backup_is_left_out_only_when_nothing_has_changed);
+testbed::on_default_version!(a_backup_is_left_out_only_when_nothing_has_changed);
 
 async fn a_backup_under_constant_writes_opens_with_etcdutl_and_is_what_its_manifest_says(
     version: Version,

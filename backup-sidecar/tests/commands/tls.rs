@@ -5,12 +5,9 @@ use std::path::{Path, PathBuf};
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, ExtendedKeyUsagePurpose, IsCa, KeyPair,
 };
-use testbed::{
-    internal::{V1_CA, V1_CERTIFICATE, V1_KEY},
-    member::{Place, Process},
-    programs::Version,
-    until,
-};
+use testbed::member::{Place, Process};
+use testbed::programs::Version;
+use testbed::{V1_CA, V1_CERTIFICATE, V1_KEY, until};
 
 use crate::harness::{Archive, Run};
 

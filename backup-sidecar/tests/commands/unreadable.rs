@@ -7,10 +7,8 @@ use std::{
     time::Duration,
 };
 
-use archive::{
-    layout::ArchivePath,
-    store::{Timeouts, files::Files},
-};
+use archive::formats::layout::ArchivePath;
+use archive::stores::{Timeouts, files::Files};
 use archive_reader::Reader;
 use testbed::{cluster::Cluster, programs::Version};
 

@@ -1,14 +1,12 @@
 //! A bucket that only a proxy can reach.
 
 use serde_json::json;
-use testbed::{
-    canned::{self, answer},
-    cluster::Cluster,
-    internal::ForwardProxy,
-    programs::Version,
-    s3::{ACCESS_KEY, SECRET_KEY, Server},
-    tls::Front,
-};
+use testbed::ForwardProxy;
+use testbed::canned::{self, answer};
+use testbed::cluster::Cluster;
+use testbed::programs::Version;
+use testbed::s3::{ACCESS_KEY, SECRET_KEY, Server};
+use testbed::tls::Front;
 
 use crate::harness::Archive;
 

@@ -4,17 +4,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::time::Instant;
 
-use archive::{
-    digest::Digest,
-    layout::BackupId,
-    location::Location,
-    manifest::Manifest,
-    store::{Put, Store, Timeouts},
-};
+use archive::base::digest::Digest;
+use archive::formats::{layout::BackupId, manifest::Manifest};
+use archive::stores::location::Location;
+use archive::stores::{Put, Store, Timeouts};
 use bytes::Bytes;
 use futures::StreamExt;
 use jiff::SignedDuration;
-use testbed::{cluster::Cluster, internal::sample_or_all, programs::Version, s3};
+use testbed::cluster::Cluster;
+use testbed::programs::Version;
+use testbed::{s3, sample_or_all};
 
 use crate::{
     harness::{Archive, inside},

@@ -1,6 +1,6 @@
 //! `follow` needs no other command beside it.
 
-use archive::log::Run;
+use archive::formats::log::Run;
 use testbed::{TIMEOUT, until};
 
 use crate::scene::Scene;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::sidecar::{Announcement, BackupOrder};
+use api::sidecar_protocol::{Announcement, BackupOrder};
 use serde_json::json;
 use testbed::{cluster::Cluster, programs::Version, until};
 
@@ -72,7 +72,9 @@ async fn a_backup_that_the_log_has_ordered_of_the_lost_cluster_is_not_taken_of_t
     running.stop().await;
     scene.cluster.members[0].kill();
     for backup in scene.backups().await {
-        archive::prune::delete(&scene.store().await, &backup.archive, backup.id).await.unwrap();
+        archive::deleting::prune::delete(&scene.store().await, &backup.archive, backup.id)
+            .await
+            .unwrap();
     }
     let running = site.start(&scene.archive, &[]).await;
     until("the log's backup fails", async || site.status().await.failing).await;

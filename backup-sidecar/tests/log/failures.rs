@@ -5,7 +5,7 @@ use testbed::{programs::Version, until};
 
 use crate::{harness::Archive, scene::Scene, sidecar::Site};
 
-testbed::internal::on_default_version!(a_wrong_password_ends_follow);
+testbed::on_default_version!(a_wrong_password_ends_follow);
 
 async fn a_wrong_password_ends_follow(version: Version) {
     let scene = Scene::with(version, &[], Archive::in_a_folder()).await;

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use archive::log::{Row, Run, path};
+use archive::formats::log::{Row, Run, path};
 use snapshot::{Database, Record};
 use testbed::{
     cluster::Cluster, eventually, member::send_signal, programs::Version, until, within,
@@ -19,7 +19,7 @@ testbed::on_each_version!(
     the_log_holds_etcd_s_own_rows,
     a_new_process_goes_on_without_a_gap_and_without_a_backup,
 );
-testbed::internal::on_default_version!(
+testbed::on_default_version!(
     what_was_acknowledged_two_seconds_before_a_kill_is_in_the_log,
     after_a_restore_the_log_restarts,
 );
@@ -217,7 +217,7 @@ async fn two_that_write_at_once_have_a_whole_log_each() {
     assert!(path(&runs[..1], begin, both).is_ok() && path(&runs, begin, both).is_ok());
     assert_eq!(runs[1].info.as_ref().unwrap().continues.as_ref().unwrap().run, runs[0].id);
     let (store, path) = reading::open(archive.url()).await.unwrap();
-    assert_eq!(archive::log::conflict(&*store, &path, &runs).await, Ok(None));
+    assert_eq!(archive::writing::places::conflict(&*store, &path, &runs).await, Ok(None));
 }
 
 #[tokio::test]

@@ -8,7 +8,7 @@ use std::{
     },
 };
 
-use api::restore::REVISION_JUMP;
+use api::init_protocol::restore_report::REVISION_JUMP;
 use axum::http::Method;
 use serde_json::{Value, json};
 use snapshot::{Database, Record};

@@ -15,7 +15,7 @@ async fn catching_up_on_large_values_needs_no_backup() {
     let follow = scene.spawn(&[]);
     let last = scene.is_logged("after").await;
     follow.stop().await;
-    assert!(archive::log::path(&scene.runs().await, 1, last).is_ok());
+    assert!(archive::formats::log::path(&scene.runs().await, 1, last).is_ok());
     assert_eq!(scene.backups().await.len(), 1);
 }
 

@@ -12,7 +12,7 @@ use crate::{
     writer::Writer,
 };
 
-testbed::internal::on_default_version!(
+testbed::on_default_version!(
     whichever_member_fails_the_log_goes_on_without_a_gap,
     with_passwords_another_member_is_watched_too,
 );

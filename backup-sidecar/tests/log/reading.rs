@@ -2,13 +2,11 @@
 
 use std::{collections::BTreeMap, io::Cursor, sync::Arc};
 
-use archive::{
-    catalogue,
-    layout::ArchivePath,
-    location::Location,
-    log::{self, Auth, Entry, Mark, Opened, Reader, Row, Run},
-    store::{Span, Store, Timeouts},
-};
+use archive::formats::layout::ArchivePath;
+use archive::formats::log::{self, Auth, Entry, Mark, Opened, Reader, Row, Run};
+use archive::listing::catalogue;
+use archive::stores::location::Location;
+use archive::stores::{Span, Store, Timeouts};
 
 /// Everything that a log holds.
 #[derive(Debug, Default)]
@@ -39,7 +37,7 @@ pub async fn open(url: &str) -> Option<(Arc<dyn Store>, ArchivePath)> {
 /// All runs, oldest first.
 pub async fn runs(url: &str) -> Vec<Run> {
     let Some((store, archive)) = open(url).await else { return Vec::new() };
-    log::list(&*store, &archive).await.unwrap()
+    archive::listing::log::list(&*store, &archive).await.unwrap()
 }
 
 /// The log in this store, which must have no gap after its first piece.
@@ -51,7 +49,7 @@ pub async fn read(url: &str) -> Log {
 /// gap, because a later piece may be stored first.
 pub async fn try_to_read(url: &str) -> Option<Log> {
     let (store, archive) = open(url).await?;
-    let runs = log::list(&*store, &archive).await.ok()?;
+    let runs = archive::listing::log::list(&*store, &archive).await.ok()?;
     let names = || runs.iter().flat_map(|run| &run.pieces).map(|piece| piece.name);
     let mut log = Log { runs: runs.clone(), ..Log::default() };
     let Some(first) = names().map(|name| name.first).min() else { return Some(log) };

@@ -1,9 +1,7 @@
 //! etcd is restored while `follow` runs.
 
-use archive::{
-    log::{RunId, RunInfo},
-    manifest::EtcdId,
-};
+use archive::formats::log::{RunId, RunInfo};
+use archive::formats::manifest::EtcdId;
 use jiff::SignedDuration;
 use testbed::{TIMEOUT, until};
 

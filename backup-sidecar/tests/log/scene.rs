@@ -2,11 +2,10 @@
 
 use std::{fs::File, path::PathBuf};
 
-use archive::{
-    catalogue::{self, Listed},
-    log::{self, Run},
-    store::{Timeouts, files::Files},
-};
+use archive::formats::log::Run;
+use archive::listing::catalogue::{self, Listed};
+use archive::listing::log;
+use archive::stores::{Timeouts, files::Files};
 use etcd::MemberClient;
 use testbed::{
     cluster::Cluster, eventually, member::send_signal, programs::Version, until, within,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::sidecar::BackupOrder;
+use api::sidecar_protocol::BackupOrder;
 use serde_json::json;
 use testbed::{cluster::Cluster, eventually, programs::Version, until};
 
@@ -44,7 +44,7 @@ async fn a_backup_of_a_corrupt_member_is_skipped_only_while_others_have_its_writ
     let left = sidecar.suspects(&corrupt, &earlier).await.unwrap();
     assert!(left.len() == 1 && !left[0].is_skipped, "{left:?}");
     assert_eq!(sidecar.suspects(&["abc"], &[]).await.unwrap(), []);
-    sidecar.record_drill(&newest, &api::drill::Verdict::Proven).await.unwrap();
+    sidecar.record_drill(&newest, &api::init_protocol::drill::Verdict::Proven).await.unwrap();
     let checked = sidecar.suspects(&corrupt, &[]).await.unwrap();
     assert!(checked[0].is_proven && checked[0].is_skipped, "{checked:?}");
     running.stop().await;

@@ -11,7 +11,7 @@ use crate::{
 };
 
 testbed::on_each_version!(data_that_was_behind_passwords_comes_back_behind_them);
-testbed::internal::on_default_version!(
+testbed::on_default_version!(
     passwords_from_a_time_without_a_log_get_a_backup,
     a_log_that_is_locked_out_records_that_there_are_passwords,
     a_lockout_after_the_last_change_counts_for_that_revision,

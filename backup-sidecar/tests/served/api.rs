@@ -1,7 +1,7 @@
 //! The calls of the operator and restore-init, over mutual TLS.
 
-use api::sidecar::{ApiError, BackupRequest, RequestState};
-use archive::digest::Digest;
+use api::sidecar_protocol::{ApiError, BackupRequest, RequestState};
+use archive::base::digest::Digest;
 use axum::http::Method;
 use testbed::{cluster::Cluster, programs::Version, s3};
 

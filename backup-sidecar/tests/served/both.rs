@@ -1,6 +1,6 @@
 //! A sidecar with keys and a second store.
 
-use api::sidecar::{ProtectionReport, SidecarStatus};
+use api::sidecar_protocol::{ProtectionReport, SidecarStatus};
 use axum::http::Method;
 use serde_json::json;
 use testbed::{cluster::Cluster, programs::Version, s3::Server, until};

@@ -1,6 +1,6 @@
 //! Stores and members that fail for a while.
 
-use api::sidecar::{BackupRequest, SidecarStatus};
+use api::sidecar_protocol::{BackupRequest, SidecarStatus};
 use axum::http::Method;
 use serde_json::json;
 use testbed::{cluster::Cluster, programs::Version, s3};

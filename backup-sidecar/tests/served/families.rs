@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use api::ports;
+use api::names::ports;
 
 use crate::{client, harness::Archive, sidecar::Site};
 

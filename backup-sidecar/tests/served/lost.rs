@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use api::sidecar::{BackupRequest, RequestState, SidecarStatus};
+use api::sidecar_protocol::{BackupRequest, RequestState, SidecarStatus};
 use axum::http::Method;
 use serde_json::{Value, json};
 use testbed::{cluster::Cluster, programs::Version, until};

@@ -3,10 +3,9 @@
 use std::fs;
 use std::path::Path;
 
-use api::internal::{Case, Members, Report, Writer, judge};
-use api::proof::{Facts, Rule};
-use api::sidecar::{ApiError, SidecarStatus};
-use api::v1beta1::BackupPolicy;
+use api::decisions::recoverability::{Case, Facts, Members, Rule, Writer, judge};
+use api::resources::spec::BackupPolicy;
+use api::sidecar_protocol::{ApiError, Report, SidecarStatus};
 use axum::http::Method;
 use jiff::Timestamp;
 use serde_json::{Value, json};

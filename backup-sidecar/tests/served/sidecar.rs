@@ -9,7 +9,7 @@ use std::{
     },
 };
 
-use api::sidecar::{BackupList, SidecarStatus, StoredBackup};
+use api::sidecar_protocol::{BackupList, SidecarStatus, StoredBackup};
 use axum::http::Method;
 use rustls::ClientConfig;
 use serde_json::json;
@@ -99,7 +99,7 @@ impl Site {
 
     /// Like [`Self::start`], with the default addresses.
     pub async fn start_with_defaults(&self, archive: &Archive) -> Running {
-        let probes = (Ipv4Addr::LOCALHOST, api::ports::SIDECAR_HEALTH).into();
+        let probes = (Ipv4Addr::LOCALHOST, api::names::ports::SIDECAR_HEALTH).into();
         self.launch(archive, &[], probes).await
     }
 

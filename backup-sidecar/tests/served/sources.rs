@@ -13,7 +13,7 @@ async fn answer(reader: &Reader, at: &str, or_earlier: bool) -> String {
         let file = reader
             .write_database(&mut plan, &Destination::new(folder.path(), false, &|_, _| {}))
             .await?;
-        let digest = archive::digest::Digest::of(&std::fs::read(file.path).unwrap());
+        let digest = archive::base::digest::Digest::of(&std::fs::read(file.path).unwrap());
         let inexact = plan.inexact.as_ref().map(|why| why.split(';').next());
         Ok::<_, archive_reader::Error>(format!("{plan} {inexact:?} {digest}"))
     };

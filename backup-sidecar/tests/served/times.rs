@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use api::sidecar::SidecarStatus;
+use api::sidecar_protocol::SidecarStatus;
 use jiff::SignedDuration;
 use testbed::{cluster::Cluster, programs::Version, s3};
 
@@ -15,7 +15,7 @@ use crate::{harness::Archive, sidecar::Site};
 const INTERVAL: u64 = 6;
 const MISSED: Duration = Duration::from_secs(7);
 
-testbed::internal::on_default_version!(backups_appear_by_the_interval_and_retention_keeps_two);
+testbed::on_default_version!(backups_appear_by_the_interval_and_retention_keeps_two);
 
 async fn backups_appear_by_the_interval_and_retention_keeps_two(version: Version) {
     let (cluster, server) = tokio::join!(Cluster::start(version, 1), s3::Server::start());

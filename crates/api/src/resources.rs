@@ -1,6 +1,6 @@
 //! The custom resources `Cluster`, `Backup` and `EtcdRestore`.
 //!
-//! `cluster.rs` joins a Cluster's `spec` and `status`. `rules` has what admission checks, and `crd` generates the CRDs.
+//! `cluster.rs` has the Cluster, and `spec` and `status` its parts. `rules` has what admission checks, and `crd` generates the CRDs.
 //! `kubectl explain` prints the documentation of each field, so it addresses the person who writes a manifest.
 
 #![allow(clippy::doc_markdown, reason = "kubectl explain prints the documentation as it is")]
@@ -15,8 +15,21 @@ pub(crate) mod pinned_backup;
 pub mod quantity;
 #[cfg(feature = "crd")]
 pub(crate) mod rules;
-pub(crate) mod spec;
-pub(crate) mod status;
+pub mod spec;
+pub mod status;
+
+#[cfg(feature = "crd")]
+pub use backup::Backup;
+pub use backup::{BackupPhase, BackupSpec, BackupStatus, DeletionPolicy};
+#[cfg(feature = "crd")]
+pub use cluster::Cluster;
+pub use cluster::ClusterSpec;
+#[cfg(feature = "crd")]
+pub use etcd_restore::EtcdRestore;
+pub use etcd_restore::{
+    EtcdRestorePhase, EtcdRestoreSpec, EtcdRestoreStatus, InPlaceRestoreStatus, SelectedData,
+};
+pub use pinned_backup::PinnedBackup;
 
 /// API group.
 pub const GROUP: &str = "etcd.coreos.com";

@@ -24,3 +24,18 @@ pub mod standalone;
 pub(crate) mod status;
 pub mod survey;
 pub mod users;
+
+pub use backups::{BackupList, StoredBackup, store_identity};
+pub use checks::{Check, Checks, Finding};
+pub use config::{Announcement, ClusterIdentity, SidecarConfig};
+pub use error::ApiError;
+pub use key_drop::{CountedBackup, KeyDropReport};
+pub use moments::{CheckedPoint, RestorePoint};
+pub use orders::{BackupOrder, BackupRequest, RequestState};
+pub use report::{CheckResults, Report, StoreState};
+pub use selection::answer::{Selected, Selection};
+pub use selection::request::{Purpose, Wanted};
+pub use status::{
+    ChangeLogReport, CopyReport, Failing, LogHole, LostBackups, ProtectionReport, RecentBackup,
+    SidecarStatus,
+};

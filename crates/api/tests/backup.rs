@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test stops where it fails")]
 
-use api::v1beta1::{BackupPhase, BackupSpec, BackupStatus, DeletionPolicy};
+use api::resources::{BackupPhase, BackupSpec, BackupStatus, DeletionPolicy};
 use kube::core::cel::Validator;
 use serde_json::{Value, json};
 
@@ -17,7 +17,7 @@ fn backup(spec: &Value) -> Value {
 
 /// The messages of the rules that refuse to create `new`, or to change `old` to it.
 fn refusals(new: &Value, old: Option<&Value>) -> Vec<String> {
-    let crd = api::crd::backup();
+    let crd = api::resources::crd::backup();
     let schema = crd.spec.versions[0].schema.as_ref().unwrap();
     let schema = serde_json::to_value(schema.open_api_v3_schema.as_ref().unwrap()).unwrap();
     match Validator::new().validate_with_defaults(&schema, new, old) {

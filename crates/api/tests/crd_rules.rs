@@ -7,7 +7,7 @@
 
 use std::{collections::BTreeSet, sync::LazyLock};
 
-use api::v1beta1::Cluster;
+use api::resources::Cluster;
 use kube::core::cel::Validator;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -66,7 +66,7 @@ fn cases() -> Vec<Entry> {
 }
 
 static SCHEMA: LazyLock<Value> = LazyLock::new(|| {
-    let crd = api::crd::cluster();
+    let crd = api::resources::crd::cluster();
     let schema = crd.spec.versions[0].schema.as_ref().unwrap();
     let mut root = schema.open_api_v3_schema.clone().unwrap();
     // kube's validator cannot parse optional fields. `tests/tests/admission/changes.rs` covers those rules.
@@ -122,9 +122,9 @@ fn what_the_operator_starts_etcd_with_cannot_be_said_again_by_a_variable() {
 fn a_pinned_restore_of_a_cluster_with_if_no_backup_is_admitted() {
     let mut entry = cases().into_iter().find(|it| it.case == "one manifest for Git").unwrap();
     let location = json!({"clusterName": "kv", "uid": "0e1f-77", "s3": {"bucket": "far"}});
-    let pinned: api::v1beta1::RestorePolicy =
+    let pinned: api::resources::spec::RestorePolicy =
         serde_json::from_value(json!({"location": location, "target": {"revision": 8}})).unwrap();
-    entry.spec = api::restored::spec(entry.spec, None, &pinned).unwrap();
+    entry.spec = api::decisions::restored_spec::spec(entry.spec, None, &pinned).unwrap();
     assert_eq!(entry.refusals(), Vec::<String>::new());
 }
 

@@ -2,11 +2,12 @@
 
 #![cfg(test)]
 
-use api::evidence::{Evidence, MissingSecret, Plan, StoreCheck};
-use api::internal::{Members, Report, Writer, judge};
-use api::proof::{Facts, Gap, Reported, Rule, pause_after};
-use api::sidecar::{ApiError, SidecarStatus};
-use api::v1beta1::BackupPolicy;
+use api::decisions::recoverability::{
+    Facts, Gap, Members, Reported, Rule, Writer, judge, pause_after,
+};
+use api::resources::spec::BackupPolicy;
+use api::sidecar_protocol::evidence::{Evidence, MissingSecret, Plan, StoreCheck};
+use api::sidecar_protocol::{ApiError, Report, SidecarStatus};
 use jiff::Timestamp;
 use proptest::prelude::*;
 use proptest::sample::subsequence;
@@ -50,7 +51,7 @@ impl Case {
     }
 
     fn report(&mut self, revision: i64) {
-        let mut reported = Reported { revision, ..Reported::default() };
+        let reported = Reported { revision, ..Reported::default() };
         self.facts.reported = Some(reported);
     }
 
@@ -64,7 +65,7 @@ impl Case {
     }
 
     fn gaps(&self, now: i64) -> Vec<Gap> {
-        let case = api::internal::Case {
+        let case = api::decisions::recoverability::Case {
             report: &Report::from(self.status.clone()),
             policy: &BackupPolicy::default(),
             facts: self.facts.clone(),

@@ -1,8 +1,8 @@
-//! What each release has stored in Clusters, Backups and EtcdRestores is read, and written back without loss.
+//! What each release has stored in Clusters, Backups and `EtcdRestores` is read, and written back without loss.
 //!
 //! The samples in `stored` were generated from the CRDs of the commit in their name, and not taken from a running
 //! cluster. Each has the fields and enum values that its release added, and those that its schema required beside them.
-//! They cover each status, and the spec of Backups and EtcdRestores. The values are made up, and their combination need
+//! They cover each status, and the spec of Backups and `EtcdRestores`. The values are made up, and their combination need
 //! not make sense. Never edit a sample.
 
 #![allow(
@@ -12,10 +12,7 @@
     reason = "a test stops where it fails"
 )]
 
-use api::{
-    cluster::Cluster,
-    v1beta1::{Backup, EtcdRestore},
-};
+use api::resources::{Backup, Cluster, EtcdRestore};
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 

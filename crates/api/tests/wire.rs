@@ -4,9 +4,9 @@
 
 use std::{fs, path::Path};
 
-use api::v1beta1::{
-    Backup, ClusterSpec, ClusterStatus, MembersStatus, Phase, QuorumLossPolicy, StorageType,
-};
+use api::resources::spec::{QuorumLossPolicy, StorageType};
+use api::resources::status::{ClusterStatus, MembersStatus, Phase};
+use api::resources::{Backup, ClusterSpec};
 use serde_json::{Value, json};
 
 #[test]
@@ -29,7 +29,7 @@ fn half_a_recovery_policy_keeps_the_default_of_the_other_half() {
 
 #[test]
 fn the_schema_and_the_types_have_the_same_defaults() {
-    let crd = serde_json::to_value(api::crd::cluster()).unwrap();
+    let crd = serde_json::to_value(api::resources::crd::cluster()).unwrap();
     let spec = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"];
     let read: ClusterSpec = serde_json::from_value(json!({ "size": 3 })).unwrap();
     let recovery = &spec["properties"]["recovery"];
@@ -84,7 +84,7 @@ fn nothing_that_the_examples_ask_for_is_lost() {
     for (file, manifest) in examples {
         let read = match manifest["kind"].as_str() {
             Some("Cluster") => {
-                let cluster: api::cluster::Cluster =
+                let cluster: api::resources::Cluster =
                     serde_json::from_value(manifest.clone()).unwrap();
                 serde_json::to_value(&cluster.spec).unwrap()
             }
@@ -126,7 +126,7 @@ fn is_part_of(part: &Value, whole: &Value) -> bool {
 }
 
 fn same_duration(one: &str, other: &str) -> bool {
-    let parse = |text: &str| text.parse::<api::duration::Duration>().ok();
+    let parse = |text: &str| text.parse::<api::resources::duration::Duration>().ok();
     parse(one).is_some() && parse(one) == parse(other)
 }
 
@@ -141,10 +141,10 @@ fn messages_are_parsed_only_in_a_status_without_records() {
         ),
         condition("LaterData", "has left later data (UID old, revision 9, in the store)"),
     ];
-    let mut status: api::current::ClusterStatus =
+    let mut status: api::resources::status::ClusterStatus =
         serde_json::from_value(json!({"conditions": conditions})).unwrap();
     let expected = json!({"backupsLost": time, "laterData": {"clusterUid": "old", "revision": 9}});
     assert_eq!(json!(status.records()), expected);
-    status.records = Some(api::current::Records::default());
+    status.records = Some(api::resources::status::Records::default());
     assert_eq!(json!(status.records()), json!({}));
 }

@@ -2,12 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use archive::{
-    Error, Result,
-    location::{Location, StoreUrl},
-    store::Timeouts,
-    timeline::Moment,
-};
+use archive::choosing::moment::Moment;
+use archive::stores::Timeouts;
+use archive::stores::location::{Location, StoreUrl};
+use archive::{Error, Result};
 use jiff::{SignedDuration, Span, SpanRelativeTo, Timestamp, civil, tz::TimeZone};
 
 use crate::base::time::now;

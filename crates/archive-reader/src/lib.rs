@@ -62,7 +62,6 @@
 
 mod base;
 pub mod input;
-pub mod internal;
 mod inventory;
 mod listing;
 mod planning;
@@ -73,17 +72,29 @@ mod sources;
 pub use base::error::{Error, Result, why_unwritten};
 pub use base::external_sort::{Entries, Sorted, Sorter};
 pub use base::key::{KeyName, Selection, parse_key, printable, show_key};
+pub use base::revision_jump::shares_restore;
+pub use base::scratch_folder::ScratchFolder;
+pub use inventory::ancestry::branch::Branch;
+pub use inventory::ancestry::judge::Judge;
+pub use inventory::ancestry::record::{AncestryWriter, is_recorded};
 pub use inventory::backup::{Backup, State, object_url, reason_name};
 pub use inventory::backup_order::newest_first;
 pub use inventory::catalog::Catalog;
+pub use inventory::key_drops::{KeyCount, KeyDrop, key_drops};
 pub use inventory::later_data::{Held, Later, LaterKind, later};
+pub use inventory::origin::verdict_by_origin;
+pub use inventory::other_data::rivals;
 pub use inventory::range::Range;
+pub use inventory::succession::{Likeness, Thresholds};
 pub use inventory::succession::{Sample, succession};
+pub use inventory::unsettled::{awaits_choice, diverged_backups};
 pub use inventory::{
     Decision, Inventory, LockRule, LogRule, Rules, Unsettled, divergence, last_taken,
 };
 pub use listing::reader::Reader;
+pub use planning::operator_selection::Winner;
 pub use planning::restore_plan::{RestorePlan, Target};
+pub use planning::unlogged::{UnloggedPeriod, unlogged_periods};
 pub use planning::warning::{Code, Warning};
 pub use queries::activity::Activity;
 pub use queries::activity::counted::Counted;
@@ -98,6 +109,7 @@ pub use queries::prefixes::{ChangedKeys, KeyGroup, Tally};
 pub use queries::usage::groups::{ByName, ByPrefix, SizeGroup, SizeGroups};
 pub use queries::usage::sizes::Sizes;
 pub use queries::usage::{KeySizes, Totals};
+pub use queries::value_hasher::ValueHasher;
 pub use queries::values::{KeyValue, Values};
 pub use queries::versions::{Version, Versions};
 pub use restoring::database::{
@@ -113,6 +125,7 @@ pub use sources::log_listing::LogListing;
 pub use sources::sidecar::SidecarSource;
 pub use sources::snapshot_manifest::describe;
 pub use sources::store::{Scope, StoreSource};
+pub use sources::store::{directions, with_directions};
 pub use sources::{ArchiveSource, Row};
 
 /// Gets the number of bytes that have arrived, and the number of all.

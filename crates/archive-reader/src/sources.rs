@@ -11,17 +11,15 @@ use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use archive::{
-    Result,
-    catalogue::{Committed, Listed},
-    download::Origin,
-    inventory::Listing,
-    key::Key,
-    layout::{ArchivePath, BackupId},
-    log::Step,
-    manifest::Manifest,
-    timeline,
-};
+use archive::Result;
+use archive::base::key::Key;
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::formats::log::Step;
+use archive::formats::manifest::Manifest;
+use archive::listing::catalogue::{Committed, Listed};
+use archive::listing::inventory::Listing;
+use archive::listing::log::Source;
+use archive::restoring::download::Origin;
 use async_trait::async_trait;
 use jiff::Timestamp;
 
@@ -128,7 +126,7 @@ pub trait ArchiveSource: Debug + Send + Sync {
     async fn written(&self, archive: &ArchivePath, manifest: &Manifest) -> Option<Timestamp>;
 
     /// The change log of an archive.
-    fn log(&self, archive: &ArchivePath) -> Arc<dyn timeline::Source>;
+    fn log(&self, archive: &ArchivePath) -> Arc<dyn Source>;
 
     /// The pieces that a verification has found damaged, if the source knows them.
     async fn damaged_pieces(&self, _archive: &ArchivePath) -> Result<BTreeSet<Step>> {

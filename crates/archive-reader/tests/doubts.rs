@@ -2,16 +2,13 @@
 
 use std::sync::Arc;
 
-use archive::{
-    Error, Result,
-    catalogue::Committed,
-    download::Origin,
-    inventory::Listing,
-    layout::{ArchivePath, BackupId},
-    lineage::{Lineage, Verdict},
-    manifest::Manifest,
-    timeline::{self, Moment},
-};
+use archive::choosing::moment::Moment;
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::formats::lineage::{Lineage, Verdict};
+use archive::formats::manifest::Manifest;
+use archive::listing::{catalogue::Committed, inventory::Listing, log::Source};
+use archive::restoring::download::Origin;
+use archive::{Error, Result};
 use archive_reader::{ArchiveSource, FileOptions, FileSource, Reader, Row, Target};
 use async_trait::async_trait;
 use jiff::Timestamp;
@@ -72,7 +69,7 @@ impl ArchiveSource for Unlisted {
         None
     }
 
-    fn log(&self, archive: &ArchivePath) -> Arc<dyn timeline::Source> {
+    fn log(&self, archive: &ArchivePath) -> Arc<dyn Source> {
         self.file.log(archive)
     }
 }

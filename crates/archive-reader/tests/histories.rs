@@ -8,12 +8,11 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::rc::Rc;
 
-use archive::digest::Digest;
-use archive::internal::{Fingerprints, LiveKey};
-use archive::layout::BackupId;
-use archive::lineage::Lineage;
-use archive_reader::Sample;
-use archive_reader::internal::{Thresholds, verdict_by_origin};
+use archive::base::digest::Digest;
+use archive::formats::layout::BackupId;
+use archive::formats::lineage::Lineage;
+use archive::formats::manifest::{Fingerprints, LiveKey};
+use archive_reader::{Sample, Thresholds, verdict_by_origin};
 use jiff::Timestamp;
 use snapshot::Record;
 

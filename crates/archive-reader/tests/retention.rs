@@ -1,13 +1,13 @@
 //! What retention and the choice by ID make of the backups in a store.
 
+#![cfg(test)]
+
 use std::sync::Arc;
 
-use archive::{
-    layout::{ArchivePath, BackupId},
-    manifest::Manifest,
-    retention::{Fate, Policy},
-    store::{Store, objects::Objects},
-};
+use archive::deleting::retention::{Fate, Policy};
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::formats::manifest::Manifest;
+use archive::stores::{Store, objects::Objects};
 use archive_reader::{Inventory, Reader, Rules, Scope, StoreSource};
 use jiff::Timestamp;
 
@@ -55,7 +55,9 @@ async fn a_damaged_backup_does_not_take_the_place_of_a_good_one() {
         back_up(&store, "a", id(5), Some(DATA), false).await;
         back_up(&store, "a", id(7), data, is_cut).await;
         let policy = Policy { max_backups: Some(1), ..Policy::default() };
-        let decision = inventory(&store, None).await.decide(&Rules::new(policy, Timestamp::now()));
+        let decision = inventory(&store, None)
+            .await
+            .decide(&Rules::new(policy, "2027-01-05T12:00:00Z".parse::<Timestamp>().unwrap()));
         let fates: Vec<_> = decision.verdicts.iter().map(|(_, it)| (it.id, it.fate)).collect();
         assert_eq!(fates, [(id(7), Fate::Keep), (id(5), fate_of_older)], "{data:?} {is_cut}");
     }

@@ -1,10 +1,9 @@
 //! Whether an etcd succeeds the one before it: named situations, and rules for any history.
 
-use archive::layout::BackupId;
-use archive::lineage::Lineage;
-use archive::lineage::Verdict::{self, Accepted, Concurrent, Empty, Restored, Unrelated};
-use archive_reader::internal::Thresholds;
-use archive_reader::{Sample, succession};
+use archive::formats::layout::BackupId;
+use archive::formats::lineage::Lineage;
+use archive::formats::lineage::Verdict::{self, Accepted, Concurrent, Empty, Restored, Unrelated};
+use archive_reader::{Sample, Thresholds, succession};
 use jiff::Timestamp;
 use proptest::prelude::*;
 use snapshot::Record;

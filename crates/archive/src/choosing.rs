@@ -1,9 +1,9 @@
 //! Chooses the backup and the changes that a restore uses. [`timeline`] decides, and [`read`] gathers its input.
 
 pub mod compatibility;
-pub(crate) mod marks;
-pub(crate) mod moment;
-pub(crate) mod newest;
+pub mod marks;
+pub mod moment;
+pub mod newest;
 mod read;
-pub(crate) mod refusal;
-pub(crate) mod timeline;
+pub mod refusal;
+pub mod timeline;

@@ -3,7 +3,7 @@
 pub mod abandoned;
 pub mod hidden;
 pub mod keep;
-pub(crate) mod log;
+pub mod log;
 mod outdated;
 pub mod prune;
 pub mod retention;

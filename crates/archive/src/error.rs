@@ -53,7 +53,7 @@ pub enum Error {
         "{0} is locked by the store and cannot be deleted yet; the deletion will be retried later"
     )]
     Locked(String),
-    /// The store is throttling, and all retries within [`Timeouts`](crate::store::Timeouts) have failed.
+    /// The store is throttling, and all retries within [`Timeouts`](crate::stores::Timeouts) have failed.
     #[error("the store is throttling requests ({0}); try again later, or reduce its load")]
     Throttled(String),
     /// Another server answers: another region, a web console, a proxy. The text says what to write instead.

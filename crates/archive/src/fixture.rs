@@ -4,14 +4,12 @@ use bytes::Bytes;
 use jiff::Timestamp;
 use serde_json::Map;
 
-use crate::{
-    digest::Digest,
-    layout::{ArchivePath, BackupId, DATA},
-    manifest::{
-        Cluster, Counts, EtcdId, FORMAT, Field, GZIP, Manifest, Member, Raw, Reason, Source, Stored,
-    },
-    store::Store,
+use crate::base::digest::Digest;
+use crate::formats::layout::{ArchivePath, BackupId, DATA};
+use crate::formats::manifest::{
+    Cluster, Counts, EtcdId, FORMAT, Field, GZIP, Manifest, Member, Raw, Reason, Source, Stored,
 };
+use crate::stores::Store;
 
 pub(crate) fn archive() -> ArchivePath {
     ArchivePath::new("prod", "orders", "0e1f-77").unwrap()
@@ -90,7 +88,7 @@ pub(crate) fn manifest(revision: u64, started: &str) -> Manifest {
 }
 
 /// Stores an object.
-pub(crate) async fn put(store: &dyn Store, key: crate::key::Key, bytes: &'static str) {
+pub(crate) async fn put(store: &dyn Store, key: crate::base::key::Key, bytes: &'static str) {
     store.put_if_absent(&key, Bytes::from_static(bytes.as_bytes()), None).await.unwrap();
 }
 
@@ -98,7 +96,7 @@ pub(crate) async fn put(store: &dyn Store, key: crate::key::Key, bytes: &'static
 pub(crate) async fn store(store: &dyn Store, revision: u64, time: &str) -> BackupId {
     let manifest = manifest(revision, &at(time).to_string());
     let id = manifest.id;
-    put(store, archive().object(id, crate::layout::ATTEMPT).unwrap(), "{}").await;
+    put(store, archive().object(id, crate::formats::layout::ATTEMPT).unwrap(), "{}").await;
     put(store, archive().data(id).unwrap(), "plums in gzip").await;
     let bytes = manifest.to_bytes().unwrap();
     store.put_if_absent(&archive().manifest(id).unwrap(), bytes, None).await.unwrap();

@@ -3,16 +3,16 @@
 //! A format may read and write its own objects. Finding the backups and runs of an archive is left to
 //! [`crate::listing`].
 
-pub(crate) mod attachments;
+pub mod attachments;
 pub mod authenticity;
 pub(crate) mod cluster;
 pub mod encoding;
 pub mod gzip;
-pub(crate) mod keyed;
+pub mod keyed;
 pub mod layout;
 pub mod lineage;
-pub(crate) mod log;
+pub mod log;
 pub mod manifest;
 pub(crate) mod signature;
-pub(crate) mod stored_piece;
+pub mod stored_piece;
 pub mod verification;

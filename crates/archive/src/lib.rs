@@ -52,15 +52,14 @@
 //! | `stores` | keeps bytes under keys in S3, a folder, Google Cloud Storage or Azure, and knows no format |
 //! | `base`, `error.rs` | object keys, digests, retries and errors |
 //!
-//! The layers are private, so code can move between them without changing a public path. This file and `public.rs`
-//! define those paths. For the same reason, each log event names its `target`, which users select with `--log`.
+//! Each log event names its `target`, so that the names for `--log` stay when code moves.
 //!
 //! # Where a change goes
 //!
-//! - **A kind of store** is a module in `stores/` that implements [`store::Store`]. `stores/location/` parses its URL
+//! - **A kind of store** is a module in `stores/` that implements [`stores::Store`]. `stores/location/` parses its URL
 //!   and opens it, and `tests/conformance` checks it. No higher layer changes.
-//! - **A field of the manifest** is a [`manifest::Field`] of [`manifest::Manifest`], so that an invalid value does not
-//!   make the backup unreadable.
+//! - **A field of the manifest** is a [`Field`](formats::manifest::Field) of the manifest, so that an invalid value
+//!   does not make the backup unreadable.
 //! - **A retention rule** goes into `deleting/retention.rs` for backups, or `deleting/log/retention.rs` for the change
 //!   log. Both only decide, and call no store.
 //!
@@ -82,28 +81,17 @@
 //!                               for a day, or for good if that time is in the year 9999
 //! ```
 
-mod base;
-mod choosing;
-mod deleting;
+pub mod base;
+pub mod choosing;
+pub mod deleting;
 pub mod error;
-mod formats;
-pub mod internal;
-mod listing;
-mod public;
-mod restoring;
-mod stores;
-mod writing;
+pub mod formats;
+pub mod listing;
+pub mod restoring;
+pub mod stores;
+pub mod writing;
 
-pub use base::{digest, key};
-pub use choosing::compatibility;
-pub use deleting::{abandoned, hidden, keep, prune, retention};
 pub use error::{Error, Result};
-pub use formats::{authenticity, encoding, gzip, layout, lineage, manifest, verification};
-pub use listing::inventory;
-pub use public::{attachments, catalogue, log, store, timeline};
-pub use restoring::download;
-pub use stores::location;
-pub use writing::attempt;
 
 // The tests of other crates include `hooked` too, so it names this crate as they do.
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Finds out which backups and change logs a store holds, and whether they can be used.
 
-pub(crate) mod catalogue;
+pub mod catalogue;
 pub(crate) mod clock;
 pub mod inventory;
-pub(crate) mod log;
+pub mod log;

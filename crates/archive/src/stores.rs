@@ -20,10 +20,10 @@ mod paging;
 mod parts;
 mod proxy;
 mod reading;
-pub(crate) mod retried;
+pub mod retried;
 pub mod s3;
 mod scattered;
-pub(crate) mod whole_bucket;
+pub mod whole_bucket;
 
 pub use interface::{
     Entry, Hidden, PART, PARTS_IN_FLIGHT, Put, Span, Store, Timeouts, Unfinished, Upload, Uploaded,

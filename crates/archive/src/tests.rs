@@ -1,10 +1,10 @@
-//! Users select log events by their targets, as in `--log archive::store::s3=debug`.
+//! Users select log events by their targets, as in `--log archive::stores::s3=debug`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 const RELEASED_TARGETS: [&str; 3] =
-    ["archive::clock", "archive::prune", "archive::store::s3::deletion"];
+    ["archive::clock", "archive::deleting::prune", "archive::stores::s3::deletion"];
 
 fn source_files(path: &Path) -> Vec<PathBuf> {
     if path.is_file() {

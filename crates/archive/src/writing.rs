@@ -1,4 +1,4 @@
 //! Writes a backup, and finds its place in the change log.
 
 pub mod attempt;
-pub(crate) mod places;
+pub mod places;

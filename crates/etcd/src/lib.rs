@@ -46,21 +46,14 @@ pub use error::Error;
 pub use fingerprints::{Fingerprint, Fingerprints};
 pub use hash::KeyHash;
 pub use id::{ClusterId, MemberId};
-pub use kv::KeyValue;
+pub use kv::{KeyValue, count_locally, read_locally};
 pub use member_list::{Member, MemberList};
-pub use pages::Pages;
+pub use pages::{Pages, current_revision};
 pub use refusal::refusal;
 pub use snapshot::{SNAPSHOT_DIGEST_BYTES, SnapshotStream};
 pub use status::{Alarm, AlarmKind, FREEZE, MemberStatus};
 pub use tls::{Tls, TlsError};
+pub use traffic::{Traffic, leader_traffic};
 pub use user::User;
-pub use v2::has_v2_keys;
+pub use v2::{find_v2_keys, has_v2_keys};
 pub use watch::{AuthState, KeyChange, MAX_BEHIND, Moment, Revision, Watch, WatchEnd};
-
-/// What only the crates of this workspace use. It may change in any release.
-pub mod internal {
-    pub use crate::kv::{count_locally, read_locally};
-    pub use crate::pages::current_revision;
-    pub use crate::traffic::{Traffic, leader_traffic};
-    pub use crate::v2::find_v2_keys;
-}

@@ -11,7 +11,7 @@ use rustls::{
     crypto::aws_lc_rs,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
 };
-use trust::{Bundle, internal::client_identity};
+use trust::{Bundle, client_identity};
 
 /// The certificates for connections to members.
 #[derive(Clone)]

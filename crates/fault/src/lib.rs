@@ -13,11 +13,12 @@
 
 #[cfg(debug_assertions)]
 mod armed;
-pub mod internal;
 mod points;
+mod timer;
 mod variable;
 
 pub use points::Program;
+pub use timer::Timer;
 pub use variable::VARIABLE;
 
 /// Aborts the program here if a test has requested it.

@@ -3,7 +3,7 @@
 mod external;
 
 use anyhow::{Result, bail};
-use api::v1beta1::{Backup, BackupPhase, BackupSpec};
+use api::resources::{Backup, BackupPhase, BackupSpec};
 use kube::ResourceExt;
 
 use crate::args::BackupArgs;

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Result;
-use api::cluster::Cluster;
+use api::resources::Cluster;
 use clap::CommandFactory;
 use kube::ResourceExt;
 use kube::api::ListParams;

@@ -9,7 +9,7 @@ mod secrets;
 mod tunnel;
 
 use anyhow::Result;
-use api::cluster::Cluster;
+use api::resources::Cluster;
 
 use self::command::Command;
 use self::member::Members;

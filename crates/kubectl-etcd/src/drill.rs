@@ -3,10 +3,10 @@
 mod external;
 
 use anyhow::{Result, bail};
-use api::annotations;
-use api::cluster::Cluster;
-use api::drill::{COPY, DrillResult, FIRST};
-use api::v1beta1::{DrillStatus, Phase};
+use api::init_protocol::drill::{COPY, DrillResult, FIRST};
+use api::names::annotations;
+use api::resources::Cluster;
+use api::resources::status::{DrillStatus, Phase};
 use jiff::SignedDuration;
 use kube::ResourceExt;
 use kube::api::{Patch, PatchParams};

@@ -7,8 +7,8 @@ pub(crate) mod obstacle;
 mod report;
 
 use anyhow::{Context, Result};
-use api::labels;
-use api::standalone::StandaloneStatus;
+use api::names::labels;
+use api::sidecar_protocol::standalone::StandaloneStatus;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::batch::v1::{CronJob, Job};
 use k8s_openapi::api::core::v1::Pod;
@@ -72,7 +72,7 @@ impl Installation {
     pub async fn drill_schedules(&self, kubernetes: &Kubernetes) -> Result<Vec<CronJob>> {
         let mut all: Vec<CronJob> =
             kubernetes.list(&self.of_component(labels::COMPONENT_DRILL)).await?;
-        all.sort_by_key(|schedule| drills::store(schedule) != api::drill::FIRST);
+        all.sort_by_key(|schedule| drills::store(schedule) != api::init_protocol::drill::FIRST);
         Ok(all)
     }
 

@@ -2,8 +2,8 @@
 //!
 //! The command goes on, because whoever runs it may be in an outage, with no time for an installation.
 
-use api::cluster::Cluster;
-use api::release::{self, CURRENT};
+use api::names::release::{self, CURRENT};
+use api::resources::Cluster;
 
 use crate::output;
 

@@ -5,8 +5,8 @@ mod record;
 use std::io::{self, BufRead, IsTerminal, Read, Write};
 
 use anyhow::{Context, Result, bail};
-use api::cluster::Cluster;
-use api::current::{Choice, Question};
+use api::resources::Cluster;
+use api::resources::status::{Choice, Question};
 use kube::ResourceExt;
 use serde_json::json;
 

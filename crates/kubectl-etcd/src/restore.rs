@@ -9,10 +9,10 @@ mod source;
 mod users;
 
 use anyhow::{Result, bail};
-use api::cluster::Cluster;
-use api::condition;
-use api::users::UsersAndRoles;
-use api::v1beta1::{EtcdRestore, EtcdRestorePhase, Phase};
+use api::names::condition;
+use api::resources::status::Phase;
+use api::resources::{Cluster, EtcdRestore, EtcdRestorePhase};
+use api::sidecar_protocol::users::UsersAndRoles;
 use kube::ResourceExt;
 
 use crate::args::RestoreArgs;
@@ -133,7 +133,7 @@ async fn changed_users(
             users::lines("Users and roles that have changed:", &before, &after)
         }
         (Err(_), Ok(after)) => {
-            let mut none =
+            let none =
                 UsersAndRoles { auth_enabled: after.auth_enabled, ..UsersAndRoles::default() };
             users::lines(
                 "The earlier users and roles are not known. These were restored:",
@@ -207,8 +207,8 @@ async fn as_new(
             output::line(&output::plain(&last.message.unwrap_or_default()))?;
             output::line(&format!(
                 "Clients reach it at {}:{}",
-                api::objects::client_service(&name),
-                api::ports::CLIENT
+                api::names::objects::client_service(&name),
+                api::names::ports::CLIENT
             ))
         }
     }

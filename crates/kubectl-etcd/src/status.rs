@@ -17,10 +17,9 @@ mod text;
 mod verdict;
 
 use anyhow::Result;
-use api::cluster::Cluster;
-use api::condition::{AVAILABLE, reason};
-use api::current::ClusterStatus;
-use api::v1beta1::{BackupServiceStatus, Health, MemberStatus, Phase};
+use api::names::condition::{AVAILABLE, reason};
+use api::resources::Cluster;
+use api::resources::status::{BackupServiceStatus, ClusterStatus, Health, MemberStatus, Phase};
 use console::style;
 use jiff::Timestamp;
 use kube::ResourceExt;

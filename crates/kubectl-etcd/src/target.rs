@@ -1,7 +1,7 @@
 //! What a name on the command line stands for.
 
 use anyhow::{Context, Result, bail};
-use api::cluster::Cluster;
+use api::resources::Cluster;
 
 use crate::installation::{self, Installation};
 use crate::kubernetes::{Kubernetes, Unavailable};

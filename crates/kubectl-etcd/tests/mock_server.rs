@@ -97,7 +97,7 @@ async fn delta_snapshots_beside_a_local_file_are_named() {
 async fn an_operator_of_another_release_is_named_and_the_command_goes_on() {
     let of = |release: &str| json!({"phase": "Running", "records": {"release": release}});
     for (status, named) in [
-        (of(api::release::CURRENT), None),
+        (of(api::names::release::CURRENT), None),
         (json!({"observedGeneration": -1}), None),
         (of("99.0.0"), Some("99.0.0")),
         (json!({"phase": "Running", "records": {}}), Some("0.1.2 or earlier")),

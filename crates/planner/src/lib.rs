@@ -53,9 +53,6 @@
 //! | `members` | answers the rules' questions: health, the quorum, who may be removed | |
 //! | `values` | the spec, the observations, the record in the status, and the plan | |
 //!
-//! The layers are private, and this file defines the public paths. `compat` holds what only programs written for earlier
-//! releases need, and `internal` what only our own crates share.
-//!
 //! # Where a change goes
 //!
 //! - **A rule for the members of a cluster with a quorum** is a file in `running/`. It takes a `ClusterView`, and gets a
@@ -66,7 +63,6 @@
 //!   `values/inputs.rs` carries it to the rules.
 
 mod decision;
-pub mod internal;
 mod members;
 mod recovering;
 mod running;
@@ -76,19 +72,28 @@ mod values;
 
 pub use decision::plan;
 pub use members::cluster_view::template_for_new_pods;
+pub use members::deadline::{Exception, MOST_FAILED_JOINS, Prospect, REPLAY_TIME};
+pub use members::descriptions::list;
 pub use members::quorum_loss::{approval, is_all_lost};
+pub use members::revisions::MAX_LAG;
+pub use recovering::recovery::recovery_needs_approval;
+pub use running::outlook::prospects;
 pub use running::rollout::{image_for_new_pods, rollout_problem, version_refusal};
+pub use running::rollout::{refusal_needs_user, rollout_needs_user};
 pub use running::shutdown::must_keep_running;
 pub use values::backups::{
     Archive, BackupRef, DataPosition, OrderRetry, OrderState, OrderStep, RestoreSource,
     UnusableBackup,
 };
 pub use values::circumstances::{Circumstances, InPlace, UnusableCertificates};
+pub use values::commands::{etcdctl_command, status_command};
 pub use values::databases::{
     Alarm, AlarmKind, AutoCompaction, Database, DatabaseState, FailedTask, MaintenanceTask,
     RunningTask,
 };
 pub use values::desired::{APPROVAL, Desired, OldMembers, QuorumLossPolicy};
+pub use values::healing::{Healing, Outage};
+pub use values::modes::{Mode, Modes, Storage};
 pub use values::node::{NodeState, UNUSUAL_WAIT};
 pub use values::observed::{
     Member, MemberPod, MemberVolume, Members, Membership, Observed, PodRole, PodState, Sharing,
@@ -96,6 +101,7 @@ pub use values::observed::{
 };
 pub use values::plan::{ImageToPull, Phase, Plan, PodData, RecordChange, Requeue, Step};
 pub use values::preflight::Preflight;
+pub use values::question::{RecoveryQuestion, resolve_command};
 pub use values::record::{
     FailedTemplate, Hibernation, InPlaceRestore, Record, RecordedMember, Restore, RestoreCause,
     RestoreStage, RunningCluster,
@@ -104,4 +110,5 @@ pub use values::revision::{
     Image, ImageChange, ImageFailure, ImagePull, MemberRevision, NOT_STARTED, PodRefusal,
     PullState, Refusal, Rollout, StartFailure, Unschedulable,
 };
+pub use values::tls_modes::{PresentModes, TlsMode, TlsModes};
 pub use values::{names, version};

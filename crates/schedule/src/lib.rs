@@ -5,16 +5,17 @@
 //! restart neither skips nor repeats a backup, and after missed runs one backup is taken.
 
 mod calendar;
+mod deadline;
 mod error;
 mod fields;
-pub mod internal;
 #[cfg(test)]
 mod tests;
 
-use api::v1beta1::BackupPolicy;
+use api::resources::spec::BackupPolicy;
 use jiff::{SignedDuration, Timestamp};
 
 pub use calendar::Cron;
+pub use deadline::deadline;
 pub use error::ScheduleError;
 
 /// The interval in seconds if the policy has neither an interval nor a schedule.

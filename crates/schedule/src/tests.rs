@@ -2,7 +2,7 @@ mod calendar;
 mod due;
 mod oracle;
 
-use api::v1beta1::BackupPolicy;
+use api::resources::spec::BackupPolicy;
 use jiff::Timestamp;
 
 use super::*;

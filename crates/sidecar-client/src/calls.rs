@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use api::corruption::{NamedMember, SuspectBackup};
-use api::drill::Verdict;
-use api::internal::provenance::Rival;
-use api::internal::survey::Survey;
-use api::later::{Comparison, Origin};
-use api::selection::{Purpose, Selection};
-use api::sidecar::{
-    Announcement, BackupList, BackupOrder, BackupRequest, CheckedPoint, SidecarStatus, StoredBackup,
+use api::init_protocol::drill::Verdict;
+use api::sidecar_protocol::corruption::{NamedMember, SuspectBackup};
+use api::sidecar_protocol::later_data::{Comparison, Origin};
+use api::sidecar_protocol::provenance::Rival;
+use api::sidecar_protocol::survey::Survey;
+use api::sidecar_protocol::{
+    Announcement, BackupList, BackupOrder, BackupRequest, CheckedPoint, Purpose, Selection,
+    SidecarStatus, StoredBackup,
 };
 use reqwest::{Method, StatusCode};
 use serde::de::DeserializeOwned;

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::sidecar::ApiError;
+use api::sidecar_protocol::ApiError;
 use bytes::Bytes;
 use futures::{StreamExt, stream, stream::BoxStream};
 use reqwest::header::{CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, LAST_MODIFIED, RANGE};
@@ -66,7 +66,7 @@ impl SidecarClient {
         Ok(Self { http, url, address: None, tls: Arc::new(tls), parameters: Vec::new() })
     }
 
-    /// A client whose calls concern only one of the sidecar's two stores, see [`api::drill::FIRST`].
+    /// A client whose calls concern only one of the sidecar's two stores, see [`api::init_protocol::drill::FIRST`].
     #[must_use]
     pub fn in_store(mut self, store: &str) -> Self {
         self.parameters.push(format!("store={store}"));

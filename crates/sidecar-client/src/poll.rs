@@ -6,7 +6,7 @@
 use std::io;
 use std::time::Duration;
 
-use api::sidecar::SidecarStatus;
+use api::sidecar_protocol::SidecarStatus;
 use reqwest::{StatusCode, Url};
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};

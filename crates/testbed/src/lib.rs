@@ -22,7 +22,6 @@ pub mod cluster;
 mod endless;
 mod etcdctl;
 mod forward_proxy;
-pub mod internal;
 pub mod kubeadm;
 pub mod member;
 pub mod minio;
@@ -31,12 +30,17 @@ pub mod programs;
 pub mod s3;
 pub mod sidecar;
 mod store_process;
+mod thorough;
 pub mod tls;
+mod v1_certificate;
 mod waiting;
 
 pub use alone::alone;
 pub use endless::endless;
+pub use forward_proxy::ForwardProxy;
 pub use noise::noise;
+pub use thorough::sample_or_all;
+pub use v1_certificate::{V1_CA, V1_CERTIFICATE, V1_KEY};
 pub use waiting::{DEADLINE, TIMEOUT, eventually, until, within};
 
 /// Makes three tests of one async function that takes a version of etcd. CI runs all three.

@@ -6,7 +6,7 @@
 //! certificate if the bundle holds the same bytes. The name, the validity period and the proof of the private key are
 //! checked as for any other certificate.
 
-pub mod internal;
+mod client_identity;
 #[cfg(test)]
 mod tests;
 
@@ -18,6 +18,8 @@ use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+
+pub use client_identity::client_identity;
 
 /// Trusted certificates. A client of rustls verifies servers with it.
 #[derive(Clone, Debug)]

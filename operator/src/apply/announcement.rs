@@ -5,10 +5,9 @@
 
 use std::net::IpAddr;
 
-use api::current::ClusterStatus;
-use api::ports;
-use api::sidecar::Announcement;
-use api::v1beta1::RestoreCause;
+use api::names::ports;
+use api::resources::status::{ClusterStatus, RestoreCause};
+use api::sidecar_protocol::Announcement;
 use etcd::ClusterId;
 use jiff::{SignedDuration, Timestamp};
 

@@ -9,9 +9,9 @@
 
 mod backup;
 
-use api::condition::{self, reason, status};
-use api::objects;
-use api::v1beta1::RestoreCause;
+use api::names::condition::{self, reason, status};
+use api::names::objects;
+use api::resources::status::RestoreCause;
 use etcd::{ClusterId, Login, MemberClient};
 use jiff::SignedDuration;
 use k8s_openapi::api::apps::v1::Deployment;

@@ -7,8 +7,8 @@
 #[cfg(test)]
 pub(crate) mod tests;
 
-use api::quantity::bytes;
-use api::{annotations, labels, objects};
+use api::names::{annotations, labels, objects};
+use api::resources::quantity::bytes;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::runtime::reflector::ObjectRef;
 use kube::{Client, ResourceExt};

@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use api::annotations;
-use api::cluster::Cluster;
-use api::corruption::NamedMember;
-use api::sidecar::BackupOrder;
+use api::names::annotations;
+use api::resources::Cluster;
+use api::sidecar_protocol::{BackupOrder, corruption::NamedMember};
 use kube::Client;
 use serde_json::json;
 

@@ -9,10 +9,10 @@ pub mod turns;
 use std::collections::HashSet;
 use std::time::Duration;
 
-use api::drill::{DrillReport, FIRST};
-use api::sidecar::{BackupOrder, store_identity};
-use api::v1beta1::DrillStatus;
-use api::{annotations, labels, objects};
+use api::init_protocol::drill::{DrillReport, FIRST};
+use api::names::{annotations, labels, objects};
+use api::resources::status::DrillStatus;
+use api::sidecar_protocol::{BackupOrder, store_identity};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use planner::Phase;

@@ -94,13 +94,13 @@ impl DryRun<'_> {
     /// The start of a first member, with placeholders for a backup that is not stored yet.
     pub fn restored(&self) -> MemberStart {
         let name = &self.cluster.name;
-        let host = api::objects::backup_sidecar_host(&name.name, &name.namespace);
+        let host = api::names::objects::backup_sidecar_host(&name.name, &name.namespace);
         MemberStart::Restored(RestoreOrigin {
             backup: "latest".into(),
             manifest_digest: String::new(),
-            from: format!("https://{host}:{}", api::ports::SIDECAR),
+            from: format!("https://{host}:{}", api::names::ports::SIDECAR),
             uid: None,
-            tls_secret: api::objects::backup_client_tls(&name.name),
+            tls_secret: api::names::objects::backup_client_tls(&name.name),
             key_secret: None,
             raised_by: None,
             up_to: None,

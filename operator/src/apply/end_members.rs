@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::leaving;
+use api::init_protocol::pre_stop;
 use etcd::MemberClient;
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Pod;
@@ -27,7 +27,7 @@ pub async fn end(current: &ClusterState, number: u32) {
     if is_saved_survivor(current.observed.record.restore.as_ref(), number) {
         end_at_once(client).await;
     } else {
-        send(client, leaving::END).await;
+        send(client, pre_stop::END).await;
     }
 }
 
@@ -59,7 +59,7 @@ async fn in_turn<F: Future<Output = ()>>(work: impl FnOnce() -> F) {
 
 /// Ends a member without the seconds in which etcd waits for clients and for a successor.
 async fn end_at_once(client: &MemberClient) {
-    join_all((0..leaving::AT_ONCE).map(|_| send(client, leaving::END))).await;
+    join_all((0..pre_stop::AT_ONCE).map(|_| send(client, pre_stop::END))).await;
 }
 
 pub(crate) async fn send(client: &MemberClient, service: &str) {

@@ -4,8 +4,8 @@
 //! the Cluster. Once the cluster has no use for it, it is released: it loses its labels, and stays until the user
 //! deletes it.
 
-use api::annotations::{FOREIGN_DATA, HOLDS};
-use api::labels;
+use api::names::annotations::{FOREIGN_DATA, HOLDS};
+use api::names::labels;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::{Client, ResourceExt};
 use serde_json::{Map, Value, json};

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 #[cfg(test)]
-use api::annotations;
-use api::objects;
+use api::names::annotations;
+use api::names::objects;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Client, ResourceExt};
 use planner::ImageToPull;
@@ -111,7 +111,7 @@ mod tests {
     fn current(pulls: &[u32]) -> ClusterState {
         let object = json!({"apiVersion": "etcd.coreos.com/v1beta1", "kind": "Cluster",
             "metadata": {"name": "orders", "namespace": "shop", "uid": "u-1"}, "spec": {"size": 3}});
-        let cluster: api::cluster::Cluster = serde_json::from_value(object).unwrap();
+        let cluster: api::resources::Cluster = serde_json::from_value(object).unwrap();
         let tolerations = json!([{"key": "etcd", "operator": "Exists", "effect": "NoExecute"}]);
         let spec = json!({"nodeName": "n1", "priorityClassName": "high", "tolerations": tolerations,
             "containers": []});
@@ -131,7 +131,7 @@ mod tests {
             chosen: None,
             restore_request: None,
             preflight: planner::Preflight::default(),
-            healing: planner::internal::Healing::default(),
+            healing: planner::Healing::default(),
             replication: BTreeMap::new(),
             move_limits: crate::resources::placement::NodeLimits::default(),
             certificates: Arc::default(),

@@ -6,10 +6,10 @@
 #[cfg(test)]
 mod tests;
 
-use api::condition::{self, reason};
-use api::objects;
-use api::sidecar::SidecarConfig;
-use api::v1beta1::{EncryptionPolicy, PinnedBackup};
+use api::names::condition::{self, reason};
+use api::names::objects;
+use api::resources::{PinnedBackup, spec::EncryptionPolicy};
+use api::sidecar_protocol::SidecarConfig;
 use jiff::Timestamp;
 use planner::Archive;
 

@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use api::annotations;
-use api::cluster::Cluster;
-use api::labels::{self, COMPONENT_MEMBER as MEMBER};
+use api::names::annotations;
+use api::names::labels::{self, COMPONENT_MEMBER as MEMBER};
+use api::resources::Cluster;
 use k8s_openapi::api::core::v1::{Pod, Service};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::runtime::reflector::ObjectRef;

@@ -9,7 +9,7 @@ pub(crate) mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::{annotations, labels};
+use api::names::{annotations, labels};
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Client, ResourceExt};
 use serde_json::{Map, Value, json};

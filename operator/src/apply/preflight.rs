@@ -5,12 +5,11 @@ mod tests;
 
 use std::sync::Arc;
 
-use api::cluster::Cluster;
+use api::resources::Cluster;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::{Client, ResourceExt};
-use planner::Preflight;
-use planner::internal::Storage;
+use planner::{Preflight, Storage};
 
 use crate::apply::dry_run::{DryRun, Room};
 use crate::apply::volume_sizes;

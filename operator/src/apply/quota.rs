@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use api::quantity::thousandths;
+use api::resources::quantity::thousandths;
 use k8s_openapi::api::core::v1::{Container, PersistentVolumeClaim, Pod};
 
 use crate::error::Error;

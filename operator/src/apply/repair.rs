@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use api::current::ClusterStatus;
-use api::internal::{Progress, Report, StoreState, gaps_in_evidence};
-use api::proof::{Facts, Rule, pause_after};
-use api::sidecar::{BackupOrder, StoredBackup};
+use api::decisions::progress::Progress;
+use api::decisions::recoverability::{Facts, Rule, gaps_in_evidence, pause_after};
+use api::resources::status::ClusterStatus;
+use api::sidecar_protocol::{BackupOrder, Report, StoreState, StoredBackup};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::apply::sidecar::BackupContext;
@@ -174,7 +174,7 @@ mod tests {
         ] {
             let checks = json!({"started": at(started), "all": []});
             let report = json!({"lastSuccess": at(last), "next": at(1 << 33), "protection": {"evidence": {"checks": checks}}});
-            let mut facts = Facts { is_suspended, ..Facts::default() };
+            let facts = Facts { is_suspended, ..Facts::default() };
             assert_eq!(
                 after_restart(&from_value(report).unwrap(), &facts, &status).is_some(),
                 expected
@@ -186,7 +186,7 @@ mod tests {
     fn a_divergence_gets_a_backup_only_after_its_recovery() {
         let now = Timestamp::UNIX_EPOCH;
         for (serving, expected) in [("c1", false), ("c2", true)] {
-            let mut facts = Facts { serving: Some((serving.into(), now)), ..Facts::default() };
+            let facts = Facts { serving: Some((serving.into(), now)), ..Facts::default() };
             let report = json!({"protection": {
                 "evidence": {"store": {"plan": {"etcdClusterId": "c1"}}},
                 "diverged": {"reason": "HistoryDiverged", "message": ""},

@@ -5,8 +5,8 @@ mod tests;
 
 use std::sync::Arc;
 
-use api::sidecar::ClusterIdentity;
-use api::{annotations, labels, objects};
+use api::names::{annotations, labels, objects};
+use api::sidecar_protocol::ClusterIdentity;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, PodStatus, Service, Volume};
 use kube::ResourceExt;

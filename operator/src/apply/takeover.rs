@@ -11,8 +11,8 @@ pub(crate) mod tests;
 
 use std::collections::BTreeSet;
 
-use api::cluster::Cluster;
-use api::{annotations, labels};
+use api::names::{annotations, labels};
+use api::resources::Cluster;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::{Client, ResourceExt};
 use planner::names::ClusterName;

@@ -9,9 +9,9 @@ pub(crate) mod tests;
 
 use std::collections::BTreeMap;
 
-use api::condition::{STORAGE_READY, reason};
-use api::labels::INSTANCE;
-use api::quantity::bytes;
+use api::names::condition::{STORAGE_READY, reason};
+use api::names::labels::INSTANCE;
+use api::resources::quantity::bytes;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;

@@ -7,7 +7,7 @@
 //!
 //! A rotation names the resource version that was read. So two replicas never make two successors.
 
-use api::objects;
+use api::names::objects;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Secret;
 use kube::Client;

@@ -3,11 +3,11 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use api::cluster::{Cluster, ClusterSpec, TlsPolicy};
-use api::condition::{BACKUP_HEALTHY, TLS_READY, reason, status};
-use api::v1beta1::{AuthPolicy, JwtPolicy, ServicePolicy};
+use api::names::condition::{BACKUP_HEALTHY, TLS_READY, reason, status};
+use api::resources::spec::{AuthPolicy, JwtPolicy, ServicePolicy, TlsPolicy};
+use api::resources::{Cluster, ClusterSpec};
 use etcd::User;
-use fault::internal::Timer;
+use fault::Timer;
 use jiff::{SignedDuration, Timestamp};
 use kube::{Client, ResourceExt};
 

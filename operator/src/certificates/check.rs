@@ -212,7 +212,7 @@ fn refused(content: &SecretContent, why: &str, is_name: bool) -> RefusedCertific
 
 #[cfg(test)]
 mod tests {
-    use testbed::internal::{V1_CA, V1_CERTIFICATE};
+    use testbed::{V1_CA, V1_CERTIFICATE};
 
     use super::*;
 

@@ -3,7 +3,7 @@
 //! It names a user once the operator manages etcd's authentication. So it also records that, until
 //! authentication is off again.
 
-use api::{objects, ports};
+use api::names::{objects, ports};
 use etcd::User;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
@@ -152,7 +152,7 @@ fn url(cluster: &ValidatedCluster, reach: &UrlScheme) -> String {
 
 #[cfg(test)]
 mod tests {
-    use api::cluster::Cluster;
+    use api::resources::Cluster;
     use http::StatusCode;
     use serde_json::json;
 

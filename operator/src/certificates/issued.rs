@@ -12,7 +12,7 @@
 //!                    └──> <cluster>-client-tls     for the user
 //! ```
 
-use api::{objects, ports};
+use api::names::{objects, ports};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Secret;
 use planner::names::UrlScheme;
@@ -53,7 +53,7 @@ pub struct CertificateIssuer<'a> {
     pub domain: &'a str,
     /// How long new certificates are valid.
     pub validity: Validity,
-    /// The annotation [`TRUSTS`](api::annotations::TRUSTS) of each member's pod.
+    /// The annotation [`TRUSTS`](api::names::annotations::TRUSTS) of each member's pod.
     pub trusts: &'a [String],
     /// Whether there is a member, or the volume of one.
     pub has_members: bool,

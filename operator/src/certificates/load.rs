@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
-use api::cluster::Cluster;
-use api::condition::DEGRADED;
-use api::v1beta1::{AuthPolicy, StaticTls};
-use api::{annotations, objects};
+use api::names::condition::DEGRADED;
+use api::names::{annotations, objects};
+use api::resources::Cluster;
+use api::resources::spec::{AuthPolicy, StaticTls};
 use etcd::User;
 use jiff::Timestamp;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Client, ResourceExt};
-use planner::internal::TlsMode;
+use planner::TlsMode;
 use planner::names::UrlScheme;
 
 use crate::certificates::connection::{ConnectionSecret, EtcdUsers};

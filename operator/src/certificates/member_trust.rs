@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use api::annotations;
+use api::names::annotations;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
@@ -48,7 +48,7 @@ pub struct MemberTrust {
 pub enum LoadedCa {
     /// No certificate with that name and key.
     Missing,
-    /// A certificate from before a renewal, with its expiry. Pods of 0.1.1 and earlier do not record that.
+    /// A certificate from before a renewal, with its expiry. The pod of an earlier release may not record that.
     Previous(Option<Timestamp>),
     /// That certificate, or one that lasts longer.
     Current,
@@ -91,7 +91,7 @@ fn etcd_start(pod: &Pod) -> Option<Timestamp> {
 }
 
 /// The annotation [`TRUSTS`](annotations::TRUSTS) of a pod that starts with these certificates. Each CA has one entry
-/// with its expiry, and one without, which earlier releases look for.
+/// with its expiry, and one without, which says that the member knows the CA at all.
 pub fn annotation(peer: Option<&SecretContent>, server: Option<&SecretContent>) -> String {
     let mut entries = Vec::new();
     for (role, content) in [(CertificateRole::Peer, peer), (CertificateRole::Server, server)] {

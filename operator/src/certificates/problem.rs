@@ -1,6 +1,6 @@
 //! A problem with certificates or credentials, for a condition.
 
-use api::condition::{self, reason};
+use api::names::condition::{self, reason};
 
 /// What is wrong, and what the user has to do.
 #[derive(Clone, Debug, PartialEq, Eq)]

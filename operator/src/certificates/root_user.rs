@@ -90,7 +90,7 @@ fn fingerprint(secret: &Secret) -> String {
 
 #[cfg(test)]
 mod tests {
-    use api::cluster::Cluster;
+    use api::resources::Cluster;
     use serde_json::json;
 
     use super::*;

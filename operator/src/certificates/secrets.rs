@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use api::{labels, objects};
+use api::names::{labels, objects};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;

@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use api::ports;
+use api::names::ports;
 use futures::future::join_all;
 use jiff::{SignedDuration, Timestamp};
 

@@ -6,7 +6,7 @@
 #[cfg(test)]
 pub(crate) mod tests;
 
-use api::objects;
+use api::names::objects;
 use encryption::Keys;
 use jiff::Timestamp;
 use k8s_openapi::ByteString;

@@ -1,6 +1,6 @@
 //! The private key with which members sign JSON Web Tokens (`spec.etcd.jwt`).
 
-use api::v1beta1::{JwtPolicy, SignMethod};
+use api::resources::spec::{JwtPolicy, SignMethod};
 use aws_lc_rs::hmac;
 use aws_lc_rs::signature::{
     self, EcdsaKeyPair, EcdsaSigningAlgorithm, KeyPair, RsaKeyPair, RsaParameters,

@@ -2,7 +2,7 @@
 //!
 //! The Secrets are read and checked, and never written. No member starts before all problems are solved.
 
-use api::v1beta1::StaticTls;
+use api::resources::spec::StaticTls;
 
 use crate::certificates::problem::CertificateProblem;
 use crate::certificates::secrets::{SecretContent, SecretStore};

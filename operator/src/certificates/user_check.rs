@@ -1,6 +1,6 @@
 //! Checks the user's certificates: each one, all together, and against the members that run.
 
-use api::ports;
+use api::names::ports;
 use jiff::Timestamp;
 use planner::names::{ClusterName, UrlScheme};
 

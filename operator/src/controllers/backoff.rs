@@ -6,8 +6,7 @@
 
 use std::time::Duration;
 
-use api::cluster::Cluster;
-use api::v1beta1::Phase;
+use api::resources::{Cluster, status::Phase};
 use planner::Requeue;
 
 use crate::error::Error;

@@ -103,7 +103,7 @@ fn forget_deleted(ctx: &Context) {
     let there = clusters.iter().map(|cluster| {
         let phase = cluster.0.as_ref().ok().and_then(|cluster| cluster.status.as_ref()?.phase);
         let namespace = cluster.namespace().unwrap_or_default();
-        (namespace, cluster.name_any(), phase.map(api::v1beta1::Phase::as_str))
+        (namespace, cluster.name_any(), phase.map(api::resources::status::Phase::as_str))
     });
     ctx.metrics.clusters(there);
 }

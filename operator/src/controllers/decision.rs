@@ -2,13 +2,11 @@
 
 use std::sync::Arc;
 
-use api::cluster::Cluster;
-use api::condition::{TLS_READY, reason};
-use api::current::Question;
+use api::names::condition::{TLS_READY, reason};
+use api::resources::{Cluster, status::Question};
 use jiff::Timestamp;
 use kube::runtime::reflector::ObjectRef;
-use planner::internal::Prospect;
-use planner::{Circumstances, Phase, Plan, Requeue, UnusableCertificates};
+use planner::{Circumstances, Phase, Plan, Prospect, Requeue, UnusableCertificates};
 
 use crate::apply::modes::obstacles;
 use crate::apply::modes::wanted::with_modes;
@@ -207,7 +205,7 @@ fn plan(
     let circumstances = circumstances(cluster, current, now);
     let (desired, observed) = (&cluster.desired, &current.observed);
     let plan = planner::plan(desired, observed, &circumstances, now);
-    (plan, planner::internal::prospects(desired, observed, &circumstances, now))
+    (plan, planner::prospects(desired, observed, &circumstances, now))
 }
 
 /// What the planner must know besides the spec and the observations.

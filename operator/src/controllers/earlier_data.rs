@@ -1,6 +1,6 @@
 //! The part of a cluster's reconcile that is about the data of earlier clusters with its name.
 
-use api::sidecar::store_identity;
+use api::sidecar_protocol::store_identity;
 use jiff::{SignedDuration, Timestamp};
 use planner::names::ClusterName;
 

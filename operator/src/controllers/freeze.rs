@@ -2,10 +2,9 @@
 //!
 //! This is no step of a plan, since whatever keeps the copy from serving may also keep steps from being taken.
 
-use api::cluster::Cluster;
-use api::condition::{DEGRADED, reason};
-use api::finalizers::ADOPTION;
-use api::v1beta1::FrozenSource;
+use api::names::condition::{DEGRADED, reason};
+use api::names::finalizers::ADOPTION;
+use api::resources::{Cluster, status::FrozenSource};
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 
@@ -34,7 +33,7 @@ fn next_step(cluster: &Cluster, now: Timestamp) -> Option<FreezeStep<'_>> {
         return Some(FreezeStep::End(frozen));
     }
     let limit = cluster.spec.copied().and_then(|policy| policy.freeze_timeout);
-    let limit = limit.map_or(TIMEOUT, api::duration::Duration::get);
+    let limit = limit.map_or(TIMEOUT, api::resources::duration::Duration::get);
     (now.duration_since(frozen.since.0) >= limit).then_some(FreezeStep::RecordTimeout)
 }
 

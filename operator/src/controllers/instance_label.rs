@@ -9,8 +9,8 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use api::labels::{CLUSTER, INSTANCE, MANAGED_BY, MANAGED_BY_OPERATOR};
-use api::v1beta1::Backup;
+use api::names::labels::{CLUSTER, INSTANCE, MANAGED_BY, MANAGED_BY_OPERATOR};
+use api::resources::Backup;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::runtime::reflector::{ObjectRef, Store};
 use kube::{Client, Resource, ResourceExt};

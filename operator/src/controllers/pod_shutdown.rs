@@ -1,5 +1,5 @@
 //! Members whose pods are to end, and that wait: the operator sends each member the decision
-//! whether it may end ([`api::leaving`]).
+//! whether it may end ([`api::init_protocol::pre_stop`]).
 //!
 //! A shorter grace period would not end the wait, since a kubelet does not interrupt a preStop hook
 //! that runs (`SyncTerminatingPod` of Kubernetes 1.36).
@@ -9,8 +9,9 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::finalizers::ADOPTION;
-use api::{labels, leaving, ports};
+use api::init_protocol::pre_stop;
+use api::names::finalizers::ADOPTION;
+use api::names::{labels, ports};
 use etcd::MemberClient;
 use futures::future::join_all;
 use jiff::Timestamp;
@@ -50,7 +51,7 @@ pub async fn run(ctx: &Context) -> Infallible {
         let Messages { decisions, gone } =
             Messages::of(&pods, &clusters, &ctx.waiting, &ctx.other_operators, clock::now());
         let decisions = join_all(decisions.into_iter().map(async |(pod, stays)| {
-            let message = if stays { leaving::STAY } else { leaving::END };
+            let message = if stays { pre_stop::STAY } else { pre_stop::END };
             if let Some(client) = connect(ctx, pod).await {
                 send(&client, message).await;
             }

@@ -2,10 +2,9 @@
 //!
 //! Each is built where its decision is made. `LaterData` and `Rebuildable` add theirs with their conditions.
 
-use api::condition::reason;
-use api::current::{ClusterStatus, Question};
-use planner::internal::RecoveryQuestion;
-use planner::{APPROVAL, Phase};
+use api::names::condition::reason;
+use api::resources::status::{ClusterStatus, Question};
+use planner::{APPROVAL, Phase, RecoveryQuestion};
 
 use crate::spec::question;
 
@@ -56,8 +55,8 @@ pub fn forget_those_of_plan(status: &mut ClusterStatus) {
 
 #[cfg(test)]
 mod tests {
-    use api::annotations::{IGNORE_LATER_DATA, START_EMPTY};
-    use api::cluster::Cluster;
+    use api::names::annotations::{IGNORE_LATER_DATA, START_EMPTY};
+    use api::resources::Cluster;
     use serde_json::{from_value, json};
 
     use super::*;

@@ -29,7 +29,7 @@ use crate::status::ready::{with_only_cause, with_ready};
 use crate::status::rebuildable::with_rebuildable;
 use crate::status::sidecar_wait::with_sidecar_cause;
 use crate::status::{backups, events, recovery};
-use api::labels::CLUSTER_UID;
+use api::names::labels::CLUSTER_UID;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::runtime::reflector::ObjectRef;
@@ -64,7 +64,7 @@ pub async fn report(
     let before = current.cluster.status.clone().unwrap_or_default();
     let mut after = status::status(cluster, current, plan, is_refused, now());
     after.records_mut().questions = asked;
-    after.records_mut().release = Some(api::release::CURRENT.to_owned());
+    after.records_mut().release = Some(api::names::release::CURRENT.to_owned());
     let answers = current.etcd.statuses().map(|member| (member.cluster_id, member.revision));
     after.records_mut().seen_revision = history.highest_seen.update(&before, answers, now());
     let after = with_backups(after, &before, backups, now());

@@ -5,8 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::cluster::Cluster;
-use api::v1beta1::Phase;
+use api::resources::{Cluster, status::Phase};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use planner::PodState;

@@ -5,8 +5,7 @@
 
 use std::sync::Arc;
 
-use api::cluster::Cluster;
-use api::current::ClusterStatus;
+use api::resources::{Cluster, status::ClusterStatus};
 use kube::{Client, ResourceExt};
 
 use crate::error::Error;

@@ -130,7 +130,7 @@ pub const LONGEST_NOTE: usize = 1024;
 
 #[cfg(test)]
 mod tests {
-    use api::cluster::Cluster;
+    use api::resources::Cluster;
     use serde_json::{Value, json};
 
     use super::*;

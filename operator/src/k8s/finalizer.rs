@@ -1,6 +1,6 @@
 //! The operator's finalizers on objects.
 
-use api::finalizers;
+use api::names::finalizers;
 use kube::{Client, Resource, ResourceExt};
 use serde_json::json;
 

@@ -91,7 +91,7 @@ pub fn is_ruled_out(error: &Error) -> bool {
     is_unacceptable(error)
         && !has_temporary_code(error)
         && (is_denial(status) || *is_creation)
-        && planner::internal::refusal_needs_user(&status.message)
+        && planner::refusal_needs_user(&status.message)
 }
 
 /// Whether the API server refuses a change of an immutable field, such as the UID: another object has the name now.

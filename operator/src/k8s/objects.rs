@@ -107,7 +107,7 @@ impl<K: Namespaced> Objects<K> {
     {
         let name = object.name_any();
         tracing::info!(kind = %K::kind(&()), name, "{what}");
-        let params = PatchParams::apply(api::FIELD_MANAGER).force();
+        let params = PatchParams::apply(api::names::FIELD_MANAGER).force();
         Box::pin(with_timeout(what, self.0.patch(&name, &params, &Patch::Apply(object)))).await
     }
 
@@ -151,7 +151,7 @@ impl<K: Namespaced> Objects<K> {
         let name = there.name_any();
         tracing::info!(kind = %K::kind(&()), name, "{what}");
         let params = PatchParams {
-            field_manager: Some(api::FIELD_MANAGER.into()),
+            field_manager: Some(api::names::FIELD_MANAGER.into()),
             ..PatchParams::default()
         };
         Box::pin(with_timeout(what, self.0.patch(&name, &params, &patch))).await
@@ -203,7 +203,7 @@ pub struct DeleteOptions {
 }
 
 fn post_params() -> PostParams {
-    PostParams { field_manager: Some(api::FIELD_MANAGER.into()), dry_run: false }
+    PostParams { field_manager: Some(api::names::FIELD_MANAGER.into()), dry_run: false }
 }
 
 fn if_unchanged(there: &impl Resource, change: Value) -> Value {

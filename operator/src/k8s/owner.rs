@@ -1,6 +1,6 @@
 //! Which cluster an object belongs to: by its owner reference, or without one by its labels.
 
-use api::labels;
+use api::names::labels;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 /// Whether the cluster with this UID owns the object. Name and labels are not enough: an earlier cluster may have

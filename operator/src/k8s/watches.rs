@@ -15,9 +15,8 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use api::cluster::Cluster;
-use api::labels;
-use api::v1beta1::{Backup, EtcdRestore};
+use api::names::labels;
+use api::resources::{Backup, Cluster, EtcdRestore};
 use futures::{Stream, StreamExt, future, stream};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{ConfigMap, Node, PersistentVolumeClaim, Pod, Service};

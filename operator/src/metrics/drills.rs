@@ -2,8 +2,8 @@
 
 use std::sync::atomic::AtomicU64;
 
-use api::drill::{COPY, DrillResult, FIRST};
-use api::v1beta1::DrillStatus;
+use api::init_protocol::drill::{COPY, DrillResult, FIRST};
+use api::resources::status::DrillStatus;
 use jiff::Timestamp;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;

@@ -1,6 +1,6 @@
 //! Which series a cluster has, and when they end.
 
-use api::v1beta1::RecentBackupStatus;
+use api::resources::status::RecentBackupStatus;
 
 use super::*;
 

@@ -3,7 +3,7 @@
 //! A background task polls each sidecar, and most reconciles use its last *report*. The list is fetched directly
 //! only while an order is open, or if [`needs_fresh_list`] says so.
 
-use api::sidecar::{BackupRequest, RequestState, StoredBackup};
+use api::sidecar_protocol::{BackupRequest, RequestState, StoredBackup};
 use jiff::Timestamp;
 use kube::ResourceExt;
 use planner::{Archive, BackupRef, OrderState, UnusableBackup};
@@ -198,7 +198,7 @@ pub fn order_state(request: &BackupRequest) -> OrderState {
 mod tests {
     use std::sync::Arc;
 
-    use api::sidecar::BackupList;
+    use api::sidecar_protocol::BackupList;
     use serde_json::{Value, json};
 
     use super::*;

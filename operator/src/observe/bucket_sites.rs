@@ -1,8 +1,7 @@
 //! Whether a cluster's buckets are behind Services of this Kubernetes.
 
-use api::cluster::Cluster;
-use api::current::ClusterStatus;
-use api::internal::rebuild::{Address, Site, is_copied, why_restore_is_unproven};
+use api::decisions::rebuild::{Address, Site, is_copied, why_restore_is_unproven};
+use api::resources::{Cluster, status::ClusterStatus};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Service;
 use kube::api::ListParams;

@@ -3,11 +3,11 @@
 //! A restored cluster has the users of its backup, and an administrator may enable authentication by hand. In both
 //! cases the members are healthy while every client is refused.
 
-use api::condition::{self, reason};
-use api::objects;
+use api::names::condition::{self, reason};
+use api::names::objects;
 use etcd::{Login, MemberClient, User};
 use jiff::{SignedDuration, Timestamp};
-use planner::internal::etcdctl_command;
+use planner::etcdctl_command;
 
 use crate::observe::state::ClusterState;
 use crate::spec::SpecProblem;

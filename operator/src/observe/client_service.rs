@@ -1,6 +1,6 @@
 //! Whether the Service for clients exists.
 
-use api::objects;
+use api::names::objects;
 use k8s_openapi::api::core::v1::Service;
 use kube::runtime::reflector::ObjectRef;
 use kube::{Client, ResourceExt};

@@ -4,8 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use api::cluster::Cluster;
-use api::v1beta1::{AdoptPolicy, FrozenSource};
+use api::resources::{Cluster, spec::AdoptPolicy, status::FrozenSource};
 use etcd::{AlarmKind, Login, MemberClient, MemberList, MemberStatus};
 use kube::{Client, ResourceExt};
 use planner::RunningCluster;

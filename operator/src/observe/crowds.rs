@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use api::annotations;
+use api::names::annotations;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::ResourceExt;
 use planner::quorum;

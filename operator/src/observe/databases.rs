@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use api::cluster::Cluster;
+use api::resources::Cluster;
 use etcd::{ClusterId, MemberStatus};
 use k8s_openapi::api::core::v1::{Container, Pod};
 use planner::{Alarm, AlarmKind, Database, DatabaseState};

@@ -4,9 +4,8 @@
 
 use std::cmp::Reverse;
 
-use api::annotations::RECOVER_FROM;
-use api::condition::reason;
-use api::current::{Choice, Question};
+use api::names::{annotations::RECOVER_FROM, condition::reason};
+use api::resources::status::{Choice, Question};
 use kube::ResourceExt;
 use planner::{Archive, BackupRef, OrderState};
 

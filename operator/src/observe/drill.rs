@@ -1,7 +1,7 @@
 //! Reads the result of a restore drill from its pod.
 
-use api::drill::DrillReport;
-use api::labels;
+use api::init_protocol::drill::DrillReport;
+use api::names::labels;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodStatus};
 use kube::ResourceExt;

@@ -3,11 +3,11 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use api::cluster::Cluster;
-use api::condition::reason;
-use api::current::{Choice, Question};
-use api::objects::data_claim;
-use api::{annotations, condition, labels};
+use api::names::condition::{self, reason};
+use api::names::objects::data_claim;
+use api::names::{annotations, labels};
+use api::resources::Cluster;
+use api::resources::status::{Choice, Question};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;

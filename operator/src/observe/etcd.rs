@@ -61,7 +61,10 @@ impl EtcdState {
         let Some(access) = access else { return Self::default() };
         let now = clock::now();
         let target = |pod: &Pod| {
-            Some((host_port(&address(pod)?, api::ports::CLIENT), member_timeout::for_pod(pod, now)))
+            Some((
+                host_port(&address(pod)?, api::names::ports::CLIENT),
+                member_timeout::for_pod(pod, now),
+            ))
         };
         let asked = pods.iter().filter_map(|(&number, pod)| Some((number, target(pod)?)));
         let asked: BTreeMap<u32, (String, Duration)> = asked.collect();
@@ -307,8 +310,8 @@ async fn read_list(
 fn address(pod: &Pod) -> Option<String> {
     let status = pod.status.as_ref()?;
     let ip = status.pod_ip.clone().filter(|ip| !ip.is_empty())?;
-    let joins = kube::ResourceExt::annotations(pod).get(api::annotations::ROLE)
-        != Some(&api::annotations::ROLE_SEED.to_owned());
+    let joins = kube::ResourceExt::annotations(pod).get(api::names::annotations::ROLE)
+        != Some(&api::names::annotations::ROLE_SEED.to_owned());
     let guard = status.init_container_statuses.iter().flatten().find(|c| c.name == GUARD_CONTAINER);
     let gated =
         guard.is_some_and(|guard| guard.state.as_ref().is_some_and(|s| s.running.is_some()));
@@ -353,7 +356,8 @@ mod tests {
             testbed::cluster::connect(&etcd.place.client_url, testbed::cluster::TIMEOUTS).await;
         testbed::until("it serves", async || client.member_list().await.ok()).await;
         let silent_ip = format!("{}.250", ip.rsplit_once('.').unwrap().0);
-        let _silent = std::net::TcpListener::bind((&*silent_ip, api::ports::CLIENT)).unwrap();
+        let _silent =
+            std::net::TcpListener::bind((&*silent_ip, api::names::ports::CLIENT)).unwrap();
         let pod = |ip: &str| {
             let pod = serde_json::json!({"metadata": {}, "status": {"podIP": ip}});
             Arc::new(serde_json::from_value::<Pod>(pod).unwrap())

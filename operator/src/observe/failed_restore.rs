@@ -3,7 +3,7 @@
 //! Its flags and its volume are fixed, the kubelet retries only every five minutes, and its last error may have been
 //! caused by a setting that is gone. No client has reached it, so it holds nothing that the backup lacks.
 
-use api::annotations;
+use api::names::annotations;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt;
 use planner::{PodState, Record, RestoreCause};

@@ -6,10 +6,10 @@
 
 use std::collections::BTreeMap;
 
-use api::condition::{self, reason};
-use api::v1beta1::AdoptMode;
-use api::{labels, ports};
-use fault::internal::Timer;
+use api::names::condition::{self, reason};
+use api::names::{labels, ports};
+use api::resources::spec::AdoptMode;
+use fault::Timer;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{Pod, Service, ServicePort};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;

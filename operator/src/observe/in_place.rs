@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use api::cluster::Cluster;
-use api::v1beta1::{EtcdRestore, EtcdRestorePhase};
+use api::resources::{Cluster, EtcdRestore, EtcdRestorePhase};
 use jiff::{SignedDuration, Timestamp};
 use kube::runtime::reflector::ObjectRef;
 use kube::{Client, Resource, ResourceExt};

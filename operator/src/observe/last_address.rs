@@ -39,11 +39,11 @@ impl LastAddress {
                 current.pods.values().filter_map(|pod| pod.status.as_ref()?.pod_ip.as_deref());
             ips.into_iter().any(|taken| taken == ip)
         };
-        let last = |row: &api::v1beta1::MemberStatus| {
+        let last = |row: &api::resources::status::MemberStatus| {
             let number =
                 current.name.number(&row.name).filter(|number| numbers.contains(number))?;
             let ip = row.address.as_deref().filter(|ip| !is_taken(ip))?;
-            let address = host_port(ip, api::ports::CLIENT);
+            let address = host_port(ip, api::names::ports::CLIENT);
             let host = current.name.host_by(number, &access.reach);
             let id = row.id.as_deref().and_then(restore::number).map(MemberId);
             Some(Self { number, address, host, id })

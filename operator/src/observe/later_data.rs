@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
-use api::cluster::Cluster;
-use api::internal::provenance::{Data, Rival};
-use api::later::{Comparison, Origin};
+use api::resources::Cluster;
+use api::sidecar_protocol::later_data::{Comparison, Origin};
+use api::sidecar_protocol::provenance::{Data, Rival};
 
 use crate::clock::now;
 use crate::k8s::watches::Caches;

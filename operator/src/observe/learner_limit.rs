@@ -86,7 +86,7 @@ mod tests {
     fn the_version_of_an_unreachable_learner_is_the_configured_one() {
         let pod: Arc<Pod> = Arc::new(
             serde_json::from_value(json!({
-                "metadata": {"annotations": {api::annotations::ETCD_VERSION: "3.6.16"}},
+                "metadata": {"annotations": {api::names::annotations::ETCD_VERSION: "3.6.16"}},
                 "spec": {"containers": [{
                     "name": ETCD_CONTAINER,
                     "image": "etcd:v3.6.16",

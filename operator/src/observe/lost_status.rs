@@ -5,8 +5,8 @@
 
 use std::sync::Arc;
 
-use api::cluster::Cluster;
-use api::objects;
+use api::names::objects;
+use api::resources::Cluster;
 use kube::ResourceExt;
 use kube::runtime::reflector::ObjectRef;
 use planner::names::ClusterName;

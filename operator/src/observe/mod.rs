@@ -77,8 +77,8 @@ pub mod votes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use api::cluster::Cluster;
-use api::labels;
+use api::names::labels;
+use api::resources::Cluster;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;
 use kube::runtime::reflector::ObjectRef;
@@ -200,7 +200,7 @@ pub async fn read(
         chosen: None,
         restore_request,
         preflight: planner::Preflight::default(),
-        healing: planner::internal::Healing::default(),
+        healing: planner::Healing::default(),
         replication: BTreeMap::new(),
         move_limits: crate::resources::placement::NodeLimits::default(),
         certificates,

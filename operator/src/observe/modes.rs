@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use api::annotations;
+use api::names::annotations;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt;
-use planner::internal::{Mode, Storage, TlsMode};
+use planner::{Mode, Storage, TlsMode};
 
 use crate::observe::etcd_container;
 use crate::observe::volumes::{MemberVolumes, is_on_a_claim};

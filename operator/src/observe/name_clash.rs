@@ -7,9 +7,9 @@
 
 use std::collections::BTreeSet;
 
-use api::cluster::Cluster;
-use api::condition::{self, reason};
-use api::objects::{self, Kind};
+use api::names::condition::{self, reason};
+use api::names::objects::{self, Kind};
+use api::resources::Cluster;
 use k8s_openapi::api::core::v1::Service;
 use kube::runtime::reflector::{ObjectRef, Store};
 use kube::{Resource, ResourceExt};

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use api::condition::{self, reason};
-use api::v1beta1::{AdoptMode, AdoptPolicy};
+use api::names::condition::{self, reason};
+use api::resources::spec::{AdoptMode, AdoptPolicy};
 use etcd::{MemberList, MemberStatus};
 use jiff::{SignedDuration, Timestamp};
 use kube::Client;

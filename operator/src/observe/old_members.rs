@@ -5,8 +5,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use api::cluster::Cluster;
-use api::v1beta1::AdoptMode;
+use api::resources::{Cluster, spec::AdoptMode};
 use etcd::{MemberClient, MemberId, MemberList};
 use futures::future::join_all;
 use planner::names::ClusterName;

@@ -4,11 +4,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use api::v1beta1::{Health, Phase};
+use api::resources::status::{Health, Phase};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
-use planner::internal::{Healing, Outage};
-use planner::{Member, Members, PodState, quorum};
+use planner::{Healing, Member, Members, Outage, PodState, quorum};
 
 use crate::observe::state::ClusterState;
 use crate::record::failed_joins;

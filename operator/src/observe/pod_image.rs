@@ -1,6 +1,6 @@
 //! The image that a member's pod is configured to run, and the progress of its change.
 
-use api::{annotations, image};
+use api::names::{annotations, image};
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use kube::ResourceExt;
 use planner::{Image, ImageChange, ImageFailure};

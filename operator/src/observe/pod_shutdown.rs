@@ -1,6 +1,6 @@
 //! Pods that are to end, and whose etcd runs until the operator lets it end.
 
-use api::leaving::OPERATOR_GRACE;
+use api::init_protocol::pre_stop::OPERATOR_GRACE;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use planner::PodState;

@@ -11,7 +11,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::mem::{replace, take};
 
 use jiff::{SignedDuration, Timestamp};
-use planner::internal::Mode;
+use planner::Mode;
 
 /// Default of `progressDeadlineSeconds` of a Deployment.
 const PROGRESS_DEADLINE: SignedDuration = SignedDuration::from_mins(10);

@@ -2,9 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::cluster::Cluster;
-use api::current::ClusterStatus;
-use api::v1beta1::{MemberStatus, OldMemberStatus, Role};
+use api::resources::Cluster;
+use api::resources::status::{ClusterStatus, MemberStatus, OldMemberStatus, Role};
 use etcd::{ClusterId, MemberId};
 use planner::names::ClusterName;
 use planner::{FailedTemplate, Record, RecordedMember};
@@ -141,7 +140,7 @@ mod tests {
             let restore = record.restore.as_ref().map(|it| {
                 let before = status.restore.clone().unwrap();
                 let now = restore::write(it, &name, before.raised_by);
-                api::v1beta1::RestoreStatus {
+                api::resources::status::RestoreStatus {
                     message: before.message,
                     asked: before.asked,
                     revision: before.revision,

@@ -1,6 +1,6 @@
 //! Since when writes to the objects of a cluster fail.
 
-use api::condition::{self, reason};
+use api::names::condition::{self, reason};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::error::Error;

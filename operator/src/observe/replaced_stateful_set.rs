@@ -2,8 +2,8 @@
 //!
 //! A chart that is only rendered, as by Argo CD, cannot look for them. The `StatefulSet` itself may already be pruned.
 
-use api::condition::{self, reason};
-use api::{annotations, labels};
+use api::names::condition::{self, reason};
+use api::names::{annotations, labels};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};

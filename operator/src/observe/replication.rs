@@ -4,8 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use etcd::internal::{Traffic, leader_traffic};
-use etcd::{Endpoint, MemberId};
+use etcd::{Endpoint, MemberId, Traffic, leader_traffic};
 use jiff::{SignedDuration, Timestamp};
 use planner::{Members, PodState};
 
@@ -165,7 +164,7 @@ async fn ask_leader(current: &ClusterState, members: &Members) -> Option<Peers> 
     let ip = current.pods.get(&number)?.status.as_ref()?.pod_ip.as_ref()?;
     let scheme = if access.reach.encrypted { "https" } else { "http" };
     let endpoint = Endpoint {
-        url: format!("{scheme}://{}", host_port(ip, api::ports::CLIENT)),
+        url: format!("{scheme}://{}", host_port(ip, api::names::ports::CLIENT)),
         server_name: Some(current.name.host_by(number, &access.reach)),
     };
     let peers = leader_traffic(&endpoint, access.tls.as_ref(), MemberId(leader.id), TIMEOUT).await;

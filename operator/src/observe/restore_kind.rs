@@ -3,7 +3,7 @@
 #[cfg(test)]
 mod tests;
 
-use api::v1beta1::{InPlaceRestoreStatus, LastRestoreStatus};
+use api::resources::{InPlaceRestoreStatus, status::LastRestoreStatus};
 use planner::{Archive, RestoreCause, RestoreStage, is_all_lost};
 
 use crate::observe::state::ClusterState;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use api::{annotations, labels};
+use api::names::{annotations, labels};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodAffinityTerm};
 use kube::ResourceExt;

@@ -3,7 +3,7 @@
 //! It grows with every write of a client, so it reaches the status only along with other changes. One of them reports
 //! the lost quorum. No member may answer by then, so the revision is remembered between reconciles.
 
-use api::current::{ClusterStatus, SeenRevision};
+use api::resources::status::{ClusterStatus, SeenRevision};
 use etcd::ClusterId;
 use jiff::Timestamp;
 
@@ -29,11 +29,7 @@ impl HighestSeen {
             *self = Self { cluster_id: status.cluster_id.clone(), seen: None };
         }
         let own = answers.into_iter().filter(|(id, _)| Some(id.to_string()) == status.cluster_id);
-        let answered = own.map(|(_, revision)| SeenRevision {
-            revision,
-            time: Some(seconds(now)),
-            ..SeenRevision::default()
-        });
+        let answered = own.map(|(_, revision)| SeenRevision { revision, time: Some(seconds(now)) });
         // Of equal revisions the last one wins, which has the earliest time.
         let all = answered.chain(self.seen.take()).chain(status.records().seen_revision);
         self.seen = all.max_by_key(|seen| seen.revision);

@@ -10,14 +10,13 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use api::condition::{MEMBERS_TOGETHER, reason};
-use api::v1beta1::Phase;
-use api::{annotations, labels};
+use api::names::condition::{MEMBERS_TOGETHER, reason};
+use api::names::{annotations, labels};
+use api::resources::status::Phase;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{Node, NodeSelector, Pod};
 use kube::ResourceExt;
-use planner::Sharing;
-use planner::internal::list;
+use planner::{Sharing, list};
 
 use crate::observe::crowds::{Crowd, Layout, Place, node_name, replaced_by};
 use crate::observe::move_turns::Demand;

@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::cluster::Cluster;
-use api::v1beta1::{MemberStatus, Role};
+use api::resources::Cluster;
+use api::resources::status::{MemberStatus, Role};
 use k8s_openapi::api::core::v1::Pod;
 use planner::names::ClusterName;
 use planner::quorum;

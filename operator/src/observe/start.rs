@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use api::cluster::Cluster;
-use api::current::{Question, StartRecord};
+use api::resources::Cluster;
+use api::resources::status::{Question, StartRecord};
 use kube::ResourceExt;
 use planner::names::ClusterName;
 

@@ -6,16 +6,13 @@ pub(crate) mod fixture;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use api::annotations::INSTEAD_OF;
-use api::cluster::Cluster;
-use api::labels;
-use api::labels::COMPONENT_MEMBER as MEMBER;
-use api::v1beta1::EtcdRestore;
+use api::names::annotations::INSTEAD_OF;
+use api::names::labels::{self, COMPONENT_MEMBER as MEMBER};
+use api::resources::{Cluster, EtcdRestore};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
-use planner::internal::{Healing, TlsMode};
 use planner::names::ClusterName;
-use planner::{MemberPod, Members, Observed, PodState};
+use planner::{Healing, MemberPod, Members, Observed, PodState, TlsMode};
 
 use crate::certificates::cache::Certificates;
 use crate::observe::copy_source::CopySource;

@@ -1,6 +1,6 @@
 //! Asks the sidecar which backups were taken from corrupt members.
 
-use api::corruption::SuspectBackup;
+use api::sidecar_protocol::corruption::SuspectBackup;
 use planner::{PodState, RestoreStage};
 
 use crate::error::SidecarError;

@@ -15,7 +15,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::cluster::Cluster;
+use api::resources::Cluster;
 use etcd::{ClusterId, MemberClient, MemberId, MemberList};
 use futures::future::join_all;
 use planner::Record;

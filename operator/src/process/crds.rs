@@ -9,9 +9,8 @@ mod tests;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use api::cluster::Cluster;
-use api::release;
-use api::v1beta1::{Backup, EtcdRestore};
+use api::names::release;
+use api::resources::{Backup, Cluster, EtcdRestore};
 use hyper::Request;
 use hyper::header::ACCEPT;
 use kube::api::{ApiResource, DynamicObject, ListParams};

@@ -3,7 +3,7 @@
 //! Other names, such as a digest, say nothing. A sidecar then reports its release: see [`crate::apply::sidecar::release`].
 
 use anyhow::{Result, ensure};
-use api::release::CURRENT;
+use api::names::release::CURRENT;
 use semver::Version;
 
 /// `variable` has set `image`, which is empty for the operator's own.

@@ -216,7 +216,7 @@ impl LeaderElection {
             },
         }));
         let params = PatchParams {
-            field_manager: Some(api::FIELD_MANAGER.into()),
+            field_manager: Some(api::names::FIELD_MANAGER.into()),
             ..PatchParams::default()
         };
         with_timeout(what, self.leases.patch(NAME, &params, &patch)).await

@@ -7,7 +7,7 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
-use api::finalizers::{OF_CLUSTERS, STORED_BACKUP};
+use api::names::finalizers::{OF_CLUSTERS, STORED_BACKUP};
 use futures::{StreamExt, TryStreamExt, stream};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::api::ListParams;
@@ -109,7 +109,7 @@ where
 
 #[cfg(test)]
 mod tests {
-    use api::finalizers::FINAL_BACKUP;
+    use api::names::finalizers::FINAL_BACKUP;
     use serde_json::{Value, json};
 
     use super::*;

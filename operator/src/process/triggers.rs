@@ -57,7 +57,7 @@ fn after<K: Send + 'static>(filled: &CancellationToken, changes: Trigger<K>) -> 
 
 /// The cluster in an object's label, for objects that no cluster owns.
 fn cluster_by_label(object: &impl Resource) -> Option<ClusterKey> {
-    let cluster = object.labels().get(api::labels::CLUSTER)?;
+    let cluster = object.labels().get(api::names::labels::CLUSTER)?;
     Some(ObjectRef::new(cluster).within(&object.namespace()?))
 }
 
@@ -95,7 +95,7 @@ mod tests {
         let pods = Cache::<Pod>::default();
         let pod = serde_json::from_value(json!({
             "metadata": {"name": "orders-0001", "namespace": "shop",
-                         "labels": {api::labels::CLUSTER: "orders"}},
+                         "labels": {api::names::labels::CLUSTER: "orders"}},
             "spec": {"nodeName": "rack-7", "containers": []},
         }));
         pods.apply(watcher::Event::Apply(pod.unwrap()));

@@ -1,8 +1,8 @@
 //! The members that were found corrupt. An annotation of the Cluster remembers them, also while the sidecar is down.
 
-use api::annotations;
-use api::cluster::Cluster;
-use api::corruption::NamedMember;
+use api::names::annotations;
+use api::resources::Cluster;
+use api::sidecar_protocol::corruption::NamedMember;
 use kube::ResourceExt;
 use serde::{Deserialize, Serialize};
 

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use api::cluster::Cluster;
-use api::current::{ClusterStatus, FailedJoin};
-use planner::Phase;
-use planner::internal::MOST_FAILED_JOINS;
+use api::resources::Cluster;
+use api::resources::status::{ClusterStatus, FailedJoin};
 use planner::names::ClusterName;
+use planner::{MOST_FAILED_JOINS, Phase};
 
 /// The failed joins under the present spec. A new spec may be the remedy.
 pub fn read(cluster: &Cluster) -> &[FailedJoin] {
@@ -31,7 +30,7 @@ pub fn add(status: &mut ClusterStatus, member: String, node: Option<String>) {
     let all = &mut status.records_mut().failed_joins;
     all.retain(|failed| failed.member != member);
     all.drain(..all.len().saturating_sub(MOST_FAILED_JOINS));
-    let mut failed = FailedJoin { member, node, ..FailedJoin::default() };
+    let failed = FailedJoin { member, node };
     all.push(failed);
 }
 

@@ -1,6 +1,6 @@
 //! Converts a hibernation between the status and the planner.
 
-use api::v1beta1::HibernationStatus;
+use api::resources::status::HibernationStatus;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use planner::Hibernation;
 

@@ -1,6 +1,6 @@
 //! The last pod template in which all members were healthy. The status keeps it for a rollback.
 
-use api::cluster::Cluster;
+use api::resources::Cluster;
 use planner::{MemberRevision, Observed, Phase};
 use serde_json::Value;
 

@@ -2,7 +2,8 @@
 //!
 //! No field may get lost on the way, since the planner compares backups.
 
-use api::v1beta1::{PinnedBackup, RestoreCause, RestoreStage, RestoreStatus};
+use api::resources::PinnedBackup;
+use api::resources::status::{RestoreCause, RestoreStage, RestoreStatus};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use planner::names::ClusterName;

@@ -1,6 +1,6 @@
 //! Converts a rollout between the status and the planner.
 
-use api::v1beta1::{ImageStatus, UpgradeStatus};
+use api::resources::status::{ImageStatus, UpgradeStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use planner::names::ClusterName;
 use planner::{Image, Rollout};

@@ -1,6 +1,6 @@
 //! The `PodDisruptionBudget`: a drain evicts one member at a time and never breaks the quorum.
 
-use api::objects;
+use api::names::objects;
 use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 

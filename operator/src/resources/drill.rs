@@ -1,7 +1,8 @@
 //! The pod of a restore drill: `etcd-restore-init drill` in etcd's own image. It reads through the sidecar, and has no
 //! certificate of the cluster's etcd.
 
-use api::{annotations, labels, objects, ports, quantity};
+use api::names::{annotations, labels, objects, ports};
+use api::resources::quantity;
 use k8s_openapi::api::core::v1::{
     Affinity, Container, EmptyDirVolumeSource, Pod, PodAffinityTerm, PodAntiAffinity,
     PodReadinessGate, PodSpec, Volume, WeightedPodAffinityTerm,

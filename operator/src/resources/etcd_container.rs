@@ -1,12 +1,12 @@
 //! The containers of a member's pod: the init container `guard` and etcd.
 
-use api::internal::data_owner::DataOwner;
-use api::{annotations, objects, ports};
+use api::init_protocol::data_owner::DataOwner;
+use api::names::{annotations, objects, ports};
 use k8s_openapi::api::core::v1::{
     Container, ContainerPort, EnvVar, ExecAction, HTTPGetAction, Probe, VolumeMount,
 };
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use planner::internal::TlsMode;
+use planner::TlsMode;
 use planner::names::UrlScheme;
 use planner::version::Version;
 

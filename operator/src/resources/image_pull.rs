@@ -1,7 +1,7 @@
 //! The pod that pulls the next image on a member's node, and runs `etcd --version` with it. It holds no data, and no
 //! Service leads to it.
 
-use api::{annotations, labels, objects};
+use api::names::{annotations, labels, objects};
 use k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
 use planner::Image;
 

@@ -24,7 +24,7 @@ pub mod volume;
 
 use std::collections::BTreeMap;
 
-use api::labels;
+use api::names::labels;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta, OwnerReference};
 use kube::Resource;
 
@@ -64,8 +64,8 @@ pub fn merged(
 /// deletion of the `Cluster`, since that needs rights on finalizers.
 fn owner(cluster: &ValidatedCluster) -> OwnerReference {
     OwnerReference {
-        api_version: api::cluster::Cluster::api_version(&()).into_owned(),
-        kind: api::cluster::Cluster::kind(&()).into_owned(),
+        api_version: api::resources::Cluster::api_version(&()).into_owned(),
+        kind: api::resources::Cluster::kind(&()).into_owned(),
         name: cluster.name.name.clone(),
         uid: cluster.uid.clone(),
         controller: Some(true),

@@ -1,7 +1,7 @@
 //! The pod that makes a kubelet report at once ([`crate::observe::missing_pods`]). It never runs: it is bound to the
 //! node, but asks for a label that the node does not have. The kubelet refuses it and writes that to its status.
 
-use api::{labels, objects};
+use api::names::{labels, objects};
 use k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
 
 use crate::resources::mounts::container_security;

@@ -1,7 +1,7 @@
 //! The owner of the objects of a cluster.
 
-use api::cluster::Cluster;
-use api::labels;
+use api::names::labels;
+use api::resources::Cluster;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use kube::Resource;
 use serde_json::{Value, json};

@@ -3,7 +3,7 @@
 //! A successor joins while the member that it replaces still runs. If that member counted, the successor would avoid its
 //! node and zone, and end up beside a member that stays.
 
-use api::labels;
+use api::names::labels;
 use k8s_openapi::api::core::v1::{
     Affinity, NodeAffinity, NodeSelectorRequirement, NodeSelectorTerm, PodAffinityTerm,
     PodAntiAffinity, PreferredSchedulingTerm, TopologySpreadConstraint, WeightedPodAffinityTerm,

@@ -6,12 +6,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::{annotations, labels, objects};
+use api::names::{annotations, labels, objects};
 use k8s_openapi::api::core::v1::{
     DownwardAPIVolumeFile, DownwardAPIVolumeSource, EmptyDirVolumeSource, ObjectFieldSelector,
     PersistentVolumeClaimVolumeSource, Pod, PodSpec, Volume,
 };
-use planner::internal::TlsMode;
+use planner::TlsMode;
 use serde::{Deserialize, Serialize};
 
 use crate::resources::etcd_container::{ANNOTATIONS_FILE, PODINFO_VOLUME};

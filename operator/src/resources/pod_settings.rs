@@ -2,8 +2,8 @@
 //!
 //! Only this file and `placement` read these settings, so the operator can compare a pod with the desired one.
 
-use api::internal::rebuild::quota;
-use api::v1beta1::{AutoCompaction, EtcdSettings, PodPolicy};
+use api::decisions::rebuild::quota;
+use api::resources::spec::{AutoCompaction, EtcdSettings, PodPolicy};
 use k8s_openapi::api::core::v1::{
     EnvVar, Pod, PodSecurityContext, PodSpec, SeccompProfile, Toleration,
 };

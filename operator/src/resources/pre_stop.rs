@@ -2,7 +2,7 @@
 //! it. etcd's image has no shell and not the operator's program, so the init container `guard` copies the program to
 //! the member's data volume. With an `emptyDir` of its own, a drain would need a further flag to delete the pod.
 
-use api::leaving::{GRACE, LIMIT, SHORT_GRACE};
+use api::init_protocol::pre_stop::{GRACE, LIMIT, SHORT_GRACE};
 use k8s_openapi::api::core::v1::{ExecAction, Lifecycle, LifecycleHandler, Pod};
 
 use crate::k8s::containers::ETCD_CONTAINER;

@@ -34,7 +34,7 @@ pub fn container(cluster: &ValidatedCluster, number: u32, origin: &RestoreOrigin
     }
 }
 
-/// The value of [`api::annotations::RESTORE_SPEC`]. Unlike a hash, it also differs after a change was reverted.
+/// The value of [`api::names::annotations::RESTORE_SPEC`]. Unlike a hash, it also differs after a change was reverted.
 pub fn spec_version(cluster: &ValidatedCluster) -> String {
     let held = if cluster.held_encryption == HeldEncryption::No { "" } else { "-held" };
     format!("{}{held}", cluster.generation)
@@ -54,7 +54,7 @@ pub fn common_args(
     cluster: &ValidatedCluster,
     has_key: bool,
 ) -> impl Iterator<Item = String> + use<> {
-    let key = has_key.then(|| format!("--key-file={KEY_MOUNT}/{}", api::objects::KEY_FILE));
+    let key = has_key.then(|| format!("--key-file={KEY_MOUNT}/{}", api::names::objects::KEY_FILE));
     let etcdutl = cluster.restores_with_etcdutl.then(|| "--etcdutl=etcdutl".to_owned());
     std::iter::once(format!("--tls-dir={TLS_MOUNT}")).chain(key).chain(etcdutl)
 }

@@ -1,7 +1,7 @@
 //! The two Services: DNS names for members, and an address for clients.
 
-use api::v1beta1::{ServicePolicy, ServiceType};
-use api::{annotations, labels, objects, ports};
+use api::names::{annotations, labels, objects, ports};
+use api::resources::spec::{ServicePolicy, ServiceType};
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde_json::{Value, json};

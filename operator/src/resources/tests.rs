@@ -1,6 +1,6 @@
 //! Golden files of whole objects, so that every change of an object is visible.
 
-use api::cluster::Cluster;
+use api::resources::Cluster;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde_json::json;
 

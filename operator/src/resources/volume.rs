@@ -5,9 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use api::{annotations, labels, objects};
+use api::names::{annotations, labels, objects};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, PersistentVolumeClaimSpec};
-use planner::internal::TlsMode;
+use planner::TlsMode;
 
 use crate::resources::metadata;
 use crate::spec::modes::{RequestedVolume, tls_annotation};

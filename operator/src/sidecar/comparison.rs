@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::internal::provenance::Rival;
-use api::later::{Comparison, Origin};
+use api::sidecar_protocol::later_data::{Comparison, Origin};
+use api::sidecar_protocol::provenance::Rival;
 use jiff::{SignedDuration, Timestamp};
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;

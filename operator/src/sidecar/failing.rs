@@ -1,6 +1,6 @@
 //! Whether backups are known to fail because of the first store.
 
-use api::internal::{ATTEMPTS, refuses_any_write};
+use api::decisions::recoverability::{ATTEMPTS, refuses_any_write};
 
 use crate::sidecar::watch::SidecarReport;
 
@@ -17,7 +17,7 @@ pub fn store_problem(report: &SidecarReport) -> Option<&str> {
 mod tests {
     use std::sync::Arc;
 
-    use api::sidecar::{Failing, ProtectionReport, SidecarStatus};
+    use api::sidecar_protocol::{Failing, ProtectionReport, SidecarStatus};
 
     use super::*;
 

@@ -3,7 +3,7 @@
 //! A sidecar that answers a request for a manifest notes the time, and no sidecar prunes that backup for a day. So the
 //! operator requests the manifest before it records the selection, and again while the restore has not read the backup.
 
-use api::sidecar::StoredBackup;
+use api::sidecar_protocol::StoredBackup;
 use jiff::{SignedDuration, Timestamp};
 use planner::BackupRef;
 use sha2::{Digest, Sha256};

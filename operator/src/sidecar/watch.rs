@@ -16,8 +16,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use api::internal::Report;
-use api::sidecar::{BackupList, SidecarStatus};
+use api::sidecar_protocol::{BackupList, Report, SidecarStatus};
 use jiff::{SignedDuration, Timestamp};
 use kube::runtime::reflector::ObjectRef;
 use sidecar_client::StatusPoll;

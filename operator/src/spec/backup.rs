@@ -3,10 +3,10 @@
 //! The API server has checked the schema. The errors here depend on the operator's flags. They do not stop the
 //! cluster: the condition `BackupHealthy` has their message.
 
-use api::cluster::Cluster;
-use api::objects;
-use api::sidecar::store_identity;
-use api::v1beta1::{BackupPolicy, CopyPolicy, S3Source, StorageType};
+use api::names::objects;
+use api::resources::Cluster;
+use api::resources::spec::{BackupPolicy, CopyPolicy, S3Source, StorageType};
+use api::sidecar_protocol::store_identity;
 use kube::ResourceExt;
 use schedule::Schedule;
 

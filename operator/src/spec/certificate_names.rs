@@ -1,6 +1,6 @@
 //! Names in certificates. Pure.
 
-use api::objects;
+use api::names::objects;
 use planner::names::{ClusterName, UrlScheme};
 
 /// A certificate must cover these members, the lowest and the highest number. So one certificate for all members

@@ -1,6 +1,6 @@
 //! Annotations by which a user confirms something. They name the Cluster's UID, so a copy in Git confirms nothing later.
 
-use api::cluster::Cluster;
+use api::resources::Cluster;
 use kube::ResourceExt;
 
 /// Whether this annotation is set to the Cluster's UID.

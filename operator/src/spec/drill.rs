@@ -1,7 +1,8 @@
 //! Validates `spec.backup.drill`. An error does not affect the backups: the condition `RestoreProven` has its message.
 
-use api::drill::{COPY, FIRST};
-use api::{annotations, cluster::Cluster};
+use api::init_protocol::drill::{COPY, FIRST};
+use api::names::annotations;
+use api::resources::Cluster;
 use jiff::SignedDuration;
 use kube::ResourceExt;
 use schedule::Cron;
@@ -32,7 +33,7 @@ pub fn validate(cluster: &Cluster) -> Option<Result<Drills, String>> {
         cluster.annotations().get(annotations::DRILL).map(|it| it.chars().take(256).collect());
     Some(schedule.map_err(|error| format!("spec.backup.drill: {error}")).map(|schedule| Drills {
         schedule,
-        rto: policy.rto.map(api::duration::Duration::get),
+        rto: policy.rto.map(api::resources::duration::Duration::get),
         stores: std::iter::once(FIRST).chain(backup.copy.as_ref().map(|_| COPY)).collect(),
         request,
     }))

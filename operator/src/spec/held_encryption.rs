@@ -2,8 +2,7 @@
 
 use std::borrow::Cow;
 
-use api::cluster::Cluster;
-use api::v1beta1::EncryptionPolicy;
+use api::resources::{Cluster, spec::EncryptionPolicy};
 
 /// The encryption that the sidecar keeps for now.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,9 +2,8 @@
 //!
 //! An annotation counts only if it names the Cluster's UID, so a copy in Git never decides about a later loss.
 
-use api::annotations;
-use api::cluster::{Cluster, IfNoBackup};
-use api::current::StartRecord;
+use api::names::annotations;
+use api::resources::{Cluster, spec::IfNoBackup, status::StartRecord};
 use kube::ResourceExt;
 
 /// The value of the field.

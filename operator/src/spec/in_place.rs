@@ -1,8 +1,8 @@
 //! Validates an `EtcdRestore`, and reads the restores in place that a cluster has recorded. Pure.
 
-use api::cluster::{Cluster, RestorePolicy};
-use api::current::ClusterStatus;
-use api::v1beta1::{Backup, EtcdRestore, EtcdRestorePhase, InPlaceRestoreStatus};
+use api::resources::spec::RestorePolicy;
+use api::resources::status::ClusterStatus;
+use api::resources::{Backup, Cluster, EtcdRestore, EtcdRestorePhase, InPlaceRestoreStatus};
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 

@@ -31,17 +31,16 @@ pub mod tls;
 
 use std::collections::BTreeMap;
 
-use api::cluster::{Cluster, ClusterSpec};
-use api::condition::reason;
-use api::v1beta1::{
+use api::names::condition::reason;
+use api::names::{image, objects};
+use api::resources::spec::{
     AdoptMode, ClaimSpec, EtcdPolicy, PodPolicy, QuorumLossPolicy, ServicePolicy, StoragePolicy,
 };
-use api::{image, objects};
+use api::resources::{Cluster, ClusterSpec};
 use kube::ResourceExt;
-use planner::internal::{Modes, Storage, TlsMode};
 use planner::names::{ClusterName, UrlScheme};
 use planner::version::Version;
-use planner::{AutoCompaction, Desired, Image, Observed, OldMembers};
+use planner::{AutoCompaction, Desired, Image, Modes, Observed, OldMembers, Storage, TlsMode};
 
 use crate::spec::held_encryption::HeldEncryption;
 use crate::spec::modes::TlsProgress;
@@ -253,7 +252,7 @@ impl ValidatedCluster {
         }
         let refusal = planner::version_refusal(&self.desired, observed);
         self.problems.extend(refusal.map(|message| SpecProblem {
-            condition: api::condition::UNSUPPORTED_VERSION,
+            condition: api::names::condition::UNSUPPORTED_VERSION,
             reason: reason::VERSION_CHANGE,
             message,
             blocks: false,
@@ -288,7 +287,7 @@ pub fn keeps_backups(spec: &ClusterSpec) -> bool {
 
 /// The setting for etcd's automatic compaction.
 pub fn auto_compaction(spec: &ClusterSpec) -> AutoCompaction {
-    use api::v1beta1::AutoCompaction as Setting;
+    use api::resources::spec::AutoCompaction as Setting;
     match spec.etcd.clone().unwrap_or_default().settings().auto_compaction {
         Setting::Off => AutoCompaction::Off,
         Setting::Periodic(time) => AutoCompaction::Periodic(time.get()),
@@ -310,7 +309,7 @@ fn wanted_version(spec: &ClusterSpec) -> String {
 
 fn version_problem(spec: &ClusterSpec, running: Option<&str>) -> Option<SpecProblem> {
     let desired = wanted_version(spec);
-    let condition = api::condition::UNSUPPORTED_VERSION;
+    let condition = api::names::condition::UNSUPPORTED_VERSION;
     let problem =
         |reason, message, blocks| Some(SpecProblem { condition, reason, message, blocks });
     // For a running cluster, the planner decides whether the members' version allows the upgrade.
@@ -338,7 +337,7 @@ fn version_problem(spec: &ClusterSpec, running: Option<&str>) -> Option<SpecProb
 fn field_problems(spec: &ClusterSpec, is_running: bool) -> Vec<SpecProblem> {
     let problem = |asked: bool, field: &str, unstarted: &str, running: &str| {
         asked.then(|| SpecProblem {
-            condition: api::condition::UNSUPPORTED_FIELD,
+            condition: api::names::condition::UNSUPPORTED_FIELD,
             reason: reason::NOT_IMPLEMENTED,
             message: if is_running {
                 format!(
@@ -429,7 +428,7 @@ mod tests {
     fn the_version_of_2017_blocks_and_names_the_lowest() {
         let validated = fresh(&json!({"size": 3, "version": "3.1.4"}));
         let blocked = validated.blocked().unwrap();
-        assert_eq!(blocked.condition, api::condition::UNSUPPORTED_VERSION);
+        assert_eq!(blocked.condition, api::names::condition::UNSUPPORTED_VERSION);
         assert!(blocked.message.contains(image::OLDEST_VERSION), "{}", blocked.message);
     }
 

@@ -1,9 +1,9 @@
 //! The TLS mode and the volumes that the spec asks for, and how far the status says that members have followed. Pure.
 
-use api::cluster::{Cluster, ClusterSpec, PlainClients};
-use api::current::{self, MemberModes};
-use api::v1beta1::ClaimSpec;
-use planner::internal::{TlsMode, TlsModes};
+use api::resources::spec::{ClaimSpec, PlainClients};
+use api::resources::status::MemberModes;
+use api::resources::{Cluster, ClusterSpec};
+use planner::{TlsMode, TlsModes};
 use serde::{Deserialize, Serialize};
 
 /// The default access mode: one member needs the volume on one node.
@@ -52,9 +52,9 @@ pub fn recorded(cluster: &Cluster) -> Option<MemberModes> {
 /// The TLS modes in a record.
 pub fn read(record: MemberModes) -> TlsModes {
     let mode = |recorded| match recorded {
-        current::TlsMode::Plain => TlsMode::Plain,
-        current::TlsMode::Both => TlsMode::Both,
-        _ => TlsMode::Secure,
+        api::resources::status::TlsMode::Plain => TlsMode::Plain,
+        api::resources::status::TlsMode::Both => TlsMode::Both,
+        api::resources::status::TlsMode::Secure => TlsMode::Secure,
     };
     TlsModes {
         least_secure: mode(record.least_secure),
@@ -66,16 +66,16 @@ pub fn read(record: MemberModes) -> TlsModes {
 /// Puts the TLS modes into a record.
 pub fn write(modes: TlsModes, record: &mut MemberModes) {
     let recorded = |mode| match mode {
-        TlsMode::Plain => current::TlsMode::Plain,
-        TlsMode::Both => current::TlsMode::Both,
-        TlsMode::Secure => current::TlsMode::Secure,
+        TlsMode::Plain => api::resources::status::TlsMode::Plain,
+        TlsMode::Both => api::resources::status::TlsMode::Both,
+        TlsMode::Secure => api::resources::status::TlsMode::Secure,
     };
     record.least_secure = recorded(modes.least_secure);
     record.most_secure = recorded(modes.most_secure);
     record.new_members = recorded(modes.new);
 }
 
-/// The value of [`api::annotations::TLS_MODE`].
+/// The value of [`api::names::annotations::TLS_MODE`].
 pub fn tls_annotation(mode: TlsMode) -> &'static str {
     match mode {
         TlsMode::Plain => "Plain",
@@ -107,7 +107,7 @@ impl RequestedVolume {
         Self { storage_class_name: spec.storage_class_name.clone(), access_modes }
     }
 
-    /// The value of [`api::annotations::REQUESTED_VOLUME`].
+    /// The value of [`api::names::annotations::REQUESTED_VOLUME`].
     pub fn annotation(&self) -> String {
         serde_json::to_string(self).unwrap_or_default()
     }

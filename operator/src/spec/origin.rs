@@ -1,9 +1,8 @@
 //! Where the data of a new cluster came from, and whether it is still being compared with its stores. Pure.
 
-use api::cluster::{Cluster, RestorePolicy};
-use api::later::Origin;
-use api::v1beta1::RestoreCause;
-use api::{annotations, condition};
+use api::names::{annotations, condition};
+use api::resources::{Cluster, spec::RestorePolicy, status::RestoreCause};
+use api::sidecar_protocol::later_data::Origin;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 

@@ -2,11 +2,11 @@
 //!
 //! Earlier releases accepted them, so admission cannot refuse them: a cluster could not be created again from Git.
 
-use api::cluster::Cluster;
-use api::condition::{self, reason};
-use api::current::ClusterStatus;
-use api::v1beta1::{RestoreCause, StorageType};
-use api::{annotations, quantity};
+use api::names::annotations;
+use api::names::condition::{self, reason};
+use api::resources::spec::StorageType;
+use api::resources::status::{ClusterStatus, RestoreCause};
+use api::resources::{Cluster, quantity};
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use api::cluster::Cluster;
-use api::v1beta1::{EtcdPolicy, PodPolicy};
+use api::resources::Cluster;
+use api::resources::spec::{EtcdPolicy, PodPolicy};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 

@@ -1,9 +1,9 @@
 //! Reads where a cluster's data came from and what the user has declined, so that its backups can record that. Pure.
 
-use api::annotations::{DECLINE_DATA, START_EMPTY};
-use api::cluster::Cluster;
-use api::internal::provenance::{Data, Others, Provenance, Start};
-use api::v1beta1::{LastRestoreStatus, RestoreCause};
+use api::names::annotations::{DECLINE_DATA, START_EMPTY};
+use api::resources::Cluster;
+use api::resources::status::{LastRestoreStatus, RestoreCause};
+use api::sidecar_protocol::provenance::{Data, Others, Provenance, Start};
 use kube::ResourceExt;
 
 use crate::spec::confirmation::is_confirmed;
@@ -91,7 +91,7 @@ fn restored_in_place(cluster: &Cluster) -> Vec<Data> {
 
 #[cfg(test)]
 mod tests {
-    use api::annotations::{IGNORE_LATER_DATA, LATEST_REVISION, RESTORE_FROM};
+    use api::names::annotations::{IGNORE_LATER_DATA, LATEST_REVISION, RESTORE_FROM};
     use serde_json::json;
 
     use super::*;

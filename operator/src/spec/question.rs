@@ -1,29 +1,23 @@
 //! Builds the questions of `status.records.questions`. Pure.
 
-use api::cluster::Cluster;
-use api::current::{Choice, Question};
+use api::resources::Cluster;
+use api::resources::status::{Choice, Question};
 use kube::ResourceExt;
-use planner::internal::resolve_command;
 use planner::names::ClusterName;
+use planner::resolve_command;
 use serde_json::json;
 
 use crate::spec::pod_template::hash;
 
 /// A question whose ID depends only on its choices. Their texts must therefore not follow the clock.
 pub fn question(reason: &str, problem: String, choices: Vec<Choice>) -> Question {
-    Question {
-        id: hash(&json!(choices).to_string()),
-        reason: reason.into(),
-        problem,
-        choices,
-        ..Question::default()
-    }
+    Question { id: hash(&json!(choices).to_string()), reason: reason.into(), problem, choices }
 }
 
 /// A choice that sets the annotation `key`, and has its name.
 pub fn choice(key: &str, value: String, effect: String, gives_up: String) -> Choice {
     let mut choice = Choice {
-        name: key.strip_prefix(api::annotations::PREFIX).unwrap_or(key).into(),
+        name: key.strip_prefix(api::names::annotations::PREFIX).unwrap_or(key).into(),
         effect,
         gives_up,
         ..Choice::default()
@@ -57,7 +51,7 @@ pub fn command(cluster: &Cluster) -> String {
 
 #[cfg(test)]
 mod tests {
-    use api::annotations::START_EMPTY;
+    use api::names::annotations::START_EMPTY;
 
     use super::*;
 

@@ -1,7 +1,7 @@
 //! Which clusters get the condition `Rebuildable`, and which get its alert. Pure.
 
-use api::cluster::ClusterSpec;
-use api::internal::rebuild::Address;
+use api::decisions::rebuild::Address;
+use api::resources::ClusterSpec;
 
 /// Whether the spec has a setting whose purpose is a rebuild.
 pub fn is_expected(spec: &ClusterSpec) -> bool {

@@ -1,9 +1,9 @@
 //! Validates `spec.restore`: which backup is restored, and from where. Pure. An error is a message that says what to
 //! change.
 
-use api::cluster::{Cluster, RestorePolicy};
-use api::objects;
-use api::v1beta1::{Backup, BackupPolicy, PvSource, RestoreLocation, StorageType};
+use api::names::objects;
+use api::resources::spec::{BackupPolicy, PvSource, RestoreLocation, RestorePolicy, StorageType};
+use api::resources::{Backup, Cluster};
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 

@@ -2,7 +2,7 @@
 //!
 //! Earlier releases accepted any text, so admission cannot refuse these. `backups/` and `backups/etcd` work, and pass.
 
-use api::v1beta1::{AzureSource, CopyPolicy, GcsSource, S3Source};
+use api::resources::spec::{AzureSource, CopyPolicy, GcsSource, S3Source};
 
 /// Checks the stores below the field `parent`. The error names the field, and says what to write.
 pub fn check(

@@ -2,8 +2,8 @@
 //!
 //! The URL has no credentials: the sidecar reads them from files.
 
-use api::sidecar::paths;
-use api::v1beta1::{AzureSource, GcsSource, ObjectLockMode, S3Source};
+use api::resources::spec::{AzureSource, GcsSource, ObjectLockMode, S3Source};
+use api::sidecar_protocol::paths;
 use url::form_urlencoded::Serializer;
 
 /// The URL of the backup volume.

@@ -1,7 +1,7 @@
 //! Which stored backup a `Backup` object refers to. An export keeps the metadata and drops the status. Pure.
 
-use api::v1beta1::Backup;
-use api::{annotations, labels};
+use api::names::{annotations, labels};
+use api::resources::Backup;
 use kube::ResourceExt;
 
 /// Names a backup among those of all clusters of one name.

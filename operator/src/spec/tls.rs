@@ -15,7 +15,7 @@ pub struct TlsSettings {
     pub peers: UrlScheme,
     /// URLs of members for clients.
     pub clients: UrlScheme,
-    /// The annotation [`TRUSTS`](api::annotations::TRUSTS) of a pod that starts now.
+    /// The annotation [`TRUSTS`](api::names::annotations::TRUSTS) of a pod that starts now.
     pub trusts: Option<String>,
     /// Secret with etcd's user and its password.
     pub user: Option<String>,

@@ -5,10 +5,9 @@
 
 use std::collections::BTreeSet;
 
-use api::condition::reason;
+use api::names::condition::reason;
 use etcd::{Alarm, AlarmKind, ClusterId};
-use planner::internal::{etcdctl_command, list};
-use planner::{Plan, quorum};
+use planner::{Plan, etcdctl_command, list, quorum};
 
 use crate::observe::corruption::Corruption;
 use crate::observe::state::ClusterState;
@@ -113,9 +112,8 @@ pub(crate) mod tests {
     use std::collections::BTreeMap;
     use std::sync::Arc;
 
-    use api::cluster::Cluster;
-    use api::condition;
-    use api::current::ClusterStatus;
+    use api::names::condition;
+    use api::resources::{Cluster, status::ClusterStatus};
     use etcd::{MemberId, MemberStatus};
     use planner::{Membership, Observed, Phase, Record, Requeue};
     use serde_json::json;
@@ -179,7 +177,7 @@ pub(crate) mod tests {
             chosen: None,
             restore_request: None,
             preflight: planner::Preflight::default(),
-            healing: planner::internal::Healing::default(),
+            healing: planner::Healing::default(),
             replication: BTreeMap::new(),
             move_limits: crate::resources::placement::NodeLimits::default(),
             claims: BTreeMap::new(),

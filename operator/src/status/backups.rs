@@ -17,10 +17,10 @@ mod restart_tests;
 #[cfg(test)]
 pub(crate) mod tests;
 
-use api::condition::{self, reason, status};
-use api::current::ClusterStatus;
-use api::internal::{Recoverability, Report, recent_loss};
-use api::v1beta1::{BackupServiceStatus, Phase, RecentBackupStatus};
+use api::decisions::recoverability::{Recoverability, recent_loss};
+use api::names::condition::{self, reason, status};
+use api::resources::status::{BackupServiceStatus, ClusterStatus, Phase, RecentBackupStatus};
+use api::sidecar_protocol::Report;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 

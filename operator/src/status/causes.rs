@@ -4,19 +4,19 @@
 
 use std::sync::Arc;
 
-use api::condition::{
+use api::names::condition::{
     AUTH_READY, BACKUP_HEALTHY, DEGRADED, PROGRESSING, STORAGE_READY, TLS_READY, UNSUPPORTED_FIELD,
     UNSUPPORTED_VERSION, reason, status,
 };
-use api::internal::Report;
+use api::sidecar_protocol::Report;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
-use planner::internal::{
-    Exception, Prospect, etcdctl_command, recovery_needs_approval, rollout_needs_user,
+use planner::{
+    Archive, Exception, Phase, Plan, PodState, Prospect, RestoreSource, etcdctl_command,
+    recovery_needs_approval, rollout_needs_user,
 };
-use planner::{Archive, Phase, Plan, PodState, RestoreSource};
 
 use crate::observe::adoption_obstacle::Obstacle;
 use crate::observe::pods::restore::failure_reason;

@@ -1,11 +1,10 @@
 //! The standard conditions.
 
-use api::condition::{self, reason, status};
-use api::current::ClusterStatus;
+use api::names::condition::{self, reason, status};
+use api::resources::status::ClusterStatus;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
-use planner::internal::{list, status_command};
-use planner::{Phase, Plan, PodState, quorum};
+use planner::{Phase, Plan, PodState, list, quorum, status_command};
 
 use crate::observe::pods::restore::failure_reason;
 use crate::observe::state::ClusterState;

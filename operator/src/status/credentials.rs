@@ -2,7 +2,7 @@
 //!
 //! A restored etcd has the password of its backup, so a recovery from an earlier one would lock the operator out.
 
-use api::current::CredentialsRecord;
+use api::resources::status::CredentialsRecord;
 use jiff::Timestamp;
 
 use crate::k8s::seconds;
@@ -62,11 +62,7 @@ mod tests {
     }
 
     fn record(fingerprint: &str, changed: Option<i64>) -> CredentialsRecord {
-        CredentialsRecord {
-            fingerprint: fingerprint.into(),
-            changed: changed.map(at).map(seconds),
-            ..CredentialsRecord::default()
-        }
+        CredentialsRecord { fingerprint: fingerprint.into(), changed: changed.map(at).map(seconds) }
     }
 
     #[test]

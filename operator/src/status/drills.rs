@@ -3,10 +3,9 @@
 //! A backup that is wrongly marked can cost data, so a mark needs a second witness: the sidecar's own verification for
 //! damaged bytes, and a newer backup that passes the same drill for everything else.
 
-use api::condition::{self, reason, status};
-use api::current::ClusterStatus;
-use api::drill::{Blame, COPY, DrillReport, DrillResult, FIRST, Verdict};
-use api::v1beta1::{DrillStatus, Phase};
+use api::init_protocol::drill::{Blame, COPY, DrillReport, DrillResult, FIRST, Verdict};
+use api::names::condition::{self, reason, status};
+use api::resources::status::{ClusterStatus, DrillStatus, Phase};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 

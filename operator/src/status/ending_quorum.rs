@@ -1,8 +1,7 @@
 //! Members whose pods were deleted by force keep the quorum for a second or two. `Healing` would promise that clients
 //! are served, and would stay in the status until the survivor has noticed the loss.
 
-use planner::internal::status_command;
-use planner::{Phase, Plan, quorum};
+use planner::{Phase, Plan, quorum, status_command};
 
 use crate::observe::state::ClusterState;
 

@@ -1,7 +1,7 @@
 //! Kubernetes Events: one for each change of state. A reconcile without a change has none.
 
-use api::condition::reason;
-use api::current::ClusterStatus;
+use api::names::condition::reason;
+use api::resources::status::ClusterStatus;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use planner::names::ClusterName;
 use planner::{Plan, PodData, Record, RecordChange, Step};
@@ -34,10 +34,10 @@ pub fn events(
     let problems = after.conditions.iter().filter(|now| is_new_problem(before, now));
     let unsupported = problems.map(|condition| ClusterEvent {
         warning: true,
-        reason: if condition.type_ == api::condition::UNSUPPORTED_VERSION {
-            api::condition::UNSUPPORTED_VERSION
+        reason: if condition.type_ == api::names::condition::UNSUPPORTED_VERSION {
+            api::names::condition::UNSUPPORTED_VERSION
         } else {
-            api::condition::UNSUPPORTED_FIELD
+            api::names::condition::UNSUPPORTED_FIELD
         },
         note: condition.message.clone(),
         pod: None,
@@ -61,14 +61,14 @@ pub fn events(
 /// The Event for a cluster that has become `Stalled` for a reason that has no warning of its own.
 fn stalled_event(before: &ClusterStatus, after: &ClusterStatus) -> Option<ClusterEvent> {
     use reason::{CREATING, HEALING, MEMBER_KEPT, SCALING, SERVICE_MISSING, UPGRADING};
-    let is_stalled = |it: &&Condition| it.type_ == api::condition::STALLED;
+    let is_stalled = |it: &&Condition| it.type_ == api::names::condition::STALLED;
     let now = after.conditions.iter().find(is_stalled)?;
     let is_new = before.conditions.iter().find(is_stalled).is_none();
     let is_silent = [CREATING, HEALING, MEMBER_KEPT, SCALING, SERVICE_MISSING, UPGRADING]
         .contains(&now.reason.as_str());
     (is_new && is_silent).then(|| ClusterEvent {
         warning: true,
-        reason: api::condition::STALLED,
+        reason: api::names::condition::STALLED,
         note: now.message.clone(),
         pod: None,
     })
@@ -100,32 +100,32 @@ pub fn name_clash_event(
 /// Reasons of conditions that have an Event: etcd's alarms, errors of a restore, and problems with what members
 /// need. The Warning of a new phase with the same message replaces the Event.
 const PROBLEMS: [(&str, &str); 26] = [
-    (api::condition::AUTH_READY, reason::TOKEN_KEY_UNUSABLE),
-    (api::condition::DEGRADED, reason::SERVICE_CLASH),
-    (api::condition::DEGRADED, reason::OLD_ETCD_SERVES),
-    (api::condition::DEGRADED, reason::CLIENTS_REFUSED),
-    (api::condition::DEGRADED, reason::KUBERNETES_REFUSED),
-    (api::condition::DEGRADED, reason::NO_BACKUP_POLICY),
-    (api::condition::IGNORED_FIELD, reason::CLUSTER_HAS_DATA),
-    (api::condition::IGNORED_FIELD, reason::OTHER_STORAGE_TYPE),
-    (api::condition::STARTED_EMPTY, reason::EARLIER_BACKUPS),
-    (api::condition::STORAGE_READY, reason::VOLUME_TOO_SMALL),
-    (api::condition::DEGRADED, reason::NAME_CLASH),
-    (api::condition::DEGRADED, reason::FAILED_CREATE),
-    (api::condition::DEGRADED, reason::NO_SPACE),
-    (api::condition::DEGRADED, reason::CORRUPT),
-    (api::condition::TLS_READY, reason::CERTIFICATE_MISSING),
-    (api::condition::TLS_READY, reason::CERTIFICATE_UNUSABLE),
-    (api::condition::TLS_READY, reason::CERTIFICATE_ENDING),
-    (api::condition::AUTH_READY, reason::SECRET_UNUSABLE),
-    (api::condition::STORAGE_READY, reason::VOLUME_PENDING),
-    (api::condition::STORAGE_READY, reason::VOLUME_GOING),
-    (api::condition::STORAGE_READY, reason::FOREIGN_DATA),
-    (api::condition::STORAGE_READY, reason::VOLUME_NOT_GROWN),
-    (api::condition::PROGRESSING, reason::RESTORE_STORE_FAILS),
-    (api::condition::PROGRESSING, reason::RESTORE_DISK_FAILS),
-    (api::condition::PROGRESSING, reason::RESTORE_VERSION_UNFIT),
-    (api::condition::PROGRESSING, reason::RESTORE_FAILS),
+    (api::names::condition::AUTH_READY, reason::TOKEN_KEY_UNUSABLE),
+    (api::names::condition::DEGRADED, reason::SERVICE_CLASH),
+    (api::names::condition::DEGRADED, reason::OLD_ETCD_SERVES),
+    (api::names::condition::DEGRADED, reason::CLIENTS_REFUSED),
+    (api::names::condition::DEGRADED, reason::KUBERNETES_REFUSED),
+    (api::names::condition::DEGRADED, reason::NO_BACKUP_POLICY),
+    (api::names::condition::IGNORED_FIELD, reason::CLUSTER_HAS_DATA),
+    (api::names::condition::IGNORED_FIELD, reason::OTHER_STORAGE_TYPE),
+    (api::names::condition::STARTED_EMPTY, reason::EARLIER_BACKUPS),
+    (api::names::condition::STORAGE_READY, reason::VOLUME_TOO_SMALL),
+    (api::names::condition::DEGRADED, reason::NAME_CLASH),
+    (api::names::condition::DEGRADED, reason::FAILED_CREATE),
+    (api::names::condition::DEGRADED, reason::NO_SPACE),
+    (api::names::condition::DEGRADED, reason::CORRUPT),
+    (api::names::condition::TLS_READY, reason::CERTIFICATE_MISSING),
+    (api::names::condition::TLS_READY, reason::CERTIFICATE_UNUSABLE),
+    (api::names::condition::TLS_READY, reason::CERTIFICATE_ENDING),
+    (api::names::condition::AUTH_READY, reason::SECRET_UNUSABLE),
+    (api::names::condition::STORAGE_READY, reason::VOLUME_PENDING),
+    (api::names::condition::STORAGE_READY, reason::VOLUME_GOING),
+    (api::names::condition::STORAGE_READY, reason::FOREIGN_DATA),
+    (api::names::condition::STORAGE_READY, reason::VOLUME_NOT_GROWN),
+    (api::names::condition::PROGRESSING, reason::RESTORE_STORE_FAILS),
+    (api::names::condition::PROGRESSING, reason::RESTORE_DISK_FAILS),
+    (api::names::condition::PROGRESSING, reason::RESTORE_VERSION_UNFIT),
+    (api::names::condition::PROGRESSING, reason::RESTORE_FAILS),
 ];
 
 /// The Event for a condition whose reason is new.
@@ -140,14 +140,15 @@ fn new_problem(before: &ClusterStatus, now: &Condition) -> Option<ClusterEvent> 
 /// records it.
 fn is_new_stop(before: &ClusterStatus, after: &ClusterStatus, now: &Condition) -> bool {
     let is = |it: &Condition| {
-        it.type_ == api::condition::PROGRESSING && it.reason == reason::UPGRADE_STOPPED
+        it.type_ == api::names::condition::PROGRESSING && it.reason == reason::UPGRADE_STOPPED
     };
     let is_for_good = after.upgrade.as_ref().is_some_and(|upgrade| upgrade.stopped.is_some());
     is(now) && !is_for_good && !before.conditions.iter().any(is)
 }
 
 fn is_new_problem(before: &ClusterStatus, now: &Condition) -> bool {
-    let unsupported = [api::condition::UNSUPPORTED_VERSION, api::condition::UNSUPPORTED_FIELD];
+    let unsupported =
+        [api::names::condition::UNSUPPORTED_VERSION, api::names::condition::UNSUPPORTED_FIELD];
     let was = before.conditions.iter().find(|condition| condition.type_ == now.type_);
     unsupported.contains(&now.type_.as_str()) && was.is_none_or(|was| was.message != now.message)
 }
@@ -225,7 +226,7 @@ fn adoption_event(step: &Step, plan: &Plan) -> Option<ClusterEvent> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use api::v1beta1::Phase;
+    use api::resources::status::Phase;
     use planner::Requeue;
 
     fn cluster() -> ClusterName {
@@ -314,7 +315,7 @@ mod tests {
     #[test]
     fn an_upgrade_that_waits_for_the_user_has_one_event() {
         let condition = |reason: &str| -> Condition {
-            serde_json::from_value(serde_json::json!({"type": api::condition::PROGRESSING, "status": "False",
+            serde_json::from_value(serde_json::json!({"type": api::names::condition::PROGRESSING, "status": "False",
                 "reason": reason, "message": "no node takes it", "lastTransitionTime": "2026-11-24T03:00:09Z"}))
             .unwrap()
         };

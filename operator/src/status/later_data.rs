@@ -9,13 +9,14 @@ mod other_data;
 #[cfg(test)]
 mod tests;
 
-use api::cluster::Cluster;
-use api::condition::{LATER_DATA, reason, status};
-use api::current::{ClusterStatus, LaterRecord, Question};
-use api::export_command::{NOTED_KEY_ID, export_command};
-use api::later::{Comparison, LaterArchive};
-use api::v1beta1::{ClaimSource, EtcdRestore, RestoreLocation, StorageType};
-use api::{annotations, drill, objects};
+use api::decisions::export_command::{NOTED_KEY_ID, export_command};
+use api::init_protocol::drill;
+use api::names::condition::{LATER_DATA, reason, status};
+use api::names::{annotations, objects};
+use api::resources::spec::{ClaimSource, RestoreLocation, StorageType};
+use api::resources::status::{ClusterStatus, LaterRecord, Question};
+use api::resources::{Cluster, EtcdRestore};
+use api::sidecar_protocol::later_data::{Comparison, LaterArchive};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Resource, ResourceExt};

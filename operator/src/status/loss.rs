@@ -2,8 +2,8 @@
 //!
 //! Every revision here is a lower bound, so nothing ever claims that there was no loss.
 
-use api::current::{ClusterStatus, DroppedChanges, LostChanges, Records, SeenRevision};
-use api::restore::RestoreReport;
+use api::init_protocol::restore_report::RestoreReport;
+use api::resources::status::{ClusterStatus, DroppedChanges, LostChanges, Records, SeenRevision};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::observe::restore_kind::RestoreKind;
@@ -72,21 +72,19 @@ impl<'a> Loss<'a> {
     /// Records what needs attention. Without a change log, the loss of changes since the last backup is expected.
     pub fn record(self, records: &mut Records, has_change_log: bool, time: &Time) {
         if self.stored.is_some() || self.log_refused.is_some() {
-            let mut dropped = DroppedChanges {
+            let dropped = DroppedChanges {
                 time: Some(time.clone()),
                 restored: self.restored,
                 stored: self.stored,
-                ..DroppedChanges::default()
             };
             records.dropped_changes = Some(dropped);
         }
         if let Some(seen) = self.seen.filter(|_| has_change_log) {
-            let mut lost = LostChanges {
+            let lost = LostChanges {
                 time: Some(time.clone()),
                 restored: self.restored,
                 seen: seen.revision,
                 seen_time: seen.time,
-                ..LostChanges::default()
             };
             records.lost_changes = Some(lost);
         }

@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
-use api::labels;
-use api::v1beta1::{Health, MemberStatus, Role};
+use api::names::labels;
+use api::resources::status::{Health, MemberStatus, Role};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
-use planner::internal::list;
-use planner::{Member, PodState};
+use planner::{Member, PodState, list};
 
 use crate::observe::containers::last_ending;
 use crate::observe::state::ClusterState;

@@ -3,7 +3,7 @@
 //! What loses is still reported: the plan's message in `Progressing`, an alarm and a frozen source in `Available`, and
 //! every other problem in its own condition.
 
-use api::condition::{DEGRADED, MEMBERS_TOGETHER, reason};
+use api::names::condition::{DEGRADED, MEMBERS_TOGETHER, reason};
 use planner::{Phase, Plan, Requeue};
 
 use crate::observe::state::ClusterState;
@@ -63,7 +63,7 @@ fn problem<'a>(
 mod tests {
     use std::sync::Arc;
 
-    use api::condition::{AUTH_READY, STORAGE_READY};
+    use api::names::condition::{AUTH_READY, STORAGE_READY};
     use serde_json::json;
 
     use super::*;

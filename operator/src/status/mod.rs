@@ -26,9 +26,8 @@ pub mod rollout_events;
 pub mod root_user;
 pub mod sidecar_wait;
 
-use api::current::ClusterStatus;
-use api::v1beta1::{MembersStatus, Phase};
-use api::{labels, objects, ports};
+use api::names::{labels, objects, ports};
+use api::resources::status::{ClusterStatus, MembersStatus, Phase};
 use jiff::Timestamp;
 use kube::ResourceExt;
 use planner::Plan;

@@ -1,10 +1,8 @@
 //! The Events of phases. A Warning states the problem, once. The steps that repair it have Normal Events.
 
-use api::current::ClusterStatus;
-use api::v1beta1::{Health, MemberStatus, Phase, Role};
-use planner::internal::{list, status_command};
+use api::resources::status::{ClusterStatus, Health, MemberStatus, Phase, Role};
 use planner::names::ClusterName;
-use planner::{Plan, Record, RecordChange, Step};
+use planner::{Plan, Record, RecordChange, Step, list, status_command};
 
 use crate::k8s::events::ClusterEvent;
 

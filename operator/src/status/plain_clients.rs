@@ -1,9 +1,7 @@
 //! What the status says while TLS is being turned on or off. Pure.
 
-use api::condition::TLS_READY;
-use api::objects;
-use planner::internal::{TlsMode, TlsModes};
-use planner::{Phase, Plan};
+use api::names::{condition::TLS_READY, objects};
+use planner::{Phase, Plan, TlsMode, TlsModes};
 
 use crate::spec::ValidatedCluster;
 

@@ -1,6 +1,5 @@
 //! A cluster is reported as running only once its pods are ready, since Services lead clients to ready pods only.
 
-use api::v1beta1;
 use kube::ResourceExt;
 use planner::{Members, Phase, Plan};
 
@@ -13,9 +12,9 @@ use crate::status::members::pod_is_ready;
 pub fn until_pods_are_ready(plan: Plan, current: &ClusterState) -> Plan {
     let before = current.cluster.status.as_ref().and_then(|status| status.phase);
     let phase = match before {
-        None | Some(v1beta1::Phase::Creating) => Phase::Creating,
-        Some(v1beta1::Phase::Scaling) => Phase::Scaling,
-        Some(v1beta1::Phase::Healing) => Phase::Healing,
+        None | Some(api::resources::status::Phase::Creating) => Phase::Creating,
+        Some(api::resources::status::Phase::Scaling) => Phase::Scaling,
+        Some(api::resources::status::Phase::Healing) => Phase::Healing,
         Some(_) => return plan,
     };
     // The pod of a replaced member stays until its node is back.
@@ -42,7 +41,7 @@ mod tests {
 
     #[test]
     fn a_cluster_is_running_once_its_pods_are_ready_and_stays_so_when_one_is_not() {
-        let phase = |before: Option<v1beta1::Phase>, ready: &str| {
+        let phase = |before: Option<api::resources::status::Phase>, ready: &str| {
             let mut current = current("");
             let cluster = Arc::make_mut(&mut current.cluster);
             cluster.status.get_or_insert_default().phase = before;
@@ -65,8 +64,8 @@ mod tests {
             plan.phase
         };
         assert_eq!(phase(None, "False"), Phase::Creating);
-        assert_eq!(phase(Some(v1beta1::Phase::Healing), "False"), Phase::Healing);
-        assert_eq!(phase(Some(v1beta1::Phase::Healing), "True"), Phase::Running);
-        assert_eq!(phase(Some(v1beta1::Phase::Running), "False"), Phase::Running);
+        assert_eq!(phase(Some(api::resources::status::Phase::Healing), "False"), Phase::Healing);
+        assert_eq!(phase(Some(api::resources::status::Phase::Healing), "True"), Phase::Running);
+        assert_eq!(phase(Some(api::resources::status::Phase::Running), "False"), Phase::Running);
     }
 }

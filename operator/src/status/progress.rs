@@ -2,15 +2,15 @@
 
 use std::collections::HashMap;
 
-use api::condition::{AUTH_READY, reason};
-use api::objects;
+use api::names::condition::{AUTH_READY, reason};
+use api::names::objects;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
-use planner::internal::{MAX_LAG, Prospect};
 use planner::{
-    Archive, Member, MemberPod, NodeState, OldMembers, OrderState, Phase, PodState, RestoreStage,
+    Archive, MAX_LAG, Member, MemberPod, NodeState, OldMembers, OrderState, Phase, PodState,
+    Prospect, RestoreStage,
 };
 
 use crate::k8s::containers::{RESTORE_CONTAINER, container};

@@ -6,10 +6,10 @@ mod clock_tests;
 #[cfg(test)]
 mod pair_tests;
 
-use api::condition::{self, reason, status};
-use api::current::ClusterStatus;
-use api::v1beta1::{
-    Backup, BackupPhase, BackupStatus, EtcdRestore, EtcdRestorePhase, EtcdRestoreStatus, Phase,
+use api::names::condition::{self, reason, status};
+use api::resources::status::{ClusterStatus, Phase};
+use api::resources::{
+    Backup, BackupPhase, BackupStatus, EtcdRestore, EtcdRestorePhase, EtcdRestoreStatus,
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;

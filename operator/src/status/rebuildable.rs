@@ -4,16 +4,16 @@
 #[cfg(test)]
 mod tests;
 
-use api::cluster::{ClusterSpec, IfNoBackup, PlainClients};
-use api::condition::{LATER_DATA, REBUILDABLE, reason, status};
-use api::current::ClusterStatus;
-use api::internal::rebuild::{
+use api::decisions::rebuild::{
     BackupFacts, Finding, SecretSource, Site, compare, is_copied, lost_with_kubernetes, needs_copy,
     why_restore_is_unproven,
 };
-use api::internal::{Check, CheckResults, Report, StoreState, gaps_in_stores};
-use api::proof::Facts;
-use api::sidecar::StoredBackup;
+use api::decisions::recoverability::{Facts, gaps_in_stores};
+use api::names::condition::{LATER_DATA, REBUILDABLE, reason, status};
+use api::resources::ClusterSpec;
+use api::resources::spec::{IfNoBackup, PlainClients};
+use api::resources::status::ClusterStatus;
+use api::sidecar_protocol::{Check, CheckResults, Report, StoreState, StoredBackup};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -165,7 +165,8 @@ fn missing_evidence(
 
 /// Checks that need etcd do not count, since a hibernated cluster never has their results.
 fn is_checking(report: &Report) -> bool {
-    let is_open = |it: &Check| !it.needs_etcd && it.finding != api::internal::Finding::Holds;
+    let is_open =
+        |it: &Check| !it.needs_etcd && it.finding != api::sidecar_protocol::Finding::Holds;
     report.store == StoreState::NotCheckedYet
         || matches!(&report.checks, CheckResults::Known(checks) if checks.all.iter().any(is_open))
 }

@@ -1,9 +1,8 @@
 //! The conditions `Recovering` and `Unrecoverable`, and the Events of restores. Both conditions appear
 //! with the first recovery and say afterwards how it ended.
 
-use api::condition::{self, reason, status};
-use api::current::ClusterStatus;
-use api::v1beta1::RestoreCause;
+use api::names::condition::{self, reason, status};
+use api::resources::status::{ClusterStatus, RestoreCause};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
@@ -117,7 +116,7 @@ fn reason_of(record: &Restore, before: &Record) -> (bool, &'static str) {
 mod tests {
     use std::sync::Arc;
 
-    use api::labels;
+    use api::names::labels;
     use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
     use planner::{BackupRef, Requeue};
 
@@ -233,7 +232,7 @@ mod tests {
 
     /// A restored member with this component label, in a cluster with this record of a restore.
     fn restored(component: &str, restore: &serde_json::Value) -> ClusterState {
-        let cluster: api::cluster::Cluster = serde_json::from_value(serde_json::json!({
+        let cluster: api::resources::Cluster = serde_json::from_value(serde_json::json!({
             "metadata": {"name": "orders", "namespace": "shop", "uid": "u-1"},
             "spec": {"size": 1},
             "status": {"served": true, "restore": restore, "memberStatuses":
@@ -260,7 +259,7 @@ mod tests {
             chosen: None,
             restore_request: None,
             preflight: planner::Preflight::default(),
-            healing: planner::internal::Healing::default(),
+            healing: planner::Healing::default(),
             replication: std::collections::BTreeMap::new(),
             move_limits: crate::resources::placement::NodeLimits::default(),
             claims: std::collections::BTreeMap::new(),

@@ -1,8 +1,8 @@
 //! What the status says about the operator's user in etcd. Pure.
 
-use api::condition::{self, reason, status};
-use api::objects;
-use api::v1beta1::AuthPolicy;
+use api::names::condition::{self, reason, status};
+use api::names::objects;
+use api::resources::spec::AuthPolicy;
 use etcd::User;
 
 use crate::observe::state::ClusterState;

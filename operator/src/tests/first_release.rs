@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use api::cluster::Cluster;
-use api::v1beta1::{Health, MemberStatus, Role};
+use api::resources::Cluster;
+use api::resources::status::{Health, MemberStatus, Role};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Node, PersistentVolumeClaim, Pod};
 use kube::ResourceExt;

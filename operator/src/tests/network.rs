@@ -102,7 +102,7 @@ fn network_policies_allow_exactly_the_needed_connections() {
     let sidecar = || Host::new("shop", SIDECAR);
     let reader = || Host::new("shop", READER);
     let operator = || Host::new("etcd-operator", DEPLOYMENT);
-    let labels = json!(api::labels::of_drill("kv", "uid"));
+    let labels = json!(api::names::labels::of_drill("kv", "uid"));
     let drill = || Host { labels: labels.clone(), ..Host::other("shop") };
     let client = || Host::other("shop");
     let outsider = || Host::other("elsewhere");
@@ -149,7 +149,7 @@ fn network_policies_allow_exactly_the_needed_connections() {
 /// A policy sees the address and port behind a Service, which differ between platforms.
 #[test]
 fn network_policies_allow_dns_and_pod_identities_on_each_platform() {
-    let labels = json!(api::labels::of_drill("kv", "uid"));
+    let labels = json!(api::names::labels::of_drill("kv", "uid"));
     let at = |cidr| Host { cidr: Some(cidr), ..Host::other("") };
     for (from, uses_store) in [
         (Host::new("shop", MEMBER), false),

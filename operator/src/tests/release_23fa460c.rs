@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use planner::internal::{Storage, TlsMode};
+use planner::{Storage, TlsMode};
 use serde_json::{Value, from_value, json, to_value};
 
 use crate::observe::modes;

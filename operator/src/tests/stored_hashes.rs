@@ -3,7 +3,7 @@
 //! Each is a hash of JSON, so it changes if a field is moved, renamed or serialized with its default. Another hash of the
 //! pod settings restarts the members of existing clusters. Another hash of a restore counts as another request.
 
-use api::cluster::Cluster;
+use api::resources::Cluster;
 use serde_json::{Value, from_value, json};
 
 use crate::spec::backup_defaults::{BackupDefaults, VolumeProvisioner};
@@ -61,7 +61,7 @@ fn every_location() -> Value {
 }
 
 /// Specs with `restore`: an empty one, a rebuild, and one with every field.
-fn restores() -> [Cluster; 3] {
+fn restores() -> Vec<Cluster> {
     let backup = json!({"storageType": "S3", "s3": {"bucket": "b", "prefix": "p"}});
     let rebuild = json!({"backupClusterName": "kv", "storageType": "S3", "ifNoBackup": "Wait"});
     let full = json!({
@@ -69,7 +69,7 @@ fn restores() -> [Cluster; 3] {
         "target": {"revision": 812_345, "time": "2026-11-24T03:00:00Z"}, "keySecret": "key",
         "keepRevisions": true, "ifNoBackup": "StartEmpty",
     });
-    [
+    vec![
         of_spec(&json!({"size": 1, "restore": {}})),
         cluster(
             &json!({"size": 1, "version": "3.6.16", "backup": backup, "restore": rebuild}),
@@ -109,7 +109,10 @@ fn the_hash_of_the_data_that_a_new_cluster_asks_for_stays() {
         proxy: None,
     };
     let asked = |cluster: Cluster| restore::asked(&cluster, &defaults).unwrap();
-    assert_eq!(restores().map(asked), ["d3be1af9370fa1f0", "51bc6e71ca27fe0c", "d0d3b07b4af5c032"]);
+    assert_eq!(
+        restores().into_iter().map(asked).collect::<Vec<_>>(),
+        ["d3be1af9370fa1f0", "51bc6e71ca27fe0c", "d0d3b07b4af5c032"]
+    );
 
     let endpoints = ["https://old.shop.svc:2379"];
     let bare = json!({"size": 1, "adopt": {"endpoints": endpoints, "mode": "Copy"}});
@@ -128,7 +131,7 @@ fn the_hash_of_the_data_that_a_new_cluster_asks_for_stays() {
 fn the_hash_of_the_field_restore_stays() {
     assert_eq!(restore::requested(&of_spec(&json!({"size": 1}))), "74234e98afe7498f");
     assert_eq!(
-        restores().map(|cluster| restore::requested(&cluster)),
+        restores().iter().map(restore::requested).collect::<Vec<_>>(),
         ["cae0df54f6d9740b", "31d4d0dd6086d40c", "d646652bf6fa73ab"]
     );
 }

@@ -6,7 +6,7 @@
 
 use std::{fs::File, io, os::unix::fs::FileExt, path::Path};
 
-use archive::manifest::Manifest;
+use archive::formats::manifest::Manifest;
 use snapshot::{Alarm, AlarmKind, Database, Patch};
 
 use crate::problem::RestoreError;

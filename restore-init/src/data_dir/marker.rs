@@ -10,7 +10,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use api::restore::RestoreReport;
+use api::init_protocol::restore_report::RestoreReport;
 use archive_reader::Code;
 use serde::{Deserialize, Deserializer, Serialize};
 

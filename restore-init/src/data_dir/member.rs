@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use archive::manifest;
+use archive::formats::manifest;
 
 use crate::problem::RestoreError;
 
@@ -143,7 +143,7 @@ pub(super) fn entries(cluster: &str) -> impl Iterator<Item = (&str, &str)> {
 
 #[cfg(test)]
 mod tests {
-    use archive::manifest::EtcdId;
+    use archive::formats::manifest::EtcdId;
 
     use super::*;
 

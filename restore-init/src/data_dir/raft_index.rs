@@ -4,7 +4,7 @@
 //! the token up (`isValidSimpleToken` in `server/auth/simple_token.go`). If the restored etcd begins below it, each
 //! request of that client times out, and the client does not log in again.
 
-use archive::manifest::Manifest;
+use archive::formats::manifest::Manifest;
 use jiff::{SignedDuration, Timestamp};
 
 use super::member::Member;

@@ -9,7 +9,7 @@
 
 use std::collections::VecDeque;
 
-use api::drill::DrillReport;
+use api::init_protocol::drill::DrillReport;
 use etcd::{Fingerprint, Fingerprints, MemberClient, Pages};
 
 use super::failure::Failure;

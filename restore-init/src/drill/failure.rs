@@ -3,7 +3,7 @@
 
 use std::os::unix::process::ExitStatusExt;
 
-use api::drill::Blame;
+use api::init_protocol::drill::Blame;
 
 use crate::problem::RestoreError;
 

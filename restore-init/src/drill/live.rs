@@ -1,6 +1,6 @@
 //! The running etcd, with which the restored one is compared.
 
-use api::corruption::NamedMember;
+use api::sidecar_protocol::corruption::NamedMember;
 use etcd::{ClusterId, Endpoint, Fingerprints, Member, MemberClient, Tls, User, Window};
 use sidecar_client::{SidecarClient, SidecarError};
 
@@ -174,7 +174,7 @@ where
 {
     let call =
         || async { call().await.map_err(|error| archive::Error::Unavailable(error.to_string())) };
-    archive::download::retry(call).await.map_err(|error| match error {
+    archive::restoring::download::retry(call).await.map_err(|error| match error {
         archive::Error::Unavailable(why) => Failure::undecided(DOING)(why),
         other => Failure::undecided(DOING)(other),
     })

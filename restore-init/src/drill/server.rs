@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
-use api::drill::Blame;
+use api::init_protocol::drill::Blame;
 use etcd::{AlarmKind, Endpoint, Error, MemberClient, Timeouts};
 use tokio::process::Child;
 use tokio::time::{Instant, sleep, timeout};

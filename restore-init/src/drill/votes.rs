@@ -1,7 +1,7 @@
 //! Decides who is wrong if a restored key differs from one member's. Pure.
 
-use api::corruption::NamedMember;
-use api::drill::{Blame, DrillReport};
+use api::init_protocol::drill::{Blame, DrillReport};
+use api::sidecar_protocol::corruption::NamedMember;
 use etcd::Fingerprint;
 
 use super::failure::Failure;

@@ -6,7 +6,7 @@
 use std::{fs, path::Path};
 
 use anyhow::{Context, bail};
-use api::annotations::{DATA_OWNER, SERVED};
+use api::names::annotations::{DATA_OWNER, SERVED};
 
 /// Whether the operator has recorded that this pod served. Fails if the file cannot be read, because the pod may
 /// have served.

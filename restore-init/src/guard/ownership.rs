@@ -19,7 +19,7 @@ use std::{
 };
 
 use anyhow::Context;
-use api::internal::data_owner::DataOwner;
+use api::init_protocol::data_owner::DataOwner;
 use snapshot::Database;
 
 use super::{annotations, config::Config};
@@ -130,7 +130,7 @@ fn describe_data(data_dir: &Path) -> String {
 fn peer_urls(data_dir: &Path) -> anyhow::Result<Vec<String>> {
     let file = File::open(data_dir.join("member").join("snap").join("db"))?;
     let database = Database::open(&file, file.metadata()?.len())?;
-    let members = snapshot::internal::members(&database)?;
+    let members = snapshot::members(&database)?;
     let mut urls: Vec<_> = members.into_iter().flat_map(|member| member.peer_urls).collect();
     urls.sort();
     Ok(urls)

@@ -5,7 +5,7 @@
 //! be used: it is 0 on a learner that got its data by a snapshot.
 
 use anyhow::{Context, ensure};
-use api::ports;
+use api::names::ports;
 use tokio::net::lookup_host;
 
 use super::args::CertificateArgs;

@@ -1,7 +1,7 @@
 //! The preStop hook of a member's pod: delays the end of etcd until the cluster does not need this member.
 //!
 //! The operator decides that, and signals its decision by health checks to this etcd. etcd counts the health checks in
-//! its metrics, and this program reads the counters ([`api::leaving`]). Without an operator the member would not be
+//! its metrics, and this program reads the counters ([`api::init_protocol::pre_stop`]). Without an operator the member would not be
 //! replaced. So the hook ends if no signal comes within [`FIRST_SIGNAL`], or no further signal within [`NEXT_SIGNAL`].
 //!
 //! A member of a deleted cluster ends at once, and so does a survivor whose data a recovery has stored. A normal
@@ -11,7 +11,8 @@
 use std::{process::Stdio, time::Duration};
 
 use anyhow::Context;
-use api::{leaving, ports};
+use api::init_protocol::pre_stop;
+use api::names::ports;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::{
     net::TcpStream,
@@ -49,7 +50,7 @@ pub(crate) struct PreStopArgs {
     pub metrics: String,
 
     /// The longest time to wait, in seconds
-    #[arg(long, value_name = "SECONDS", default_value_t = leaving::LIMIT)]
+    #[arg(long, value_name = "SECONDS", default_value_t = pre_stop::LIMIT)]
     pub limit: u16,
 
     /// The process ID of etcd, to stop it immediately when its cluster is deleted
@@ -95,7 +96,7 @@ async fn wait(args: &PreStopArgs) -> &'static str {
                 sleep(ONE_MOMENT).await;
                 let signals = read_signals(metrics).await;
                 let is_deleted =
-                    matches!(signals, Ok(OperatorSignals { end: leaving::AT_ONCE.., .. }));
+                    matches!(signals, Ok(OperatorSignals { end: pre_stop::AT_ONCE.., .. }));
                 return match args.etcd_process.filter(|_| is_deleted) {
                     Some(process) if end_soon(process).is_ok() => "its cluster is being deleted",
                     _ => "the operator allows it",
@@ -158,8 +159,8 @@ fn parse(metrics: &str) -> OperatorSignals {
         lines.next().unwrap_or("0").to_owned()
     };
     // etcd writes a counter with an exponent only from a million on. So a counter that cannot be parsed is very large.
-    let end = number(leaving::END_CODE).parse().unwrap_or(u32::MAX);
-    OperatorSignals { stay: number(leaving::STAY_CODE), end }
+    let end = number(pre_stop::END_CODE).parse().unwrap_or(u32::MAX);
+    OperatorSignals { stay: number(pre_stop::STAY_CODE), end }
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use super::jump::Jump;
 use crate::data_dir::member::MemberArgs;
 
 // The compatibility check reads the default of `--bump-revision` from the source, so it is a literal there.
-const _: () = assert!(api::restore::REVISION_JUMP == 1_000_000_000);
+const _: () = assert!(api::init_protocol::restore_report::REVISION_JUMP == 1_000_000_000);
 
 /// Templates and env files leave variables empty, which means unset.
 fn quota(text: &str) -> Result<i64, std::num::ParseIntError> {
@@ -98,7 +98,7 @@ pub(crate) struct CommonArgs {
 
     /// Namespace of the cluster that was backed up; `_` for one outside Kubernetes
     #[arg(long, value_parser = credentials::argument, value_name = "NAMESPACE",
-          default_value = archive::layout::OUTSIDE_KUBERNETES)]
+          default_value = archive::formats::layout::OUTSIDE_KUBERNETES)]
     pub namespace: String,
 
     /// Name of the cluster that was backed up; a sidecar knows its own
@@ -119,7 +119,7 @@ pub(crate) struct CommonArgs {
     pub key_file: Option<PathBuf>,
 
     /// For a sidecar with a copy: read only the first store, or only the copy. Default: both
-    #[arg(long, value_name = "STORE", value_parser = [api::drill::FIRST, api::drill::COPY])]
+    #[arg(long, value_name = "STORE", value_parser = [api::init_protocol::drill::FIRST, api::init_protocol::drill::COPY])]
     pub only: Option<String>,
 
     /// The restored etcd's flag of the same name: the size at which it refuses writes. If the data is smaller,

@@ -1,9 +1,7 @@
 //! Checks whether this version of etcd can start on the backup.
 
-use archive::{
-    compatibility::{self, Incompatible},
-    manifest::{Manifest, Source},
-};
+use archive::choosing::compatibility::{self, Incompatible};
+use archive::formats::manifest::{Manifest, Source};
 
 use crate::problem::RestoreError;
 
@@ -27,7 +25,7 @@ fn check_source(source: &Source, target: &str) -> Result<(), String> {
 
 #[cfg(test)]
 mod tests {
-    use archive::manifest::EtcdId;
+    use archive::formats::manifest::EtcdId;
 
     use super::*;
 

@@ -6,12 +6,10 @@ use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use archive::{
-    digest::Digest,
-    layout::{ArchivePath, BackupId, LATEST, OUTSIDE_KUBERNETES},
-    location::{Location, StoreUrl},
-    timeline::Moment,
-};
+use archive::base::digest::Digest;
+use archive::choosing::moment::Moment;
+use archive::formats::layout::{ArchivePath, BackupId, LATEST, OUTSIDE_KUBERNETES};
+use archive::stores::location::{Location, StoreUrl};
 use archive_reader::{Leased, Target, input};
 use url::Url;
 

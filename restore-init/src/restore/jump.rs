@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use api::restore::REVISION_JUMP;
+use api::init_protocol::restore_report::REVISION_JUMP;
 use archive_reader::{Reader, RestorePlan};
 
 use crate::problem::RestoreError;

@@ -38,7 +38,7 @@ mod warnings;
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
-use archive::timeline::OtherUsers;
+use archive::restoring::users::OtherUsers;
 use archive_reader::{DatabaseFile, Destination, Leased, Reader, RestorePlan};
 use tokio::task::spawn_blocking;
 

@@ -1,6 +1,6 @@
 //! Lists the other clusters of the same name, so that users notice if they restore the wrong one.
 
-use archive::{internal::Ancestry, layout::BackupId, lineage::Lineage};
+use archive::formats::{layout::BackupId, lineage::Lineage, manifest::Ancestry};
 use archive_reader::RestorePlan;
 
 use crate::{output::print, progress};
@@ -46,7 +46,7 @@ fn is_own_past(
 
 #[cfg(test)]
 mod tests {
-    use archive::lineage::Verdict;
+    use archive::formats::lineage::Verdict;
     use jiff::Timestamp;
 
     use super::*;

@@ -11,7 +11,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use archive::digest::Digest;
+use archive::base::digest::Digest;
 use archive_reader::{Reader, RestorePlan};
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};

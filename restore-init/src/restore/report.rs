@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use api::restore::{EXIT_AGAIN, EXIT_REFUSED, EXIT_USAGE, Fault, RESTORED, RestoreReport};
-use archive::manifest::Manifest;
+use api::init_protocol::restore_report::{
+    EXIT_AGAIN, EXIT_REFUSED, EXIT_USAGE, Fault, RESTORED, RestoreReport,
+};
+use archive::formats::manifest::Manifest;
 use archive_reader::{Code, RestorePlan, Warning};
 
 use super::waits::{Waits, rounded};

@@ -2,10 +2,11 @@
 
 use std::{path::Path, sync::Arc};
 
-use archive::{store::Keyed, timeline::Moment};
+use archive::choosing::moment::Moment;
+use archive::formats::keyed::Keyed;
 use archive_reader::{
     Code, FileOptions, FileSource, Reader, RestorePlan, Scope, SidecarSource, StoreSource, Warning,
-    input, internal::with_directions,
+    input, with_directions,
 };
 use encryption::Keys;
 use sidecar_client::{SidecarClient, SidecarError};
@@ -116,7 +117,8 @@ pub(super) async fn copy(config: &Config) -> Result<Option<Reader>, RestoreError
         }
         status => status.unwrap_or_default(),
     };
-    let source = SidecarSource::new(client.in_store(api::drill::COPY), config.uid.as_deref());
+    let source =
+        SidecarSource::new(client.in_store(api::init_protocol::drill::COPY), config.uid.as_deref());
     let has_copy = status.protection.is_some_and(|report| report.copy.is_some());
     Ok(has_copy.then_some(Reader::new(source.with_keys(keys(config)?))))
 }

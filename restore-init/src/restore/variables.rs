@@ -2,7 +2,7 @@
 
 use std::{path::Path, sync::Once};
 
-use archive::location::Location;
+use archive::stores::location::Location;
 use archive_reader::input;
 
 use super::config::From;

@@ -1,6 +1,6 @@
 //! Warns of what may break the clients of the restored etcd.
 
-use archive::manifest::EtcdId;
+use archive::formats::manifest::EtcdId;
 use archive_reader::{Code, DatabaseFile, RestorePlan};
 use snapshot::build::NewCluster;
 

@@ -2,17 +2,16 @@
 
 use std::{path::PathBuf, sync::Arc};
 
-use archive::{
-    attempt::Attempt,
-    digest::Digest,
-    gzip::Compressor,
-    layout::ArchivePath,
-    manifest::{
-        Cluster, Counts, EtcdId, FORMAT, Field, GZIP, Manifest, Member, Raw, Reason, Source,
-        Stored as StoredObject,
-    },
-    store::{Store, Timeouts, files::Files},
+use archive::base::digest::Digest;
+use archive::formats::gzip::Compressor;
+use archive::formats::layout::ArchivePath;
+use archive::formats::manifest::{
+    Cluster, Counts, EtcdId, FORMAT, Field, GZIP, Manifest, Member, Raw, Reason, Source,
+    Stored as StoredObject,
 };
+use archive::stores::files::Files;
+use archive::stores::{Store, Timeouts};
+use archive::writing::attempt::Attempt;
 use jiff::Timestamp;
 use snapshot::Checker;
 use tempfile::TempDir;
@@ -173,7 +172,7 @@ fn describe(raw: &[u8], stored: &[u8], version: &str, attempt: &Attempt) -> Mani
         finished: attempt.start(),
         raw: Raw { size: size(raw), sha256: Digest::of(raw), unknown: none() },
         stored: StoredObject {
-            object: archive::layout::DATA.into(),
+            object: archive::formats::layout::DATA.into(),
             size: size(stored),
             sha256: Digest::of(stored),
             encodings: vec![GZIP.into()],

@@ -4,7 +4,7 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use api::drill::DrillResult;
+use api::init_protocol::drill::DrillResult;
 use encryption::Keys;
 use testbed::programs::Version;
 use tokio::process::Command;

@@ -1,6 +1,6 @@
 //! A drill reads the running etcd in ranges, and compares the keys in all of them.
 
-use api::drill::DrillResult;
+use api::init_protocol::drill::DrillResult;
 use testbed::programs::Version;
 
 use crate::drills::{command, run};

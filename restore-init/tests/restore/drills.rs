@@ -2,8 +2,8 @@
 
 use std::{os::unix::fs::PermissionsExt, process::Stdio};
 
-use api::drill::{Blame, DrillReport, DrillResult};
-use archive::digest::Digest;
+use api::init_protocol::drill::{Blame, DrillReport, DrillResult};
+use archive::base::digest::Digest;
 use etcd::{Endpoint, MemberClient, Tls};
 use testbed::{TIMEOUT, cluster::TIMEOUTS, on_each_version, programs::Version, until, within};
 use tokio::process::Command;

@@ -6,7 +6,7 @@ use std::{
     path::PathBuf,
 };
 
-use api::restore::Fault;
+use api::init_protocol::restore_report::Fault;
 use tempfile::TempDir;
 use testbed::{member::send_signal, programs::Version, until};
 

@@ -2,7 +2,7 @@
 
 use std::process::Stdio;
 
-use archive::manifest::{EtcdId, Manifest};
+use archive::formats::manifest::{EtcdId, Manifest};
 use serde_json::json;
 use snapshot::Database;
 use tempfile::NamedTempFile;

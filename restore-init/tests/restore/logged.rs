@@ -2,11 +2,12 @@
 
 use std::{fs::File, os::unix::process::ExitStatusExt, path::PathBuf};
 
-use api::restore::Fault;
-use archive::{
-    log::{Auth, Change, Entry, Mark, Position, Row, RunId, RunInfo, Writer, compress},
-    store::{Store, Timeouts, files::Files},
+use api::init_protocol::restore_report::Fault;
+use archive::formats::log::{
+    Auth, Change, Entry, Mark, Position, Row, RunId, RunInfo, Writer, compress,
 };
+use archive::stores::files::Files;
+use archive::stores::{Store, Timeouts};
 use jiff::Timestamp;
 use snapshot::{Database, Record};
 use testbed::{on_each_version, programs::Version};

@@ -2,7 +2,7 @@
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
-use api::restore::Fault;
+use api::init_protocol::restore_report::Fault;
 use testbed::{member::send_signal, programs::Version};
 use tokio::sync::Notify;
 

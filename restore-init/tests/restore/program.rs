@@ -6,7 +6,7 @@ use std::{
     process::{Output, Stdio},
 };
 
-use api::restore::RestoreReport;
+use api::init_protocol::restore_report::RestoreReport;
 use tempfile::NamedTempFile;
 use testbed::{programs::Version, within};
 use tokio::process::{Child, Command};

@@ -2,8 +2,9 @@
 
 use std::{fs, path::Path};
 
-use api::restore::Fault;
-use archive::{digest::Digest, manifest::Manifest};
+use api::init_protocol::restore_report::Fault;
+use archive::base::digest::Digest;
+use archive::formats::manifest::Manifest;
 use testbed::programs::Version;
 
 use crate::{

@@ -2,8 +2,8 @@
 
 use std::{fs, process::Command};
 
-use api::restore::Fault;
-use archive::{location::Location, store::Timeouts};
+use api::init_protocol::restore_report::Fault;
+use archive::stores::{Timeouts, location::Location};
 use testbed::{canned, programs::Version, s3::Server, tls::Front};
 
 use crate::{

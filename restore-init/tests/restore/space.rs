@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use api::restore::Fault;
+use api::init_protocol::restore_report::Fault;
 use sha2::{Digest, Sha256};
 use testbed::programs::Version;
 use tokio::sync::Notify;

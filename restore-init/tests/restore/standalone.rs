@@ -1,7 +1,6 @@
 //! The flags that the chart `etcd-backup` passes to `drill`, or prints for `run`.
 
-use api::drill::DrillResult;
-use api::restore::REVISION_JUMP;
+use api::init_protocol::{drill::DrillResult, restore_report::REVISION_JUMP};
 use testbed::{on_each_version, programs::Version};
 
 use crate::{

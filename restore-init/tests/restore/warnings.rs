@@ -92,7 +92,7 @@ async fn strict_refuses_an_unrelated_etcd_before_it_writes_anything() {
     let earlier = backup.manifest.id;
     backup
         .add_edited(&original, |manifest| {
-            let first = archive::lineage::Lineage::first(earlier);
+            let first = archive::formats::lineage::Lineage::first(earlier);
             manifest.lineage = Some(first.next(&manifest.cluster.uid, earlier, manifest.id)).into();
         })
         .await;

@@ -3,8 +3,8 @@
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use api::drill::{Blame, DrillResult};
-use archive::manifest::EtcdId;
+use api::init_protocol::drill::{Blame, DrillResult};
+use archive::formats::manifest::EtcdId;
 use testbed::{cluster::Cluster, cluster::answered, on_each_version, programs::Version, until};
 
 use crate::{

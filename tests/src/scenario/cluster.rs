@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use api::labels;
-use api::v1beta1::{Cluster, ClusterStatus, Phase, Role};
+use api::names::labels;
+use api::resources::Cluster;
+use api::resources::status::{ClusterStatus, Phase, Role};
 use etcd::{Endpoint, MemberClient, MemberList, Timeouts, Tls, User};
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -160,7 +161,7 @@ impl TestCluster {
     /// Grows to this size, with `pod` as `spec.pod` for the new members. Running members keep their pods: this removes
     /// their annotation with the pod policy, and the operator does not compare such pods with the spec.
     pub async fn grow_elsewhere(&self, size: usize, pod: Value) -> Result<()> {
-        let forget = json!({"metadata": {"annotations": {api::annotations::POLICY: null}}});
+        let forget = json!({"metadata": {"annotations": {api::names::annotations::POLICY: null}}});
         for there in self.pods().await? {
             let (name, patch) = (there.name_any(), Patch::Merge(&forget));
             request(self.pods.patch(&name, &PatchParams::default(), &patch)).await?;
@@ -210,7 +211,7 @@ impl TestCluster {
     /// probes are not affected.
     pub async fn black_hole(&self, kube: &LocalKube, pod: &Pod, is_dropping: bool) -> Result<()> {
         let uid = pod.uid().context("the pod has no UID")?;
-        let ports: &[u16] = if is_dropping { &[api::ports::CLIENT] } else { &[] };
+        let ports: &[u16] = if is_dropping { &[api::names::ports::CLIENT] } else { &[] };
         Ok(kube.black_hole(node_of(pod)?, &uid, ETCD, ports).await?)
     }
 
@@ -294,7 +295,7 @@ impl TestCluster {
         if let Some(secret) = Box::pin(self.certificate_secret()).await? {
             return self.connect_with(pod, &self.tls(&secret).await?).await;
         }
-        let url = format!("http://{}:{}", ip_of(pod)?, api::ports::CLIENT);
+        let url = format!("http://{}:{}", ip_of(pod)?, api::names::ports::CLIENT);
         let endpoint = Endpoint { url, server_name: None };
         let timeouts = Timeouts::default();
         if let Access::Plain(Some(user)) = &self.access {
@@ -309,7 +310,7 @@ impl TestCluster {
             Access::Plain(_) => Ok(None),
             Access::Tls(secret) => Ok(Some(secret.clone())),
             Access::ByConnectionSecret => {
-                let secret = api::objects::connection(&self.name);
+                let secret = api::names::objects::connection(&self.name);
                 let data = request(self.secrets.get(&secret)).await?.data.unwrap_or_default();
                 let endpoints = data.get("endpoints").context("the Secret has no endpoints")?;
                 Ok(endpoints.0.starts_with(b"https://").then_some(secret))
@@ -319,7 +320,7 @@ impl TestCluster {
 
     /// As [`TestCluster::connect`], with these certificates and not those in the Secrets.
     pub async fn connect_with(&self, pod: &Pod, tls: &Tls) -> Result<MemberClient> {
-        let url = format!("https://{}:{}", ip_of(pod)?, api::ports::CLIENT);
+        let url = format!("https://{}:{}", ip_of(pod)?, api::names::ports::CLIENT);
         let namespace = pod.namespace().unwrap_or_default();
         let host = format!("{}.{}.{namespace}.svc", pod.name_any(), self.name);
         let endpoint = Endpoint { url, server_name: Some(host) };
@@ -330,7 +331,7 @@ impl TestCluster {
     /// root.
     #[must_use]
     pub fn as_root(&self) -> Self {
-        Self { access: Access::Tls(api::objects::operator_tls(&self.name)), ..self.clone() }
+        Self { access: Access::Tls(api::names::objects::operator_tls(&self.name)), ..self.clone() }
     }
 
     /// The same cluster, with plain clients that log in as this user, if any.
@@ -396,7 +397,7 @@ impl TestCluster {
 fn client_tls(name: &str, spec: &Value) -> Option<String> {
     let tls = spec.get("TLS")?;
     let own = tls.pointer("/static/operatorSecret").and_then(Value::as_str).map(str::to_owned);
-    own.or_else(|| tls.get("auto").map(|_| api::objects::client_tls(name)))
+    own.or_else(|| tls.get("auto").map(|_| api::names::objects::client_tls(name)))
 }
 
 /// The status in one line, for the error of a failed scenario.

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use api::v1beta1::{Backup, BackupPhase, Cluster, ClusterStatus};
-use api::{labels, objects};
+use api::names::{labels, objects};
+use api::resources::status::ClusterStatus;
+use api::resources::{Backup, BackupPhase, Cluster};
 use etcd::KeyValue;
 use futures::future::try_join_all;
 use k8s_openapi::api::apps::v1::Deployment;

@@ -1,7 +1,7 @@
 //! Restores of the cluster `kv` in place.
 
 use anyhow::{Context, Result, ensure};
-use api::v1beta1::{EtcdRestore, EtcdRestorePhase, EtcdRestoreStatus};
+use api::resources::{EtcdRestore, EtcdRestorePhase, EtcdRestoreStatus};
 use kube::api::PostParams;
 use serde_json::{Value, json};
 

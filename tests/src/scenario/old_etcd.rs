@@ -37,7 +37,7 @@ pub struct OldEtcdSetup<'a> {
 impl Default for OldEtcdSetup<'_> {
     /// Three members of the default version.
     fn default() -> Self {
-        let version = api::image::DEFAULT_VERSION;
+        let version = api::names::image::DEFAULT_VERSION;
         Self {
             version,
             members: MEMBERS,
@@ -132,7 +132,7 @@ impl OldEtcd {
             let pem = authority.sign(&authority.pem, owner, &hosts, false)?;
             put(sandbox, secret, OPERATOR, pem).await?;
         }
-        let old = Self::start(sandbox, api::image::DEFAULT_VERSION, Some("members")).await?;
+        let old = Self::start(sandbox, api::names::image::DEFAULT_VERSION, Some("members")).await?;
         old.fill(sandbox).await?;
         for words in ["user add root:plum", "user grant-role root root", "auth enable"] {
             old.etcdctl(sandbox, words).await?;

@@ -10,7 +10,7 @@
 //! nothing touches the Lease in the sandbox.
 
 use anyhow::{Context, Result, ensure};
-use api::v1beta1::Cluster;
+use api::resources::Cluster;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Pod;

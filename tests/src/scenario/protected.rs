@@ -4,8 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use api::condition::RESTORE_PROVEN;
-use api::v1beta1::{ClusterStatus, Phase};
+use api::names::condition::RESTORE_PROVEN;
+use api::resources::status::{ClusterStatus, Phase};
 use serde_json::{Value, json};
 
 use super::backup_store::{BackupStore, folder};
@@ -97,7 +97,7 @@ impl<'a> Protection<'a> {
         cluster.change(json!({"paused": true})).await?;
         cluster.phase(Phase::Paused).await?;
         let mut members = cluster.pods().await?;
-        members.retain(|pod| pod.metadata.name != Some(api::objects::drill(&cluster.name)));
+        members.retain(|pod| pod.metadata.name != Some(api::names::objects::drill(&cluster.name)));
         lose(sandbox, cluster, &members).await?;
         self.first.destroy(sandbox, cluster).await?;
         cluster.change(json!({"paused": false})).await
@@ -111,7 +111,7 @@ pub async fn drill(
     request: &str,
     stores: usize,
 ) -> Result<ClusterStatus> {
-    let annotation = format!("{}={request}", api::annotations::DRILL);
+    let annotation = format!("{}={request}", api::names::annotations::DRILL);
     sandbox.kubectl(&["annotate", "--overwrite", "etcd", &cluster.name, &annotation], "").await?;
     until(&format!("the drills {request}"), LIMIT, async || {
         let status = cluster.status().await?;

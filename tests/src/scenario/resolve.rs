@@ -1,7 +1,7 @@
 //! Answers the operator's questions as a user does.
 
 use anyhow::Result;
-use api::cluster::Cluster;
+use api::resources::Cluster;
 
 use super::cluster::TestCluster;
 use super::sandbox::Sandbox;

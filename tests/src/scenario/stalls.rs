@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, bail};
-use api::condition::STALLED;
-use api::v1beta1::Cluster;
+use api::names::condition::STALLED;
+use api::resources::Cluster;
 use futures::StreamExt;
 use futures::future::LocalBoxFuture;
 use futures::stream::BoxStream;

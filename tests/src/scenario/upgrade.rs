@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use api::v1beta1::Phase;
-use api::{annotations, labels};
+use api::names::{annotations, labels};
+use api::resources::status::Phase;
 use kube::ResourceExt;
 use serde_json::json;
 

@@ -1,7 +1,7 @@
 //! Changes of `TLS` and `storage`, whose rules read `status.records.modes`.
 
 use anyhow::ensure;
-use api::v1beta1::Cluster;
+use api::resources::Cluster;
 use kube::api::{ApiResource, DynamicObject, Patch, PatchParams, PostParams};
 use kube::{Api, Client};
 use serde_json::{Value, json};

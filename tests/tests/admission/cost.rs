@@ -15,7 +15,11 @@ const LARGEST_SHARE: f64 = 0.55;
 async fn rules_use_about_half_of_their_budgets_at_most() -> anyhow::Result<()> {
     let definitions = Api::all(Box::pin(client_with_definition()).await?);
     let dry_run = PostParams { dry_run: true, ..PostParams::default() };
-    for definition in [api::crd::cluster(), api::crd::backup(), api::crd::etcd_restore()] {
+    for definition in [
+        api::resources::crd::cluster(),
+        api::resources::crd::backup(),
+        api::resources::crd::etcd_restore(),
+    ] {
         let status = match in_time(definitions.create(&dry_run, &doubled(definition)?)).await? {
             Ok(_) => continue,
             Err(kube::Error::Api(status)) => status,

@@ -3,7 +3,7 @@
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use api::annotations::DELETION_PROTECTION;
+use api::names::annotations::DELETION_PROTECTION;
 use serde_json::json;
 
 use crate::{apply, deploy, in_a_namespace, kubectl, paused_example, run_line};

@@ -22,7 +22,7 @@ mod volume_sizes;
 use std::{env, fs, future::Future, path::PathBuf, process::Stdio, time::Duration};
 
 use anyhow::{Context, bail, ensure};
-use api::v1beta1::{Cluster, ClusterSpec};
+use api::resources::{Cluster, ClusterSpec};
 use k8s_openapi::{
     api::core::v1::Namespace,
     apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition,
@@ -250,7 +250,7 @@ async fn columns(client: Client, namespace: &str) -> anyhow::Result<()> {
     in_time(clusters.create(&PostParams::default(), &Cluster::new("kv", spec))).await??;
     let backup = json!({"apiVersion": "etcd.coreos.com/v1beta1", "kind": "Backup",
                         "metadata": {"name": "now"}, "spec": {"clusterName": "kv"}});
-    let backups: Api<api::v1beta1::Backup> = Api::namespaced(client, namespace);
+    let backups: Api<api::resources::Backup> = Api::namespaced(client, namespace);
     in_time(backups.create(&PostParams::default(), &serde_json::from_value(backup)?)).await??;
     for (short, output, columns) in [
         ("etcd", "", "NAME PHASE READY VERSION BACKUP RESTORABLE PROVEN RESTORE AGE"),
@@ -341,7 +341,11 @@ async fn client_with_definition() -> anyhow::Result<Client> {
     )?;
     let client = Client::try_default().await.context("connecting to Kubernetes")?;
     let definitions: Api<CustomResourceDefinition> = Api::all(client.clone());
-    for definition in [api::crd::cluster(), api::crd::backup(), api::crd::etcd_restore()] {
+    for definition in [
+        api::resources::crd::cluster(),
+        api::resources::crd::backup(),
+        api::resources::crd::etcd_restore(),
+    ] {
         let name = definition.name_any();
         let params = PatchParams::apply(MANAGER).force();
         in_time(definitions.patch(&name, &params, &Patch::Apply(&definition))).await??;

@@ -1,7 +1,7 @@
 //! How server-side apply merges lists and maps.
 
 use anyhow::ensure;
-use api::v1beta1::Cluster;
+use api::resources::Cluster;
 use kube::{
     Api, Client,
     api::{Patch, PatchParams},

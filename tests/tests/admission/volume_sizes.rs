@@ -38,7 +38,7 @@ fn every_volume_that_we_show_is_large_enough_for_hyperdisk_and_vultr() -> anyhow
     let mut checked = 0;
     for file in files {
         for size in fs::read_to_string(&file)?.lines().flat_map(sizes) {
-            let is_enough = api::quantity::bytes(&size) >= Some(SMALLEST);
+            let is_enough = api::resources::quantity::bytes(&size) >= Some(SMALLEST);
             ensure!(is_enough, "{} shows a volume of {size}; use 10Gi or more", file.display());
             checked += 1;
         }

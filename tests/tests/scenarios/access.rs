@@ -1,7 +1,7 @@
 //! What clients can do with `TLS.auto` and `auth.enabled`: through etcd's JSON API, and after a restore.
 
 use anyhow::{Result, ensure};
-use api::condition::{DEGRADED, READY, reason};
+use api::names::condition::{DEGRADED, READY, reason};
 use kube::ResourceExt;
 use serde_json::json;
 use tests::command::run;
@@ -36,7 +36,7 @@ pub(crate) async fn is_narrowed_and_restored(
     let (backup, restore) = (BackupStore::Volume.policy(&json!({})), json!({"backup": "narrowed"}));
     let spec = json!({"size": 1, "TLS": {"auto": {}}, "backup": backup, "restore": restore});
     let restored = sandbox.cluster("kv-restored", spec).await?;
-    let is_ready = |it: &api::v1beta1::ClusterStatus| {
+    let is_ready = |it: &api::resources::status::ClusterStatus| {
         it.conditions.iter().any(|it| it.type_ == READY && it.status == "True")
     };
     let status = restored.until("it is ready", TIMEOUT, is_ready).await?;

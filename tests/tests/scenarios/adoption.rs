@@ -6,8 +6,8 @@ mod passwords;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use api::image::DEFAULT_VERSION;
-use api::v1beta1::{ClusterStatus, Phase};
+use api::names::image::DEFAULT_VERSION;
+use api::resources::status::{ClusterStatus, Phase};
 use etcd::KeyValue;
 use kube::ResourceExt;
 use serde_json::{Value, json};
@@ -27,7 +27,7 @@ const OLD_VERSION: &str = "3.5.35";
 
 async fn leave_finalizer(sandbox: &Sandbox) -> Result<()> {
     sandbox.say("as if the operator had died before it removed its finalizer");
-    let left = json!({"metadata": {"finalizers": [api::finalizers::ADOPTION]}}).to_string();
+    let left = json!({"metadata": {"finalizers": [api::names::finalizers::ADOPTION]}}).to_string();
     sandbox.kubectl(&["patch", "etcd", "kv", "--type=merge", "-p", &left], "").await.map(drop)
 }
 

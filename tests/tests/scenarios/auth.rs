@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use api::condition::{self, reason};
-use api::v1beta1::{ClusterStatus, Health, Phase};
+use api::names::condition::{self, reason};
+use api::resources::status::{ClusterStatus, Health, Phase};
 use etcd::KeyValue;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::ResourceExt;
@@ -140,7 +140,8 @@ async fn etcdctl(sandbox: &Sandbox, cluster: &TestCluster, args: &[&str]) -> Res
 
 /// Takes a backup by hand, as root: the sidecar has no user either.
 async fn backup_as_root(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()> {
-    let endpoints = format!("--endpoints=http://{}-client:{}", cluster.name, api::ports::CLIENT);
+    let endpoints =
+        format!("--endpoints=http://{}-client:{}", cluster.name, api::names::ports::CLIENT);
     let (namespace, uid) = (sandbox.namespace(), &cluster.uid);
     let whose = [format!("--namespace={namespace}"), format!("--uid={uid}")];
     let deployment = format!("deployment/{}-backup-sidecar", cluster.name);

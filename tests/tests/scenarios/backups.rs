@@ -14,7 +14,8 @@ mod store_errors;
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result};
-use api::v1beta1::{Backup, BackupServiceStatus, ClusterStatus};
+use api::resources::Backup;
+use api::resources::status::{BackupServiceStatus, ClusterStatus};
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 use serde_json::Value;
@@ -61,5 +62,5 @@ pub(crate) async fn recorded(sandbox: &Sandbox) -> Result<BTreeSet<String>> {
 
 /// Whether a `Backup` object records a backup of this cluster.
 fn is_of(backup: &Backup, cluster: &TestCluster) -> bool {
-    backup.labels().get(api::labels::CLUSTER_UID) == Some(&cluster.uid)
+    backup.labels().get(api::names::labels::CLUSTER_UID) == Some(&cluster.uid)
 }

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
-use api::condition::{self, reason};
-use api::v1beta1::{ClusterStatus, Phase};
+use api::names::condition::{self, reason};
+use api::resources::status::{ClusterStatus, Phase};
 use k8s_openapi::api::core::v1::Service;
 use kube::api::ListParams;
 use serde_json::json;

@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use api::v1beta1::{Cluster, Phase, Role};
+use api::resources::Cluster;
+use api::resources::status::{Phase, Role};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::ResourceExt;
@@ -24,7 +25,7 @@ const LOADER: &str = if cfg!(target_arch = "aarch64") {
 
 /// The pods that are ready endpoints of a cluster's client service.
 pub(crate) async fn served_by(sandbox: &Sandbox, cluster: &str) -> Result<BTreeSet<String>> {
-    let service = api::objects::client_service(cluster);
+    let service = api::names::objects::client_service(cluster);
     let of_it = ListParams::default().labels(&format!("kubernetes.io/service-name={service}"));
     let slices = request(sandbox.api::<EndpointSlice>().list(&of_it)).await?;
     let endpoints = slices.items.into_iter().flat_map(|slice| slice.endpoints);

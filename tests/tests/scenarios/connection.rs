@@ -2,9 +2,9 @@
 //! authentication on.
 
 use anyhow::{Context, Result, ensure};
-use api::condition::{self, reason};
-use api::v1beta1::ClusterStatus;
-use api::{objects, ports};
+use api::names::condition::{self, reason};
+use api::names::{objects, ports};
+use api::resources::status::ClusterStatus;
 use etcd::{Endpoint, MemberClient, Timeouts, Tls, User};
 use k8s_openapi::api::core::v1::{Pod, Secret, Service};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;

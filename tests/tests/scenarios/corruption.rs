@@ -4,9 +4,9 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use api::annotations::CORRUPT_MEMBERS;
-use api::condition::{DEGRADED, reason};
-use api::v1beta1::ClusterStatus;
+use api::names::annotations::CORRUPT_MEMBERS;
+use api::names::condition::{DEGRADED, reason};
+use api::resources::status::ClusterStatus;
 use etcd::{Alarm, AlarmKind, MemberClient};
 use kube::ResourceExt;
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
 //! What `kubectl etcd status` says that a cluster would survive. Scenarios ask before they cause that loss.
 
 use anyhow::{Context, Result, ensure};
-use api::v1beta1::Phase;
+use api::resources::status::Phase;
 use serde_json::{Value, json};
 use tests::scenario::{Poll, Sandbox, TIMEOUT, backup_volume, until};
 

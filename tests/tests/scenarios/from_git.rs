@@ -5,9 +5,8 @@ mod same_cluster;
 mod site;
 
 use anyhow::{Context, Result, ensure};
-use api::annotations::SOURCE_STOPPED;
-use api::condition::STORAGE_READY;
-use api::v1beta1::Phase;
+use api::names::{annotations::SOURCE_STOPPED, condition::STORAGE_READY};
+use api::resources::status::Phase;
 use serde_json::{Value, json};
 use tests::scenario::{Poll, Sandbox, TIMEOUT, until};
 

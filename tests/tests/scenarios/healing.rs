@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use api::v1beta1::{Health, Phase};
+use api::resources::status::{Health, Phase};
 use kube::ResourceExt;
 use serde_json::json;
 use tests::localkube::ProcessFault;

@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use api::condition::{AVAILABLE, DEGRADED, READY, RECONCILING, STALLED};
-use api::v1beta1::{HibernationStatus, Phase};
+use api::names::condition::{AVAILABLE, DEGRADED, READY, RECONCILING, STALLED};
+use api::resources::status::{HibernationStatus, Phase};
 use kube::ResourceExt;
 use serde_json::{Value, json};
 use tests::scenario::namespaced_operator::{self, Images};

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use api::v1beta1::{Backup, Cluster};
+use api::resources::{Backup, Cluster};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret, Service};
@@ -134,7 +134,7 @@ fn version<K: Resource>(object: &K) -> Result<String> {
 
 fn operators_fields<K: Resource>(object: &K) -> Result<String> {
     let all = object.managed_fields().iter();
-    let ours = all.filter(|one| one.manager.as_deref() == Some(api::FIELD_MANAGER));
+    let ours = all.filter(|one| one.manager.as_deref() == Some(api::names::FIELD_MANAGER));
     Ok(serde_json::to_string(&ours.collect::<Vec<_>>())?)
 }
 

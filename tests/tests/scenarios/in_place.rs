@@ -5,8 +5,8 @@ mod kubernetes;
 pub(crate) mod refused;
 
 use anyhow::{Context, Result, ensure};
-use api::v1beta1::Backup;
-use api::v1beta1::EtcdRestorePhase::{Failed, Succeeded};
+use api::resources::Backup;
+use api::resources::EtcdRestorePhase::{Failed, Succeeded};
 use serde_json::json;
 use tests::keys::same;
 use tests::scenario::in_place::{ends, restore, start};
@@ -59,7 +59,7 @@ async fn a_protected_cluster_is_rolled_back_and_that_is_undone_without_losing_a_
         writer.wait_for_puts(10, TIMEOUT).await?;
 
         start(sandbox, "back", json!({"target": {"revision": revision}})).await?;
-        let is_stored = |it: &api::v1beta1::ClusterStatus| {
+        let is_stored = |it: &api::resources::status::ClusterStatus| {
             it.in_place_restores.iter().any(|it| it.undo.is_some())
         };
         cluster.until("the present data is stored", TIMEOUT, is_stored).await?;

@@ -14,7 +14,7 @@ pub(crate) mod parents;
 mod values;
 
 use anyhow::{Context, Result, ensure};
-use api::v1beta1::Phase;
+use api::resources::status::Phase;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::ListParams;
@@ -106,7 +106,7 @@ async fn cluster_by_helm(
     values.as_object_mut().context("values are a map")?.insert("auth".into(), root);
     let notes = helm.run(&["install", release, chart, "--wait"], &values).await?;
     let name = format!("{release}-etcd");
-    let clusters: Api<api::v1beta1::Cluster> = sandbox.api();
+    let clusters: Api<api::resources::Cluster> = sandbox.api();
     let status = request(clusters.get(&name)).await?.status.unwrap_or_default();
     ensure!(status.phase == Some(Phase::Running), "Helm did not wait: {status:?}");
     ensure!(notes.contains(&format!("http://{name}-client.")), "{notes}");

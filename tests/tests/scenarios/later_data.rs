@@ -3,9 +3,10 @@
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
-use api::annotations::{STORED_AS, TAKE_OVER};
-use api::condition::{LATER_DATA, READY, reason};
-use api::v1beta1::{Backup, BackupPhase, ClusterStatus};
+use api::names::annotations::{STORED_AS, TAKE_OVER};
+use api::names::condition::{LATER_DATA, READY, reason};
+use api::resources::status::ClusterStatus;
+use api::resources::{Backup, BackupPhase};
 use kube::ResourceExt;
 use kube::api::ListParams;
 use serde_json::{Value, json};
@@ -47,7 +48,7 @@ async fn a_forgotten_restore_is_reported_with_the_command_that_brings_back_the_l
         let manifest = message.split('\'').nth(1).context("no manifest")?;
         let create = ["create", "-f", "-", "-o=jsonpath={.metadata.name}"];
         let name = sandbox.kubectl(&create, manifest).await?;
-        ends(sandbox, name.trim(), api::v1beta1::EtcdRestorePhase::Succeeded).await?;
+        ends(sandbox, name.trim(), api::resources::EtcdRestorePhase::Succeeded).await?;
         has_value(&second, "today").await?;
         let last =
             second.status().await?.last_restore.and_then(|it| it.message).unwrap_or_default();
@@ -128,7 +129,7 @@ async fn has_value(cluster: &TestCluster, expected: &str) -> Result<()> {
 /// The name of the only member's claim.
 async fn only_claim(cluster: &TestCluster) -> Result<String> {
     let member = cluster.ready(1).await?.names().pop_first().context("no member")?;
-    Ok(api::objects::data_claim(&member))
+    Ok(api::names::objects::data_claim(&member))
 }
 
 /// The folder on this machine behind the only member's volume.

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use api::ports;
-use api::v1beta1::Phase;
+use api::names::ports;
+use api::resources::status::Phase;
 use kube::ResourceExt;
 use serde_json::json;
 use tests::scenario::{Poll, Sandbox, TIMEOUT, get, holds_for, in_url, is_ready, until};

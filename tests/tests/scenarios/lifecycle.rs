@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use api::labels::CLUSTER_UID;
-use api::v1beta1::{Cluster, Phase};
+use api::names::labels::CLUSTER_UID;
+use api::resources::{Cluster, status::Phase};
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;

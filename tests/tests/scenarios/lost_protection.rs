@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use api::condition::BACKUP_HEALTHY;
-use api::v1beta1::{Cluster, Phase};
+use api::names::condition::BACKUP_HEALTHY;
+use api::resources::{Cluster, status::Phase};
 use serde_json::json;
 use tests::keys::same;
 use tests::scenario::protected::{FAR, Protection};

@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use api::condition::reason;
-use api::v1beta1::{ClusterStatus, MemberStatus};
+use api::names::condition::reason;
+use api::resources::status::{ClusterStatus, MemberStatus};
 use etcd::{Error, MemberClient};
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client};
 use kube::ResourceExt;
@@ -180,7 +180,7 @@ pub(crate) async fn a_member_with_a_corrupt_alarm_is_replaced(
     writer.wait_for_puts(20).await?;
     // The alarm is for the leader, which also has to transfer its leadership.
     let corrupt = before.leader()?;
-    let url = format!("http://{}:{}", ip_of(corrupt)?, api::ports::CLIENT);
+    let url = format!("http://{}:{}", ip_of(corrupt)?, api::names::ports::CLIENT);
     let id = cluster.connect(corrupt).await?.status().await?.member_id;
     let mut options = AlarmOptions::new();
     options.with_member(id.0);

@@ -2,9 +2,9 @@
 //! itself once Kubernetes provides them.
 
 use anyhow::{Context, Result, ensure};
-use api::condition::{BACKUP_HEALTHY, DEGRADED, STORAGE_READY, reason};
-use api::objects::data_claim;
-use api::v1beta1::ClusterStatus;
+use api::names::condition::{BACKUP_HEALTHY, DEGRADED, STORAGE_READY, reason};
+use api::names::objects::data_claim;
+use api::resources::status::ClusterStatus;
 use k8s_openapi::api::core::v1::ResourceQuota;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::api::{DeleteParams, PostParams};

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use api::labels;
+use api::names::labels;
 use serde_json::json;
 use tests::keys::{same, until_revision};
 use tests::scenario::{BackupStore, Poll, SIDECARS, Sandbox, TIMEOUT, TestCluster, until};

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use api::condition::READY;
-use api::v1beta1::Cluster;
+use api::names::condition::READY;
+use api::resources::Cluster;
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
 use tests::localkube::ProcessFault;

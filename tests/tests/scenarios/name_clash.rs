@@ -134,7 +134,7 @@ async fn a_cluster_that_needs_names_of_another_one_is_not_started() -> Result<()
         first.ready(1).await?;
         let second = sandbox.cluster("kv-backup", json!({"size": 1, "TLS": {"auto": {}}})).await?;
         reported(&second, "the cluster is not started, because it needs Secret kv-backup-").await?;
-        first.condition(api::condition::BACKUP_HEALTHY).await?;
+        first.condition(api::names::condition::BACKUP_HEALTHY).await?;
         let secret = request(sandbox.api::<Secret>().get("kv-backup-client-tls")).await?;
         ensure!(secret.owner_references()[0].uid == first.uid, "it is not the first cluster's");
         ensure!(second.pods().await?.is_empty(), "the second one was started");
@@ -158,7 +158,7 @@ async fn still_there(sandbox: &Sandbox, foreign: &ForeignPods) -> Result<()> {
 }
 
 pub(crate) async fn reported(cluster: &TestCluster, words: &str) -> Result<()> {
-    let says = |status: &api::v1beta1::ClusterStatus| {
+    let says = |status: &api::resources::status::ClusterStatus| {
         status.message.as_ref().is_some_and(|message| message.contains(words))
     };
     cluster.until(&format!("the message {words:?}"), TIMEOUT, says).await.map(drop)

@@ -3,8 +3,8 @@
 //! The scenario in `monitoring` runs these steps on its clusters.
 
 use anyhow::{Context, Result, ensure};
-use api::labels;
-use api::v1beta1::{Cluster, Phase};
+use api::names::labels;
+use api::resources::{Cluster, status::Phase};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::ListParams;
@@ -183,7 +183,9 @@ async fn under_a_limit_request_ratio_all_pods_have_the_resources_of_the_spec() -
         data::backup_now(sandbox, "now").await?;
         cluster.change(json!({"version": "3.7.3"})).await?;
         let is_new = |version: Option<&str>| version == Some("3.7.3");
-        let new = |status: &api::v1beta1::ClusterStatus| is_new(status.current_version.as_deref());
+        let new = |status: &api::resources::status::ClusterStatus| {
+            is_new(status.current_version.as_deref())
+        };
         cluster.until("an upgrade", TIMEOUT, new).await.map(drop)
     })
     .await

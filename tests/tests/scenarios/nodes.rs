@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use api::v1beta1::Phase;
+use api::resources::status::Phase;
 use kube::ResourceExt;
 use serde_json::{Value, json};
 use tests::localkube::Node;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use api::v1beta1::Phase;
+use api::resources::status::Phase;
 use k8s_openapi::api::core::v1::{Namespace, Pod};
 use k8s_openapi::api::events::v1::Event;
 use kube::api::{DeleteParams, ListParams};
@@ -232,7 +232,7 @@ async fn uses_default_bucket(sandbox: &Sandbox) -> Result<TestCluster> {
     let spec = json!({"size": 1, "backup": {"storageType": "S3", "s3": {}}});
     let cluster = sandbox.cluster("kv", spec).await?;
     cluster.ready(1).await?;
-    cluster.condition(api::condition::BACKUP_HEALTHY).await?;
+    cluster.condition(api::names::condition::BACKUP_HEALTHY).await?;
     let files = bucket.files(&format!("v1/{}/kv/{}", sandbox.namespace(), cluster.uid)).await?;
     ensure!(files.iter().any(|file| file.contains("/manifest-")), "nothing stored: {files:?}");
     let copy =
@@ -276,7 +276,7 @@ async fn a_namespace_with_its_operator_and_clusters_can_be_deleted() -> Result<(
         let store = BackupStore::Volume;
         let cluster = sandbox.cluster("kv", store.spec(&json!({}))).await?;
         cluster.ready(1).await?;
-        cluster.condition(api::condition::BACKUP_HEALTHY).await?;
+        cluster.condition(api::names::condition::BACKUP_HEALTHY).await?;
         crate::data::backup_of(sandbox, "kv", "now", &json!({"deletionPolicy": "Delete"})).await?;
         ensure!(!cluster.get().await?.finalizers().is_empty(), "the cluster has no finalizer");
         Box::pin(deny_the_shared_operator(sandbox, &cluster)).await?;

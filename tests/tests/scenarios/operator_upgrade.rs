@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use api::condition::BACKUP_HEALTHY;
-use api::v1beta1::{Cluster, ClusterStatus};
+use api::names::condition::BACKUP_HEALTHY;
+use api::resources::{Cluster, status::ClusterStatus};
 use futures::TryStreamExt;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -166,7 +166,7 @@ async fn spread_clusters(sandbox: &Sandbox) -> Result<[TestCluster; 2]> {
     }
     let member = json!({"peerSecret": "peers", "serverSecret": "servers"});
     let tls = json!({"static": {"member": member, "operatorSecret": "operators"}});
-    let selector = json!({"matchLabels": {api::labels::INSTANCE: "own"}});
+    let selector = json!({"matchLabels": {api::names::labels::INSTANCE: "own"}});
     let rule = json!({"topologyKey": ZONE, "labelSelector": selector});
     let rules = json!({"requiredDuringSchedulingIgnoredDuringExecution": [rule]});
     let pod = json!({"affinity": {"podAntiAffinity": rules}});
@@ -198,7 +198,8 @@ async fn raises_no_condition<T>(
             let status = cluster.status.unwrap_or_default();
             let is_raised = |it: &&Condition| {
                 // The forecast is unknown until the new sidecar has answered.
-                let is_forecast = it.type_ == api::condition::REBUILDABLE && it.status != "False";
+                let is_forecast =
+                    it.type_ == api::names::condition::REBUILDABLE && it.status != "False";
                 !is_forecast && !healthy.contains(&(it.type_.clone(), it.status.clone()))
             };
             let raised: Vec<_> = status.conditions.iter().filter(is_raised).collect();

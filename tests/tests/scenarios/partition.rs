@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use api::v1beta1::Phase;
+use api::resources::status::Phase;
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::json;
 use tests::localkube::Node;

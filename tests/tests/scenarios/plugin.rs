@@ -3,7 +3,7 @@
 use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
-use api::condition::RESTORE_PROVEN;
+use api::names::condition::RESTORE_PROVEN;
 use serde_json::{Value, json};
 use tests::keys::same;
 use tests::scenario::protected::Protection;

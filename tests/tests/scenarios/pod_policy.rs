@@ -109,7 +109,7 @@ async fn listens_to_both_families(sandbox: &Sandbox, pod: &Pod) -> Result<()> {
 /// Checks that etcd compacts by itself.
 async fn compacts_its_history(cluster: &TestCluster, leader: &Pod) -> Result<()> {
     let writer = cluster.writer();
-    let address = format!("{}:{}", ip_of(leader)?, api::ports::METRICS);
+    let address = format!("{}:{}", ip_of(leader)?, api::names::ports::METRICS);
     until("etcd compacts its history", TIMEOUT, async || {
         let (_, metrics) = get(&address, "/metrics").await?;
         let mut lines = metrics.lines();

@@ -1,7 +1,7 @@
 //! Backups that are proven by drills, encrypted, and kept in two stores.
 
 use anyhow::{Context, Result, ensure};
-use api::v1beta1::ClusterStatus;
+use api::resources::status::ClusterStatus;
 use serde_json::json;
 use tests::keys::same;
 use tests::scenario::protected::{FAR, Protection, age, drill};

@@ -9,8 +9,8 @@ mod site;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use api::condition::LATER_DATA;
-use api::v1beta1::ClusterStatus;
+use api::names::condition::LATER_DATA;
+use api::resources::status::ClusterStatus;
 use etcd::{Login, User};
 use serde_json::json;
 use tests::keys;

@@ -10,7 +10,8 @@ mod storage_class;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use api::v1beta1::{BackupStatus, ClusterStatus, Phase, RestoreCause};
+use api::resources::BackupStatus;
+use api::resources::status::{ClusterStatus, Phase, RestoreCause};
 use k8s_openapi::api::core::v1::{Pod, Service};
 use kube::ResourceExt;
 use serde_json::json;
@@ -240,7 +241,7 @@ async fn all_damaged(sandbox: &Sandbox, store: &BackupStore, cluster: &TestClust
     let message = status.message.unwrap_or_default();
     sandbox.say(&message);
     ensure!(message.contains("everything is kept"), "{message}");
-    cluster.condition(api::condition::UNRECOVERABLE).await?;
+    cluster.condition(api::names::condition::UNRECOVERABLE).await?;
     holds_for("no member that serves", Duration::from_secs(5), async || {
         let pods = cluster.pods().await?;
         ensure!(pods.iter().all(|pod| !tests::scenario::is_ready(pod)), "one is ready");

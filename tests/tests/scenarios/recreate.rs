@@ -1,8 +1,8 @@
 //! Going back in time under the same name: the Cluster is deleted and created again from its backups.
 
 use anyhow::{Context, Result, ensure};
-use api::condition::{self, reason};
-use api::v1beta1::Phase;
+use api::names::condition::{self, reason};
+use api::resources::status::Phase;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 use tests::scenario::{BackupStore, Poll, Sandbox, TIMEOUT, TestCluster, until};

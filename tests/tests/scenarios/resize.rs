@@ -1,7 +1,7 @@
 //! Changes of a cluster's size.
 
 use anyhow::{Result, ensure};
-use api::v1beta1::Health;
+use api::resources::status::Health;
 use kube::ResourceExt;
 use serde_json::json;
 use tests::localkube::ProcessFault;

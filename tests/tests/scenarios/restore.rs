@@ -9,8 +9,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use api::labels;
-use api::v1beta1::{ClusterStatus, Phase, RestoreCause};
+use api::names::labels;
+use api::resources::status::{ClusterStatus, Phase, RestoreCause};
 use etcd::KeyValue;
 use k8s_openapi::api::core::v1::{Namespace, Pod};
 use kube::{Api, ResourceExt};

@@ -1,8 +1,8 @@
 //! The pod fields of the spec change, and running members get new pods.
 
 use anyhow::{Context, Result, ensure};
-use api::condition::{PROGRESSING, reason};
-use api::v1beta1::ClusterStatus;
+use api::names::condition::{PROGRESSING, reason};
+use api::resources::status::ClusterStatus;
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;

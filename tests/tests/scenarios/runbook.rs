@@ -8,7 +8,7 @@ mod page;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use api::v1beta1::Phase;
+use api::resources::status::Phase;
 use serde_json::{Value, json};
 use testbed::s3::{ACCESS_KEY, SECRET_KEY};
 use tests::localkube::workspace;

@@ -1,9 +1,9 @@
 //! A Service of another etcd whose selector is `app: etcd`, a label that every member has.
 
 use anyhow::{Result, ensure};
-use api::condition::reason;
-use api::v1beta1::Phase;
-use fault::internal::Timer;
+use api::names::condition::reason;
+use api::resources::status::Phase;
+use fault::Timer;
 use serde_json::{Value, json};
 use tests::scenario::{OwnOperator, Sandbox};
 

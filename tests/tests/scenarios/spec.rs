@@ -4,9 +4,11 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
-use api::condition::{BACKUP_HEALTHY, READY, TLS_READY, UNSUPPORTED_FIELD, UNSUPPORTED_VERSION};
-use api::image::DEFAULT_VERSION;
-use api::v1beta1::{Cluster, Phase};
+use api::names::condition::{
+    BACKUP_HEALTHY, READY, TLS_READY, UNSUPPORTED_FIELD, UNSUPPORTED_VERSION,
+};
+use api::names::image::DEFAULT_VERSION;
+use api::resources::{Cluster, status::Phase};
 use kube::ResourceExt;
 use kube::api::ListParams;
 use serde_json::json;
@@ -73,7 +75,7 @@ async fn examples_run_or_are_reported(sandbox: &Sandbox) -> Result<()> {
         request(sandbox.api::<k8s_openapi::api::core::v1::Pod>().list(&ListParams::default()))
             .await?;
     let started = |pod: &k8s_openapi::api::core::v1::Pod| {
-        let cluster = pod.labels().get(api::labels::CLUSTER).cloned().unwrap_or_default();
+        let cluster = pod.labels().get(api::names::labels::CLUSTER).cloned().unwrap_or_default();
         NOT_STARTED.contains(&cluster.as_str())
     };
     ensure!(!pods.iter().any(started), "a pod was started for one of {NOT_STARTED:?}");

@@ -1,8 +1,8 @@
 //! The spec changes, or a key is lost, while the data depends on backups.
 
 use anyhow::{Context, Result, ensure};
-use api::condition::{REBUILDABLE, reason};
-use api::v1beta1::{ClusterStatus, Phase};
+use api::names::condition::{REBUILDABLE, reason};
+use api::resources::status::{ClusterStatus, Phase};
 use serde_json::{Value, json};
 use tests::scenario::protected::age;
 use tests::scenario::{BackupStore, Sandbox, TIMEOUT, TestCluster};

@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use api::condition::{MEMBERS_TOGETHER, STALLED, reason};
-use api::v1beta1::ClusterStatus;
-use api::{labels, objects, ports};
+use api::names::condition::{MEMBERS_TOGETHER, STALLED, reason};
+use api::names::{labels, objects, ports};
+use api::resources::status::ClusterStatus;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;

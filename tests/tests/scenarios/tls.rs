@@ -10,9 +10,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use api::condition::{self, reason};
-use api::objects;
-use api::v1beta1::ClusterStatus;
+use api::names::condition::{self, reason};
+use api::names::objects;
+use api::resources::status::ClusterStatus;
 use etcd::{Endpoint, KeyValue, MemberClient, Timeouts};
 use k8s_openapi::api::core::v1::{Pod, Service};
 use kube::ResourceExt;
@@ -155,7 +155,7 @@ async fn heals_and_recovers(sandbox: &Sandbox, cluster: &TestCluster, tls: &Valu
 async fn presented_certificates(cluster: &TestCluster) -> Result<BTreeMap<(String, u16), String>> {
     let mut all = BTreeMap::new();
     for pod in cluster.pods().await? {
-        for port in [api::ports::CLIENT, api::ports::PEER] {
+        for port in [api::names::ports::CLIENT, api::names::ports::PEER] {
             all.insert((pod.name_any(), port), certificate_at(&pod, port).await?);
         }
     }
@@ -201,7 +201,7 @@ async fn clients_without_certificate_are_refused(
 ) -> Result<()> {
     let pods = cluster.pods().await?;
     let ip = ip_of(pods.first().context("no pod")?)?;
-    let url = format!("http://{ip}:{}", api::ports::CLIENT);
+    let url = format!("http://{ip}:{}", api::names::ports::CLIENT);
     let plain = Endpoint { url, server_name: None };
     let limits = Timeouts { read: Duration::from_secs(5), ..Timeouts::default() };
     let answered = match MemberClient::connect(&plain, &limits).await {
@@ -216,10 +216,10 @@ async fn clients_without_certificate_are_refused(
     let sidecar = service.spec.and_then(|spec| spec.cluster_ip).context("no address")?;
     let sidecar = in_url(&sidecar);
     for address in [
-        format!("https://{ip}:{}/version", api::ports::CLIENT),
-        format!("https://{ip}:{}/members", api::ports::PEER),
-        format!("https://{sidecar}:{}/v1/backups", api::ports::SIDECAR),
-        format!("https://{sidecar}:{}/v1/backup", api::ports::SIDECAR),
+        format!("https://{ip}:{}/version", api::names::ports::CLIENT),
+        format!("https://{ip}:{}/members", api::names::ports::PEER),
+        format!("https://{sidecar}:{}/v1/backups", api::names::ports::SIDECAR),
+        format!("https://{sidecar}:{}/v1/backup", api::names::ports::SIDECAR),
     ] {
         let mut curl = Command::new("curl");
         let out = curl

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
-use api::condition::{PROGRESSING, reason};
-use api::v1beta1::{Cluster, ClusterStatus, Health, Phase};
+use api::names::condition::{PROGRESSING, reason};
+use api::resources::Cluster;
+use api::resources::status::{ClusterStatus, Health, Phase};
 use futures::StreamExt;
 use futures::future::{ready, try_join_all};
 use k8s_openapi::api::core::v1::Pod;

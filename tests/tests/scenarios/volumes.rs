@@ -7,8 +7,8 @@ mod reverted;
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
-use api::condition::STORAGE_READY;
-use api::v1beta1::{ClusterStatus, Phase};
+use api::names::condition::STORAGE_READY;
+use api::resources::status::{ClusterStatus, Phase};
 use etcd::KeyValue;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::api::{DeleteParams, ListParams};

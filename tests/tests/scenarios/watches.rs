@@ -54,7 +54,7 @@ impl Watch {
         let output = File::create(&path)?;
         let service = format!("kv-client.{}.svc.cluster.local", sandbox.namespace());
         let mut watch = command(Version::V3_6.program("etcdctl"));
-        watch.arg(format!("--endpoints=http://{service}:{}", api::ports::CLIENT));
+        watch.arg(format!("--endpoints=http://{service}:{}", api::names::ports::CLIENT));
         watch.args(["watch", "--prefix", "fill/"]).args(more);
         watch.stdout(Stdio::from(output.try_clone()?)).stderr(output);
         Ok(Self { child: watch.spawn()?, path })

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use api::v1beta1::{ClusterStatus, EtcdRestorePhase};
+use api::resources::{EtcdRestorePhase, status::ClusterStatus};
 use kube::ResourceExt;
 use serde_json::json;
 use tests::localkube::ProcessFault;
@@ -31,7 +31,7 @@ async fn the_command_in_the_status_restores_a_single_member_with_a_destroyed_dat
         data::backup_now(sandbox, "last").await?;
 
         let pod = cluster.ready(1).await?.leader()?.clone();
-        let claim = api::objects::data_claim(&pod.name_any());
+        let claim = api::names::objects::data_claim(&pod.name_any());
         let volume = ["get", "pvc", &claim, "-o=jsonpath={.spec.volumeName}"];
         let volume = sandbox.kubectl(&volume, "").await?;
         let folder = ["get", "pv", &volume, "-o=jsonpath={.spec.local.path}"];

@@ -13,7 +13,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use archive::{gzip::Compressor, location::Location, store};
+use archive::formats::gzip::Compressor;
+use archive::stores::location::Location;
 use aws_lc_rs::digest;
 use bytes::Bytes;
 use etcd::{Endpoint, MemberClient, Timeouts, Window};
@@ -22,7 +23,7 @@ use snapshot::Hasher;
 use tokio::{io::AsyncReadExt, time::Instant};
 
 /// The size of the pieces in which a backup moves data.
-const PIECE: usize = archive::gzip::BLOCK;
+const PIECE: usize = archive::formats::gzip::BLOCK;
 
 #[tokio::main]
 async fn main() -> Result<()> {
@@ -87,7 +88,7 @@ async fn gzip(file: &Path) -> Result<()> {
 
 /// Uploads a file into the store.
 async fn upload(file: &Path, store: &str) -> Result<()> {
-    let store = store.parse::<Location>()?.open(store::Timeouts::default()).await?;
+    let store = store.parse::<Location>()?.open(archive::stores::Timeouts::default()).await?;
     let key = format!("v1/bench/{:016x}", fastrand::u64(..)).parse()?;
     let mut upload = store.begin_upload(&key, None).await?;
     pieces(file, async |piece| Ok(upload.write(piece).await?)).await?;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::Result;
-use api::{labels, objects};
+use api::names::{labels, objects};
 use futures::StreamExt;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Service};
@@ -85,6 +85,6 @@ fn wanted(world: &World, uid: &str, service: Option<String>) -> Option<(String, 
     let slice = json!({"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice",
         "metadata": {"name": service, "labels": labels},
         "addressType": "IPv4", "endpoints": endpoints.collect::<Vec<_>>(),
-        "ports": [{"name": "client", "port": api::ports::CLIENT}, {"name": "peer", "port": api::ports::PEER}]});
+        "ports": [{"name": "client", "port": api::names::ports::CLIENT}, {"name": "peer", "port": api::names::ports::PEER}]});
     Some((cluster.namespace.clone(), service, slice))
 }

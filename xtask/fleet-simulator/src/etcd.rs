@@ -46,7 +46,7 @@ pub(crate) async fn serve(connection: Connection) -> Result<()> {
         },
         _ => return Ok(()),
     }
-    let stream = connection.accept(api::objects::server_tls, b"h2").await?;
+    let stream = connection.accept(api::names::objects::server_tls, b"h2").await?;
     let service = service_fn(move |request: Request<Incoming>| {
         let (world, uid) = (Arc::clone(&world), uid.clone());
         async move {

@@ -26,8 +26,8 @@ async fn main() -> Result<()> {
     let world = Arc::new(World::new(kube::Client::try_default().await?));
     let names = nodes::create(&world, count).await?;
     tokio::try_join!(
-        listener::serve(&world, api::ports::CLIENT, etcd::serve),
-        listener::serve(&world, api::ports::SIDECAR, sidecar::serve),
+        listener::serve(&world, api::names::ports::CLIENT, etcd::serve),
+        listener::serve(&world, api::names::ports::SIDECAR, sidecar::serve),
         nodes::run(&world, &names),
         kubelet::run(&world),
         controllers::run(&world),

@@ -4,8 +4,8 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use api::objects;
-use api::sidecar::{SidecarConfig, store_identity};
+use api::names::objects;
+use api::sidecar_protocol::{SidecarConfig, store_identity};
 use bytes::Bytes;
 use http::{Request, Response};
 use http_body_util::Full;
@@ -84,7 +84,7 @@ fn status(config: &Config) -> Value {
     json!({"sequence": 1, "backups": BACKUPS, "backupSize": 125.0, "lastSuccess": taken(0), "next": taken(-48),
         "recentBackup": {"id": backup_id(0), "creationTime": taken(0), "size": 25.0, "version": config.version,
             "timeTookInSecond": 1, "revision": REVISION},
-        "release": api::release::CURRENT, "log": log, "protection": {"evidence": {"store": check}}})
+        "release": api::names::release::CURRENT, "log": log, "protection": {"evidence": {"store": check}}})
 }
 
 fn list(config: &Config) -> Value {

@@ -14,11 +14,9 @@ use std::time::Duration;
 use ::tests::command::{command, run as run_command};
 use ::tests::progress::Progress;
 use anyhow::{Context, Result, bail};
-use archive::{
-    catalogue,
-    location::{Location, StoreUrl},
-    store::{Store, Timeouts},
-};
+use archive::listing::catalogue;
+use archive::stores::location::{Location, StoreUrl};
+use archive::stores::{Store, Timeouts};
 use etcd::MemberClient;
 use futures::{StreamExt, TryStreamExt, future::try_join_all, stream};
 use testbed::{cluster::Cluster, programs::Version, s3};

@@ -151,7 +151,7 @@ fn template(namespace: &str) -> Value {
     };
     let container = json!({
         "name": "etcd",
-        "image": api::image::reference(api::image::DEFAULT_REPOSITORY, api::image::DEFAULT_VERSION),
+        "image": api::names::image::reference(api::names::image::DEFAULT_REPOSITORY, api::names::image::DEFAULT_VERSION),
         "env": [{"name": "POD_NAME", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}],
         "command": ["/usr/local/bin/etcd"],
         "args": [

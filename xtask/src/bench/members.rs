@@ -3,7 +3,7 @@
 
 use ::tests::writer::TIMEOUTS;
 use anyhow::{Context, Result, bail};
-use api::{objects, ports};
+use api::names::{objects, ports};
 use etcd::{Endpoint, MemberClient, Tls};
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::{Api, ResourceExt};

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use ::tests::progress::Progress;
 use ::tests::scenario::{OldEtcd, Poll, until};
 use anyhow::Result;
-use api::v1beta1::{Cluster, Phase};
+use api::resources::{Cluster, status::Phase};
 use kube::Client;
 use serde_json::{Value, json};
 

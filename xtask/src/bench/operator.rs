@@ -40,7 +40,7 @@ pub(super) async fn leader_metrics(client: &Client, operator: &Operator) -> Resu
 }
 
 async fn metrics_of(client: &Client, replica: &str) -> Result<String> {
-    let port = api::ports::OPERATOR;
+    let port = api::names::ports::OPERATOR;
     let proxy = format!("/api/v1/namespaces/etcd-operator/pods/{replica}:{port}/proxy");
     raw(client, &proxy, "metrics").await
 }

@@ -4,7 +4,7 @@
 use std::time::Instant;
 
 use anyhow::Result;
-use api::v1beta1::Cluster;
+use api::resources::Cluster;
 use kube::Client;
 use serde_json::json;
 

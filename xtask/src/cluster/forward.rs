@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use ::tests::scenario::is_ready;
 use anyhow::{Context, Result};
-use api::{objects, ports};
+use api::names::{objects, ports};
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::{Api, ResourceExt};
 use rustls::pki_types::pem::PemObject;

@@ -13,8 +13,9 @@ mod s3_server;
 
 use ::tests::scenario::ip_of;
 use anyhow::{Context, Result};
-use api::ports;
-use api::v1beta1::{Cluster, Phase, Role};
+use api::names::ports;
+use api::resources::Cluster;
+use api::resources::status::{Phase, Role};
 use k8s_openapi::api::core::v1::Pod;
 
 pub(crate) use ::tests::scenario::is_ready;

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use api::v1beta1::{Backup, BackupPhase, CLUSTER_KIND, Cluster, GROUP, VERSION};
+use api::resources::{Backup, BackupPhase, CLUSTER_KIND, Cluster, GROUP, VERSION};
 use futures::StreamExt;
 use k8s_openapi::api::core::v1::{Namespace as Object, Pod, ServiceAccount};
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
@@ -131,7 +131,7 @@ impl Namespace {
 
     /// The pods of a cluster's members.
     pub(crate) async fn member_pods(&self, cluster: &str) -> Result<Vec<Pod>> {
-        use api::labels::{APP, APP_ETCD, CLUSTER};
+        use api::names::labels::{APP, APP_ETCD, CLUSTER};
         // The sidecar's pod has the cluster's label too.
         let selector = format!("{APP}={APP_ETCD},{CLUSTER}={cluster}");
         let params = ListParams::default().labels(&selector);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use ::tests::scenario::ETCDCTL_TLS_FLAGS;
 use ::tests::writer::Writer;
 use anyhow::{Context, Result};
-use api::v1beta1::Cluster;
+use api::resources::Cluster;
 use etcd::KeyValue;
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::Pod;

@@ -3,7 +3,7 @@
 
 use ::tests::keys;
 use anyhow::{Context, Result, ensure};
-use api::v1beta1::Cluster;
+use api::resources::Cluster;
 use k8s_openapi::api::core::v1::Pod;
 use kube::Api;
 

@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 use ::tests::keys::{self, until_revision};
 use ::tests::writer::count;
 use anyhow::{Context, Result, ensure};
-use api::v1beta1::{Cluster, ClusterStatus, LastRestoreStatus};
+use api::resources::Cluster;
+use api::resources::status::{ClusterStatus, LastRestoreStatus};
 use etcd::KeyValue;
 
 use super::demo_cluster::{CLUSTER, DemoCluster, LIMIT, all_keys};

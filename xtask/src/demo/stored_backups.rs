@@ -21,7 +21,7 @@ pub(super) struct Stored {
 /// The cluster's backups, the newest first.
 async fn stored(namespace: &Namespace) -> Result<Vec<Stored>> {
     let backups = namespace.stored(CLUSTER).await?;
-    let read = |backup: &api::v1beta1::Backup| {
+    let read = |backup: &api::resources::Backup| {
         let status = backup.status.as_ref()?;
         Some(Stored { id: status.id.clone()?, revision: status.revision? })
     };

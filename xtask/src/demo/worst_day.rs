@@ -7,7 +7,7 @@ use std::time::Instant;
 use ::tests::keys;
 use ::tests::scenario::{Poll, until};
 use anyhow::{Context, Result};
-use api::v1beta1::Cluster;
+use api::resources::Cluster;
 use etcd::KeyValue;
 use serde_json::{Value, json};
 

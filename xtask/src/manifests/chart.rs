@@ -52,7 +52,7 @@ const IMAGE: &str = "{{ .Values.image.repository }}{{ with .Values.image.digest 
 
 /// Every generated file of the charts.
 pub(super) fn files(deploy: &Path) -> Result<Vec<File>> {
-    let etcd = api::image::DEFAULT_VERSION;
+    let etcd = api::names::image::DEFAULT_VERSION;
     Ok(vec![
         ("charts/etcd-operator/Chart.yaml", versions(deploy, "charts/etcd-operator", VERSION)?),
         ("charts/etcd-operator/templates/definitions.yaml", definitions(deploy)?),
@@ -192,7 +192,7 @@ fn monitors_of_one(deploy: &Path) -> Result<String> {
 fn known_keys(deploy: &Path) -> Result<String> {
     let mut schema: Value =
         serde_json::from_str(&read(&deploy.join("charts/etcd/values.schema.json"))?)?;
-    let crd = serde_json::to_value(api::crd::cluster())?;
+    let crd = serde_json::to_value(api::resources::crd::cluster())?;
     let spec = crd.pointer("/spec/versions/0/schema/openAPIV3Schema/properties/spec");
     let spec = spec.context("the CRD of clusters has no spec")?;
     let backup = spec.pointer("/properties/backup").context("a cluster's spec has no backup")?;

@@ -36,7 +36,11 @@ struct Field {
 pub(super) fn page() -> Result<String> {
     let mut contents = Vec::new();
     let mut blocks = Vec::new();
-    for crd in [api::crd::cluster(), api::crd::backup(), api::crd::etcd_restore()] {
+    for crd in [
+        api::resources::crd::cluster(),
+        api::resources::crd::backup(),
+        api::resources::crd::etcd_restore(),
+    ] {
         let crd = serde_json::to_value(crd)?;
         let kind = crd.pointer("/spec/names/kind").and_then(Value::as_str).context("no kind")?;
         let schema = crd.pointer("/spec/versions/0/schema/openAPIV3Schema").context("no schema")?;

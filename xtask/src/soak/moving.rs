@@ -8,7 +8,7 @@ use ::tests::scenario::in_place;
 use ::tests::watcher::Watcher;
 use ::tests::writer::{Writer, check};
 use anyhow::{Context, Result};
-use api::v1beta1::{EtcdRestorePhase, Phase};
+use api::resources::{EtcdRestorePhase, status::Phase};
 use serde_json::{Value, json};
 
 use super::environment::{Environment, Outcome, TIMEOUT};

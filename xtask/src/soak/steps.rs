@@ -11,7 +11,7 @@ use ::tests::scenario::protected::{Protection, drill};
 use ::tests::scenario::{Poll, TestCluster, fingerprints, until};
 use ::tests::writer::{Writer, read_back};
 use anyhow::{Context, Result, ensure};
-use api::v1beta1::{ClusterStatus, LastRestoreStatus, RestoreCause};
+use api::resources::status::{ClusterStatus, LastRestoreStatus, RestoreCause};
 use fault::Program;
 use serde_json::{Value, json};
 

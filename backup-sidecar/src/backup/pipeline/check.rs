@@ -1,11 +1,8 @@
 //! The thread that checks the snapshot and computes the digests of the raw and the stored bytes.
 
-use archive::digest::Digest;
+use archive::base::digest::Digest;
 use bytes::Bytes;
-use snapshot::{
-    Hasher,
-    internal::{sampling_checker, take_key_sample},
-};
+use snapshot::{Hasher, sampling_checker, take_key_sample};
 use tokio::{
     sync::mpsc,
     task::{JoinHandle, spawn_blocking},

@@ -1,7 +1,8 @@
 //! The result of the pipeline that checks, compresses and uploads a snapshot.
 
-use archive::{digest::Digest, encoding::Encoding, manifest::Manifest};
-use snapshot::{Checked, internal::KeySample};
+use archive::base::digest::Digest;
+use archive::formats::{encoding::Encoding, manifest::Manifest};
+use snapshot::{Checked, KeySample};
 
 /// A complete snapshot that was checked and uploaded.
 #[derive(Debug)]

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use archive::log::Position;
+use archive::formats::log::Position;
 
 use crate::lineage::log_end::last_changes::{COMPARED_BYTES, COMPARED_REVISIONS};
 
@@ -51,7 +51,7 @@ impl Recent {
 
 #[cfg(test)]
 mod tests {
-    use archive::log::RunId;
+    use archive::formats::log::RunId;
     use jiff::Timestamp;
 
     use super::*;

@@ -1,6 +1,6 @@
 //! A watch continues only if etcd resends the changes that the log has.
 
-use archive::log::RunId;
+use archive::formats::log::RunId;
 use etcd::WatchEnd;
 use testbed::{TIMEOUT, cluster::Cluster, programs::Version};
 

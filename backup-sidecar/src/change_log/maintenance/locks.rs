@@ -6,12 +6,10 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use archive::{
-    Error, Result,
-    layout::ArchivePath,
-    log::{PieceName, Run, RunId},
-    store::Store,
-};
+use archive::formats::layout::ArchivePath;
+use archive::formats::log::{PieceName, Run, RunId};
+use archive::stores::Store;
+use archive::{Error, Result};
 use futures::{StreamExt, stream};
 use jiff::{SignedDuration, Timestamp};
 

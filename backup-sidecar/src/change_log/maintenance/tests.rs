@@ -2,16 +2,15 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use archive::{
-    log::{
-        Change, Entry, Mark, Opened, Place, Position, Reader, Row, RunId, RunInfo, Writer,
-        compress, path,
-    },
-    manifest::EtcdId,
-    store::{Span, objects::Objects},
+use archive::formats::log::{
+    Change, Entry, Mark, Opened, Place, Position, Reader, Row, RunId, RunInfo, Writer, compress,
+    path,
 };
+use archive::formats::manifest::EtcdId;
+use archive::stores::{Span, objects::Objects};
 
-use archive::{catalogue, keep};
+use archive::deleting::keep;
+use archive::listing::catalogue;
 
 use super::*;
 use crate::change_log::merge::tests::Mortal;
@@ -89,7 +88,7 @@ async fn what_is_kept_is_merged_and_can_be_reached_from_a_backup() {
     let (maintenance, _orders) = maintenance(&store, SignedDuration::from_hours(1));
     maintenance.state.stored(run, 40, now(), 1);
     maintenance.maintain(&mut Locks::default()).await.unwrap();
-    let runs = log::list(&*store, &archive()).await.unwrap();
+    let runs = archive::listing::log::list(&*store, &archive()).await.unwrap();
     assert_eq!(runs[0].pieces.len(), 1);
     assert!(path(&runs, 0, 40).is_ok());
     let status = maintenance.state.status();
@@ -104,7 +103,7 @@ async fn what_no_backup_needs_goes_when_its_time_is_over() {
     back_up(&*store, 30, 9).await;
     let (maintenance, _orders) = maintenance(&store, SignedDuration::ZERO);
     maintenance.maintain(&mut Locks::default()).await.unwrap();
-    let runs = log::list(&*store, &archive()).await.unwrap();
+    let runs = archive::listing::log::list(&*store, &archive()).await.unwrap();
     assert!(path(&runs, 30, 40).is_ok() && path(&runs, 28, 40).is_err(), "{runs:?}");
     assert_eq!(catalogue::list(&*store, &archive()).await.unwrap().len(), 2);
 }
@@ -123,14 +122,15 @@ async fn a_restore_keeps_the_log_after_a_kept_backup_and_keeping_alone_does_not(
             catalogue::pin(&*store, &archive(), id, now()).await.unwrap();
         }
         maintenance(&store, SignedDuration::ZERO).0.maintain(&mut Locks::default()).await.unwrap();
-        let runs = log::list(&*store, &archive()).await.unwrap();
+        let runs = archive::listing::log::list(&*store, &archive()).await.unwrap();
         assert_eq!(path(&runs, 20, 30).is_ok(), is_read);
     }
 }
 
 /// The revisions that a restore reads.
 async fn read(store: &dyn Store, after: u64, until: u64) -> Vec<u64> {
-    let (runs, mut pieces) = (log::list(store, &archive()).await.unwrap(), Vec::new());
+    let (runs, mut pieces) =
+        (archive::listing::log::list(store, &archive()).await.unwrap(), Vec::new());
     for log::Step { run, piece } in path(&runs, after, until).unwrap() {
         let reading = store.get(&run.piece(&archive(), &piece).unwrap(), Span::ALL).await.unwrap();
         let bytes = std::io::Cursor::new(reading.bytes(1 << 20).await.unwrap());
@@ -163,7 +163,7 @@ async fn two_writers_that_are_killed_between_any_two_calls_lose_nothing_that_is_
                 assert_eq!(read(&*store.store, 3, 11).await, [4, 5, 6, 7, 8, 9, 10, 11], "{calls}");
                 assert_eq!(maintenance.state.status().conflict, None);
             }
-            let runs = log::list(&*store, &archive()).await.unwrap();
+            let runs = archive::listing::log::list(&*store, &archive()).await.unwrap();
             assert!(runs.iter().all(|run| run.pieces.len() == 1), "{calls}: {runs:?}");
             if !is_killed {
                 assert!(calls > 8, "{calls}");

@@ -2,10 +2,8 @@
 
 use std::sync::atomic::Ordering;
 
-use archive::{
-    log::{Change, Entry, Mark, Row, path},
-    store::objects::Objects,
-};
+use archive::formats::log::{Change, Entry, Mark, Row, path};
+use archive::stores::objects::Objects;
 
 use super::*;
 pub(in crate::change_log) use mortal::Mortal;
@@ -57,7 +55,7 @@ impl InGzip for log::Piece {
 }
 
 async fn the_run(store: &Objects) -> Run {
-    let [run] = log::list(store, &archive()).await.unwrap().try_into().unwrap();
+    let [run] = archive::listing::log::list(store, &archive()).await.unwrap().try_into().unwrap();
     run
 }
 
@@ -72,7 +70,7 @@ async fn merge_all(store: &Objects) -> usize {
 async fn merge_and_delete(store: &dyn Store, run: RunId, group: &[Listed]) -> log::Result<usize> {
     let gone = merge(store, &archive(), run, group, None).await?;
     let keys: Vec<_> = gone.iter().map(|name| run.piece(&archive(), name).unwrap()).collect();
-    log::delete(store, &keys).await?;
+    archive::deleting::log::delete(store, &keys).await?;
     Ok(keys.len())
 }
 
@@ -83,8 +81,13 @@ async fn changes(store: &Objects) -> Vec<u64> {
     let mut place = None;
     for step in path(&[run], 0, last).unwrap() {
         let key = step.run.piece(&archive(), &step.piece).unwrap();
-        let bytes =
-            store.get(&key, archive::store::Span::ALL).await.unwrap().bytes(1 << 20).await.unwrap();
+        let bytes = store
+            .get(&key, archive::stores::Span::ALL)
+            .await
+            .unwrap()
+            .bytes(1 << 20)
+            .await
+            .unwrap();
         let mut reader = PieceReader::open(step.run, step.piece, &bytes[..]).unwrap();
         assert!(place.is_none_or(|place| place == reader.position()));
         while let Some(entry) = reader.next().unwrap() {
@@ -137,8 +140,13 @@ async fn what_a_kill_has_left_beside_the_merged_piece_does_no_harm() {
     let [first, second] = [0, 1].map(|place| run.piece(&archive(), &all[place].name).unwrap());
     let mut left = Vec::new();
     for key in [first, second] {
-        let bytes =
-            store.get(&key, archive::store::Span::ALL).await.unwrap().bytes(1 << 20).await.unwrap();
+        let bytes = store
+            .get(&key, archive::stores::Span::ALL)
+            .await
+            .unwrap()
+            .bytes(1 << 20)
+            .await
+            .unwrap();
         left.push((key, bytes));
     }
     merge_all(&store).await;

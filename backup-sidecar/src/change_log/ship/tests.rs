@@ -3,13 +3,12 @@
 use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use archive::{
-    Result,
-    key::Key,
-    log::{PieceName, RunId, RunInfo},
-    manifest::EtcdId,
-    store::{Entry, Reading, Span, Unfinished, Upload, objects::Objects},
-};
+use archive::Result;
+use archive::base::key::Key;
+use archive::formats::log::{PieceName, RunId, RunInfo};
+use archive::formats::manifest::EtcdId;
+use archive::stores::objects::Objects;
+use archive::stores::{Entry, Reading, Span, Unfinished, Upload};
 use async_trait::async_trait;
 use futures::stream::BoxStream;
 

@@ -1,9 +1,9 @@
 //! What a restore by time finds after the writer's clock has jumped.
 
-use archive::{
-    log::{Expired, Step},
-    timeline::{Log, Moment, StoredLog},
-};
+use archive::choosing::{moment::Moment, timeline::Log};
+use archive::deleting::log::Expired;
+use archive::formats::log::Step;
+use archive::listing::log::StoredLog;
 
 use super::super::{jump::Jumps, merge};
 use super::*;

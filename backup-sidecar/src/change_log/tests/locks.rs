@@ -2,7 +2,8 @@
 
 use std::sync::Mutex;
 
-use archive::{Result, key::Key};
+use archive::Result;
+use archive::base::key::Key;
 
 use super::*;
 use crate::clock::now;
@@ -40,7 +41,7 @@ async fn large_pieces_are_locked_at_once_and_run_json_outlasts_the_pieces_of_its
         let key = key.unwrap();
         store.hook.0.lock().unwrap().iter().find(|(written, _)| *written == key).unwrap().1
     };
-    let locks = |run: &archive::log::Run| {
+    let locks = |run: &archive::formats::log::Run| {
         let pieces = run.pieces.iter().map(|it| lock_of(run.id.piece(&archive(), &it.name)));
         (lock_of(run.id.info(&archive())), pieces.collect::<Vec<_>>())
     };

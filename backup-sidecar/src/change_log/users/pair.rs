@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
-use api::proof::pause_after;
-use archive::{
-    layout::BackupId,
-    log::{Auth, UsersChanged},
-    manifest::Manifest,
-};
+use api::decisions::recoverability::pause_after;
+use archive::formats::layout::BackupId;
+use archive::formats::log::{Auth, UsersChanged};
+use archive::formats::manifest::Manifest;
 use etcd::ClusterId;
 use jiff::Timestamp;
 use tokio::time::Instant;
@@ -144,7 +142,7 @@ impl Pair {
 
 #[cfg(test)]
 mod tests {
-    use archive::{layout::ArchivePath, manifest::Field};
+    use archive::formats::{layout::ArchivePath, manifest::Field};
 
     use super::*;
     use crate::scheduler::tests::world;

@@ -3,16 +3,14 @@
 use std::sync::Arc;
 
 use anyhow::bail;
-use api::sidecar::store_identity;
-use archive::{
-    abandoned, inventory,
-    layout::ArchivePath,
-    location::{Location, StoreUrl},
-    retention::Policy,
-    store::Keyed,
+use api::sidecar_protocol::store_identity;
+use archive::deleting::{abandoned, retention::Policy};
+use archive::formats::{keyed::Keyed, layout::ArchivePath};
+use archive::listing::inventory;
+use archive::stores::location::{Location, StoreUrl};
+use archive_reader::{
+    ArchiveSource, LaterKind, Reader, Scope, StoreSource, input, with_directions,
 };
-use archive_reader::internal::with_directions;
-use archive_reader::{ArchiveSource, LaterKind, Reader, Scope, StoreSource, input};
 use jiff::SignedDuration;
 
 use crate::change_log::Locks;

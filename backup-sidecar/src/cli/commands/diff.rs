@@ -5,7 +5,7 @@ mod patch;
 use std::sync::Arc;
 
 use anyhow::ensure;
-use archive::layout::LATEST;
+use archive::formats::layout::LATEST;
 use archive_reader::{Difference, Keyspace, RestorePlan, Rows, Target, Values, differences, input};
 use serde::Serialize;
 

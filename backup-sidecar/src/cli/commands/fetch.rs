@@ -9,9 +9,9 @@ use std::io::{ErrorKind, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
-use archive::timeline::{Moment, OtherUsers};
-use archive_reader::internal::ScratchFolder;
-use archive_reader::{Code, DatabaseFile, Leased, RestorePlan, Target, input};
+use archive::choosing::moment::Moment;
+use archive::restoring::users::OtherUsers;
+use archive_reader::{Code, DatabaseFile, Leased, RestorePlan, ScratchFolder, Target, input};
 use serde_json::json;
 
 use crate::error::Usage;
@@ -307,7 +307,7 @@ fn check(args: &FetchArgs, opened: &Opened, plan: &RestorePlan) -> anyhow::Resul
     if args.strict {
         opened.enforce_strict(plan)?;
     } else if args.at_or_last_backup.is_some() && plan.lacks_only_log {
-        // Scripts that were written for release eb27553c rely on `--time` without a change log.
+        // Without a change log, `--time` means the last backup before it.
         return Ok(());
     }
     args.choice.check(plan)

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{anyhow, bail};
-use archive::{layout::ArchivePath, store::Store};
+use archive::formats::layout::ArchivePath;
+use archive::stores::Store;
 use archive_reader::input;
 use etcd::ClusterId;
 use jiff::SignedDuration;

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::bail;
-use archive::layout::LATEST;
+use archive::formats::layout::LATEST;
 use archive_reader::{Keyspace, RestorePlan, Target, input, parse_key, printable, show_key};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use encryption::KeyLabel;
@@ -123,7 +123,7 @@ async fn by_key(args: &GetArgs, printer: Printer) -> anyhow::Result<()> {
     };
     let (plan, keyspace) = args.open().await?;
     let mut found = args.find(&keyspace, &key).await?;
-    // Earlier releases knew no escapes.
+    // The backslash may be part of the key, and not an escape.
     if found.is_none() && raw != key && !raw.is_empty() {
         found = args.find(&keyspace, raw).await?;
     }

@@ -5,7 +5,7 @@ use std::io::IsTerminal;
 use std::sync::Arc;
 
 use anyhow::ensure;
-use api::restore::REVISION_JUMP;
+use api::init_protocol::restore_report::REVISION_JUMP;
 use archive_reader::{Change, Event, Target, input, parse_key};
 use jiff::{SignedDuration, Timestamp};
 use tokio::sync::mpsc;

@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use anyhow::bail;
-use archive::{layout::ArchivePath, manifest::ImportedFile};
+use archive::formats::{layout::ArchivePath, manifest::ImportedFile};
 use archive_reader::{ArchiveSource, FileOptions, FileSource, Reader, Selection, Target};
 
 use crate::backup::{import, job::Progress};
@@ -29,7 +29,7 @@ pub(crate) struct ImportArgs {
 
     /// The Kubernetes namespace under which the backup is stored; _ for none
     #[arg(long, value_name = "NAMESPACE", env = "ETCD_BACKUP_NAMESPACE", value_parser = credentials::argument,
-          default_value = archive::layout::OUTSIDE_KUBERNETES)]
+          default_value = archive::formats::layout::OUTSIDE_KUBERNETES)]
     pub namespace: String,
 
     /// Import a member's database even if it is damaged, and its last changes may be missing

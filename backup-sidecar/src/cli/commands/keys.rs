@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use archive::layout::LATEST;
+use archive::formats::layout::LATEST;
 use archive_reader::{KeyName, Target, input, show_key};
 use serde::Serialize;
 use snapshot::Record;

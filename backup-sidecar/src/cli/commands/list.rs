@@ -1,9 +1,7 @@
 //! `list`: prints the backups.
 
-use api::internal::CountedBackup;
-use api::sidecar::StoredBackup;
-use archive_reader::internal::{KeyDrop, directions, key_drops, unlogged_periods};
-use archive_reader::{Backup, Range};
+use api::sidecar_protocol::{CountedBackup, StoredBackup};
+use archive_reader::{Backup, KeyDrop, Range, directions, key_drops, unlogged_periods};
 use serde::Serialize;
 
 use crate::flags::args::{ScopeArgs, StoreArgs};

@@ -5,13 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
-use archive::{
-    abandoned,
-    attachments::Attached,
-    keep,
-    manifest::{Manifest, Reason},
-};
-use archive_reader::internal::KeyDrop;
+use archive::deleting::{abandoned, keep};
+use archive::formats::attachments::Attached;
+use archive::formats::manifest::{Manifest, Reason};
+use archive_reader::KeyDrop;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 

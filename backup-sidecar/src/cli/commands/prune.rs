@@ -4,11 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use anyhow::{bail, ensure};
-use archive::{
-    Error, abandoned, keep,
-    prune::Pruned,
-    retention::{Fate, Verdict},
-};
+use archive::Error;
+use archive::deleting::prune::Pruned;
+use archive::deleting::retention::{Fate, Verdict};
+use archive::deleting::{abandoned, keep};
 use archive_reader::{Backup, Decision, FileSource, Inventory, Rules, object_url};
 
 use crate::clock::now;

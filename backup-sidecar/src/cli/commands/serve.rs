@@ -19,7 +19,7 @@ pub(crate) struct ServeArgs {
     pub standalone: bool,
 
     /// The JSON configuration file.
-    #[arg(long, value_name = "FILE", default_value = api::sidecar::paths::CONFIG)]
+    #[arg(long, value_name = "FILE", default_value = api::sidecar_protocol::paths::CONFIG)]
     pub config: PathBuf,
 
     /// Address of the API (mutual TLS). Default: port 19999 on all IPv4 and IPv6 addresses.
@@ -32,7 +32,7 @@ pub(crate) struct ServeArgs {
     pub health_listen: Option<SocketAddr>,
 
     /// Folder with tls.crt, tls.key and ca.crt for the API. They are reloaded when they change.
-    #[arg(long, value_name = "FOLDER", default_value = api::sidecar::paths::TLS)]
+    #[arg(long, value_name = "FOLDER", default_value = api::sidecar_protocol::paths::TLS)]
     pub tls_dir: PathBuf,
 
     /// Only serve existing backups: do not take or delete any, and do not connect to etcd.

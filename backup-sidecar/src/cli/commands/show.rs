@@ -3,14 +3,12 @@
 use std::sync::Arc;
 
 use anyhow::ensure;
-use archive::{
-    layout::LATEST,
-    log::Place,
-    manifest::{ImportedFile, Manifest},
-    store::{Span, Store},
-    timeline::Moment,
-    verification::Verification,
-};
+use archive::choosing::moment::Moment;
+use archive::formats::layout::LATEST;
+use archive::formats::log::Place;
+use archive::formats::manifest::{ImportedFile, Manifest};
+use archive::formats::verification::Verification;
+use archive::stores::{Span, Store};
 use archive_reader::{Around, Backup, Target, input, object_url, reason_name};
 
 use crate::flags::args::{ScopeArgs, SourceArgs};
@@ -231,7 +229,7 @@ fn facts(manifest: &Manifest, file: Option<&ImportedFile>) -> Vec<Fact> {
 }
 
 fn members(manifest: &Manifest) -> anyhow::Result<()> {
-    let row = |member: &archive::manifest::Member| {
+    let row = |member: &archive::formats::manifest::Member| {
         let role = if member.is_learner { "learner" } else { "voter" };
         let name = if member.name.is_empty() { "(never started)" } else { &member.name };
         [name.to_owned(), String::from(member.id), role.to_owned(), member.peer_urls.join(",")]

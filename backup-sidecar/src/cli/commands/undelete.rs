@@ -1,10 +1,8 @@
 //! `undelete`: brings back the backups and change logs that delete markers hide.
 
 use anyhow::{Context, bail};
-use archive::{
-    hidden::{self, Report},
-    layout::{ArchivePath, BackupId},
-};
+use archive::deleting::hidden::{self, Report};
+use archive::formats::layout::{ArchivePath, BackupId};
 use serde_json::json;
 
 use crate::flags::args::{ScopeArgs, StoreArgs};

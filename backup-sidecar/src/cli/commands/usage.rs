@@ -2,8 +2,8 @@
 
 use std::ffi::{OsStr, OsString};
 
-use archive::layout::LATEST;
-use archive::timeline::Moment;
+use archive::choosing::moment::Moment;
+use archive::formats::layout::LATEST;
 use archive_reader::{RestorePlan, Sizes, Target, parse_key};
 
 use crate::flags::args::{ScopeArgs, SourceArgs};

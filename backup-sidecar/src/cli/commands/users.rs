@@ -1,6 +1,6 @@
 //! `users`: prints the users and roles of a backup or of the running etcd, for the preview of `kubectl etcd restore`.
 
-use api::users::UsersAndRoles;
+use api::sidecar_protocol::users::UsersAndRoles;
 use archive_reader::{Target, input, show_key};
 use etcd::Window;
 

@@ -7,7 +7,7 @@ mod unrecorded;
 use std::collections::BTreeMap;
 
 use anyhow::{Context, bail, ensure};
-use archive::attachments;
+use archive::restoring::attachments;
 use archive_reader::{Backup, FileSource, Finding, Target};
 use serde_json::json;
 
@@ -184,7 +184,7 @@ async fn check_escrow(opened: &OpenStore, backup: &Backup) -> archive::Result<()
 
 struct AttachmentProblem {
     text: String,
-    /// False for attachments that are only absent, as in a copy that release dfdbd306 has made.
+    /// False for attachments that are only absent, as in a copy that an earlier release has made.
     is_failure: bool,
 }
 

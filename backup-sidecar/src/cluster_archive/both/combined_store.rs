@@ -8,13 +8,12 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use archive::{
-    Error, Result,
-    internal::{damage_recorded_at, piece_stored_at, reading_of},
-    key::Key,
-    log::{MAX_PIECE_SIZE, Step},
-    store::{Entry, Hidden, Keyed, Put, Reading, Span, Store, Unfinished, Upload},
-};
+use archive::base::key::Key;
+use archive::formats::keyed::Keyed;
+use archive::formats::log::{MAX_PIECE_SIZE, Step};
+use archive::formats::stored_piece::{damage_recorded_at, piece_stored_at, reading_of};
+use archive::stores::{Entry, Hidden, Put, Reading, Span, Store, Unfinished, Upload};
+use archive::{Error, Result};
 use archive_reader::Scope;
 use async_trait::async_trait;
 use bytes::Bytes;

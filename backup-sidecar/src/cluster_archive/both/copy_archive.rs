@@ -8,10 +8,8 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use archive::{
-    Error, Result,
-    layout::{ArchivePath, BackupId},
-};
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::{Error, Result};
 use archive_reader::Catalog;
 use tokio::time::{Instant, timeout};
 

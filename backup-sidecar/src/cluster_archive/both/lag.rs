@@ -3,7 +3,7 @@
 //! A higher revision alone does not show later data, because after a reverted volume it may belong to the history that
 //! etcd has left. So whatever was already stored when the restored backup began does not count.
 
-use archive::{layout::BackupId, log::Step, manifest::Seen};
+use archive::formats::{layout::BackupId, log::Step, manifest::Seen};
 use archive_reader::RestorePlan;
 
 /// The data that a plan from the copy restores.
@@ -45,7 +45,7 @@ impl CopiedData {
 
 #[cfg(test)]
 mod tests {
-    use archive::log::{PieceName, RunId};
+    use archive::formats::log::{PieceName, RunId};
     use jiff::Timestamp;
     use serde_json::json;
 

@@ -1,6 +1,7 @@
 //! Reads a piece of the change log from the first store, or from the copy if that has a better one.
 
-use archive::{Result, inventory::Usability};
+use archive::Result;
+use archive::listing::inventory::Usability;
 use bytes::Bytes;
 
 use super::preference::is_absent;

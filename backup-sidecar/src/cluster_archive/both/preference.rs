@@ -4,7 +4,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use archive::{Error, Result, log::Run};
+use archive::formats::log::Run;
+use archive::{Error, Result};
 use archive_reader::{Backup, Catalog, State, newest_first};
 
 /// Which store supplies a backup.

@@ -7,15 +7,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Once};
 
-use archive::{
-    Result,
-    internal::damage_recorded_at,
-    inventory::{Obstacle, Usability},
-    key::Key,
-    layout::ArchivePath,
-    log::Step,
-    store::Keyed,
-};
+use archive::Result;
+use archive::base::key::Key;
+use archive::formats::keyed::Keyed;
+use archive::formats::layout::ArchivePath;
+use archive::formats::log::Step;
+use archive::formats::stored_piece::damage_recorded_at;
+use archive::listing::inventory::{Obstacle, Usability};
 use archive_reader::{Backup, Inventory, Reader, Scope, StoreSource};
 
 use super::preference::{empty_if_gone, is_better};

@@ -1,9 +1,8 @@
-use archive::{
-    attempt::Attempt,
-    catalogue,
-    log::{PieceName, RunId},
-    store::{Keyed, objects::Objects},
-};
+use archive::formats::keyed::Keyed;
+use archive::formats::log::{PieceName, RunId};
+use archive::listing::catalogue;
+use archive::stores::objects::Objects;
+use archive::writing::attempt::Attempt;
 use bytes::Bytes;
 use encryption::Keys;
 use serde_json::{Value, json};

@@ -4,11 +4,9 @@
 
 use std::collections::VecDeque;
 
-use archive::{
-    layout::ArchivePath,
-    log::{self, PieceReader, Position, Run, RunId, Step},
-    store::Store,
-};
+use archive::formats::layout::ArchivePath;
+use archive::formats::log::{self, PieceReader, Position, Run, RunId, Step};
+use archive::stores::Store;
 use etcd::MAX_BEHIND;
 use futures::future::join_all;
 
@@ -154,11 +152,9 @@ pub(super) fn present_history(runs: &[Run]) -> &[Run] {
 
 #[cfg(test)]
 mod tests {
-    use archive::{
-        digest::Digest,
-        log::{Listed, PieceName, Place},
-        manifest::EtcdId,
-    };
+    use archive::base::digest::Digest;
+    use archive::formats::log::{Listed, PieceName, Place};
+    use archive::formats::manifest::EtcdId;
     use jiff::Timestamp;
 
     use super::*;
@@ -175,7 +171,7 @@ mod tests {
     /// The two runs, with the second one continuing the first.
     fn linked(first: Run, mut second: Run) -> [Run; 2] {
         let archive = ArchivePath::new("default", "kv", "u1").unwrap();
-        let mut info = archive::log::RunInfo::new(second.id, &archive, EtcdId(7));
+        let mut info = archive::formats::log::RunInfo::new(second.id, &archive, EtcdId(7));
         info.continues = Some(Place::new(first.id, &position(0)));
         second.info = Some(info);
         [first, second]

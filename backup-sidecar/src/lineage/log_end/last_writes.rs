@@ -5,13 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use archive::{
-    digest::Digest,
-    layout::ArchivePath,
-    log::{self, Change, Entry, PieceReader, Position, Row, Run, Step},
-    store::Store,
-};
-use etcd::{Error, KeyValue, MemberClient, internal::read_locally};
+use archive::base::digest::Digest;
+use archive::formats::layout::ArchivePath;
+use archive::formats::log::{self, Change, Entry, PieceReader, Position, Row, Run, Step};
+use archive::stores::Store;
+use etcd::{Error, KeyValue, MemberClient, read_locally};
 use futures::{StreamExt, TryStreamExt, future::try_join_all, stream};
 use snapshot::{Record, build};
 

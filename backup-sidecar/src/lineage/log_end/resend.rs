@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use archive::log::{Change, Position, Row};
+use archive::formats::log::{Change, Position, Row};
 use etcd::{Error, MemberClient, Revision, Watch, WatchEnd};
 use tokio::time::timeout;
 

@@ -1,7 +1,7 @@
 //! Decides how the log continues, at the start and after a watch has ended. The decision is a pure function.
 
-use api::internal::Progress;
-use archive::log::Position;
+use api::decisions::progress::Progress;
+use archive::formats::log::Position;
 use etcd::{MAX_BEHIND, WatchEnd};
 
 use crate::lineage::present::Present;
@@ -113,7 +113,7 @@ pub(crate) fn begin(
 
 #[cfg(test)]
 mod tests {
-    use archive::digest::Digest;
+    use archive::base::digest::Digest;
 
     use super::*;
 

@@ -1,7 +1,8 @@
 //! Lets a new process continue a run without changes. etcd cannot resend anything to compare, so the newest backup must
 //! show that it is the same etcd.
 
-use archive::{layout::ArchivePath, log::RunId, store::Store};
+use archive::formats::{layout::ArchivePath, log::RunId};
+use archive::stores::Store;
 
 use super::begin::{Written, begin_at};
 use super::memory::Memory;

@@ -1,7 +1,7 @@
 //! What is known of the log from one watch to the next, and what follows from it for the next watch. No I/O.
 
-use api::internal::Progress;
-use archive::log::{Position, RunId};
+use api::decisions::progress::Progress;
+use archive::formats::log::{Position, RunId};
 use etcd::WatchEnd;
 use jiff::Timestamp;
 
@@ -185,7 +185,7 @@ impl Memory {
 
 #[cfg(test)]
 mod tests {
-    use archive::digest::Digest;
+    use archive::base::digest::Digest;
 
     use super::*;
     use crate::clock::run_id::new_id;

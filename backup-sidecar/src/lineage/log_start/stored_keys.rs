@@ -6,12 +6,10 @@
 use std::time::Duration;
 
 use anyhow::Context;
-use archive::{
-    catalogue,
-    layout::ArchivePath,
-    log::{self, Position, RunId},
-    store::Store,
-};
+use archive::formats::layout::ArchivePath;
+use archive::formats::log::{Position, RunId};
+use archive::listing::{catalogue, log};
+use archive::stores::Store;
 use etcd::MemberClient;
 use tokio::time::timeout;
 

@@ -1,10 +1,8 @@
 //! Reads where the stored log ends, so that a new process can continue there.
 
-use archive::{
-    layout::ArchivePath,
-    log::{self, Position, Run, RunId, RunInfo},
-    store::Store,
-};
+use archive::formats::layout::ArchivePath;
+use archive::formats::log::{self, Position, Run, RunId, RunInfo};
+use archive::stores::Store;
 use jiff::Timestamp;
 
 use super::begin::Written;
@@ -70,11 +68,11 @@ pub(crate) async fn read(
 ) -> log::Result<(Option<Newest>, Option<Tail>)> {
     let mut newest = None;
     let reading = async {
-        let runs = log::list(store, archive).await?;
+        let runs = archive::listing::log::list(store, archive).await?;
         newest = runs.last().map(|run| Newest {
             run: run.id,
             info: run.info.clone(),
-            run_to_continue: archive::internal::run_to_continue(&runs, run.id),
+            run_to_continue: archive::deleting::log::run_to_continue(&runs, run.id),
             has_changes: run.pieces.iter().any(|piece| !piece.name.is_empty()),
             until: runs.iter().flat_map(|run| &run.pieces).map(|piece| piece.name.time).max(),
         });

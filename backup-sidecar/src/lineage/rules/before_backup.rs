@@ -1,6 +1,6 @@
 //! May a backup of this etcd go into the archive?
 
-use archive::manifest::Reason;
+use archive::formats::manifest::Reason;
 
 use super::{Evidence, Finding, Rule};
 use crate::lineage::operator::Operator;

@@ -2,7 +2,7 @@
 
 use std::fmt::Debug;
 
-use archive::manifest::Reason;
+use archive::formats::manifest::Reason;
 
 use super::Finding::{self, Agrees, Differs, LowerRaftIndex, LowerRevision, Unknown};
 use super::after_snapshot::{self, AfterSnapshot};

@@ -6,7 +6,7 @@ use std::slice;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use archive::manifest::Manifest;
+use archive::formats::manifest::Manifest;
 use etcd::{ClusterId, Error};
 use futures::future::join_all;
 use tokio::{net::TcpStream, time::timeout};

@@ -2,13 +2,12 @@
 
 use std::sync::Arc;
 
-use archive::{
-    attempt::Attempt,
-    layout::{ArchivePath, BackupId},
-    log::{PieceName, Place, Position, RunId, RunInfo, Step},
-    manifest::EtcdId,
-    store::{Keyed, Store, objects::Objects},
-};
+use archive::formats::keyed::Keyed;
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::formats::log::{PieceName, Place, Position, RunId, RunInfo, Step};
+use archive::formats::manifest::EtcdId;
+use archive::stores::{Store, objects::Objects};
+use archive::writing::attempt::Attempt;
 use archive_reader::{Inventory, Reader, Scope, StoreSource};
 use encryption::Keys;
 use jiff::{SignedDuration, Timestamp};

@@ -1,6 +1,6 @@
 //! Handles the result of an attempt to take a backup.
 
-use api::sidecar::{BackupRequest, RequestState};
+use api::sidecar_protocol::{BackupRequest, RequestState};
 use archive_reader::Backup;
 use schedule::Last;
 use std::time::Duration;

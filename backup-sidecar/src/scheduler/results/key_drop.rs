@@ -1,8 +1,7 @@
 //! Warns when most keys have vanished, and reports that to the operator.
 
-use api::internal::{CountedBackup, KeyDropReport};
-use archive_reader::internal::KeyDrop;
-use archive_reader::{Backup, last_taken};
+use api::sidecar_protocol::{CountedBackup, KeyDropReport};
+use archive_reader::{Backup, KeyDrop, last_taken};
 
 use super::super::state::Scheduler;
 use crate::retention::key_drop::{self, StoreFlags};

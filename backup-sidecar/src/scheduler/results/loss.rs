@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use api::sidecar::{Failing, LostBackups};
-use archive::layout::BackupId;
+use api::sidecar_protocol::{Failing, LostBackups};
+use archive::formats::layout::BackupId;
 use tokio::time::Instant;
 
 use super::super::failures::Work;
@@ -68,11 +68,10 @@ impl Scheduler {
         }
         let missing = known.own.iter().filter(|one| !found.has(one.id)).count();
         tracing::warn!(missing, "backups have disappeared from the store; check what deletes them");
-        let mut lost = LostBackups {
+        let lost = LostBackups {
             noticed: self.context.clock.now(),
             backups: u64::try_from(missing).unwrap_or(u64::MAX),
             is_replaced: newest > Some(watched),
-            ..LostBackups::default()
         };
         if !lost.is_replaced {
             self.unreplaced = Some(watched);

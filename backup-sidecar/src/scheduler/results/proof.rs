@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use api::evidence::{Plan, StoreCheck};
-use api::internal::{Report, StoreState, gaps_in_stores};
-use api::proof::{Facts, Gap};
-use archive::manifest::Reason;
+use api::decisions::recoverability::{Facts, Gap, gaps_in_stores};
+use api::sidecar_protocol::evidence::{Plan, StoreCheck};
+use api::sidecar_protocol::{Report, StoreState};
+use archive::formats::manifest::Reason;
 use futures::FutureExt;
 use tokio::time::sleep;
 
@@ -149,7 +149,6 @@ impl Scheduler {
             started: backup.stored.start_time,
             etcd_cluster_id: backup.stored.etcd_cluster_id.clone().unwrap_or_default(),
             revision: revision.cast_signed(),
-            ..Plan::default()
         });
         check
     }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use api::condition::reason::HISTORY_DIVERGED;
-use api::sidecar::{ApiError, RecentBackup};
+use api::names::condition::reason::HISTORY_DIVERGED;
+use api::sidecar_protocol::{ApiError, RecentBackup};
 use archive_reader::Backup;
 
 use super::super::failures::Work;
@@ -22,7 +22,7 @@ impl Scheduler {
         let diverged = archive_reader::divergence(&own)
             .filter(|_| Operator::owns(&self.context.archive))
             .map(|message| ApiError { reason: HISTORY_DIVERGED.to_owned(), message });
-        let histories = archive_reader::internal::diverged_backups(&own)
+        let histories = archive_reader::diverged_backups(&own)
             .filter(|_| diverged.is_some())
             .map(|(earlier, present)| vec![earlier.to_string(), present.id.to_string()]);
         self.shared.backups.send_replace(own);

@@ -1,8 +1,9 @@
 use std::time::Duration;
 
-use ::archive::layout::{ArchivePath, BackupId};
-use ::archive::log::RunId;
-use ::archive::store::{Keyed, Store};
+use ::archive::formats::keyed::Keyed;
+use ::archive::formats::layout::{ArchivePath, BackupId};
+use ::archive::formats::log::RunId;
+use ::archive::stores::Store;
 
 use super::world::{Act, GZIPPED, World, manifest, put};
 use crate::cluster_archive::ClusterArchive;
@@ -31,13 +32,14 @@ async fn with_a_change_log_retention_keeps_the_first_backup_with_passwords() {
     }
     let (store, path) = (world.store.clone(), world.archive.clone());
     let archive = ClusterArchive::new(
-        archive::store::Keyed::new(store, encryption::Keys::default()),
+        archive::formats::keyed::Keyed::new(store, encryption::Keys::default()),
         path,
         "memory://",
         world.clock.clone(),
     );
     archive.list().await.unwrap();
-    let policy = ::archive::retention::Policy { keep_last: Some(1), ..Default::default() };
+    let policy =
+        ::archive::deleting::retention::Policy { keep_last: Some(1), ..Default::default() };
     let pruned = archive.prune(&policy, Some(jiff::SignedDuration::from_hours(24)), now).await;
     let mut deleted: Vec<_> = pruned.unwrap().deleted.iter().map(BackupId::revision).collect();
     deleted.sort_unstable();
@@ -66,7 +68,8 @@ async fn retention_keeps_the_unread_backups_that_the_change_log_continues() {
     world.store.put_if_absent(&piece, "plums".into(), None).await.unwrap();
     let store = Keyed::new(world.store.clone(), encryption::Keys::default());
     let archive = ClusterArchive::new(store, path, "memory://", world.clock.clone());
-    let policy = ::archive::retention::Policy { keep_last: Some(1), ..Default::default() };
+    let policy =
+        ::archive::deleting::retention::Policy { keep_last: Some(1), ..Default::default() };
 
     let pruned = archive.prune(&policy, Some(jiff::SignedDuration::from_hours(24)), now).await;
 
@@ -144,7 +147,7 @@ async fn while_the_archive_is_deleted_the_number_falls() {
     }
     let (store, archive) = (world.store.clone(), world.archive.clone());
     let archive = ClusterArchive::new(
-        archive::store::Keyed::new(store, encryption::Keys::default()),
+        archive::formats::keyed::Keyed::new(store, encryption::Keys::default()),
         archive,
         "s3://bucket",
         world.clock.clone(),

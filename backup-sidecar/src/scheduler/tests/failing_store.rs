@@ -3,8 +3,9 @@
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use ::archive::store::Entry;
-use ::archive::{Error, Result, layout::DATA};
+use ::archive::formats::layout::DATA;
+use ::archive::stores::Entry;
+use ::archive::{Error, Result};
 use jiff::{SignedDuration, Timestamp};
 
 use super::hooked::{Call, Hook, Hooked};

@@ -1,7 +1,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use api::sidecar::RequestState;
+use api::sidecar_protocol::RequestState;
 
 use super::world::{Act, World};
 use crate::error::BackupError;

@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use ::archive::layout::BackupId;
-use ::archive::prune;
-use ::archive::store::Keyed;
-use api::sidecar::LostBackups;
+use ::archive::deleting::prune;
+use ::archive::formats::{keyed::Keyed, layout::BackupId};
+use api::sidecar_protocol::LostBackups;
 use prometheus_client::registry::Registry;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -134,7 +133,7 @@ async fn a_volume_without_room_for_another_backup_is_reported_although_none_is_d
         schedule: world.schedule.clone(),
         spread: Spread::default(),
         is_suspended: false,
-        retention: ::archive::retention::Policy::default(),
+        retention: ::archive::deleting::retention::Policy::default(),
         archive: world.archive.clone(),
         url: "file:///backups".into(),
         open: Box::new(|| Box::pin(std::future::pending())),

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use ::archive::log::{self, Change, Entry, Mark, Position, Row, RunId, Step, Writer};
+use ::archive::formats::log::{self, Change, Entry, Mark, Position, Row, RunId, Step, Writer};
 use bytes::Bytes;
 use jiff::{SignedDuration, Timestamp};
 

@@ -3,9 +3,12 @@
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
-use ::archive::log::{self, RunInfo};
-use ::archive::{digest::Digest, key::Key, layout::ATTACHMENTS, manifest::EtcdId, store::Store};
-use api::proof::Rule;
+use ::archive::base::{digest::Digest, key::Key};
+use ::archive::formats::layout::ATTACHMENTS;
+use ::archive::formats::log::{self, RunInfo};
+use ::archive::formats::manifest::EtcdId;
+use ::archive::stores::Store;
+use api::decisions::recoverability::Rule;
 use encryption::Keys;
 use jiff::SignedDuration;
 use schedule::Schedule;
@@ -98,7 +101,7 @@ async fn a_backup_whose_data_moves_to_an_archive_tier_is_replaced_although_etcd_
     assert_repaired_once(&world).await;
     assert_eq!(
         world.runner.taken.lock().unwrap()[1].1.reason,
-        ::archive::manifest::Reason::OnDemand
+        ::archive::formats::manifest::Reason::OnDemand
     );
 }
 

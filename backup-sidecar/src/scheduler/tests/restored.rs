@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use api::sidecar::{Announcement, BackupOrder, RequestState};
+use api::sidecar_protocol::{Announcement, BackupOrder, RequestState};
 use tokio::sync::oneshot;
 
 use super::world::{Act, World};

@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use api::sidecar::RequestState;
+use api::sidecar_protocol::RequestState;
 
 use super::world::{Act, World};
 use crate::scheduler::Refusal;

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
-use api::internal::Members;
+use api::decisions::recoverability::Members;
 use tokio::time::Instant;
 
 use super::proof::{add_backup_with_attachment, data, spoil, with_one_backup};

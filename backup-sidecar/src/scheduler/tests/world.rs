@@ -5,20 +5,18 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use ::archive::{
-    digest::Digest,
-    layout::{ArchivePath, BackupId, DATA},
-    manifest::{
-        Cluster, Counts, EtcdId, FORMAT, Field, GZIP, Manifest, Raw, Reason, Source, Stored,
-    },
-    retention,
-    store::{Put, Store, objects::Objects},
+use ::archive::base::digest::Digest;
+use ::archive::deleting::retention;
+use ::archive::formats::layout::{ArchivePath, BackupId, DATA};
+use ::archive::formats::manifest::{
+    Cluster, Counts, EtcdId, FORMAT, Field, GZIP, Manifest, Raw, Reason, Source, Stored,
 };
-use api::evidence::StoreCheck;
-use api::internal::{Case, Members, Recoverability, Report, Writer, judge};
-use api::proof::{Facts, Gap};
-use api::sidecar::{BackupOrder, BackupRequest, SidecarStatus};
-use api::v1beta1::BackupPolicy;
+use ::archive::stores::objects::Objects;
+use ::archive::stores::{Put, Store};
+use api::decisions::recoverability::{Case, Facts, Gap, Members, Recoverability, Writer, judge};
+use api::resources::spec::BackupPolicy;
+use api::sidecar_protocol::evidence::StoreCheck;
+use api::sidecar_protocol::{BackupOrder, BackupRequest, Report, SidecarStatus};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::TryStreamExt;
@@ -429,6 +427,6 @@ impl World {
     }
 
     pub(crate) async fn stored(&self) -> usize {
-        ::archive::catalogue::list(&*self.store, &self.archive).await.unwrap().len()
+        ::archive::listing::catalogue::list(&*self.store, &self.archive).await.unwrap().len()
     }
 }

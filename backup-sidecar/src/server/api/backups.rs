@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use api::sidecar::BackupList;
-use archive::layout::{BackupId, LATEST};
+use api::sidecar_protocol::BackupList;
+use archive::formats::layout::{BackupId, LATEST};
 use axum::body::Body;
 use axum::extract::{Path, RawQuery, State};
 use axum::http::{HeaderMap, Method, StatusCode, header};

@@ -1,8 +1,8 @@
 //! What restore drills need: the keys of the running etcd, and a place for their results.
 
-use api::corruption::NamedMember;
-use api::drill::Verdict;
-use archive::layout::BackupId;
+use api::init_protocol::drill::Verdict;
+use api::sidecar_protocol::corruption::NamedMember;
+use archive::formats::layout::BackupId;
 use axum::body::Body;
 use axum::extract::{Path, RawQuery, State};
 use axum::http::StatusCode;

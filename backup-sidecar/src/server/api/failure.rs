@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use api::sidecar::ApiError;
+use api::sidecar_protocol::ApiError;
 use archive::Error;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};

@@ -1,6 +1,6 @@
 //! Whether the stores hold later data than the cluster has started with.
 
-use api::later::Origin;
+use api::sidecar_protocol::later_data::Origin;
 use axum::body::Body;
 use axum::extract::{RawQuery, State};
 use axum::http::StatusCode;

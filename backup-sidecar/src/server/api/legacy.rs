@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use archive::compatibility;
+use archive::choosing::compatibility;
 use archive_reader::Backup;
 use axum::body::Body;
 use axum::extract::{RawQuery, State};

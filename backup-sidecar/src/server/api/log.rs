@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use api::sidecar::SidecarStatus;
-use archive::log::{PieceName, RunId, Step};
+use api::sidecar_protocol::SidecarStatus;
+use archive::formats::log::{PieceName, RunId, Step};
 use archive_reader::LogListing;
 use axum::extract::{Path, RawQuery, State};
 use axum::http::{StatusCode, header};

@@ -1,7 +1,7 @@
 //! Finds the restore point for a revision or a time.
 
-use api::sidecar::{CheckedPoint, RestorePoint};
-use archive::{compatibility, timeline::Moment};
+use api::sidecar_protocol::{CheckedPoint, RestorePoint};
+use archive::choosing::{compatibility, moment::Moment};
 use archive_reader::input;
 use axum::extract::{Path, RawQuery, State};
 use axum::http::StatusCode;
@@ -58,7 +58,7 @@ pub(super) async fn check(
             .map_err(|why| refused("Incompatible", why.to_string()))?;
     }
     let _permit = api.permit()?;
-    let folder = archive_reader::internal::ScratchFolder::in_tmpdir().map_err(Failure::internal)?;
+    let folder = archive_reader::ScratchFolder::in_tmpdir().map_err(Failure::internal)?;
     let reader = archive.reader_of(plan.archive.uid());
     let failure = |error| match error {
         archive_reader::Error::Store(error) => error.into(),

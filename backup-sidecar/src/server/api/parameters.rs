@@ -44,7 +44,7 @@ impl Parameters {
 
     pub(super) fn wait(&self) -> Result<Option<Duration>, Failure> {
         let parse = |text: &str| {
-            let wait = text.parse::<api::duration::Duration>().map_err(Failure::bad)?;
+            let wait = text.parse::<api::resources::duration::Duration>().map_err(Failure::bad)?;
             Ok(Duration::from(wait).min(MAX_WAIT))
         };
         self.text("wait").map(parse).transpose()

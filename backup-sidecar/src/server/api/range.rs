@@ -1,6 +1,6 @@
 //! The `Range` header (RFC 9110, section 14). A request for several ranges gets the whole object.
 
-use archive::store::Span;
+use archive::stores::Span;
 use http_range_header::parse_range_header;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::sidecar::{BackupOrder, BackupRequest, RequestState};
+use api::sidecar_protocol::{BackupOrder, BackupRequest, RequestState};
 use axum::body::{Body, to_bytes};
 use axum::extract::{Path, RawQuery, State};
 use axum::http::StatusCode;

@@ -1,8 +1,7 @@
 //! Selects the data for a restore by the operator.
 
-use api::selection::Purpose;
-use archive_reader::input;
-use archive_reader::internal::{Judge, Winner};
+use api::sidecar_protocol::Purpose;
+use archive_reader::{Judge, Winner, input};
 use axum::extract::{Path, RawQuery, State};
 use axum::http::StatusCode;
 use axum::response::Response;

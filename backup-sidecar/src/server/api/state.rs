@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::drill::{COPY, FIRST};
+use api::init_protocol::drill::{COPY, FIRST};
 use axum::http::StatusCode;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::timeout;

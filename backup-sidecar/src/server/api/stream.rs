@@ -1,8 +1,8 @@
 //! Streams a backup from the store to the client, with a few pieces in memory. An error closes the connection, so that
 //! the client sees that the body is incomplete.
 
-use archive::download::Download;
-use archive::store::Reading;
+use archive::restoring::download::Download;
+use archive::stores::Reading;
 use axum::body::Body;
 use bytes::Bytes;
 use futures::stream;

@@ -4,9 +4,9 @@
 //! the newest data, the earliest is the most likely to be right. Nothing is marked as damaged: a later one is needed
 //! again if that backup or the log is lost.
 
-use api::corruption::SuspectBackup;
-use archive::log::{self, Run, UsersChanged};
-use archive::manifest::Reason;
+use api::sidecar_protocol::corruption::SuspectBackup;
+use archive::formats::log::{self, Run, UsersChanged};
+use archive::formats::manifest::Reason;
 use archive_reader::{Backup, reason_name};
 use axum::extract::{RawQuery, State};
 use axum::http::StatusCode;

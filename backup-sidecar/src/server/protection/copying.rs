@@ -6,8 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use api::evidence::OnlyInCopy;
-use archive::{Error, Result, retention, store::Keyed};
+use api::sidecar_protocol::evidence::OnlyInCopy;
+use archive::deleting::retention;
+use archive::formats::keyed::Keyed;
+use archive::{Error, Result};
 use archive_reader::{Backup, Catalog};
 use jiff::{SignedDuration, Timestamp};
 use prometheus_client::registry::Registry;
@@ -292,11 +294,8 @@ impl Copying {
         let now = self.clock.now();
         self.shared.status.update_evidence(|evidence| {
             let since = evidence.only_in_copy.map_or(now, |known| known.since);
-            evidence.only_in_copy = revision.map(|revision| OnlyInCopy {
-                revision: revision.cast_signed(),
-                since,
-                ..OnlyInCopy::default()
-            });
+            evidence.only_in_copy =
+                revision.map(|revision| OnlyInCopy { revision: revision.cast_signed(), since });
         });
     }
 

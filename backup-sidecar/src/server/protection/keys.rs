@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use api::condition::reason;
-use api::sidecar::ApiError;
-use api::v1beta1::KeyStatus;
-use archive::{Error, Result, catalogue::Listed, layout::BackupId, log::RunId};
+use api::names::condition::reason;
+use api::resources::status::KeyStatus;
+use api::sidecar_protocol::ApiError;
+use archive::formats::{layout::BackupId, log::RunId};
+use archive::listing::catalogue::Listed;
+use archive::{Error, Result};
 use archive_reader::{Catalog, Reader};
 use encryption::{KeyId, Keys};
 
@@ -66,7 +68,6 @@ impl KeySurvey {
                 position,
                 backups: count(needs.backups.len()),
                 log_runs: count(needs.runs.len()),
-                ..KeyStatus::default()
             }
         };
         // A store that is flooded with invented key IDs must not make the status grow.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use archive::log::{RunId, Step};
+use archive::formats::log::{RunId, Step};
 use tokio::time::Instant;
 
 use crate::change_log::LastPiece;

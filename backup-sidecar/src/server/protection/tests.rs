@@ -5,14 +5,12 @@ mod restarts;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::Ordering;
 
-use archive::{
-    key::Key,
-    layout::ArchivePath,
-    log::{self, RunInfo, Step},
-    manifest::EtcdId,
-    retention::Policy,
-    store::Store,
-};
+use archive::base::key::Key;
+use archive::deleting::retention::Policy;
+use archive::formats::layout::ArchivePath;
+use archive::formats::log::{self, RunInfo, Step};
+use archive::formats::manifest::EtcdId;
+use archive::stores::Store;
 use bytes::Bytes;
 use futures::{FutureExt, TryStreamExt};
 use jiff::SignedDuration;
@@ -237,10 +235,12 @@ async fn a_round_that_has_failed_is_reported_and_retried_without_new_data() {
 async fn a_mark_that_the_scheduler_finds_reaches_the_copy_in_thirty_seconds() {
     let Site { world, copy, .. } = Site::idle(VecDeque::new()).await;
     let id = world.status().recent_backup.unwrap().id.parse().unwrap();
-    archive::keep::begin(&*world.store, &world.archive, id).await.unwrap();
+    archive::deleting::keep::begin(&*world.store, &world.archive, id).await.unwrap();
     world.commands.send(Command::BackupsChanged).await.unwrap();
     world.pass(SOON).await;
-    assert!(archive::catalogue::list(&*copy.store, &world.archive).await.unwrap()[0].is_kept);
+    assert!(
+        archive::listing::catalogue::list(&*copy.store, &world.archive).await.unwrap()[0].is_kept
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -3,10 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use archive::{
-    layout::ArchivePath,
-    store::{Keyed, Store},
-};
+use archive::formats::{keyed::Keyed, layout::ArchivePath};
+use archive::stores::Store;
 use futures::FutureExt;
 use tokio::time::{sleep, timeout};
 

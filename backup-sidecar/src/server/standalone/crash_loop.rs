@@ -7,8 +7,8 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use api::condition::reason::NOT_RECOVERABLE;
-use archive::layout::ATTEMPT;
+use api::names::condition::reason::NOT_RECOVERABLE;
+use archive::formats::layout::ATTEMPT;
 use futures::TryStreamExt;
 use jiff::{SignedDuration, Timestamp};
 use tokio::time::{sleep, timeout};
@@ -21,7 +21,7 @@ use crate::scheduler::SharedState;
 
 const INTERVAL: Duration = Duration::from_secs(5);
 const LIST_TIMEOUT: Duration = Duration::from_mins(1);
-/// How long the attempts must have been failing. [`api::internal::judge`] gives an unsaved change the same time: five
+/// How long the attempts must have been failing. [`api::decisions::recoverability::judge`] gives an unsaved change the same time: five
 /// minutes until its backup is due, and two for that backup.
 const DELAY: SignedDuration = SignedDuration::from_mins(7);
 /// Older attempts may have nothing to do with the present change.
@@ -109,8 +109,8 @@ fn detect_crash_loop(
 
 #[cfg(test)]
 mod tests {
-    use api::internal::Finding;
-    use archive::attempt::Attempt;
+    use api::sidecar_protocol::Finding;
+    use archive::writing::attempt::Attempt;
 
     use super::*;
     use crate::scheduler::tests::world::World;

@@ -9,15 +9,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use archive::{
-    Error, Result,
-    inventory::Usability,
-    key::Key,
-    layout::ArchivePath,
-    log::{self, Expired, Step},
-    retention::Policy,
-    store::Store,
-};
+use archive::base::key::Key;
+use archive::deleting::{log::Expired, retention::Policy};
+use archive::formats::{layout::ArchivePath, log::Step};
+use archive::listing::{inventory::Usability, log};
+use archive::stores::Store;
+use archive::{Error, Result};
 use archive_reader::{Decision, Inventory, Rules, Unsettled, last_taken};
 use bytes::Bytes;
 use jiff::{SignedDuration, Timestamp};

@@ -7,8 +7,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use archive::attachments::Files;
-use archive::manifest::Reason;
+use archive::formats::{attachments::Files, manifest::Reason};
 use encryption::{AtRest, DecryptError, KeyLabel};
 use etcd::{ClusterId, KeyValue, Window};
 use tokio::sync::mpsc;

@@ -3,9 +3,9 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use api::sidecar::{ClusterIdentity, SidecarConfig};
-use api::v1beta1::BackupPolicy;
-use archive::layout::OUTSIDE_KUBERNETES;
+use api::resources::spec::BackupPolicy;
+use api::sidecar_protocol::{ClusterIdentity, SidecarConfig};
+use archive::formats::layout::OUTSIDE_KUBERNETES;
 use encryption::Keys;
 
 use crate::backup::{attachments::Attachments, pipeline::Rate};

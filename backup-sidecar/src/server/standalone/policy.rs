@@ -3,8 +3,8 @@
 
 use std::path::Path;
 
-use api::duration::Duration;
-use api::v1beta1::{BackupPolicy, ChangeLog, CopyPolicy, Retention};
+use api::resources::duration::Duration;
+use api::resources::spec::{BackupPolicy, ChangeLog, CopyPolicy, Retention};
 use archive_reader::input;
 use credentials::TextFile;
 use jiff::SignedDuration;

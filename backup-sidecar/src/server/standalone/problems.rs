@@ -5,11 +5,10 @@
 
 use std::time::Duration;
 
-use api::internal::{Case, CheckResults, Checks, Report, Writer, judge};
-use api::proof::{Facts, Gap, Rule};
-use api::sidecar::ChangeLogReport;
-use api::standalone::StandaloneStatus;
-use api::v1beta1::BackupPolicy;
+use api::decisions::recoverability::{Case, Facts, Gap, Rule, Writer, judge};
+use api::resources::spec::BackupPolicy;
+use api::sidecar_protocol::standalone::StandaloneStatus;
+use api::sidecar_protocol::{ChangeLogReport, CheckResults, Checks, Report};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::change_log::LogStatus;
@@ -94,7 +93,7 @@ fn deadline(
     // The policy gives an age limit or a cron schedule, or else there is no deadline. `--standalone` excludes
     // `--spread`, which delays scheduled runs, so the deadline allows for no delay.
     let schedule_delay = SignedDuration::ZERO;
-    schedule::internal::deadline(policy, since, schedule_delay)?.checked_add(BACKUP_GRACE).ok()
+    schedule::deadline(policy, since, schedule_delay)?.checked_add(BACKUP_GRACE).ok()
 }
 
 #[cfg(test)]

@@ -7,12 +7,12 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use api::condition::reason::KEY_MISSING;
-use api::proof::pause_after;
-use api::sidecar::SidecarStatus;
-use api::standalone::{EtcdSummary, StandaloneStatus};
-use api::v1beta1::BackupPolicy;
-use archive::attachments::Attached;
+use api::decisions::recoverability::pause_after;
+use api::names::condition::reason::KEY_MISSING;
+use api::resources::spec::BackupPolicy;
+use api::sidecar_protocol::SidecarStatus;
+use api::sidecar_protocol::standalone::{EtcdSummary, StandaloneStatus};
+use archive::formats::attachments::Attached;
 use axum::response::Response;
 use prometheus_client::metrics::{family::Family, gauge::Gauge};
 use tokio::time::Instant;
@@ -144,7 +144,7 @@ impl Reporter {
     /// Records that a check has passed (`holds`) or, with a `problem`, has failed (`breaks`). Logs a new problem.
     pub(super) fn report(&self, subject: Subject, problem: Option<BackupError>) {
         let Some(mut problem) = problem else { return self.checks().holds(subject) };
-        if problem.reason == api::condition::reason::AUTH_REQUIRED {
+        if problem.reason == api::names::condition::reason::AUTH_REQUIRED {
             problem
                 .message
                 .push_str("; the login comes from --user, or from the chart's value userSecret");

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use api::standalone::STATUS_PATH;
+use api::sidecar_protocol::standalone::STATUS_PATH;
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};

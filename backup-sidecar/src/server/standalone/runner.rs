@@ -6,7 +6,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use archive::{layout::ArchivePath, manifest::Reason, store::Store};
+use archive::formats::{layout::ArchivePath, manifest::Reason};
+use archive::stores::Store;
 use async_trait::async_trait;
 use etcd::ClusterId;
 use tokio::sync::Notify;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use archive::location::StoreUrl;
+use archive::stores::location::StoreUrl;
 use etcd::ClusterId;
 use futures::FutureExt;
 use futures::future::{Fuse, LocalBoxFuture};

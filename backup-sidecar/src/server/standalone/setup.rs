@@ -10,7 +10,7 @@ use std::convert::Infallible;
 use std::path::Path;
 use std::time::Duration;
 
-use api::sidecar::store_identity;
+use api::sidecar_protocol::store_identity;
 use etcd::Window;
 use tokio::time::{sleep, timeout};
 use url::Url;

@@ -8,13 +8,11 @@ use std::slice;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::condition::reason::{KEY_MISSING, NOT_RECOVERABLE};
-use archive::{
-    Error, Result,
-    inventory::{Obstacle, Usability},
-    layout::ArchivePath,
-    retention::Policy,
-};
+use api::names::condition::reason::{KEY_MISSING, NOT_RECOVERABLE};
+use archive::deleting::retention::Policy;
+use archive::formats::layout::ArchivePath;
+use archive::listing::inventory::{Obstacle, Usability};
+use archive::{Error, Result};
 use archive_reader::{Held, Inventory, LockRule, Rules, last_taken, later};
 use jiff::{SignedDuration, Timestamp};
 use tokio::sync::Notify;

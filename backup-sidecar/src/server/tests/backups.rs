@@ -1,9 +1,9 @@
 use std::time::Duration;
 
-use api::sidecar::{BackupList, StoredBackup};
-use archive::digest::Digest;
-use archive::layout::ArchivePath;
-use archive::store::Store;
+use api::sidecar_protocol::{BackupList, StoredBackup};
+use archive::base::digest::Digest;
+use archive::formats::layout::ArchivePath;
+use archive::stores::Store;
 use axum::http::Method;
 use jiff::fmt::rfc2822::DateTimeParser;
 
@@ -263,7 +263,7 @@ async fn retention_spares_it_after_a_restart_too() {
     let id = first.parse().unwrap();
     let notes = site.world.notes(id).await;
     assert_eq!(notes.len(), 1, "one note for all pieces: {notes:?}");
-    let later = archive::retention::PIN.as_secs() + 1;
+    let later = archive::deleting::retention::PIN.as_secs() + 1;
     site.world.jump.store(later, std::sync::atomic::Ordering::SeqCst);
     site.world.now().await.unwrap();
     let attempts = site.world.attempts();

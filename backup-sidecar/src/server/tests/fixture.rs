@@ -165,7 +165,7 @@ impl Answer {
 
     /// Status and the fixed word of the error.
     pub(super) fn error(&self) -> (u16, String) {
-        let error: api::sidecar::ApiError = self.json();
+        let error: api::sidecar_protocol::ApiError = self.json();
         assert!(!error.message.is_empty() && !error.message.contains('\n'), "{error:?}");
         (self.status.as_u16(), error.reason)
     }

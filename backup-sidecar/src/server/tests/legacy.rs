@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use api::sidecar::SidecarStatus;
+use api::sidecar_protocol::SidecarStatus;
 use axum::http::Method;
 
 use super::fixture::Site;
@@ -78,7 +78,7 @@ async fn backupnow_that_fails_is_500_with_the_reason() {
 async fn the_status_has_the_seeds_names() {
     let site = Site::new().await;
     let status: serde_json::Value = site.get("/v1/status").await.json();
-    assert_eq!(status["release"], api::release::CURRENT);
+    assert_eq!(status["release"], api::names::release::CURRENT);
     assert_eq!(status["backups"], 1);
     assert!(status["backupSize"].is_number());
     let recent = &status["recentBackup"];

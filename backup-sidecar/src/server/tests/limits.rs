@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use archive::layout::BackupId;
+use archive::formats::layout::BackupId;
 use axum::http::Method;
 use bytes::Bytes;
 use http_body_util::BodyExt;

@@ -1,4 +1,4 @@
-use api::sidecar::{BackupRequest, RequestState};
+use api::sidecar_protocol::{BackupRequest, RequestState};
 use axum::http::Method;
 
 use super::fixture::Site;

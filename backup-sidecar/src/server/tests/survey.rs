@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use api::internal::survey::{Holding, Survey};
-use api::selection::Selection;
-use archive::{layout::ArchivePath, manifest::Reason, store::Store};
+use api::sidecar_protocol::Selection;
+use api::sidecar_protocol::survey::{Holding, Survey};
+use archive::formats::{layout::ArchivePath, manifest::Reason};
+use archive::stores::Store;
 
 use super::fixture::Site;
 use crate::scheduler::tests::world::{GZIPPED, World, manifest, put};

@@ -1,6 +1,6 @@
 //! A sidecar that starts on a store with a backup in an archive tier.
 
-use api::sidecar::{BackupList, StoredBackup};
+use api::sidecar_protocol::{BackupList, StoredBackup};
 
 use super::fixture::Site;
 use crate::scheduler::tests::world::{GZIPPED, World, manifest, put};

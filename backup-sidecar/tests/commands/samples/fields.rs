@@ -2,7 +2,8 @@
 
 use std::fs;
 
-use archive::{digest::Digest, internal::LiveKey, manifest::Manifest};
+use archive::base::digest::Digest;
+use archive::formats::manifest::{LiveKey, Manifest};
 use serde_json::json;
 
 use super::{backups, stored};

@@ -119,7 +119,7 @@ async fn an_emptied_etcd_is_reported_and_the_earlier_data_stays_until_it_is_acce
             let warned = fetch(store, &["--at=latest"]).await;
             assert!(warned.stdout.contains("\"UnrelatedEtcd\""), "{warned:?}");
             let mut settling = words(&refused.stderr, "add", 5).split_off(1);
-            let backup: archive::layout::BackupId = settling[3].parse().unwrap();
+            let backup: archive::formats::layout::BackupId = settling[3].parse().unwrap();
             let needs_log =
                 !refused.stderr.contains(&format!("want revision {},", backup.revision()));
             assert_eq!(

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use api::standalone::{STATUS_PATH, StandaloneStatus};
+use api::sidecar_protocol::standalone::{STATUS_PATH, StandaloneStatus};
 use testbed::until;
 
 use crate::{

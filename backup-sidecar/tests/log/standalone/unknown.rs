@@ -73,7 +73,7 @@ async fn a_newcomer_is_pending_while_the_databases_are_downloaded() {
         move |head| if is_download(head) { Deed::Slow(300) } else { Deed::Pass },
     );
     let running = Standalone::spawn(&scene, WITHOUT_LOG, &["--store", &proxy.url("plums")]).await;
-    let is_compared = |it: &api::standalone::StandaloneStatus| {
+    let is_compared = |it: &api::sidecar_protocol::standalone::StandaloneStatus| {
         it.ready && !it.pending.concat().contains("earlier one")
     };
     let status = running.wait("it is compared", is_compared).await;

@@ -22,3 +22,11 @@ pub(crate) mod rules;
 mod sidecar_limits;
 mod standalone_limits;
 pub(crate) mod timing;
+
+pub use case::{Case, Members, Writer};
+pub use facts::{Facts, Reported};
+pub use gap::{Gap, Rule};
+pub use judge::{Recoverability, judge};
+pub use limits::{ATTEMPTS, LOG_DELAY, SLOW_STORE, allowed_lag, recent_loss, refuses_any_write};
+pub use rules::{gaps_in_evidence, gaps_in_stores, unsaved_users, v2_keys_message};
+pub use timing::{age_limit, pause_after};

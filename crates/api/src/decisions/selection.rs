@@ -2,3 +2,5 @@
 
 mod same_name;
 pub(crate) mod selector;
+
+pub use selector::Selector;

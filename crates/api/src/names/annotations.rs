@@ -89,7 +89,7 @@ pub const IMAGE: &str = "etcd.coreos.com/image";
 /// instead.
 pub const PULLED_IMAGE: &str = "etcd.coreos.com/pulled-image";
 
-/// While the image of the pod is being changed: a [`crate::image::Change`] in JSON. Also on the
+/// While the image of the pod is being changed: a [`crate::names::image::Change`] in JSON. Also on the
 /// `PersistentVolumeClaim`.
 pub const IMAGE_CHANGE: &str = "etcd.coreos.com/image-change";
 

@@ -35,7 +35,7 @@ pub(crate) fn cluster() -> impl Iterator<Item = Rule> {
 }
 
 /// `metadata.name`, checked at the root: CEL sees it nowhere else. A DNS label, because members'
-/// host names and services are made of it; 48 as in [`crate::objects::CLUSTER_NAME_MAX`].
+/// host names and services are made of it; 48 as in [`crate::names::objects::CLUSTER_NAME_MAX`].
 pub(crate) const NAME: Rule = Rule {
     rule: r"self.metadata.name.size() <= 48 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')",
     message: "metadata.name must be at most 48 lower-case letters, digits and dashes, begin with a letter and not end \
@@ -115,7 +115,7 @@ pub(crate) const REPOSITORY: [Rule; 1] = [Rule {
               comes from version; or one with a digest, such as quay.io/coreos/etcd@sha256: and 64 digits",
 }];
 
-/// A subset of what [`crate::duration`] reads, with few enough digits that nothing overflows.
+/// A subset of what [`crate::resources::duration`] reads, with few enough digits that nothing overflows.
 pub(crate) const DURATION: [Rule; 1] = [Rule {
     rule: r"self.matches('^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,6}s)?$') && self.matches('[1-9]')",
     message: "must be a positive duration in hours, minutes and seconds, such as 90s, 5m or 1h30m",

@@ -13,19 +13,27 @@ pub(crate) mod records;
 pub(crate) mod restore;
 pub(crate) mod upgrade;
 
+pub use adoption::{AdoptionStatus, FrozenSource, OldMemberStatus};
+pub use backup_service::{
+    BackupServiceStatus, ChangeLogStatus, FinalBackupStatus, LogHoleStatus, RecentBackupStatus,
+};
+pub use hibernation::HibernationStatus;
+pub use members::{FailedPods, Health, MemberStatus, MembersStatus, Role};
+pub use modes::{MemberModes, TlsMode};
+pub use phase::Phase;
+pub use protection::{CopyStatus, DrillStatus, KeyStatus};
+pub use question::{Choice, Question};
+pub use records::{
+    BackupFailure, CredentialsRecord, DroppedChanges, FailedJoin, LaterRecord, LostChanges,
+    Records, RestoredInPlace, SeenRevision, StartRecord,
+};
+pub use restore::{LastRestoreStatus, RestoreCause, RestoreStage, RestoreStatus};
+pub use upgrade::{ImageStatus, UpgradeStatus};
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use self::adoption::AdoptionStatus;
-use self::backup_service::BackupServiceStatus;
-use self::hibernation::HibernationStatus;
-use self::members::{FailedPods, MemberStatus, MembersStatus};
-use self::phase::Phase;
-use self::protection::DrillStatus;
-use self::records::Records;
-use self::restore::{LastRestoreStatus, RestoreStatus};
-use self::upgrade::UpgradeStatus;
 use super::etcd_restore::InPlaceRestoreStatus;
 
 /// The state of the cluster, as the operator last observed it.

@@ -140,7 +140,7 @@ mod tests {
             "auth": {"rootSecret": "admin"},
             "etcd": {"jwt": {"keySecret": "tokens", "key": "signing.pem"}},
         });
-        let spec: crate::v1beta1::ClusterSpec = serde_json::from_value(spec).unwrap();
+        let spec: crate::resources::ClusterSpec = serde_json::from_value(spec).unwrap();
         let read = |name: &str| name.ends_with("key").then(|| name.as_bytes().to_vec());
         let [ca, root, connection, jwt] = SavedSecret::ALL.map(|it| it.rebuild("kv", &spec, read));
         assert_eq!((ca, root), (None, None));

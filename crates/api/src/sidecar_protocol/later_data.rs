@@ -44,14 +44,14 @@ pub struct Comparison {
 pub struct LaterArchive {
     /// The cluster's UID.
     pub cluster_uid: String,
-    /// The store that has the most of it: [`crate::drill::FIRST`] or [`crate::drill::COPY`].
+    /// The store that has the most of it: [`crate::init_protocol::drill::FIRST`] or [`crate::init_protocol::drill::COPY`].
     pub store: String,
     /// The last revision in its backups and its change log.
     pub revision: u64,
     /// What keeps this sidecar from restoring it, such as a missing key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<String>,
-    /// Whether the obstacle is a missing key. Sidecars up to af83306d do not say.
+    /// Whether the obstacle is a missing key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub needs_key: Option<bool>,
 }

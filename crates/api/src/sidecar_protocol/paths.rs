@@ -1,6 +1,6 @@
 //! The paths in the pod of the sidecar.
 
-/// The [`crate::sidecar::SidecarConfig`], from the `ConfigMap`.
+/// The [`crate::sidecar_protocol::SidecarConfig`], from the `ConfigMap`.
 pub const CONFIG: &str = "/etc/etcd-backup-sidecar/config.json";
 /// `tls.crt`, `tls.key` and `ca.crt` of the API, from the Secret; read again when they change.
 pub const TLS: &str = "/etc/etcd-backup-sidecar/tls";
@@ -18,7 +18,7 @@ pub const KEY_FILE: &str = "/etc/etcd-backup-sidecar/key.txt";
 pub const ETCD_TLS: &str = "/etc/etcd-backup-sidecar/etcd-tls";
 /// etcd's user and its password (`username`, `password`), with `spec.auth.rootSecret`.
 pub const ETCD_USER: &str = "/etc/etcd-backup-sidecar/etcd-user";
-/// The Secrets that backups include, with `includeSecrets`. See [`crate::saved`].
+/// The Secrets that backups include, with `includeSecrets`. See [`crate::sidecar_protocol::attachments`].
 pub const SECRETS: &str = "/etc/etcd-backup-sidecar/secrets";
 /// The backup volume, with storageType `PersistentVolume`.
 pub const VOLUME: &str = "/var/lib/etcd-backups";

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use archive::layout::ArchivePath;
+use archive::formats::layout::ArchivePath;
 
 use crate::base::error::{Error, Result};
 

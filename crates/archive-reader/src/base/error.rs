@@ -2,7 +2,7 @@
 
 use std::io;
 
-use archive::layout::BackupId;
+use archive::formats::layout::BackupId;
 
 /// The result of reading an archive.
 pub type Result<T, E = Error> = std::result::Result<T, E>;

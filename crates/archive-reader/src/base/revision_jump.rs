@@ -2,7 +2,8 @@
 
 use std::ops::RangeInclusive;
 
-use api::{restore::REVISION_JUMP, sidecar::StoredBackup};
+use api::init_protocol::restore_report::REVISION_JUMP;
+use api::sidecar_protocol::StoredBackup;
 
 /// Whether the distance between these revisions comes from the jump of a restore, and not from writes.
 pub(crate) fn has_jumped(before: u64, after: u64) -> bool {

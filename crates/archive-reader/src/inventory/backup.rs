@@ -4,21 +4,18 @@
 //! added later, such as the result of a verification. A backup that a sidecar lists over HTTP has only the facts in
 //! [`Backup::stored`].
 
-use api::sidecar::StoredBackup;
-use archive::{
-    Error,
-    attachments::Attached,
-    catalogue::{Committed, Listed},
-    internal::Ancestry,
-    inventory::{Obstacle, Usability},
-    key::Key,
-    layout::{ArchivePath, BackupId},
-    lineage::Lineage,
-    log::{Base, UsersChanged},
-    manifest::{Encryption, EtcdId, Follows, Reason},
-    retention::Candidate,
-    timeline::Snapshot,
-};
+use api::sidecar_protocol::StoredBackup;
+use archive::Error;
+use archive::base::key::Key;
+use archive::choosing::timeline::Snapshot;
+use archive::deleting::{log::Base, retention::Candidate};
+use archive::formats::attachments::Attached;
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::formats::lineage::Lineage;
+use archive::formats::log::UsersChanged;
+use archive::formats::manifest::{Ancestry, Encryption, EtcdId, Follows, Reason};
+use archive::listing::catalogue::{Committed, Listed};
+use archive::listing::inventory::{Obstacle, Usability};
 use jiff::Timestamp;
 
 /// A stored backup.

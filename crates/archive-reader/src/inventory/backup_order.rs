@@ -6,8 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use archive::layout::{ArchivePath, BackupId};
-use archive::manifest::Follows;
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::formats::manifest::Follows;
 
 use crate::inventory::backup::Backup;
 

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use archive::layout::{ArchivePath, BackupId};
+use archive::formats::layout::{ArchivePath, BackupId};
 
 use crate::inventory::backup::{Backup, State};
 

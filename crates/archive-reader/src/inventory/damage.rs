@@ -1,6 +1,6 @@
 //! Describes the damage that is known without reading any data, so that commands such as `prune` can warn of it.
 
-use archive::inventory::{Obstacle, Usability};
+use archive::listing::inventory::{Obstacle, Usability};
 
 use super::items::Inventory;
 use crate::inventory::backup::{Backup, State};

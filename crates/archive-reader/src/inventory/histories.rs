@@ -5,12 +5,11 @@
 
 use std::collections::BTreeSet;
 
-use archive::{
-    inventory::{StoredRun, Usability},
-    layout::ArchivePath,
-    log::{Base, Run, Step},
-    timeline::{Log, Timeline},
-};
+use archive::choosing::timeline::{Log, Timeline};
+use archive::deleting::log::Base;
+use archive::formats::layout::ArchivePath;
+use archive::formats::log::{Run, Step};
+use archive::listing::inventory::{StoredRun, Usability};
 
 use super::items::Inventory;
 

@@ -3,12 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use archive::{
-    inventory::{Contents, StoredRun, Usability},
-    key::Key,
-    layout::ArchivePath,
-    log::{self, PieceName},
-};
+use archive::base::key::Key;
+use archive::formats::layout::ArchivePath;
+use archive::formats::log::{self, PieceName};
+use archive::listing::inventory::{Contents, StoredRun, Usability};
 use jiff::Timestamp;
 
 use crate::inventory::backup::Backup;

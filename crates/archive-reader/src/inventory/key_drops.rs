@@ -5,8 +5,8 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use api::internal::CountedBackup;
-use archive::layout::{ArchivePath, BackupId};
+use api::sidecar_protocol::CountedBackup;
+use archive::formats::layout::{ArchivePath, BackupId};
 use jiff::Timestamp;
 
 use crate::base::cluster_name::has_same_name;
@@ -19,16 +19,16 @@ const FEWEST_VANISHED_KEYS: u64 = 100;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyDrop {
     /// The backup that still has the keys.
-    pub earlier: Counted,
+    pub earlier: KeyCount,
     /// The backup that lacks them.
-    pub later: Counted,
+    pub later: KeyCount,
     /// Whether `later` records that no backup came between them. If retention has deleted one, the drop may be older.
     pub is_consecutive: bool,
 }
 
 /// A good backup whose keys were counted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Counted {
+pub struct KeyCount {
     /// The folder of its UID.
     pub archive: ArchivePath,
     /// Its ID.
@@ -37,7 +37,7 @@ pub struct Counted {
     pub keys: u64,
 }
 
-impl Counted {
+impl KeyCount {
     /// `None` if the backup is damaged or unreadable, or if its manifest has no count.
     pub fn of(backup: &Backup) -> Option<Self> {
         let keys = backup.live_keys.filter(|_| backup.is_good())?;
@@ -50,8 +50,8 @@ impl Counted {
     }
 }
 
-impl From<&Counted> for CountedBackup {
-    fn from(Counted { archive, id, keys }: &Counted) -> Self {
+impl From<&KeyCount> for CountedBackup {
+    fn from(KeyCount { archive, id, keys }: &KeyCount) -> Self {
         let cluster_uid = archive.uid().to_owned();
         Self { id: id.to_string(), cluster_uid, revision: id.revision(), keys: *keys }
     }
@@ -61,7 +61,7 @@ impl From<&Counted> for CountedBackup {
 ///
 /// Each backup is compared with the one that was taken before it in its archive. An emptied or restored etcd begins
 /// another archive, so the first backup of an archive is compared with the last one of the archive that ended before
-/// it. Backups that are not [`Counted`] are skipped, so that they neither cause a drop nor hide one.
+/// it. Backups without a [`KeyCount`] are skipped, so that they neither cause a drop nor hide one.
 pub fn key_drops<'a>(newest_first: impl IntoIterator<Item = &'a Backup>) -> Vec<KeyDrop> {
     let counted: Vec<_> =
         newest_first.into_iter().filter(|it| it.is_good() && it.live_keys.is_some()).collect();
@@ -89,7 +89,7 @@ pub fn key_drops<'a>(newest_first: impl IntoIterator<Item = &'a Backup>) -> Vec<
 }
 
 fn between(earlier_backup: &Backup, later_backup: &Backup) -> Option<KeyDrop> {
-    let (earlier, later) = (Counted::of(earlier_backup)?, Counted::of(later_backup)?);
+    let (earlier, later) = (KeyCount::of(earlier_backup)?, KeyCount::of(later_backup)?);
     let vanished = earlier.keys.saturating_sub(later.keys);
     let is_consecutive = highest_seen(later_backup, &earlier.archive) == Some(earlier.id);
     let is_drop = vanished > later.keys && vanished >= FEWEST_VANISHED_KEYS;

@@ -5,12 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use archive::{
-    internal::expire_idle_parts,
-    inventory::{StoredRun, Usability},
-    layout::{ArchivePath, BackupId},
-    log::{self, Base, Expired},
-};
+use archive::deleting::log::{self, Base, Expired, expire_idle_parts};
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::formats::log::RunId;
+use archive::listing::inventory::{StoredRun, Usability};
 use jiff::{SignedDuration, Timestamp};
 
 use super::{histories::Pieces, items::Inventory};
@@ -131,7 +129,7 @@ impl Inventory {
     /// one. Runs before the returned one keep all their changes. It is the last run that records the start of another
     /// history. If none does, the present history is assumed to begin with the last run. `None` if no choice is
     /// pending, so that every run may expire.
-    fn first_run_that_may_expire(&self, archive: &ArchivePath) -> Option<log::RunId> {
+    fn first_run_that_may_expire(&self, archive: &ArchivePath) -> Option<RunId> {
         // A choice is pending if the present history may lack the data of an earlier one in this archive, and neither a
         // restore nor the user has settled that.
         if !super::unsettled::awaits_choice(self, archive) {

@@ -9,7 +9,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use archive::lineage::{Lineage, Verdict};
+use archive::formats::lineage::{Lineage, Verdict};
 
 use super::succession::Likeness;
 

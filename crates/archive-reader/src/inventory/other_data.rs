@@ -1,6 +1,6 @@
 //! The check of a running cluster: which other clusters of its name would keep a rebuild from restoring it?
 
-use api::internal::provenance::{Data, Rival};
+use api::sidecar_protocol::provenance::{Data, Rival};
 
 use crate::inventory::ancestry::{branch::Branch, judge::Judge};
 use crate::inventory::catalog::Catalog;

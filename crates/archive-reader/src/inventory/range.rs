@@ -1,6 +1,6 @@
 //! The ranges in which the change log can restore every revision.
 
-use archive::layout::{ArchivePath, BackupId};
+use archive::formats::layout::{ArchivePath, BackupId};
 use jiff::Timestamp;
 use serde::Serialize;
 

@@ -5,12 +5,12 @@
 
 use std::cmp::Reverse;
 
-use archive::{
-    inventory::Usability,
-    layout::{ArchivePath, BackupId},
-    log::{self, Reach, Run, Step},
-    timeline::{Log, Moment, Timeline},
-};
+use archive::choosing::moment::Moment;
+use archive::choosing::timeline::{Log, Timeline};
+use archive::deleting::log::{self, Reach};
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::formats::log::{Run, Step};
+use archive::listing::inventory::Usability;
 
 use super::{
     histories::{History, Pieces},

@@ -7,11 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use archive::{
-    catalogue::Listed,
-    layout::{ArchivePath, BackupId},
-    retention::{self, Candidate, Fate, Policy, Verdict},
-};
+use archive::deleting::retention::{self, Candidate, Fate, Policy, Verdict};
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::listing::catalogue::Listed;
 use jiff::{SignedDuration, Timestamp};
 
 use super::{

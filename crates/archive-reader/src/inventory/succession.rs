@@ -6,7 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use archive::{digest::Digest, lineage::Verdict};
+use archive::base::digest::Digest;
+use archive::formats::lineage::Verdict;
 use snapshot::Record;
 
 use crate::base::revision_jump::without_jumps;

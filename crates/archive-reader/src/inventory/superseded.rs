@@ -6,11 +6,9 @@
 
 use std::collections::BTreeSet;
 
-use archive::{
-    inventory::Usability,
-    layout::{ArchivePath, BackupId},
-    manifest::Seen,
-};
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::formats::manifest::Seen;
+use archive::listing::inventory::Usability;
 
 use super::{
     items::{Inventory, last_unsigned_piece},

@@ -7,10 +7,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
-use archive::{
-    layout::{ArchivePath, BackupId, OUTSIDE_KUBERNETES},
-    lineage::{Earlier, Lineage, Marker, Verdict},
-};
+use archive::formats::layout::{ArchivePath, BackupId, OUTSIDE_KUBERNETES};
+use archive::formats::lineage::{Earlier, Lineage, Marker, Verdict};
 
 use super::items::Inventory;
 use crate::inventory::backup::Backup;

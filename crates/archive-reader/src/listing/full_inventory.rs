@@ -2,11 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use archive::{
-    inventory::{Contents, StoredRun},
-    layout::ArchivePath,
-    timeline::{Log, Moment},
-};
+use archive::choosing::{moment::Moment, timeline::Log};
+use archive::formats::layout::ArchivePath;
+use archive::listing::inventory::{Contents, StoredRun};
 
 use crate::inventory::Inventory;
 use crate::inventory::catalog::Catalog;
@@ -34,7 +32,7 @@ impl Reader {
         for archive in catalog.archives() {
             let source = self.source.log(&archive);
             let log = Log::read(&*source, archive.uid().to_owned(), Moment::Latest).await?;
-            let mut contents = Contents {
+            let contents = Contents {
                 runs: log.runs.into_iter().map(StoredRun::new).collect(),
                 damaged_pieces: self.source.damaged_pieces(&archive).await?,
                 ..Contents::default()

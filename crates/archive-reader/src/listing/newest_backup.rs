@@ -3,11 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use archive::{
-    inventory::Listing,
-    layout::{ArchivePath, BackupId},
-    timeline::Moment,
-};
+use archive::choosing::moment::Moment;
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::listing::inventory::Listing;
 
 use crate::base::cluster_name::has_same_name;
 use crate::base::cluster_name::one_cluster;

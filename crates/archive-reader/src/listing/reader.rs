@@ -3,14 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use archive::{
-    catalogue::Committed,
-    inventory::Usability,
-    layout::{ArchivePath, BackupId},
-    log::{Run, Step},
-    store::Store,
-    timeline::{Log, Moment, Snapshot, Timeline},
-};
+use archive::choosing::moment::Moment;
+use archive::choosing::timeline::{Log, Snapshot, Timeline};
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::formats::log::{Run, Step};
+use archive::listing::{catalogue::Committed, inventory::Usability};
+use archive::stores::Store;
 use futures::{StreamExt, TryStreamExt, stream};
 
 use crate::base::error::{Error, Result};

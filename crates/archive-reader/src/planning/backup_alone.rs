@@ -1,7 +1,7 @@
 //! Tells users which later data they leave out if they restore a backup without the change log.
 
-use archive::layout::BackupId;
-use archive::timeline::Moment;
+use archive::choosing::moment::Moment;
+use archive::formats::layout::BackupId;
 
 use crate::listing::reader::Reader;
 use crate::planning::restore_plan::Target;

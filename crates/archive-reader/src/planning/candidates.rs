@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use archive::layout::{ArchivePath, BackupId};
-use archive::timeline::Moment;
+use archive::choosing::moment::Moment;
+use archive::formats::layout::{ArchivePath, BackupId};
 
 use crate::base::cluster_name::{has_same_name, one_cluster};
 use crate::base::error::Result;

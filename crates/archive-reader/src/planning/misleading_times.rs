@@ -4,8 +4,8 @@
 
 use std::collections::BTreeSet;
 
-use archive::lineage::Lineage;
-use archive::timeline::{Snapshot, Timeline};
+use archive::choosing::timeline::{Snapshot, Timeline};
+use archive::formats::lineage::Lineage;
 use jiff::Timestamp;
 
 use crate::inventory::backup::Backup;

@@ -8,10 +8,11 @@
 #[cfg(test)]
 mod tests;
 
-use api::selection::{Purpose, Selection, Selector, Wanted};
-use api::sidecar::RestorePoint;
-use archive::inventory::{Obstacle, Usability};
-use archive::{Error, Result, timeline::Moment};
+use api::decisions::selection::Selector;
+use api::sidecar_protocol::{Purpose, RestorePoint, Selection, Wanted};
+use archive::choosing::moment::Moment;
+use archive::listing::inventory::{Obstacle, Usability};
+use archive::{Error, Result};
 
 use crate::inventory::ancestry::branch::Branch;
 use crate::inventory::ancestry::judge::{BranchChoice, Judge};
@@ -137,12 +138,12 @@ impl Catalog {
         let cluster = self.backups.first().map_or("", |backup| backup.archive.cluster());
         let ignored = [Usability::Unsigned, Usability::Unreadable(Obstacle::OtherName)];
         let unsigned = self.backups.iter().filter(|backup| ignored.contains(&backup.usability()));
-        let selector = Selector {
+
+        Selector {
             cluster,
             backups: self.backups.iter().map(|backup| &backup.stored).collect(),
             unsigned: unsigned.map(|backup| &backup.stored).collect(),
-        };
-        selector
+        }
     }
 }
 

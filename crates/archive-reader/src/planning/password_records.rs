@@ -3,8 +3,9 @@
 //! Users and passwords are only in backups, so a backup from before authentication was enabled restores unprotected
 //! data. The change log records whether it is enabled, which lets a restore notice that.
 
-use archive::log::Step;
-use archive::timeline::{Choice, Moment, Timeline};
+use archive::choosing::moment::Moment;
+use archive::choosing::timeline::{Choice, Timeline};
+use archive::formats::log::Step;
 use jiff::{SignedDuration, Timestamp};
 
 /// The log's writer notices within this time that etcd has begun to refuse it for lack of a password.

@@ -1,6 +1,8 @@
 //! Decides whether a plan goes to the requested moment, falls back to an earlier one, or is refused.
 
-use archive::timeline::{Choice, Moment, Refusal, Timeline};
+use archive::choosing::moment::Moment;
+use archive::choosing::refusal::Refusal;
+use archive::choosing::timeline::{Choice, Timeline};
 
 use crate::base::error::{Error, Result};
 use crate::base::time::{now, seconds};

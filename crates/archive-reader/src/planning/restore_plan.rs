@@ -3,14 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use archive::{
-    catalogue::Committed,
-    digest::Digest,
-    layout::{ArchivePath, BackupId},
-    log::{Position, RunId, Step},
-    manifest::Manifest,
-    timeline::Moment,
-};
+use archive::base::digest::Digest;
+use archive::choosing::moment::Moment;
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::formats::log::{Position, RunId, Step};
+use archive::formats::manifest::Manifest;
+use archive::listing::catalogue::Committed;
 use jiff::Timestamp;
 
 use crate::base::time::seconds;

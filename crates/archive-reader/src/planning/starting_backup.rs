@@ -6,9 +6,8 @@
 
 use std::sync::Arc;
 
-use archive::catalogue::Committed;
-use archive::inventory::Usability;
-use archive::timeline::{Moment, Refusal, Timeline};
+use archive::choosing::{moment::Moment, refusal::Refusal, timeline::Timeline};
+use archive::listing::{catalogue::Committed, inventory::Usability};
 
 use crate::base::error::Result;
 use crate::inventory::backup::{Backup, State};

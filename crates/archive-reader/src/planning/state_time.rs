@@ -1,8 +1,9 @@
 //! Finds out when the planned data was the state of etcd.
 
-use archive::layout::ArchivePath;
-use archive::log;
-use archive::timeline::{self, Choice, Moment, Timeline};
+use archive::choosing::marks;
+use archive::choosing::moment::Moment;
+use archive::choosing::timeline::{Choice, Timeline};
+use archive::formats::{layout::ArchivePath, log};
 use jiff::Timestamp;
 
 use crate::base::time::now;
@@ -69,6 +70,6 @@ impl Reader {
             let runs = timeline.runs(choice.snapshot);
             log::path(&runs, revision.saturating_sub(1), revision).ok()?.pop()
         })?;
-        timeline::time_of(&*self.source.log(archive), step, revision).await.ok()
+        marks::time_of(&*self.source.log(archive), step, revision).await.ok()
     }
 }

@@ -13,9 +13,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use archive::catalogue::Committed;
-use archive::layout::ArchivePath;
-use archive::timeline::{Log, Moment, Snapshot, Timeline};
+use archive::choosing::moment::Moment;
+use archive::choosing::timeline::{Log, Snapshot, Timeline};
+use archive::formats::layout::ArchivePath;
+use archive::listing::catalogue::Committed;
 
 use crate::base::error::Result;
 use crate::inventory::backup::Backup;

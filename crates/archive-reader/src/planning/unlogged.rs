@@ -3,12 +3,9 @@
 
 use std::fmt;
 
-use archive::{
-    internal::first_mark,
-    layout::ArchivePath,
-    log::{Run, Step},
-    timeline::{Moment, Timeline},
-};
+use archive::choosing::{marks::first_mark, moment::Moment, timeline::Timeline};
+use archive::formats::layout::ArchivePath;
+use archive::formats::log::{Run, Step};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::base::time::seconds;

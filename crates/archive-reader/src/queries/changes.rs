@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use archive::{
-    log,
-    timeline::{Log, Moment, Snapshot, Timeline},
-};
+use archive::choosing::moment::Moment;
+use archive::choosing::timeline::{Log, Snapshot, Timeline};
+use archive::formats::log;
 use jiff::Timestamp;
 use serde::Serialize;
 use snapshot::Record;

@@ -3,11 +3,9 @@
 use std::ops::RangeInclusive;
 use std::path::Path;
 
-use archive::{
-    layout::ArchivePath,
-    log::{self, Run},
-    timeline::{Snapshot, Timeline},
-};
+use archive::choosing::timeline::{Snapshot, Timeline};
+use archive::formats::layout::ArchivePath;
+use archive::formats::log::{self, Run};
 use tokio::sync::mpsc::Sender;
 
 use super::changes::Change;
@@ -266,11 +264,9 @@ fn parts(history: &Timeline, from: Option<u64>, until: u64) -> Vec<Part<'_>> {
 
 #[cfg(test)]
 mod tests {
-    use archive::{
-        layout::BackupId,
-        log::{Listed, PieceName, RunId},
-        timeline::Log,
-    };
+    use archive::choosing::timeline::Log;
+    use archive::formats::layout::BackupId;
+    use archive::formats::log::{Listed, PieceName, RunId};
     use jiff::Timestamp;
 
     use super::*;

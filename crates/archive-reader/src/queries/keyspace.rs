@@ -2,7 +2,7 @@
 
 use std::fs::File;
 
-use archive::digest::Digest;
+use archive::base::digest::Digest;
 use snapshot::{Database, Record, RecordSize, Space};
 
 use crate::base::error::{Error, Result};

@@ -6,12 +6,11 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::path::Path;
 
-use archive::{
-    layout::ArchivePath,
-    log::{self, Run, Step},
-    manifest::EtcdId,
-    timeline::{Choice, Moment, Timeline},
-};
+use archive::choosing::moment::Moment;
+use archive::choosing::timeline::{Choice, Timeline};
+use archive::formats::layout::ArchivePath;
+use archive::formats::log::{self, Run, Step};
+use archive::formats::manifest::EtcdId;
 use jiff::Timestamp;
 use serde::Serialize;
 use snapshot::Record;
@@ -288,11 +287,9 @@ fn began(timeline: &Timeline, Step { piece, run }: &Step) -> i64 {
 
 #[cfg(test)]
 pub(super) mod fixture {
-    use archive::{
-        layout::BackupId,
-        log::{Listed, PieceName, RunId},
-        timeline::{Log, Snapshot},
-    };
+    use archive::choosing::timeline::{Log, Snapshot};
+    use archive::formats::layout::BackupId;
+    use archive::formats::log::{Listed, PieceName, RunId};
 
     use super::*;
 

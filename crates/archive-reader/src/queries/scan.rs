@@ -9,12 +9,10 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use std::thread;
 
-use archive::{
-    layout::ArchivePath,
-    log::{self, Entry, Run, Step},
-    manifest::EtcdId,
-    timeline::Pieces,
-};
+use archive::formats::layout::ArchivePath;
+use archive::formats::log::{self, Entry, Run, Step};
+use archive::formats::manifest::EtcdId;
+use archive::restoring::pieces::Pieces;
 use jiff::Timestamp;
 use snapshot::Record;
 

@@ -18,11 +18,9 @@ impl Reader {
         to.pins = false;
         let file = Box::pin(self.write_database(plan, &to)).await?;
         let manifest = &plan.manifest;
-        let mut sample = Sample {
-            was_restored: shows_restore(manifest.revision, manifest.raft_applied_index),
-            etcd_revision: plan.revision,
-            ..Sample::default()
-        };
+        let mut sample = Sample::default();
+        sample.was_restored = shows_restore(manifest.revision, manifest.raft_applied_index);
+        sample.etcd_revision = plan.revision;
         let reading = tokio::task::spawn_blocking(move || {
             let all = Selection::new(Vec::new(), vec![Vec::new()]);
             let rows = Keyspace::open(&file)?.rows_seeing(&all, false, |it| sample.add(it))?;

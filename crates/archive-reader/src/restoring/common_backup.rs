@@ -3,12 +3,12 @@
 //! Two backups of one revision have the same keys but may have different leases, and etcd lets such members form a
 //! cluster. A new backup has at least etcd's current revision, so it can only change the choice for that revision.
 
-use archive::{
-    catalogue::Committed,
-    layout::{ArchivePath, BackupId},
-    manifest::Manifest,
-    timeline::{self, Choice, Moment, Snapshot},
-};
+use archive::choosing::marks;
+use archive::choosing::moment::Moment;
+use archive::choosing::timeline::{Choice, Snapshot};
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::formats::manifest::Manifest;
+use archive::listing::catalogue::Committed;
 
 use crate::base::error::Result;
 use crate::listing::reader::Reader;
@@ -79,7 +79,7 @@ impl Reader {
         };
         let log = self.source.log(archive);
         for step in &way.pieces {
-            match timeline::check_piece(&*log, *step).await {
+            match marks::check_piece(&*log, *step).await {
                 Err(error) if is_lasting(&error) => return Ok(None),
                 checked => checked.map_err(log_error)?,
             }

@@ -21,10 +21,8 @@ use std::fs;
 use std::path::Path;
 use std::time::Instant;
 
-use archive::{
-    download::Download,
-    timeline::{self, Moment, Pieces},
-};
+use archive::choosing::moment::Moment;
+use archive::restoring::{download::Download, pieces::Pieces, users};
 use futures::future::OptionFuture;
 
 use crate::base::error::{Error, Result, why_unwritten};
@@ -101,7 +99,7 @@ impl Reader {
             step.piece.first > plan.revision || is_alone && step.piece.last == plan.revision
         });
         let (log, unread) = (self.source.log(&plan.archive), unread.copied().collect());
-        match timeline::last_auth(&*log, unread).await {
+        match users::last_auth(&*log, unread).await {
             Ok(auth) => Ok(auth.is_some_and(|auth| auth.enabled)),
             Err(error) => Err(log_error(error)),
         }

@@ -1,6 +1,8 @@
 //! Compares a snapshot with its manifest.
 
-use archive::{Error, Result, download, manifest::Manifest};
+use archive::formats::manifest::Manifest;
+use archive::restoring::download;
+use archive::{Error, Result};
 use snapshot::Checked;
 
 pub(crate) fn damaged(manifest: &Manifest, problem: impl ToString) -> Error {

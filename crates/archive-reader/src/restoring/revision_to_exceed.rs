@@ -1,6 +1,7 @@
 //! Finds the revision that a restored etcd must exceed, so that no client sees a known revision with other content.
 
-use archive::{Error, Result, manifest::Follows};
+use archive::formats::manifest::Follows;
+use archive::{Error, Result};
 
 use crate::base::cluster_name::has_same_name;
 use crate::listing::reader::Reader;

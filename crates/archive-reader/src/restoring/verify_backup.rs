@@ -3,13 +3,11 @@
 use std::fs::File;
 use std::io::{self, Write};
 
-use archive::{
-    Error,
-    digest::Digest,
-    download::Download,
-    layout::{ArchivePath, BackupId},
-    manifest::Manifest,
-};
+use archive::Error;
+use archive::base::digest::Digest;
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::formats::manifest::Manifest;
+use archive::restoring::download::Download;
 use bytes::Bytes;
 use snapshot::{Checked, Checker, Database};
 use tokio::{sync::mpsc, task::spawn_blocking};

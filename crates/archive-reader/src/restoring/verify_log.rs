@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::Path;
 
-use archive::{
-    log::{self, Step},
-    timeline::{Choice, Moment, Pieces, Snapshot, Timeline},
-};
+use archive::choosing::moment::Moment;
+use archive::choosing::timeline::{Choice, Snapshot, Timeline};
+use archive::formats::log::{self, Step};
+use archive::restoring::pieces::Pieces;
 use jiff::Timestamp;
 use snapshot::Database;
 
@@ -123,7 +123,7 @@ impl Reader {
         backup: &Backup,
         folders: [&Path; 2],
         on_progress: OnProgress<'_>,
-    ) -> Result<Option<archive::layout::BackupId>> {
+    ) -> Result<Option<archive::formats::layout::BackupId>> {
         let (revision, histories) = (backup.id.revision(), timeline.by_history());
         let Some(own) = good(timeline, backup).cloned() else { return Ok(None) };
         let Some(history) = histories.iter().find(|it| it.snapshots.contains(&own)) else {

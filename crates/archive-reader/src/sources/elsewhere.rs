@@ -6,12 +6,10 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use archive::{
-    internal::list_whole_bucket,
-    layout::{ArchivePath, VERSION},
-    location::Location,
-    store::{Entry, Store},
-};
+use archive::formats::layout::{ArchivePath, VERSION};
+use archive::stores::location::Location;
+use archive::stores::whole_bucket::list_whole_bucket;
+use archive::stores::{Entry, Store};
 use futures::{StreamExt, stream::BoxStream};
 use tokio::time::{sleep, timeout};
 

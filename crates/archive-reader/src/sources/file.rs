@@ -16,16 +16,13 @@ mod zstd;
 use std::path::Path;
 use std::sync::Arc;
 
-use archive::{
-    Error, Result,
-    catalogue::Committed,
-    digest::Digest,
-    download::Origin,
-    layout::{ArchivePath, BackupId, OUTSIDE_KUBERNETES},
-    log::{Run, Step},
-    manifest::{EtcdId, Field, ImportedFile, Manifest, Source},
-    timeline,
-};
+use archive::base::digest::Digest;
+use archive::formats::layout::{ArchivePath, BackupId, OUTSIDE_KUBERNETES};
+use archive::formats::log::{Run, Step};
+use archive::formats::manifest::{EtcdId, Field, ImportedFile, Manifest, Source};
+use archive::listing::catalogue::Committed;
+use archive::restoring::download::Origin;
+use archive::{Error, Result};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
@@ -163,7 +160,7 @@ impl ArchiveSource for FileSource {
         Some(self.file.modified)
     }
 
-    fn log(&self, _: &ArchivePath) -> Arc<dyn timeline::Source> {
+    fn log(&self, _: &ArchivePath) -> Arc<dyn archive::listing::log::Source> {
         Arc::new(NoLog)
     }
 }
@@ -171,7 +168,7 @@ impl ArchiveSource for FileSource {
 struct NoLog;
 
 #[async_trait]
-impl timeline::Source for NoLog {
+impl archive::listing::log::Source for NoLog {
     async fn runs(&self) -> Result<Vec<Run>> {
         Ok(Vec::new())
     }

@@ -1,6 +1,6 @@
 //! The answer to `GET /v1/log`.
 
-use archive::log::{Listed, PieceName, Run, RunId, RunInfo};
+use archive::formats::log::{Listed, PieceName, Run, RunId, RunInfo};
 use serde::{Deserialize, Serialize};
 
 /// The runs of a change log, oldest first, as a sidecar sends them.

@@ -3,16 +3,14 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use archive::{
-    Error, Result, authenticity,
-    catalogue::Committed,
-    digest::Digest,
-    download::{Origin, retry},
-    layout::{ArchivePath, BackupId, OUTSIDE_KUBERNETES},
-    log::{Run, Step},
-    manifest::Manifest,
-    timeline,
-};
+use archive::base::digest::Digest;
+use archive::formats::authenticity;
+use archive::formats::layout::{ArchivePath, BackupId, OUTSIDE_KUBERNETES};
+use archive::formats::log::{Run, Step};
+use archive::formats::manifest::Manifest;
+use archive::listing::{catalogue::Committed, log::Source};
+use archive::restoring::download::{Origin, retry};
+use archive::{Error, Result};
 use async_trait::async_trait;
 use bytes::Bytes;
 use encryption::Keys;
@@ -146,13 +144,13 @@ impl ArchiveSource for SidecarSource {
         DateTimeParser::new().parse_timestamp(headers.last_modified()?).ok()
     }
 
-    fn log(&self, _: &ArchivePath) -> Arc<dyn timeline::Source> {
+    fn log(&self, _: &ArchivePath) -> Arc<dyn Source> {
         Arc::new(self.clone())
     }
 }
 
 #[async_trait]
-impl timeline::Source for SidecarSource {
+impl Source for SidecarSource {
     async fn runs(&self) -> Result<Vec<Run>> {
         let listing = self.client.log::<LogListing>(self.uid()).await;
         listing.map_err(|error| translate(self.url(), error))?.into_runs()

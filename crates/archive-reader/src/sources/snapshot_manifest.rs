@@ -1,11 +1,9 @@
 //! Builds the manifest of a checked snapshot.
 
-use archive::{
-    digest::Digest,
-    layout::{ArchivePath, BackupId, DATA},
-    manifest::{
-        Cluster, Counts, EtcdId, FORMAT, Field, Manifest, Member, Raw, Reason, Source, Stored,
-    },
+use archive::base::digest::Digest;
+use archive::formats::layout::{ArchivePath, BackupId, DATA};
+use archive::formats::manifest::{
+    Cluster, Counts, EtcdId, FORMAT, Field, Manifest, Member, Raw, Reason, Source, Stored,
 };
 use jiff::Timestamp;
 use serde_json::Map;

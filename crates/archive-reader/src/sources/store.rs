@@ -3,18 +3,16 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use archive::{
-    Result,
-    catalogue::{self, Committed},
-    download::{self, Origin},
-    inventory::{self, Listing},
-    key::Key,
-    layout::{ArchivePath, BackupId, VERSION},
-    log::{self, Step},
-    manifest::Manifest,
-    store::Store,
-    timeline::{self, StoredLog},
-};
+use archive::Result;
+use archive::base::key::Key;
+use archive::formats::layout::{ArchivePath, BackupId, VERSION};
+use archive::formats::log::{self, Step};
+use archive::formats::manifest::Manifest;
+use archive::listing::catalogue::{self, Committed};
+use archive::listing::inventory::{self, Listing};
+use archive::listing::log::{Source, StoredLog};
+use archive::restoring::download::{self, Origin};
+use archive::stores::Store;
 use async_trait::async_trait;
 use jiff::Timestamp;
 
@@ -89,7 +87,7 @@ impl StoreSource {
 
     /// A sentence about the backups that delete markers hide, if there are any.
     pub async fn hidden(&self) -> Option<String> {
-        archive::hidden::hint(&*self.store, &self.scope.folder().ok()?).await
+        archive::deleting::hidden::hint(&*self.store, &self.scope.folder().ok()?).await
     }
 
     /// The selected archives, also those with abandoned uploads only.
@@ -250,7 +248,7 @@ impl ArchiveSource for StoreSource {
         self.store.head(&key).await.ok().map(|entry| entry.modified)
     }
 
-    fn log(&self, archive: &ArchivePath) -> Arc<dyn timeline::Source> {
+    fn log(&self, archive: &ArchivePath) -> Arc<dyn Source> {
         Arc::new(StoredLog { store: self.store.clone(), archive: archive.clone() })
     }
 

@@ -10,7 +10,7 @@ use crate::error::{Error, Result};
 pub(crate) const PAUSES: ExponentialBuilder =
     ExponentialBuilder::new().with_min_delay(Duration::from_millis(500)).with_max_times(6);
 
-/// Retries a small call, for instance to the server of an [`Origin`](crate::download::Origin).
+/// Retries a small call, for instance to the server of an [`Origin`](crate::restoring::download::Origin).
 /// Returns at once if the error is not retryable, and otherwise after about eight seconds. After a longer outage the
 /// whole program is run again.
 pub async fn retry<T, F: Future<Output = Result<T>>>(ask: impl FnMut() -> F) -> Result<T> {

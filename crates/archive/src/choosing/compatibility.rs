@@ -102,7 +102,7 @@ fn version_of_data(source: &Source) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::manifest::EtcdId;
+    use crate::formats::manifest::EtcdId;
 
     fn source(server: &str, cluster: Option<&str>, storage: Option<&str>) -> Source {
         Source {

@@ -3,7 +3,7 @@
 //! Within an archive the revision decides, because clocks may go back. So if etcd was emptied and continues with lower
 //! revisions, its earlier backups still count as newer. Between archives, such as those of a cluster before and after a
 //! restore, revisions cannot be compared, and a listing shows only times.
-//! `archive_reader` corrects this order with what the manifests record, see [`crate::manifest::Follows`].
+//! `archive_reader` corrects this order with what the manifests record, see [`crate::formats::manifest::Follows`].
 
 use std::collections::BTreeMap;
 

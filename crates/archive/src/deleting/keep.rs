@@ -31,13 +31,11 @@ mod tests {
     use jiff::Timestamp;
 
     use super::*;
-    use crate::{
-        abandoned,
-        catalogue::{self, Listed},
-        fixture,
-        retention::{self, Fate, Policy},
-        store::objects::Objects,
-    };
+    use crate::deleting::abandoned;
+    use crate::deleting::retention::{self, Fate, Policy};
+    use crate::fixture;
+    use crate::listing::catalogue::{self, Listed};
+    use crate::stores::objects::Objects;
 
     async fn listed(store: &dyn Store) -> Vec<Listed> {
         catalogue::list(store, &fixture::archive()).await.unwrap()
@@ -55,7 +53,7 @@ mod tests {
         let candidates: Vec<_> = all.iter().map(|one| ((), candidate(one))).collect();
         let policy = Policy { max_backups: Some(1), ..Policy::default() };
         let verdicts = retention::judge(&candidates, Some(()), &policy, &pinned, now);
-        let is_note = |key: &&crate::key::Key| key.as_str().contains("/wanted-");
+        let is_note = |key: &&crate::base::key::Key| key.as_str().contains("/wanted-");
         (all[1].others.iter().filter(is_note).count(), verdicts[1].1.fate == Fate::Keep)
     }
 
@@ -84,7 +82,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_stored_marker_of_the_year_9997_keeps_nothing_and_is_removed() {
-        let (store, now) = (Objects::memory(), Timestamp::now());
+        let (store, now) =
+            (Objects::memory(), "2027-01-05T12:00:00Z".parse::<Timestamp>().unwrap());
         let old = fixture::store(&store, 5, "10:00:00").await;
         fixture::store(&store, 9, "11:00:00").await;
         let folder = fixture::archive().backup(old.start()).unwrap();

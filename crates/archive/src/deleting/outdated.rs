@@ -65,7 +65,7 @@ pub(super) async fn remove(store: &dyn Store, records: &[Entry]) {
     let keys: Vec<_> = oldest_first.into_iter().map(|entry| entry.key.clone()).collect();
     if let Err(error) = delete(store, &keys).await {
         tracing::warn!(
-            target: "archive::abandoned",
+            target: "archive::deleting::abandoned",
             "cannot delete the old records of verifications, drills and restores: {error}"
         );
     }

@@ -1,7 +1,7 @@
 //! Deletes backups.
 //!
 //! The manifest is deleted first: after that no list shows the backup. If a crash or an error leaves the rest, it
-//! has no manifest, and [`crate::abandoned`] removes it. A backup that the store locks stays complete and is
+//! has no manifest, and [`crate::deleting::abandoned`] removes it. A backup that the store locks stays complete and is
 //! deleted later.
 //!
 //! Many backups are deleted in groups: each is listed once more, then all manifests of the group are deleted, and
@@ -51,7 +51,7 @@ pub async fn is_one_store(
     let found = read.head(&probe).await;
     if let Err(error) = written.delete(&probe).await {
         tracing::debug!(
-            target: "archive::prune",
+            target: "archive::deleting::prune",
             "cannot delete the object that probed the store: {error}"
         );
     }
@@ -151,7 +151,7 @@ async fn delete_whole(
     outcomes
 }
 
-/// Ignores locks: without a manifest [`crate::abandoned`] removes the objects later.
+/// Ignores locks: without a manifest [`crate::deleting::abandoned`] removes the objects later.
 fn ignore_lock(outcome: Result<()>) -> Result<()> {
     match outcome {
         Err(Error::Locked(_)) => Ok(()),

@@ -3,8 +3,8 @@
 //! They are one tar file in the age file `files.age`. The signed manifest has that object's SHA-256, and a fingerprint
 //! of each file. The fingerprints are keyed, so that nobody can test a guessed password against them.
 //!
-//! Attachments that are missing or damaged never make a backup damaged: its data can still be restored, and release
-//! dfdbd306 copies a backup without them.
+//! Attachments that are missing or damaged never make a backup damaged: its data can still be restored, and a copy
+//! that an earlier release has made may lack them.
 
 mod attached;
 mod files;

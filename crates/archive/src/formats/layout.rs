@@ -46,7 +46,7 @@ pub const LATEST: &str = "latest";
 /// How long a backup is kept after a client has read it. A restore over a slow line may take long, and its
 /// container may be restarted many times.
 pub const PIN: SignedDuration = SignedDuration::from_hours(24);
-/// The time in the name of the marker that keeps a backup indefinitely, see [`crate::keep`].
+/// The time in the name of the marker that keeps a backup indefinitely, see [`crate::deleting::keep`].
 pub(crate) const FOR_GOOD: Timestamp = Timestamp::constant(253_370_764_800, 0);
 /// Times from here to [`FOR_GOOD`], the years 9997 and 9998, name markers of the kind [`Kind::Held`].
 const HELD: Timestamp = Timestamp::constant(253_307_692_800, 0);

@@ -42,7 +42,7 @@ mod entry;
 mod error;
 mod listed;
 mod name;
-mod path;
+pub mod path;
 mod piece;
 mod reader;
 mod run;

@@ -31,9 +31,9 @@ pub(crate) mod follows;
 mod parse;
 
 pub use super::cluster::{Cluster, EtcdId};
-use ancestry::Ancestry;
+pub use ancestry::{Ancestry, Revisions};
 pub use field::Field;
-use fingerprints::Fingerprints;
+pub use fingerprints::{Fingerprints, LiveKey};
 pub use follows::{Follows, Seen};
 
 /// The format of unencrypted backups.

@@ -51,7 +51,7 @@ pub struct Listed {
     pub damaged: Option<Timestamp>,
     /// When a client last pinned it in order to read it, for instance for a restore, by the clock of the store.
     pub wanted: Option<Timestamp>,
-    /// Whether retention keeps the backup indefinitely, see [`crate::keep`].
+    /// Whether retention keeps the backup indefinitely, see [`crate::deleting::keep`].
     pub is_kept: bool,
     /// Whether it has failed a restore drill, and passed none since. [`Self::damaged`] is then the time of that drill,
     /// or of a later failed verification.

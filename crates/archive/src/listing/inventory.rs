@@ -56,7 +56,7 @@ pub struct Contents {
     /// The backup with the latest start. Backups sort by revision, so this differs from the newest if etcd went back to
     /// a lower revision, for example by a restore.
     pub last_started: Option<BackupId>,
-    /// The stored results of comparing this archive's etcd with earlier ones of the same name, see [`crate::lineage`].
+    /// The stored results of comparing this archive's etcd with earlier ones of the same name, see [`crate::formats::lineage`].
     pub markers: BTreeSet<Marker>,
 }
 
@@ -93,7 +93,7 @@ impl Contents {
         self.runs.iter().filter(|stored| stored.usability != Usability::Unsigned)
     }
 
-    /// The signed runs as [`crate::log::list`] returns them: a run has an `info` only if its `run.json` is readable.
+    /// The signed runs as [`crate::listing::log::list`] returns them: a run has an `info` only if its `run.json` is readable.
     pub fn listed_runs(&self) -> Vec<Run> {
         self.signed_runs().map(StoredRun::as_listed).collect()
     }

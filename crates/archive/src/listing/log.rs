@@ -3,3 +3,6 @@
 pub(crate) mod infer;
 pub(crate) mod list;
 pub(crate) mod source;
+
+pub use list::{list, now};
+pub use source::{Source, StoredLog};

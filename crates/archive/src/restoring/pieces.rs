@@ -52,7 +52,7 @@ impl Pieces {
         Ok(Self { folder: folder.to_owned(), steps, etcd_cluster: Some(etcd_cluster), joint: None })
     }
 
-    /// Requires the pieces to pass through [`Choice::joint`](crate::timeline::Choice::joint). Otherwise a rebuild
+    /// Requires the pieces to pass through [`Choice::joint`](crate::choosing::timeline::Choice::joint). Otherwise a rebuild
     /// fails.
     #[must_use]
     pub fn through(self, joint: Option<Position>) -> Self {

@@ -88,7 +88,7 @@ mod tests {
     use futures::stream::{self, BoxStream, StreamExt};
 
     use super::*;
-    use crate::log::{Mark, Piece, PieceName, Position, Run, RunId, Writer};
+    use crate::formats::log::{Mark, Piece, PieceName, Position, Run, RunId, Writer};
 
     /// A store that has this piece, and finds every other one damaged.
     struct OnePiece(Piece);

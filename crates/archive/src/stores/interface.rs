@@ -118,7 +118,7 @@ pub trait Store: fmt::Debug + Send + Sync {
     /// The name of the store in messages, such as `the bucket backups`.
     fn name(&self) -> String;
 
-    /// The keys with which backups are written and read, see [`Keyed`](crate::store::Keyed).
+    /// The keys with which backups are written and read, see [`Keyed`](crate::formats::keyed::Keyed).
     fn keys(&self) -> Keys {
         Keys::default()
     }
@@ -166,13 +166,13 @@ pub trait Store: fmt::Debug + Send + Sync {
     fn list(&self, folder: &Key) -> BoxStream<'static, Result<Entry>>;
 
     /// Like [`Store::list`], but with the names under which the objects are stored, and without hiding any, see
-    /// [`Keyed`](crate::store::Keyed).
+    /// [`Keyed`](crate::formats::keyed::Keyed).
     fn list_stored(&self, folder: &Key) -> BoxStream<'static, Result<Entry>> {
         self.list(folder)
     }
 
     /// The unreadable folders that the last listings have left out, see
-    /// [`Keyed::skipping_unreadable`](crate::store::Keyed::skipping_unreadable).
+    /// [`Keyed::skipping_unreadable`](crate::formats::keyed::Keyed::skipping_unreadable).
     fn skipped_folders(&self) -> Vec<Key> {
         Vec::new()
     }

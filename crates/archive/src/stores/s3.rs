@@ -7,7 +7,7 @@
 //! To write an object only if it is absent, the store is first asked whether it exists, and then gets the object
 //! with `If-None-Match: *`. Some stores refuse this header and others ignore it; the first object is put twice to
 //! find out. Without the header two writers can both succeed between the two calls, and the bytes of the later one
-//! stay. So the object is read back after [`SETTLE_TIME`], and an [`Attempt`](crate::attempt) checks before its
+//! stay. So the object is read back after [`SETTLE_TIME`], and an [`Attempt`](crate::writing::attempt) checks before its
 //! commit that the folder is still its own. Two writers whose calls take longer can still damage each other's
 //! backups, but never one that was committed before. The change log does not wait, see
 //! [`Store::put_idempotent`](super::Store::put_idempotent).

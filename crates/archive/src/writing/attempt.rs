@@ -5,7 +5,7 @@
 //! ```
 //!
 //! Each folder has one writer. If two writers begin in the same second, the second one uses the folder of the next
-//! second. If a writer is killed before the commit, no list shows the backup, and [`crate::abandoned`] removes it
+//! second. If a writer is killed before the commit, no list shows the backup, and [`crate::deleting::abandoned`] removes it
 //! after a day.
 
 use std::sync::Arc;
@@ -190,7 +190,7 @@ impl Attempt {
         Error::AlreadyExists(format!("another attempt at {}", time::print(self.start)))
     }
 
-    /// Tries to remove what was stored so far; [`crate::abandoned`] removes the rest after a day. Removes nothing
+    /// Tries to remove what was stored so far; [`crate::deleting::abandoned`] removes the rest after a day. Removes nothing
     /// that may belong to another writer: if `cause` says that an object exists already, if the folder belongs to
     /// another writer, or if it has a manifest.
     pub async fn give_up(self, cause: Option<&Error>) {
@@ -213,7 +213,8 @@ impl Attempt {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{fixture, store::objects::Objects};
+    use crate::fixture;
+    use crate::stores::objects::Objects;
 
     fn memory() -> Arc<dyn Store> {
         Arc::new(Objects::memory())

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use archive::store::{Span, Store};
+use archive::stores::{Span, Store};
 use bytes::Bytes;
 use futures::TryStreamExt;
 use tokio::{io::AsyncWriteExt, net::TcpListener};
@@ -137,7 +137,7 @@ async fn an_endpoint_from_the_environment_has_the_bucket_in_its_path() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_empty_variable_does_not_hide_the_endpoint() {
     if child::inside().is_some() {
-        let store = open("s3://plums?region=us-east-1", archive::store::Timeouts::default()).await;
+        let store = open("s3://plums?region=us-east-1", archive::stores::Timeouts::default()).await;
         return assert_eq!(store.list(&key("v1")).try_collect::<Vec<_>>().await, Ok(Vec::new()));
     }
     let server = Server::start(|_| answer(200, "", "<ListBucketResult></ListBucketResult>")).await;

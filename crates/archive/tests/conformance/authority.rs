@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use archive::store::{Span, Timeouts};
+use archive::stores::{Span, Timeouts};
 use futures::TryStreamExt;
 use testbed::tls::Front;
 

@@ -1,6 +1,6 @@
 //! Azure Blob Storage, as its emulator Azurite behaves.
 
-use archive::store::{Span, Timeouts};
+use archive::stores::{Span, Timeouts};
 use bytes::Bytes;
 use futures::TryStreamExt;
 use testbed::azurite::{ACCOUNT, Server};

@@ -1,6 +1,6 @@
 //! Responses to a batch of deletions: for each object, for some of them, or for none.
 
-use archive::store::Timeouts;
+use archive::stores::Timeouts;
 
 use crate::{
     canned::{Answer, Server, answer, refusal},

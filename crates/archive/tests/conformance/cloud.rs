@@ -2,7 +2,9 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use archive::{hidden, layout::ArchivePath, log, store::Timeouts};
+use archive::deleting::{hidden, log};
+use archive::formats::layout::ArchivePath;
+use archive::stores::Timeouts;
 use jiff::Timestamp;
 
 use crate::{
@@ -43,7 +45,7 @@ fn batch(first: &str) -> Answer {
 async fn retention_is_respected(url: &str) {
     let store = open(url, Timeouts::default()).await;
     let archive = ArchivePath::new("shop", "kv", "u1").unwrap();
-    let now = log::now(&*store, &archive, Timestamp::UNIX_EPOCH).await.unwrap();
+    let now = archive::listing::log::now(&*store, &archive, Timestamp::UNIX_EPOCH).await.unwrap();
     assert_eq!(now.to_string(), "2026-11-24T03:00:00Z");
     assert_eq!(store.delete(&key("x")).await.unwrap_err().reason(), "Locked");
     log::delete(&*store, &[key("x")]).await.unwrap();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use archive::store::{Put, Timeouts};
+use archive::stores::{Put, Timeouts};
 use bytes::Bytes;
 use testbed::s3::{ACCESS_KEY, SECRET_KEY, Server};
 

@@ -4,7 +4,8 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
-use archive::store::{PART, Put, Store, Timeouts, files::Files};
+use archive::stores::files::Files;
+use archive::stores::{PART, Put, Store, Timeouts};
 use bytes::Bytes;
 use tempfile::TempDir;
 

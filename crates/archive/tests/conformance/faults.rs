@@ -7,7 +7,7 @@ use std::sync::{
 };
 use std::time::Duration;
 
-use archive::store::{PART, Put, Span, Store, Timeouts, Uploaded};
+use archive::stores::{PART, Put, Span, Store, Timeouts, Uploaded};
 use bytes::Bytes;
 use jiff::{SignedDuration, Timestamp};
 

@@ -5,7 +5,8 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use archive::store::{Span, Store, Timeouts, files::Files};
+use archive::stores::files::Files;
+use archive::stores::{Span, Store, Timeouts};
 use futures::TryStreamExt;
 use testbed::within;
 

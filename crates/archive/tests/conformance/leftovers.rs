@@ -2,14 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use archive::{
-    abandoned,
-    layout::{ArchivePath, BackupId},
-    store::Timeouts,
-};
+use archive::deleting::abandoned;
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::stores::Timeouts;
 use futures::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
-use testbed::{internal::sample_or_all, s3::Server};
+use testbed::s3::Server;
+use testbed::sample_or_all;
 
 use crate::{
     canned::{self, answer},
@@ -54,7 +53,7 @@ async fn are_found_and_removed(endpoint: &str) {
     let store = open(&format!("s3://plums/p?endpoint={endpoint}"), Timeouts::default()).await;
     // An upload outside the archive.
     let mut other = store.begin_upload(&key("v1/shop/kv2/data"), None).await.unwrap();
-    other.write(made(archive::store::PART)).await.unwrap();
+    other.write(made(archive::stores::PART)).await.unwrap();
 
     let soon = start(0) + jiff::SignedDuration::from_hours(20);
     assert!(abandoned::find(&*store, &archive.folder().unwrap(), soon).await.unwrap().is_empty());

@@ -34,7 +34,9 @@ mod undeletion;
 
 use std::sync::Arc;
 
-use archive::store::{Store, Timeouts, files::Files, objects::Objects};
+use archive::stores::files::Files;
+use archive::stores::objects::Objects;
+use archive::stores::{Store, Timeouts};
 use suite::Crash;
 use testbed::canned;
 

@@ -2,12 +2,9 @@
 
 use std::sync::Arc;
 
-use archive::{
-    hidden,
-    layout::{ArchivePath, BackupId},
-    log,
-    store::{Store, Timeouts},
-};
+use archive::deleting::{hidden, log};
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::stores::{Store, Timeouts};
 use aws_sdk_s3::types::{Delete, ObjectIdentifier};
 use bytes::Bytes;
 use futures::TryStreamExt;
@@ -58,7 +55,7 @@ async fn a_default_retention_fails_no_work_and_collects_no_probes() {
     let test = "a_default_retention_fails_no_work_and_collects_no_probes";
     let Some((endpoint, store)) = inside(test, Bucket::DefaultRetention).await else { return };
     let archive = ArchivePath::new("shop", "kv", "u1").unwrap();
-    let now = log::now(&*store, &archive, Timestamp::UNIX_EPOCH).await.unwrap();
+    let now = archive::listing::log::now(&*store, &archive, Timestamp::UNIX_EPOCH).await.unwrap();
     assert_eq!(list(&store, "v1").await, []);
     put(&store, "v1/x").await;
     let name = key("v1/x");

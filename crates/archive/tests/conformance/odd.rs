@@ -1,7 +1,7 @@
 //! Stores that refuse checksums or conditional writes in different ways. The client detects a refusal once and
 //! remembers it.
 
-use archive::store::{PART, Put};
+use archive::stores::{PART, Put};
 use bytes::Bytes;
 
 use crate::{

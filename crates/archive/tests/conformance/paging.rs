@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use archive::store::{Store, Timeouts};
+use archive::stores::{Store, Timeouts};
 use futures::TryStreamExt;
 
 use crate::{

@@ -1,6 +1,6 @@
 //! S3, Google and Azure treat a proxy alike, with and without TLS.
 
-use archive::store::Timeouts;
+use archive::stores::Timeouts;
 use tokio::net::TcpSocket;
 
 use crate::{

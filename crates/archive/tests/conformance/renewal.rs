@@ -1,6 +1,6 @@
 //! An open store takes up a credentials file that was renewed.
 
-use archive::store::Timeouts;
+use archive::stores::Timeouts;
 use futures::TryStreamExt;
 
 use crate::{

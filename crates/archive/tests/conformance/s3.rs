@@ -2,10 +2,8 @@
 
 use std::sync::Arc;
 
-use archive::{
-    location::Location,
-    store::{PART, Put, Span, Store, Timeouts},
-};
+use archive::stores::location::Location;
+use archive::stores::{PART, Put, Span, Store, Timeouts};
 use bytes::Bytes;
 use futures::TryStreamExt;
 use jiff::{SignedDuration, Timestamp};

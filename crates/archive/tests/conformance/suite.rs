@@ -3,11 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use archive::{
-    digest::Digest,
-    key::Key,
-    store::{Entry, PART, Put, Span, Store},
-};
+use archive::base::{digest::Digest, key::Key};
+use archive::stores::{Entry, PART, Put, Span, Store};
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, future, stream};
 use testbed::until;

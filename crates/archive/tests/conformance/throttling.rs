@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use archive::internal::with_last_failure;
-use archive::store::{PART, Span, Store, Timeouts};
+use archive::stores::retried::with_last_failure;
+use archive::stores::{PART, Span, Store, Timeouts};
 use bytes::Bytes;
 use futures::TryStreamExt;
 use tokio::sync::watch;

@@ -1,11 +1,10 @@
 //! The change log in a store that ignores the condition of a write.
 
-use archive::{
-    layout::ArchivePath,
-    log::{PieceName, RunId, RunInfo, Step, write_piece},
-    manifest::EtcdId,
-    store::{Keyed, Put},
-};
+use archive::formats::keyed::Keyed;
+use archive::formats::layout::ArchivePath;
+use archive::formats::log::{PieceName, RunId, RunInfo, Step, write_piece};
+use archive::formats::manifest::EtcdId;
+use archive::stores::Put;
 use bytes::Bytes;
 use encryption::Keys;
 use jiff::Timestamp;

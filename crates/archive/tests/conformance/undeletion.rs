@@ -1,6 +1,7 @@
 //! How hidden objects are found, and the order in which they come back.
 
-use archive::{Error, hidden};
+use archive::Error;
+use archive::deleting::hidden;
 use futures::TryStreamExt;
 
 use crate::{

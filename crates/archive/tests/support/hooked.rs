@@ -6,11 +6,10 @@ use std::fmt::Debug;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use ::archive::{
-    Result,
-    key::Key,
-    store::{Entry, Put, Reading, Span, Store, Unfinished, Upload, objects::Objects},
-};
+use ::archive::Result;
+use ::archive::base::key::Key;
+use ::archive::stores::objects::Objects;
+use ::archive::stores::{Entry, Put, Reading, Span, Store, Unfinished, Upload};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream, stream::BoxStream};

@@ -60,7 +60,7 @@ pub(super) fn keys(bytes: &[u8]) -> Result<Vec<Key>, String> {
                 let line = line.map(|line| format!(" (see line {line})")).unwrap_or_default();
                 format!("is not a valid EncryptionConfiguration{line}; {ADVICE}")
             }
-            limit => format!("is too large: {limit}"),
+            limit @ YamlError::Aliases => format!("is too large: {limit}"),
         })?;
     if documents.is_empty() {
         return Err(format!("is empty; {ADVICE}"));

@@ -87,7 +87,7 @@ fn a_certificate_that_windows_has_saved_is_read() {
 
 #[test]
 fn a_certificate_of_version_1_needs_its_own_key() {
-    use testbed::internal::{V1_CA, V1_CERTIFICATE, V1_KEY};
+    use testbed::{V1_CA, V1_CERTIFICATE, V1_KEY};
     let with = |key: &str| {
         Tls::from_pem(V1_CA.as_bytes(), Some((V1_CERTIFICATE.as_bytes(), key.as_bytes())))
     };

@@ -1,7 +1,6 @@
 //! What a leader reports about its peers.
 
-use etcd::Endpoint;
-use etcd::internal::{Traffic, leader_traffic};
+use etcd::{Endpoint, Traffic, leader_traffic};
 use testbed::{
     cluster::{Cluster, TIMEOUTS},
     programs::Version,

@@ -1,6 +1,6 @@
 //! Keys in the v2 store.
 
-use etcd::{Endpoint, internal::find_v2_keys};
+use etcd::{Endpoint, find_v2_keys};
 use testbed::{
     cluster::{Cluster, TIMEOUTS},
     member::Place,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use api::ports;
+use api::names::ports;
 use kube::api::AttachParams;
 use tokio::io::AsyncWrite;
 

@@ -1,9 +1,9 @@
 //! Chooses the member that etcdctl talks to.
 
 use anyhow::{Context, Result, bail};
-use api::cluster::Cluster;
-use api::v1beta1::{Health, Phase, Role};
-use api::{annotations, labels};
+use api::names::{annotations, labels};
+use api::resources::Cluster;
+use api::resources::status::{Health, Phase, Role};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::ListParams;

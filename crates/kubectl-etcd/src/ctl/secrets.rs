@@ -1,8 +1,8 @@
 //! Reads the credentials with which the operator itself connects to etcd.
 
 use anyhow::{Context, Result, ensure};
-use api::cluster::Cluster;
-use api::objects;
+use api::names::objects;
+use api::resources::Cluster;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
 

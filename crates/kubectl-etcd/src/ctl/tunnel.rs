@@ -7,7 +7,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use api::ports;
+use api::names::ports;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use kube::client::Connection;

@@ -1,7 +1,7 @@
 //! `drill` for an installation: starts a Job from the schedule of each store, and follows them.
 
 use anyhow::{Context, Result, bail};
-use api::v1beta1::DrillStatus;
+use api::resources::status::DrillStatus;
 use jiff::SignedDuration;
 use k8s_openapi::api::batch::v1::{CronJob, Job};
 use kube::{Resource, ResourceExt};

@@ -1,9 +1,9 @@
 //! The Jobs that run an installation's drills. The result of a drill is the termination message of its pod.
 
 use anyhow::Result;
-use api::drill::{DrillReport, DrillResult, FIRST};
-use api::sidecar::store_identity;
-use api::v1beta1::DrillStatus;
+use api::init_protocol::drill::{DrillReport, DrillResult, FIRST};
+use api::resources::status::DrillStatus;
+use api::sidecar_protocol::store_identity;
 use k8s_openapi::api::batch::v1::{CronJob, Job, JobCondition, JobSpec};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;

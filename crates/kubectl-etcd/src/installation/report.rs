@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use api::standalone::{STATUS_PATH, StandaloneStatus};
+use api::sidecar_protocol::standalone::{STATUS_PATH, StandaloneStatus};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, DuplexStream};
 
 use crate::sidecar::Sidecar;

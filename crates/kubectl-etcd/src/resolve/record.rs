@@ -1,9 +1,9 @@
 //! Writes an answer into the Cluster's annotations, but only while the question is the one that was shown.
 
 use anyhow::{Context, Result, bail};
-use api::annotations;
-use api::cluster::Cluster;
-use api::current::{Choice, Question};
+use api::names::annotations;
+use api::resources::Cluster;
+use api::resources::status::{Choice, Question};
 use kube::ResourceExt;
 use kube::api::{Patch, PatchParams};
 use serde_json::json;

@@ -1,6 +1,6 @@
 //! The way to a moment from before a cluster was rebuilt.
 
-use api::cluster::Cluster;
+use api::resources::Cluster;
 use kube::ResourceExt;
 
 /// What to do if `--at` fails. `None` if no other cluster is known to have had the data.

@@ -1,9 +1,10 @@
 //! The object that a restore creates.
 
 use anyhow::{Result, bail};
-use api::cluster::{Cluster, ClusterSpec};
-use api::v1beta1::{EtcdRestore, EtcdRestoreSpec, RestoreLocation, RestorePolicy, RestoreTarget};
-use api::{objects, restored};
+use api::decisions::restored_spec;
+use api::names::objects;
+use api::resources::spec::{RestoreLocation, RestorePolicy, RestoreTarget};
+use api::resources::{Cluster, ClusterSpec, EtcdRestore, EtcdRestoreSpec};
 use kube::ResourceExt;
 
 use crate::args::RestoreArgs;
@@ -40,7 +41,7 @@ pub(super) fn cluster(old: &Cluster, name: &str, source: &Source) -> Result<Clus
         bail!("--into needs a new name; omit it to restore {name} in place");
     }
     let policy = old.spec.backup.as_ref();
-    let key_secret = policy.and_then(|policy| restored::key_secret(&old.name_any(), policy));
+    let key_secret = policy.and_then(|policy| restored_spec::key_secret(&old.name_any(), policy));
     let mut restore = RestorePolicy { key_secret, ..RestorePolicy::default() };
     match &source.data {
         Data::Revision(revision) => {
@@ -51,7 +52,7 @@ pub(super) fn cluster(old: &Cluster, name: &str, source: &Source) -> Result<Clus
         Data::Imported { name, uid } => restore.location = Some(location(old, name, uid.clone())),
     }
     let version = old.status.as_ref().and_then(|status| status.current_version.as_deref());
-    let spec = restored::spec(serde_json::to_value(&old.spec)?, version, &restore)?;
+    let spec = restored_spec::spec(serde_json::to_value(&old.spec)?, version, &restore)?;
     let mut spec: ClusterSpec = serde_json::from_value(spec)?;
     // A load balancer's address and names belong to the old cluster.
     spec.service = None;
@@ -71,7 +72,7 @@ fn target(revision: i64) -> RestoreTarget {
 /// The backups of the cluster `name` in the store of `owner`.
 fn location(owner: &Cluster, name: &str, uid: Option<String>) -> RestoreLocation {
     let policy = owner.spec.backup.clone().unwrap_or_default();
-    let store = restored::first_store(&owner.name_any(), &policy);
+    let store = restored_spec::first_store(&owner.name_any(), &policy);
     RestoreLocation { cluster_name: name.to_owned(), uid, ..store }
 }
 

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use anyhow::Result;
-use api::cluster::Cluster;
+use api::resources::Cluster;
 use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 

@@ -3,9 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
-use api::cluster::Cluster;
-use api::objects::CLUSTER_NAME_MAX;
-use api::v1beta1::Backup;
+use api::names::objects::CLUSTER_NAME_MAX;
+use api::resources::{Backup, Cluster};
 use kube::ResourceExt;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;

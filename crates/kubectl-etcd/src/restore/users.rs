@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
-use api::cluster::Cluster;
-use api::users::UsersAndRoles;
+use api::resources::Cluster;
+use api::sidecar_protocol::users::UsersAndRoles;
 
 use crate::kubernetes::Kubernetes;
 use crate::restore::source::Source;

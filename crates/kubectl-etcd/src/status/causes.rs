@@ -1,9 +1,8 @@
 //! The findings for a Cluster.
 
-use api::condition::status::TRUE;
-use api::condition::{AVAILABLE, BACKUP_HEALTHY, DEGRADED, RECONCILING, STALLED, reason};
-use api::current::{DroppedChanges, LostChanges};
-use api::v1beta1::{Health, MemberStatus, Role};
+use api::names::condition::status::TRUE;
+use api::names::condition::{AVAILABLE, BACKUP_HEALTHY, DEGRADED, RECONCILING, STALLED, reason};
+use api::resources::status::{DroppedChanges, Health, LostChanges, MemberStatus, Role};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::ResourceExt;

@@ -1,12 +1,12 @@
 //! Which conditions report a problem, and which of those only follow from another. It goes by types and reasons.
 
-use api::condition::status::{FALSE, TRUE};
-use api::condition::{
+use api::names::condition::status::{FALSE, TRUE};
+use api::names::condition::{
     AUTH_READY, AVAILABLE, BACKUP_HEALTHY, DEGRADED, IGNORED_FIELD, LATER_DATA, MEMBERS_TOGETHER,
     PROGRESSING, READY, RESTORE_PROVEN, STALLED, STARTED_EMPTY, STORAGE_READY, TLS_READY,
     UNRECOVERABLE, UNSUPPORTED_FIELD, UNSUPPORTED_VERSION, reason,
 };
-use api::v1beta1::{Health, Phase};
+use api::resources::status::{Health, Phase};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::findings::{Kind, Rank};

@@ -1,8 +1,8 @@
 //! Whether Kubernetes would refuse to delete a Cluster. The annotation does nothing without the policy.
 
 use anyhow::Result;
-use api::annotations::DELETION_PROTECTION;
-use api::cluster::Cluster;
+use api::names::annotations::DELETION_PROTECTION;
+use api::resources::Cluster;
 use k8s_openapi::api::admissionregistration::v1::{
     ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding,
 };

@@ -3,11 +3,11 @@
 //! Whatever cannot be read needs attention, because nobody can then say that the data is safe.
 
 use anyhow::Result;
-use api::condition::reason;
-use api::drill::DrillResult;
-use api::sidecar::{ChangeLogReport, CopyReport};
-use api::standalone::StandaloneStatus;
-use api::v1beta1::DrillStatus;
+use api::init_protocol::drill::DrillResult;
+use api::names::condition::reason;
+use api::resources::status::DrillStatus;
+use api::sidecar_protocol::standalone::StandaloneStatus;
+use api::sidecar_protocol::{ChangeLogReport, CopyReport};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;

@@ -1,8 +1,7 @@
 //! A status is only as current as the operator that writes it.
 
-use api::cluster::Cluster;
-use api::condition::AVAILABLE;
-use api::current::ClusterStatus;
+use api::names::condition::AVAILABLE;
+use api::resources::{Cluster, status::ClusterStatus};
 use jiff::{SignedDuration, Timestamp};
 
 /// How long ago the next backup was due, if a running operator would have reported on it by now.

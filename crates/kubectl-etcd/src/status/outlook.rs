@@ -6,7 +6,7 @@ mod quorum;
 #[cfg(test)]
 mod tests;
 
-use api::cluster::Cluster;
+use api::resources::Cluster;
 use jiff::Timestamp;
 
 use self::answer::{Answer, Loss};

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
-use api::cluster::Cluster;
-use api::internal::rebuild::{Address, Site};
+use api::decisions::rebuild::{Address, Site};
+use api::resources::Cluster;
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::{Node, Service};
 use kube::ResourceExt;

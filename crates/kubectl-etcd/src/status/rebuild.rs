@@ -1,10 +1,10 @@
 //! What to keep with the escrow key: the ID of the backup key, and the command that rebuilds the cluster.
 
-use api::cluster::Cluster;
-use api::condition::{LATER_DATA, reason, status};
-use api::drill::{COPY, FIRST};
-use api::export_command::export_command;
-use api::internal::rebuild::Site::{Inside, Outside, Unknown};
+use api::decisions::export_command::export_command;
+use api::decisions::rebuild::Site::{Inside, Outside, Unknown};
+use api::init_protocol::drill::{COPY, FIRST};
+use api::names::condition::{LATER_DATA, reason, status};
+use api::resources::Cluster;
 use kube::ResourceExt;
 
 use super::placement::Placement;

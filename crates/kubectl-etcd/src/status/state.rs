@@ -1,11 +1,12 @@
 //! Simple questions about a Cluster's status. No answer depends on the text of a message.
 
-use api::cluster::Cluster;
-use api::condition::status::{FALSE, TRUE};
-use api::condition::{AVAILABLE, BACKUP_HEALTHY, DEGRADED, PROGRESSING, READY, STALLED, reason};
-use api::current::ClusterStatus;
-use api::internal::rebuild::why_restore_is_unproven;
-use api::v1beta1::Phase;
+use api::decisions::rebuild::why_restore_is_unproven;
+use api::names::condition::status::{FALSE, TRUE};
+use api::names::condition::{
+    AVAILABLE, BACKUP_HEALTHY, DEGRADED, PROGRESSING, READY, STALLED, reason,
+};
+use api::resources::Cluster;
+use api::resources::status::{ClusterStatus, Phase};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;

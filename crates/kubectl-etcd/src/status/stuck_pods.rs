@@ -1,7 +1,7 @@
 //! The members' pods that cannot start without help. The operator reports a change as progressing for ten more minutes.
 
-use api::cluster::Cluster;
-use api::labels::member_selector_text;
+use api::names::labels::member_selector_text;
+use api::resources::Cluster;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;

@@ -1,6 +1,6 @@
 mod verdicts;
 
-use api::condition;
+use api::names::condition;
 use serde_json::{Value, json};
 
 use super::*;
@@ -161,7 +161,7 @@ Rebuild      etcd-backup-sidecar export --store s3://far --namespace shop --clus
 
 #[test]
 fn the_rebuild_command_reads_a_store_that_outlasts_kubernetes() {
-    use api::internal::rebuild::Site::{Inside, Outside, Unknown};
+    use api::decisions::rebuild::Site::{Inside, Outside, Unknown};
 
     let mut cluster = serde_json::to_value(cluster(&json!([]))).unwrap();
     cluster["spec"]["backup"] = json!({

@@ -1,8 +1,8 @@
 //! The parts of the screen that a Cluster and an installation share.
 
-use api::condition::reason;
-use api::standalone::UNRELATED_ETCD;
-use api::v1beta1::DrillStatus;
+use api::names::condition::reason;
+use api::resources::status::DrillStatus;
+use api::sidecar_protocol::standalone::UNRELATED_ETCD;
 use jiff::Timestamp;
 
 use crate::output::{plain, span};

@@ -43,7 +43,7 @@ async fn a_cluster_is_called_protected_only_if_the_policy_is_enforced() {
 
 fn healthy_cluster(protection: &str) -> Value {
     json!({
-        "metadata": {"name": "kv", "annotations": {api::annotations::DELETION_PROTECTION: protection}},
+        "metadata": {"name": "kv", "annotations": {api::names::annotations::DELETION_PROTECTION: protection}},
         "spec": {"size": 1, "backup": {}},
         "status": {"conditions": [{
             "type": "BackupHealthy", "status": "True", "reason": "Why", "message": "fine",

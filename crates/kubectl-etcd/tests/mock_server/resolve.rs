@@ -2,7 +2,7 @@
 
 use std::process::Stdio;
 
-use api::annotations::{DELETION_PROTECTION, SOURCE_STOPPED, START_EMPTY};
+use api::names::annotations::{DELETION_PROTECTION, SOURCE_STOPPED, START_EMPTY};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::Command;

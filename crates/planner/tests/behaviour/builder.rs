@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use jiff::{SignedDuration, Timestamp};
-use planner::internal::Healing;
 use planner::names::ClusterName;
 use planner::{
-    AutoCompaction, Circumstances, Desired, Member, MemberPod, Members, Membership, NodeState,
-    Observed, Phase, Plan, PodRole, PodState, QuorumLossPolicy, Record, RecordedMember, Step,
+    AutoCompaction, Circumstances, Desired, Healing, Member, MemberPod, Members, Membership,
+    NodeState, Observed, Phase, Plan, PodRole, PodState, QuorumLossPolicy, Record, RecordedMember,
+    Step,
 };
 
 pub(crate) const REPLACE_AFTER: SignedDuration = SignedDuration::from_mins(7);
@@ -115,7 +115,7 @@ impl Cluster {
     }
 
     /// The question that the plan waits on. Its message must name the command that shows it.
-    pub(crate) fn question(&self) -> planner::internal::RecoveryQuestion {
+    pub(crate) fn question(&self) -> planner::RecoveryQuestion {
         let plan = self.plan();
         assert!(plan.message.contains("`kubectl etcd resolve orders -n prod`"), "{}", plan.message);
         plan.question.unwrap()

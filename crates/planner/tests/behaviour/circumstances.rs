@@ -52,7 +52,7 @@ fn a_problem_with_the_spec_blocks_only_a_new_cluster_and_a_failed_copy_any() {
 #[test]
 fn a_refused_password_is_named_instead_of_asking_for_one() {
     let locked = cluster(1).pod_is(FIRST, PodState::AuthRequired { ready: true }).no_quorum();
-    let mut circumstances =
+    let circumstances =
         Circumstances { refused_login: Some("wrong password".into()), ..Circumstances::default() };
     assert_eq!(plan(&locked, &circumstances).message, "wrong password");
     assert_eq!(plan(&cluster(1), &circumstances), cluster(1).plan());

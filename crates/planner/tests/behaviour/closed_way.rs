@@ -34,7 +34,7 @@ fn no_room(seconds: i64) -> Preflight {
 fn plan(cluster: &Cluster, in_place: InPlace, preflight: Preflight) -> Plan {
     let mut desired = cluster.desired.clone();
     desired.hibernated &= in_place == InPlace::default();
-    let mut circumstances = Circumstances { in_place, preflight, ..Circumstances::default() };
+    let circumstances = Circumstances { in_place, preflight, ..Circumstances::default() };
     planner::plan(&desired, &cluster.observed, &circumstances, now())
 }
 

@@ -1,8 +1,10 @@
 //! One deadline for every unhealthy member, and its exceptions.
 
 use jiff::{SignedDuration, Timestamp};
-use planner::internal::{Exception, Healing, Outage, Prospect, REPLAY_TIME, prospects};
-use planner::{NodeState, PodData, PodRole, PodState, RecordChange, StartFailure, Step};
+use planner::{
+    Exception, Healing, NodeState, Outage, PodData, PodRole, PodState, Prospect, REPLAY_TIME,
+    RecordChange, StartFailure, Step, prospects,
+};
 
 use crate::builder::{
     Cluster, FIRST, REPLACE_AFTER, ago, cluster, id, long_ago, now, recently, running,

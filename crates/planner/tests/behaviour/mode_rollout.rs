@@ -1,8 +1,9 @@
 //! Members get the storage and the TLS mode of the spec: by a restart on their volumes, or with a successor for each.
 
-use planner::internal::TlsMode::{Both, Plain, Secure};
-use planner::internal::{Mode, Modes, Storage, TlsMode};
-use planner::{Circumstances, Phase, Plan, PodData, RecordChange, Rollout, Step};
+use planner::TlsMode::{self, Both, Plain, Secure};
+use planner::{
+    Circumstances, Mode, Modes, Phase, Plan, PodData, RecordChange, Rollout, Step, Storage,
+};
 
 use crate::builder::{Cluster, FIRST, id, now};
 use crate::image_rollout::{OLD, image};
@@ -44,7 +45,7 @@ impl Edit {
         let Cluster { desired, mut observed, .. } = cluster.clone().on_volumes();
         let mode = |number| if self.changed.contains(&number) { &self.to } else { &self.from };
         observed.volumes.retain(|&number, _| mode(number).storage != Storage::Pod);
-        let mut circumstances = Circumstances {
+        let circumstances = Circumstances {
             modes: Modes {
                 members: observed
                     .pods

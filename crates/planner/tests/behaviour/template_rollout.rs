@@ -81,7 +81,7 @@ impl Cluster {
     }
 
     fn needs_user(&self) -> bool {
-        planner::internal::rollout_needs_user(&self.desired, &self.observed, now())
+        planner::rollout_needs_user(&self.desired, &self.observed, now())
     }
 
     pub(crate) fn problem(&self) -> Option<String> {

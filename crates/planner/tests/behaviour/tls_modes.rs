@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use planner::internal::TlsMode::{Both, Plain, Secure};
-use planner::internal::{PresentModes, TlsMode, TlsModes};
+use planner::TlsMode::{self, Both, Plain, Secure};
+use planner::{PresentModes, TlsModes};
 
 const ALL: [TlsMode; 3] = [Plain, Both, Secure];
 /// The modes that members may have together.

@@ -4,8 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use planner::internal::TlsMode;
-use planner::quorum;
+use planner::{TlsMode, quorum};
 
 use crate::world::{Node, Pod, Stage};
 

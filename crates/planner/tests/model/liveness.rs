@@ -7,8 +7,7 @@
 use std::collections::{BTreeMap, HashSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 
-use planner::internal::Exception;
-use planner::{NodeState, PodState};
+use planner::{Exception, NodeState, PodState};
 
 use crate::convergence::{bring_back, quiet};
 use crate::etcd::is_alive;

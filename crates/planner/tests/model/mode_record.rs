@@ -4,8 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use planner::Observed;
-use planner::internal::{self, Modes, PresentModes, Storage, TlsMode};
+use planner::{Modes, Observed, PresentModes, Storage, TlsMode};
 
 use crate::modes::{Class, Mode, ModeRecord};
 use crate::view::View;
@@ -79,7 +78,7 @@ impl View {
         let Some(record) = self.status.modes else { return Modes::default() };
         let (members, new) = (self.member_modes(), self.new_mode());
         let class = self.spec.mode.class;
-        let input = |mode: Mode| internal::Mode { tls: mode.tls, storage: storage(mode.class) };
+        let input = |mode: Mode| planner::Mode { tls: mode.tls, storage: storage(mode.class) };
         Modes {
             members: members.into_iter().map(|(number, mode)| (number, input(mode))).collect(),
             wanted_tls: (new.tls == record.tls.new).then_some(new.tls),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use planner::internal::{TlsMode, TlsModes};
+use planner::{TlsMode, TlsModes};
 
 use crate::history::Breach;
 use crate::world::World;

@@ -1,7 +1,6 @@
 //! What must hold in every state, and what must happen in some.
 
-use planner::PodRole;
-use planner::internal::TlsMode;
+use planner::{PodRole, TlsMode};
 use stateright::Property;
 
 use crate::Clusters;

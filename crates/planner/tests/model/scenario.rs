@@ -2,8 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use planner::PodRole;
-use planner::internal::TlsModes;
+use planner::{PodRole, TlsModes};
 
 use crate::action::Action;
 use crate::archive::Archive;

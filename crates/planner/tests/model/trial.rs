@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::{SignedDuration, Timestamp};
-use planner::internal::{Healing, Outage, Prospect};
 use planner::{
-    Alarm, AlarmKind, Circumstances, Membership, Observed, Phase, PodData, PodState, Step,
-    Unschedulable,
+    Alarm, AlarmKind, Circumstances, Healing, Membership, Observed, Outage, Phase, PodData,
+    PodState, Prospect, Step, Unschedulable,
 };
 
 use crate::action::Action;
@@ -131,7 +130,7 @@ impl<'a> Trial<'a> {
     pub(crate) fn prospects(&mut self) -> Vec<Prospect> {
         let view = View::of(&self.world);
         let (_, observed, circumstances) = self.observe(&view);
-        planner::internal::prospects(&view.desired(), &observed, &circumstances, self.now)
+        planner::prospects(&view.desired(), &observed, &circumstances, self.now)
     }
 
     pub(crate) fn is_member(&self, number: u32) -> bool {

@@ -1,8 +1,7 @@
 //! Judges how a cluster with a stuck member ends, by what is true in the world and not by the planner's reasons.
 
 use jiff::SignedDuration;
-use planner::internal::{Exception, Prospect};
-use planner::{PodState, Step};
+use planner::{Exception, PodState, Prospect, Step};
 
 use crate::convergence::is_as_wanted;
 use crate::etcd::is_alive;

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use jiff::{SignedDuration, Timestamp};
-use planner::internal::Outage;
 use planner::names::ClusterName;
 use planner::{
     Archive, AutoCompaction, BackupRef, Circumstances, DataPosition, DatabaseState, Desired, Image,
     InPlace, InPlaceRestore, Member, MemberRevision, MemberVolume, Members, Membership, NodeState,
-    Observed, OldMembers, OrderState, PodRole, PodState, Preflight, QuorumLossPolicy, Record,
-    RecordedMember, RestoreSource, RunningCluster, Sharing, Unschedulable, UnusableCertificates,
+    Observed, OldMembers, OrderState, Outage, PodRole, PodState, Preflight, QuorumLossPolicy,
+    Record, RecordedMember, RestoreSource, RunningCluster, Sharing, Unschedulable,
+    UnusableCertificates,
 };
 
 use crate::action::Unanswered;

@@ -3,12 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::{SignedDuration, Timestamp};
-use planner::internal::Healing;
 use planner::names::ClusterName;
 use planner::{
-    AutoCompaction, DataPosition, DatabaseState, Desired, Member, MemberPod, MemberVolume, Members,
-    Membership, NodeState, Observed, OldMembers, PodRole, PodState, QuorumLossPolicy, Record,
-    RecordedMember, Sharing,
+    AutoCompaction, DataPosition, DatabaseState, Desired, Healing, Member, MemberPod, MemberVolume,
+    Members, Membership, NodeState, Observed, OldMembers, PodRole, PodState, QuorumLossPolicy,
+    Record, RecordedMember, Sharing,
 };
 use proptest::collection::{btree_map, btree_set, vec};
 use proptest::option;

@@ -1,10 +1,9 @@
 //! Outages, and what must be true before their deadline costs a member.
 
 use jiff::{SignedDuration, Timestamp};
-use planner::internal::{Healing, Outage};
 use planner::{
-    Image, Member, MemberPod, MemberRevision, MemberVolume, Membership, NodeState, PodRole,
-    PodState, Step, Unschedulable,
+    Healing, Image, Member, MemberPod, MemberRevision, MemberVolume, Membership, NodeState, Outage,
+    PodRole, PodState, Step, Unschedulable,
 };
 use proptest::collection::{btree_map, btree_set};
 use proptest::option;

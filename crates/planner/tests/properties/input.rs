@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 
 use jiff::Timestamp;
-use planner::internal::Healing;
 use planner::{
-    Archive, Circumstances, Desired, Member, MemberPod, Members, Membership, NodeState, Observed,
-    Plan, PodState, Step,
+    Archive, Circumstances, Desired, Healing, Member, MemberPod, Members, Membership, NodeState,
+    Observed, Plan, PodState, Step,
 };
 
 #[derive(Clone, Debug)]
@@ -19,7 +18,7 @@ pub(crate) struct Input {
 
 impl Input {
     pub(crate) fn plan(&self) -> Plan {
-        let mut circumstances =
+        let circumstances =
             Circumstances { healing: self.healing.clone(), ..Circumstances::default() };
         planner::plan(&self.desired, &self.observed, &circumstances, self.now)
     }

@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 
 use jiff::{SignedDuration, Timestamp};
-use planner::internal::Healing;
 use planner::names::ClusterName;
 use planner::{
-    AutoCompaction, BackupRef, Desired, Member, MemberPod, Members, Membership, NodeState,
+    AutoCompaction, BackupRef, Desired, Healing, Member, MemberPod, Members, Membership, NodeState,
     Observed, PodRole, PodState, QuorumLossPolicy, Record, RecordedMember,
 };
 use proptest::collection::vec;

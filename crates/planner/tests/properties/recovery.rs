@@ -372,7 +372,7 @@ fn records_the_only_volume(input: &Planned) -> bool {
 }
 
 fn a_message_that_asks_has_a_question_which_its_answer_ends(input: &Planned) -> TestCaseResult {
-    let mut circumstances = planner::Circumstances {
+    let circumstances = planner::Circumstances {
         healing: input.healing.clone(),
         ..planner::Circumstances::default()
     };

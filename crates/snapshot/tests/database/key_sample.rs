@@ -1,7 +1,7 @@
 //! A sample that misses a key below its limit would make an etcd contradict its own backup.
 
 use proptest::prelude::*;
-use snapshot::internal::{rank, sampling_checker, take_key_sample};
+use snapshot::{rank, sampling_checker, take_key_sample};
 
 use crate::support::{
     cases::{config, revisions, written},

@@ -5,9 +5,9 @@
 
 use std::time::Duration;
 
-use api::condition::{self, status};
-use api::objects;
-use api::sidecar::{BackupOrder, RequestState};
+use api::names::condition::{self, status};
+use api::names::objects;
+use api::sidecar_protocol::{BackupOrder, RequestState};
 use etcd::ClusterId;
 
 use crate::apply::sidecar::BackupContext;

@@ -3,10 +3,10 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use api::current::legacy;
-use api::sidecar::StoredBackup;
-use api::v1beta1::{Backup, BackupPhase, BackupStatus};
-use api::{annotations, condition};
+use api::names::{annotations, condition};
+use api::resources::status::legacy;
+use api::resources::{Backup, BackupPhase, BackupStatus};
+use api::sidecar_protocol::StoredBackup;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
@@ -104,7 +104,10 @@ impl StoreLocation<'_> {
         let is_in_first =
             status.location.as_ref().is_some_and(|location| location.starts_with(&root));
         let is_in_copy = status.id.as_ref().is_some_and(|id| copied.contains(id));
-        let stores = [(api::drill::FIRST, is_in_first), (api::drill::COPY, is_in_copy)];
+        let stores = [
+            (api::init_protocol::drill::FIRST, is_in_first),
+            (api::init_protocol::drill::COPY, is_in_copy),
+        ];
         status.stores =
             stores.into_iter().filter(|(_, has)| *has).map(|(store, _)| store.to_owned()).collect();
         status
@@ -164,7 +167,7 @@ pub fn lost_backups(uid: &str, existing: &[Arc<Backup>]) -> Option<String> {
 
 /// The ID of the backup that an object records, if the backup is of the cluster with this UID.
 fn id_of<'a>(backup: &'a Backup, uid: &str) -> Option<&'a str> {
-    let label = backup.labels().get(api::labels::CLUSTER_UID);
+    let label = backup.labels().get(api::names::labels::CLUSTER_UID);
     if let Some(id) = backup.annotations().get(annotations::BACKUP_ID) {
         return (label.map(String::as_str) == Some(uid)).then_some(id);
     }

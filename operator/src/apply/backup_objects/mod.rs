@@ -7,10 +7,9 @@ pub mod diff;
 
 use std::sync::Arc;
 
-use api::internal::Report;
-use api::sidecar::{BackupList, StoredBackup};
-use api::v1beta1::{Backup, BackupSpec, BackupStatus};
-use api::{annotations, labels, objects};
+use api::names::{annotations, labels, objects};
+use api::resources::{Backup, BackupSpec, BackupStatus};
+use api::sidecar_protocol::{BackupList, Report, StoredBackup};
 use jiff::Timestamp;
 use kube::Client;
 use kube::runtime::reflector::ObjectRef;

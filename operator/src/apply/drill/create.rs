@@ -56,7 +56,7 @@ mod tests {
     type Rule = fn(&Value) -> Option<&'static str>;
 
     fn memory(resources: &Value, kind: &str) -> Option<u128> {
-        api::quantity::bytes(resources[kind]["memory"].as_str()?)
+        api::resources::quantity::bytes(resources[kind]["memory"].as_str()?)
     }
 
     /// Has 1Gi of `requests.memory` left. As in Kubernetes, a missing request defaults to the limit.

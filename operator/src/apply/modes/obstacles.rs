@@ -1,10 +1,9 @@
 //! What keeps the members from the storage or the TLS mode of the spec.
 
-use api::condition::{STORAGE_READY, TLS_READY, reason};
-use api::current::Question;
-use api::quantity::bytes;
-use api::{annotations, objects};
-use planner::internal::TlsMode;
+use api::names::condition::{STORAGE_READY, TLS_READY, reason};
+use api::names::{annotations, objects};
+use api::resources::{quantity::bytes, status::Question};
+use planner::TlsMode;
 
 use crate::clock::now;
 use crate::observe::known_user::KnownUser;

@@ -6,13 +6,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use api::annotations;
-use api::cluster::Cluster;
-use api::condition::TLS_READY;
-use api::current::MemberModes;
+use api::names::{annotations, condition::TLS_READY};
+use api::resources::{Cluster, status::MemberModes};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::{Client, ResourceExt};
-use planner::internal::{PresentModes, TlsModes};
+use planner::{PresentModes, TlsModes};
 use serde_json::json;
 
 use crate::apply::modes::obstacles::may_open;

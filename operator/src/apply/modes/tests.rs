@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use api::annotations::{ALLOW_PLAIN_CLIENTS, HOLDS, REQUESTED_VOLUME, TLS_MODE};
-use api::condition::reason;
+use api::names::annotations::{ALLOW_PLAIN_CLIENTS, HOLDS, REQUESTED_VOLUME, TLS_MODE};
+use api::names::condition::reason;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
-use planner::internal::TlsMode::{self, Both, Plain, Secure};
+use planner::TlsMode::{self, Both, Plain, Secure};
 use planner::{Database, Member, Members, Membership, Phase, Plan, Requeue};
 use serde_json::{Value, from_value, json};
 

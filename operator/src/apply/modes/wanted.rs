@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use api::current::MemberModes;
-use planner::internal::{Mode, Modes, Storage, TlsMode};
+use api::resources::status::MemberModes;
+use planner::{Mode, Modes, Storage, TlsMode};
 
 use crate::apply::modes::obstacles;
 use crate::apply::volume_sizes::with_possible_size;

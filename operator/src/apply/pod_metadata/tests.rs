@@ -1,4 +1,4 @@
-use api::cluster::Cluster;
+use api::resources::Cluster;
 
 use super::*;
 use crate::spec::validate;

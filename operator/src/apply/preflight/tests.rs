@@ -1,6 +1,6 @@
 //! What the dry runs before a restore in place or a hibernation conclude.
 
-use api::quantity::bytes;
+use api::resources::quantity::bytes;
 use http::StatusCode;
 use planner::{
     Member, MemberPod, Members, Membership, NodeState, PodRole, PodState, Restore, RestoreCause,

@@ -5,10 +5,8 @@
 
 use std::sync::Arc;
 
-use api::cluster::Cluster;
-use api::selection::Purpose;
-use api::sidecar::StoredBackup;
-use api::v1beta1::{EtcdRestore, SelectedData};
+use api::resources::{Cluster, EtcdRestore, SelectedData};
+use api::sidecar_protocol::{Purpose, StoredBackup};
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 

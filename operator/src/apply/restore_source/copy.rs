@@ -7,7 +7,7 @@
 //! `spec.copied()` is `spec.adopt` in this mode, and `current.copied` is what this reconcile has learned from the
 //! source. `frozen(cluster)` is the freeze that the status records.
 
-use api::v1beta1::AdoptPolicy;
+use api::resources::spec::AdoptPolicy;
 use planner::BackupRef;
 
 use crate::observe::copy_source::frozen;

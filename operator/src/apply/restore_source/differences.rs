@@ -3,11 +3,11 @@
 //! Each [`Finding`] is one difference or requirement, such as TLS that the old cluster had and the spec lacks, or a
 //! Secret that the data needs.
 
-use api::cluster::Cluster;
-use api::internal::rebuild::{BackupFacts, Finding, compare};
-use api::internal::survey::Survey;
-use api::saved::SavedSecret;
-use api::selection::{Selected, Selection};
+use api::decisions::rebuild::{BackupFacts, Finding, compare};
+use api::resources::Cluster;
+use api::sidecar_protocol::attachments::SavedSecret;
+use api::sidecar_protocol::survey::Survey;
+use api::sidecar_protocol::{Selected, Selection};
 use kube::ResourceExt;
 
 use crate::k8s::watches::Caches;

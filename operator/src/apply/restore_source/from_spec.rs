@@ -7,9 +7,9 @@
 //!   [`start`] decides whether to restore, to wait or to start empty.
 //! - In a repeat, it selects the same data as in the restore that created the cluster.
 
-use api::cluster::Cluster;
-use api::selection::Purpose;
-use api::v1beta1::{LastRestoreStatus, PinnedBackup};
+use api::resources::status::LastRestoreStatus;
+use api::resources::{Cluster, PinnedBackup};
+use api::sidecar_protocol::Purpose;
 use planner::{BackupRef, RestoreSource};
 
 use crate::apply::restore_server::RestoreServer;

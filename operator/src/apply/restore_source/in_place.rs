@@ -3,8 +3,7 @@
 //! The data is selected and checked before the cluster is touched, and then recorded in the Cluster's
 //! `status.inPlaceRestores`.
 
-use api::cluster::Cluster;
-use api::v1beta1::{Backup, EtcdRestore, InPlaceRestoreStatus};
+use api::resources::{Backup, Cluster, EtcdRestore, InPlaceRestoreStatus};
 use kube::runtime::reflector::ObjectRef;
 use planner::{RestoreSource, is_all_lost};
 

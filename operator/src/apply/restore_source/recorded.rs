@@ -4,8 +4,7 @@
 //! selected again if the spec has changed, or if the recorded one was a temporary snapshot of a running etcd and is
 //! gone.
 
-use api::cluster::Cluster;
-use api::v1beta1::RestoreCause;
+use api::resources::{Cluster, status::RestoreCause};
 use planner::{BackupRef, RestoreSource};
 
 use crate::apply::restore_source::server::{client, client_for};

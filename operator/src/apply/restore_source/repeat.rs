@@ -3,8 +3,8 @@
 //! The cluster that was backed up may have newer backups by now. They are not used, because this cluster never had that
 //! data. The data is a backup and, optionally, part of the change log after it.
 
-use api::selection::Purpose;
-use api::v1beta1::LastRestoreStatus;
+use api::resources::status::LastRestoreStatus;
+use api::sidecar_protocol::Purpose;
 
 use crate::apply::restore_source::selection::{self, DataToRestore, SelectionError};
 use crate::sidecar::client::SidecarClient;
@@ -69,8 +69,7 @@ pub(super) async fn select(
 
 #[cfg(test)]
 mod tests {
-    use api::selection::{Selected, Selection};
-    use api::sidecar::RestorePoint;
+    use api::sidecar_protocol::{RestorePoint, Selected, Selection};
     use axum::Router;
     use axum::extract::Path;
     use axum::routing::get;

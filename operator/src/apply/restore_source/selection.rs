@@ -3,13 +3,12 @@
 //! A query comes from `spec.restore` or from an `EtcdRestore`. It names a backup by its ID, or a *target*: a revision,
 //! a time or the latest data. The answer is a backup. It also has a [`RestorePoint`], the exact revision at which the
 //! restore ends, if the sidecar has looked the target up in the backups and the change log.
-//! [`api::selection::Selector`] has the rules.
+//! [`api::decisions::selection::Selector`] has the rules.
 
 #[cfg(test)]
 pub mod tests;
 
-use api::selection::{Purpose, Selected, Selection};
-use api::sidecar::{RestorePoint, StoredBackup};
+use api::sidecar_protocol::{Purpose, RestorePoint, Selected, Selection, StoredBackup};
 
 use crate::error::SidecarError;
 use crate::sidecar::client::SidecarClient;

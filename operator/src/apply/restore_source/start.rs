@@ -11,11 +11,11 @@ mod running_source;
 #[cfg(test)]
 mod tests;
 
-use api::cluster::Cluster;
-use api::condition::{DEGRADED, reason};
-use api::internal::rebuild::{Finding, NeededSecret};
-use api::internal::survey::Survey;
-use api::selection::{Selected, Selection};
+use api::decisions::rebuild::{Finding, NeededSecret};
+use api::names::condition::{DEGRADED, reason};
+use api::resources::Cluster;
+use api::sidecar_protocol::survey::Survey;
+use api::sidecar_protocol::{Selected, Selection};
 
 use crate::apply::restore_source::differences;
 use crate::apply::restore_source::no_data::NoData;

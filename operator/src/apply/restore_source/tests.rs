@@ -1,6 +1,6 @@
 //! When a recorded backup is replaced, and the advice for a missing backup volume.
 
-use api::cluster::Cluster;
+use api::resources::Cluster;
 use serde_json::{Value, json};
 
 use super::recorded::spec_asks_for_other_data;

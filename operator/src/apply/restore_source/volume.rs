@@ -2,8 +2,8 @@
 //!
 //! The restore server's pod mounts that PVC, and would stay pending for ever without it.
 
-use api::labels;
-use api::v1beta1::RestoreLocation;
+use api::names::labels;
+use api::resources::spec::RestoreLocation;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::runtime::reflector::ObjectRef;
 use kube::{Api, ResourceExt};

@@ -15,10 +15,9 @@ pub(crate) mod tests;
 
 use std::sync::Arc;
 
-use api::cluster::Cluster;
-use api::sidecar::store_identity;
-use api::v1beta1::RestoreCause;
-use api::{finalizers, objects};
+use api::names::{finalizers, objects};
+use api::resources::{Cluster, status::RestoreCause};
+use api::sidecar_protocol::store_identity;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{ConfigMap, Service};
 use kube::Client;

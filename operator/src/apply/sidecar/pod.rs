@@ -1,8 +1,8 @@
 //! Gives a sidecar a pod that Kubernetes accepts. A Deployment creates the pods, so Kubernetes reports there why it
 //! refuses them.
 
-use api::annotations::{AMOUNTS_REFUSED, PRIORITY_CLASS_REFUSED};
-use api::objects;
+use api::names::annotations::{AMOUNTS_REFUSED, PRIORITY_CLASS_REFUSED};
+use api::names::objects;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;

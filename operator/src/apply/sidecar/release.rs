@@ -9,8 +9,8 @@
 #[cfg(test)]
 mod tests;
 
-use api::release::{self, CURRENT};
-use api::{annotations, objects};
+use api::names::release::{self, CURRENT};
+use api::names::{annotations, objects};
 use kube::Resource;
 
 use crate::apply::sidecar::BackupContext;

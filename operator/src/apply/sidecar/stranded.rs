@@ -1,6 +1,6 @@
 //! Finds out whether a silent sidecar is stranded: its node is dead, or its volume is where no pod can run.
 
-use api::{labels, objects};
+use api::names::{labels, objects};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;

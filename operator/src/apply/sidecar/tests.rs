@@ -261,7 +261,7 @@ async fn refusing(
 
 fn has_no_amounts(table: &FakeApiServer) -> bool {
     let sidecar = table.get(DEPLOYMENT).unwrap();
-    sidecar["metadata"]["annotations"][api::annotations::AMOUNTS_REFUSED] == "true"
+    sidecar["metadata"]["annotations"][api::names::annotations::AMOUNTS_REFUSED] == "true"
 }
 
 #[tokio::test]

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use api::finalizers::ADOPTION;
-use api::v1beta1::{AdoptPolicy, AdoptionStatus, FrozenSource, OldMemberStatus};
+use api::names::finalizers::ADOPTION;
+use api::resources::spec::AdoptPolicy;
+use api::resources::status::{AdoptionStatus, FrozenSource, OldMemberStatus};
 use etcd::{ClusterId, MemberId};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use planner::RunningCluster;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::sidecar::BackupOrder;
+use api::sidecar_protocol::BackupOrder;
 
 use crate::apply::step::StepRunner;
 use crate::error::Error;

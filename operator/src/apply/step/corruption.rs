@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use api::corruption::{NamedMember, SuspectBackup};
+use api::sidecar_protocol::corruption::{NamedMember, SuspectBackup};
 use etcd::{Alarm, AlarmKind, FREEZE, MemberId};
-use planner::internal::etcdctl_command;
+use planner::etcdctl_command;
 use planner::names::ClusterName;
 
 use crate::apply::corrupt_members;

@@ -1,6 +1,6 @@
 //! Steps of a hibernation.
 
-use api::cluster::Cluster;
+use api::resources::Cluster;
 use kube::{Api, ResourceExt};
 use planner::Hibernation;
 

@@ -1,7 +1,6 @@
 //! Steps of a restore in place.
 
-use api::current::ClusterStatus;
-use api::v1beta1::InPlaceRestoreStatus;
+use api::resources::{InPlaceRestoreStatus, status::ClusterStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 use planner::InPlaceRestore;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::corruption::NamedMember;
+use api::sidecar_protocol::corruption::NamedMember;
 use etcd::{AlarmKind, MemberId};
 use planner::{Alarm, MaintenanceTask};
 

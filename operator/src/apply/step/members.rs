@@ -3,7 +3,7 @@
 //! Calls go first to the member that gave the linearizable list, or to the leader. A timeout is an error, and the next reconcile reads
 //! whether etcd has made the change.
 
-use api::corruption::NamedMember;
+use api::sidecar_protocol::corruption::NamedMember;
 use etcd::{MemberClient, MemberId, MemberList, MemberStatus};
 
 use crate::apply::end_members;

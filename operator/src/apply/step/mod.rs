@@ -21,9 +21,8 @@ pub mod volumes;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use api::annotations;
-use api::cluster::Cluster;
-use api::current::ClusterStatus;
+use api::names::annotations;
+use api::resources::{Cluster, status::ClusterStatus};
 use kube::{Client, ResourceExt};
 use planner::{PodData, RecordChange, Step};
 

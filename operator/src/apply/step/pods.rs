@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use api::leaving::OPERATOR_GRACE;
-use api::{annotations, ports};
+use api::init_protocol::pre_stop::OPERATOR_GRACE;
+use api::names::{annotations, ports};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use planner::{Image, MemberPod, PodState};

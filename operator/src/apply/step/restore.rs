@@ -1,11 +1,11 @@
 //! Steps of a restore. Each decision is recorded before it is carried out.
 
-use api::current::{ClusterStatus, Records, RestoredInPlace};
-use api::restore::{REVISION_JUMP, RestoreReport};
-use api::v1beta1::{
-    FrozenSource, Health, LastRestoreStatus, MemberStatus, Phase, RestoreCause, RestoreStatus, Role,
+use api::init_protocol::restore_report::{REVISION_JUMP, RestoreReport};
+use api::names::{annotations, objects, ports};
+use api::resources::status::{
+    ClusterStatus, FrozenSource, Health, LastRestoreStatus, MemberStatus, Phase, Records,
+    RestoreCause, RestoreStatus, RestoredInPlace, Role,
 };
-use api::{annotations, objects, ports};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
@@ -252,11 +252,7 @@ fn reset_records(records: &mut Records, kind: RestoreKind<'_>, description: Stri
     (records.credentials, records.restored_in_place) = (None, None);
     match kind {
         RestoreKind::InPlace(row) => {
-            let mut result = RestoredInPlace {
-                name: row.name.clone(),
-                description,
-                ..RestoredInPlace::default()
-            };
+            let result = RestoredInPlace { name: row.name.clone(), description };
             records.restored_in_place = Some(result);
         }
         RestoreKind::Recovery | RestoreKind::Repeat(_) => {
@@ -288,7 +284,7 @@ fn highest(current: &ClusterState, stage: &planner::RestoreStage) -> i64 {
 
 #[cfg(test)]
 mod tests {
-    use api::v1beta1::{PinnedBackup, RestoreStage};
+    use api::resources::{PinnedBackup, status::RestoreStage};
 
     use super::*;
 

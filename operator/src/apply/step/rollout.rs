@@ -1,7 +1,7 @@
 //! Steps of a rollout. Each decision is recorded first. A pod's image is patched.
 
-use api::v1beta1::FailedPods;
-use api::{annotations, image};
+use api::names::{annotations, image};
+use api::resources::status::FailedPods;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use kube::ResourceExt;
 use planner::version::Version;

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use api::cluster::Cluster;
+use api::resources::Cluster;
 use http::{Request, Response, StatusCode};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::client::Body;
@@ -57,7 +57,7 @@ fn current(claim: PersistentVolumeClaim) -> ClusterState {
         chosen: None,
         restore_request: None,
         preflight: planner::Preflight::default(),
-        healing: planner::internal::Healing::default(),
+        healing: planner::Healing::default(),
         replication: std::collections::BTreeMap::new(),
         move_limits: crate::resources::placement::NodeLimits::default(),
         certificates: Arc::default(),
@@ -242,12 +242,12 @@ async fn claims_that_shall_outlive_the_cluster_lose_their_owner_and_get_it_back(
 #[tokio::test]
 async fn removed_labels_are_added_again_and_what_others_wrote_stays() {
     let mut changed = claim();
-    changed.labels_mut().remove(api::labels::CLUSTER_UID);
+    changed.labels_mut().remove(api::names::labels::CLUSTER_UID);
     changed.labels_mut().insert("theirs".into(), "x".into());
-    changed.annotations_mut().insert(api::annotations::HOLDS.into(), "c1".into());
+    changed.annotations_mut().insert(api::names::annotations::HOLDS.into(), "c1".into());
     let (sent, _) = followed(&cluster("2Gi", false), changed, None).await;
     let meta = &sent[0]["metadata"];
-    assert_eq!(meta["labels"][api::labels::CLUSTER_UID], "u-1");
+    assert_eq!(meta["labels"][api::names::labels::CLUSTER_UID], "u-1");
     // A merge patch leaves alone what it does not name.
     assert!(meta["labels"]["theirs"].is_null() && meta["annotations"].is_null());
 }

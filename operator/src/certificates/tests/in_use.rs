@@ -5,7 +5,7 @@ use std::future::ready;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use api::{annotations, ports};
+use api::names::{annotations, ports};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Pod;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair};

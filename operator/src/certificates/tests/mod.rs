@@ -32,8 +32,8 @@ const LIFE: Validity = Validity {
     ca: SignedDuration::from_hours(10 * 365 * 24),
 };
 
-fn cluster(tls: &Value) -> (api::cluster::Cluster, ValidatedCluster) {
-    let cluster: api::cluster::Cluster = serde_json::from_value(json!({
+fn cluster(tls: &Value) -> (api::resources::Cluster, ValidatedCluster) {
+    let cluster: api::resources::Cluster = serde_json::from_value(json!({
         "apiVersion": "etcd.coreos.com/v1beta1", "kind": "Cluster",
         "metadata": {"name": "orders", "namespace": "shop", "uid": "u-1"},
         "spec": {"size": 3, "TLS": tls},

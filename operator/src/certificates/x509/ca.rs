@@ -59,7 +59,7 @@ pub enum TrustedBy<'a> {
     /// Sidecars and the operator read a changed bundle while they run. So they trust a successor after a week.
     Sidecars,
     /// etcd reads its bundle only when it starts. So the successor is made together with the CA, years before
-    /// it signs. Here are the annotations [`TRUSTS`](api::annotations::TRUSTS) of the members' pods.
+    /// it signs. Here are the annotations [`TRUSTS`](api::names::annotations::TRUSTS) of the members' pods.
     Members(&'a [String]),
 }
 
@@ -126,7 +126,7 @@ impl CertificateAuthority {
         Ok(if self.is_due(now)? { next } else { None })
     }
 
-    /// The annotation [`TRUSTS`](api::annotations::TRUSTS) of a pod that starts now.
+    /// The annotation [`TRUSTS`](api::names::annotations::TRUSTS) of a pod that starts now.
     pub fn annotation(&self) -> String {
         let all = std::iter::once(&self.current).chain(&self.next);
         all.map(|one| fingerprint(&one.certificate)).collect::<Vec<_>>().join(",")

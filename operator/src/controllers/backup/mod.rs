@@ -8,10 +8,10 @@ pub mod unfinished;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::cluster::Cluster;
-use api::sidecar::{BackupOrder, BackupRequest, store_identity};
-use api::v1beta1::{Backup, BackupPhase, BackupStatus, Phase};
-use api::{annotations, finalizers};
+use api::names::{annotations, finalizers};
+use api::resources::status::Phase;
+use api::resources::{Backup, BackupPhase, BackupStatus, Cluster};
+use api::sidecar_protocol::{BackupOrder, BackupRequest, store_identity};
 use kube::runtime::controller::Action;
 use kube::runtime::reflector::ObjectRef;
 use kube::{Api, Resource, ResourceExt};

@@ -1,7 +1,7 @@
 //! What the reconcile of a `Backup` does next. Pure.
 
-use api::v1beta1::{Backup, BackupPhase, BackupStatus, DeletionPolicy};
-use api::{annotations, finalizers};
+use api::names::{annotations, finalizers};
+use api::resources::{Backup, BackupPhase, BackupStatus, DeletionPolicy};
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 

@@ -3,7 +3,7 @@
 #[cfg(test)]
 mod tests;
 
-use api::v1beta1::{Backup, BackupPhase, BackupStatus};
+use api::resources::{Backup, BackupPhase, BackupStatus};
 
 use crate::apply::backup_objects::diff::status_of;
 use crate::error::SidecarError;

@@ -2,7 +2,7 @@
 //!
 //! An adoption ends with two writes: the status, then the finalizer. The operator may stop between them.
 
-use api::finalizers::ADOPTION;
+use api::names::finalizers::ADOPTION;
 
 use crate::controllers::context::Context;
 use crate::error::Error;

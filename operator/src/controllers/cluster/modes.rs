@@ -1,7 +1,7 @@
 //! The record of the members' modes in the reconcile of a cluster.
 
 use kube::runtime::reflector::ObjectRef;
-use planner::internal::TlsMode;
+use planner::TlsMode;
 
 use crate::apply::modes::record;
 use crate::controllers::context::Context;

@@ -120,7 +120,7 @@ fn is_missed(decided: &Decision) -> bool {
 /// Whether the status does not say yet that the quorum is lost, or that nothing can be restored.
 /// The operator does not report that from a cache, which may lag.
 fn is_new_loss(decided: &Decision) -> bool {
-    use api::v1beta1::Phase::{QuorumLost, Unrecoverable};
+    use api::resources::status::Phase::{QuorumLost, Unrecoverable};
     let said = decided.current.cluster.status.as_ref().and_then(|status| status.phase);
     match decided.plan.phase {
         Phase::QuorumLost => said != Some(QuorumLost),

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use api::cluster::Cluster;
-use api::finalizers;
+use api::names::finalizers;
+use api::resources::Cluster;
 use jiff::SignedDuration;
 use kube::ResourceExt;
 use kube::runtime::controller::Action;

@@ -14,10 +14,10 @@ pub(crate) mod tests;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::cluster::Cluster;
-use api::finalizers;
-use api::sidecar::{BackupOrder, store_identity};
-use api::v1beta1::{FinalBackupStatus, Phase};
+use api::names::finalizers;
+use api::resources::Cluster;
+use api::resources::status::{FinalBackupStatus, Phase};
+use api::sidecar_protocol::{BackupOrder, store_identity};
 use hyper::StatusCode;
 use jiff::{SignedDuration, Timestamp};
 use kube::runtime::controller::Action;

@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use api::sidecar::BackupRequest;
-use api::v1beta1::FinalBackupStatus;
+use api::resources::status::FinalBackupStatus;
+use api::sidecar_protocol::BackupRequest;
 use jiff::{SignedDuration, Timestamp};
 use planner::{OrderRetry, OrderStep};
 
@@ -188,7 +188,7 @@ pub fn failure(task: DeletionTask, answer: &SidecarAnswer) -> ClusterEvent {
 
 #[cfg(test)]
 mod tests {
-    use api::sidecar::{RequestState, StoredBackup};
+    use api::sidecar_protocol::{RequestState, StoredBackup};
     use serde_json::json;
 
     use super::*;

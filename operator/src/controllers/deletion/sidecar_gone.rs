@@ -1,8 +1,8 @@
 //! Whether the sidecar was deleted before its cluster. Kubernetes does so with `--cascade=foreground` and when the
 //! namespace is deleted. The operator creates no sidecar for a cluster that is being deleted.
 
-use api::cluster::Cluster;
-use api::{labels, objects};
+use api::names::{labels, objects};
+use api::resources::Cluster;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;

@@ -104,7 +104,7 @@ async fn start_sidecar(table: &FakeApiServer, answers: Answers) -> FakeSidecar {
     let data = secrets::data(&ca.trusted, [(secrets::CURRENT, &own)]);
     let secret = secrets::secret(&cluster, "orders-backup-client-tls", secrets::TLS, data);
     table.put(SECRET, serde_json::to_value(&secret).unwrap());
-    FakeSidecar::start_at((ip, api::ports::SIDECAR).into(), server_tls(&ca), routes).await
+    FakeSidecar::start_at((ip, api::names::ports::SIDECAR).into(), server_tls(&ca), routes).await
 }
 
 fn method_and_path<B>(request: &Request<B>) -> String {

@@ -6,9 +6,8 @@ pub mod next_step;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::cluster::Cluster;
-use api::sidecar::BackupOrder;
-use api::v1beta1::{EtcdRestore, EtcdRestorePhase, EtcdRestoreStatus};
+use api::resources::{Cluster, EtcdRestore, EtcdRestorePhase, EtcdRestoreStatus};
+use api::sidecar_protocol::BackupOrder;
 use kube::ResourceExt;
 use kube::runtime::controller::Action;
 use kube::runtime::reflector::ObjectRef;

@@ -3,11 +3,10 @@
 #[cfg(test)]
 mod tests;
 
-use api::cluster::Cluster;
-use api::current::ClusterStatus;
-use api::objects;
-use api::v1beta1::{
-    EtcdRestore, EtcdRestorePhase as Phase, EtcdRestoreStatus, InPlaceRestoreStatus,
+use api::names::objects;
+use api::resources::status::ClusterStatus;
+use api::resources::{
+    Cluster, EtcdRestore, EtcdRestorePhase as Phase, EtcdRestoreStatus, InPlaceRestoreStatus,
 };
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;

@@ -46,7 +46,7 @@ async fn nodes_are_probed_while_the_answer_of_the_survivor_is_outstanding() {
     let [.., high, low] = std::process::id().to_be_bytes();
     // The operator calls a fixed port, so the test has an address of its own.
     let ip = Ipv4Addr::new(127, high, low, 249);
-    let _silent = TcpListener::bind((ip, api::ports::CLIENT)).unwrap();
+    let _silent = TcpListener::bind((ip, api::names::ports::CLIENT)).unwrap();
     let server = after_the_loss(ip);
     let (client, _serving) = server.serve();
     let (caches, _triggers) = Caches::watch(&client, Some("shop"), true);

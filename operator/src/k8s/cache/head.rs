@@ -1,8 +1,7 @@
 //! What is known of a cached object without parsing it.
 
-use api::cluster::Cluster;
-use api::labels;
-use api::v1beta1::Backup;
+use api::names::labels;
+use api::resources::{Backup, Cluster};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;

@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use api::labels;
+use api::names::labels;
 use kube::Resource;
 use kube::runtime::reflector;
 use serde_json::json;

@@ -7,7 +7,7 @@ mod owners;
 mod peers;
 mod tokens;
 
-use api::objects;
+use api::names::objects;
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Service;
 use kube::Client;

@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use api::cluster::Cluster;
-use api::v1beta1::AdoptMode;
+use api::resources::{Cluster, spec::AdoptMode};
 use etcd::{Member, MemberList};
 use kube::ResourceExt;
 use kube::runtime::reflector::ObjectRef;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::cluster::TlsPolicy;
+use api::resources::spec::TlsPolicy;
 use etcd::{Endpoint, Member, Tls};
 use kube::Client;
 use tokio::net::TcpStream;

@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use api::cluster::Cluster;
+use api::resources::Cluster;
 use etcd::{ClusterId, Member, MemberId, MemberList, MemberStatus};
 use serde_json::json;
 

@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use api::cluster::Cluster;
+use api::resources::Cluster;
 use etcd::MemberId;
 use planner::names::ClusterName;
 use planner::{MemberVolume, Observed, Record, RecordedMember};
@@ -140,7 +140,7 @@ fn current(ip: &str, cluster_id: u64, id: Option<MemberId>) -> ClusterState {
         chosen: None,
         restore_request: None,
         preflight: planner::Preflight::default(),
-        healing: planner::internal::Healing::default(),
+        healing: planner::Healing::default(),
         replication: BTreeMap::new(),
         move_limits: crate::resources::placement::NodeLimits::default(),
         certificates: Arc::new(Certificates {
@@ -155,7 +155,7 @@ pub(crate) fn member(folder: &Path) -> (Process, String) {
     let mut place = Place::new("quince-0");
     let (host, _) = place.client_url.rsplit_once(':').unwrap();
     let ip = host.trim_start_matches("http://").to_owned();
-    place.client_url = format!("{host}:{}", api::ports::CLIENT);
+    place.client_url = format!("{host}:{}", api::names::ports::CLIENT);
     let initial = format!("{}={}", place.name, place.peer_url);
     (Process::start(Version::V3_6, &place, folder, &["--initial-cluster", &initial]), ip)
 }

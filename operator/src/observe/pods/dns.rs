@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use api::objects;
+use api::names::objects;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::ResourceExt;
 use planner::names::ClusterName;

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use api::condition::{STORAGE_READY, reason};
-use api::internal::data_owner::EXIT_FOREIGN_DATA;
-use api::objects::data_claim;
+use api::init_protocol::data_owner::EXIT_FOREIGN_DATA;
+use api::names::condition::{STORAGE_READY, reason};
+use api::names::objects::data_claim;
 use jiff::SignedDuration;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use planner::names::ClusterName;

@@ -7,7 +7,7 @@ pub mod foreign_data;
 pub mod restore;
 pub mod state;
 
-use api::{annotations, labels};
+use api::names::{annotations, labels};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use planner::names::ClusterName;

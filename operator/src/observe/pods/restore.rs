@@ -1,8 +1,8 @@
 //! The progress of the restore into a first member: from the state of the container that restores
 //! the data, and from the line that it writes when it ends.
 
-use api::condition::reason;
-use api::restore::{Fault, RestoreReport};
+use api::init_protocol::restore_report::{Fault, RestoreReport};
+use api::names::condition::reason;
 use k8s_openapi::api::core::v1::{ContainerState, ContainerStateTerminated, ContainerStatus, Pod};
 use planner::PodState;
 

@@ -198,7 +198,7 @@ mod tests {
             let change = json!({"from": "r.test/etcd:v3.6.16", "fromVersion": "3.6.16",
                 "since": SINCE, "restarts": restarts_before});
             let noted = pod.metadata.annotations.get_or_insert_default();
-            noted.insert(api::annotations::IMAGE_CHANGE.into(), change.to_string());
+            noted.insert(api::names::annotations::IMAGE_CHANGE.into(), change.to_string());
             assert_eq!(pod_state(&pod), expected, "{restarts_before} {state}");
         }
     }

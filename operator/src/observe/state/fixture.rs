@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use api::cluster::Cluster;
+use api::resources::Cluster;
 use k8s_openapi::api::core::v1::Node;
 use planner::Observed;
 use serde_json::{Value, json};
@@ -33,7 +33,7 @@ pub fn state(spec: &Value, status: &Value) -> ClusterState {
         chosen: None,
         restore_request: None,
         preflight: planner::Preflight::default(),
-        healing: planner::internal::Healing::default(),
+        healing: planner::Healing::default(),
         replication: BTreeMap::new(),
         move_limits: crate::resources::placement::NodeLimits::default(),
         certificates: Arc::default(),

@@ -12,7 +12,11 @@ const DOCUMENT: &str = "/openapi/v3/apis/etcd.coreos.com/v1beta1";
 /// What the API server publishes for this build's CRDs, with the titles that `change` returns.
 fn published(change: impl Fn(&str, String) -> String) -> Value {
     let mut schemas = Map::new();
-    for crd in [api::crd::cluster(), api::crd::backup(), api::crd::etcd_restore()] {
+    for crd in [
+        api::resources::crd::cluster(),
+        api::resources::crd::backup(),
+        api::resources::crd::etcd_restore(),
+    ] {
         let kind = &crd.spec.names.kind;
         let mut schema = crd.spec.versions[0].schema.clone().unwrap().open_api_v3_schema.unwrap();
         schema.title = schema.title.map(|title| change(kind, title));

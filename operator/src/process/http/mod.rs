@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::Context;
-use api::ports::OPERATOR;
+use api::names::ports::OPERATOR;
 use axum::Router;
 use axum::extract::State;
 use axum::http::{StatusCode, header};

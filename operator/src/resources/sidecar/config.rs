@@ -1,9 +1,10 @@
 //! The configuration file of a sidecar.
 
-use api::cluster::{Cluster, ClusterSpec};
-use api::sidecar::{ClusterIdentity, SidecarConfig};
-use api::v1beta1::{BackupPolicy, RestoreCause};
-use api::{objects, ports};
+use api::names::{objects, ports};
+use api::resources::spec::BackupPolicy;
+use api::resources::status::RestoreCause;
+use api::resources::{Cluster, ClusterSpec};
+use api::sidecar_protocol::{ClusterIdentity, SidecarConfig};
 use k8s_openapi::api::core::v1::ConfigMap;
 
 use crate::resources::metadata;

@@ -1,7 +1,7 @@
 //! The container of a sidecar.
 
-use api::ports;
-use api::sidecar::paths;
+use api::names::ports;
+use api::sidecar_protocol::paths;
 use k8s_openapi::api::core::v1::{
     Container, ContainerPort, EnvVar, EnvVarSource, HTTPGetAction, Lifecycle, LifecycleHandler,
     Probe, SecretKeySelector, SleepAction,

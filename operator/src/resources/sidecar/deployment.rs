@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use api::annotations;
-use api::v1beta1::PodPolicy;
+use api::names::annotations;
+use api::resources::spec::PodPolicy;
 use k8s_openapi::api::apps::v1::{
     Deployment, DeploymentSpec, DeploymentStrategy, RollingUpdateDeployment,
 };
@@ -35,7 +35,7 @@ pub struct RestartTriggers {
 impl RestartTriggers {
     /// The triggers of this release.
     pub fn new(config: String, credentials: Option<String>) -> Self {
-        Self { config, credentials, release: api::release::CURRENT }
+        Self { config, credentials, release: api::names::release::CURRENT }
     }
 
     /// The annotations of the pod.

@@ -5,9 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use api::cluster::ClusterSpec;
-use api::saved::SavedSecret;
-use api::{labels, objects};
+use api::names::{labels, objects};
+use api::resources::ClusterSpec;
+use api::sidecar_protocol::attachments::SavedSecret;
 use k8s_openapi::api::core::v1::{PodAffinity, PodAffinityTerm, WeightedPodAffinityTerm};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 

@@ -1,6 +1,6 @@
 //! The address of a sidecar.
 
-use api::ports;
+use api::names::ports;
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 

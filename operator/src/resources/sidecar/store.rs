@@ -1,6 +1,6 @@
 //! Credentials and CAs with which a sidecar opens the store, as variables and files.
 
-use api::sidecar::paths;
+use api::sidecar_protocol::paths;
 use k8s_openapi::api::core::v1::{
     ConfigMapProjection, EnvVar, EnvVarSource, KeyToPath, SecretKeySelector, SecretProjection,
     VolumeProjection,
@@ -75,7 +75,7 @@ pub fn files(access: &StoreAccess) -> Vec<VolumeProjection> {
 
 /// The key file of encrypted backups.
 pub fn key_file(secret: &str) -> VolumeProjection {
-    of_secret(secret, vec![item(api::objects::KEY_FILE, name(paths::KEY_FILE))])
+    of_secret(secret, vec![item(api::names::objects::KEY_FILE, name(paths::KEY_FILE))])
 }
 
 fn files_of(access: &StoreAccess, paths: Paths) -> Vec<VolumeProjection> {

@@ -1,7 +1,7 @@
 //! The objects as they are sent, whole: a change of one line must be seen and meant.
 
-use api::cluster::Cluster;
-use api::sidecar::ClusterIdentity;
+use api::resources::Cluster;
+use api::sidecar_protocol::ClusterIdentity;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{Affinity, ConfigMap, Service};
 use serde_json::{Value, json};
@@ -165,7 +165,7 @@ fn another_volume_restarts_the_restore_server_and_another_node_is_no_reason() {
         let volume = SourceVolume { claim, cluster: "carts", is_in_use };
         let (.., deployment) = restore_server(&cluster, &backup, Some(&volume));
         let pod = deployment.spec.unwrap().template.metadata.unwrap();
-        pod.annotations.unwrap()[api::annotations::CONFIG_HASH].clone()
+        pod.annotations.unwrap()[api::names::annotations::CONFIG_HASH].clone()
     };
     assert_ne!(hash("carts-pvc", true), hash("copied", true));
     assert_eq!(hash("carts-pvc", true), hash("carts-pvc", false));
@@ -219,8 +219,11 @@ fn a_deployment_tells_that_something_was_taken_out_of_the_spec() {
     };
     let before = notes(&cluster, Some(SIDECAR));
     let without = notes(&cluster, None);
-    assert_ne!(without[api::annotations::TEMPLATE], before[api::annotations::TEMPLATE]);
-    assert!(without.contains_key(api::annotations::AMOUNTS_REFUSED));
+    assert_ne!(
+        without[api::names::annotations::TEMPLATE],
+        before[api::names::annotations::TEMPLATE]
+    );
+    assert!(without.contains_key(api::names::annotations::AMOUNTS_REFUSED));
     cluster.pod.tolerations.clear();
     assert_ne!(notes(&cluster, Some(SIDECAR)), before);
 }
@@ -231,7 +234,7 @@ fn a_restore_server_has_no_schedule() {
     backup.policy.time_zone = Some("Europe/Berlni".into());
     let (map, ..) = restore_server(&cluster, &backup, None);
     let text = &map.data.unwrap()["config.json"];
-    let config: api::sidecar::SidecarConfig = serde_json::from_str(text).unwrap();
+    let config: api::sidecar_protocol::SidecarConfig = serde_json::from_str(text).unwrap();
     assert_eq!((config.policy.schedule, config.policy.time_zone), (None, None));
     assert_eq!(config.policy.s3, backup.policy.s3);
 }
@@ -255,7 +258,7 @@ fn the_sidecar_reads_the_configuration_that_is_written() {
     let (object, cluster, backup) = read(&in_s3());
     let (map, _) = config_map(&object, &cluster, &backup);
     let text = &map.data.unwrap()["config.json"];
-    let config: api::sidecar::SidecarConfig = serde_json::from_str(text).unwrap();
+    let config: api::sidecar_protocol::SidecarConfig = serde_json::from_str(text).unwrap();
     assert_eq!(config.policy, backup.policy);
     assert_eq!(config.endpoints, ["http://orders.shop.svc:2379"]);
     assert_eq!(config.client_name.as_deref(), Some("orders-backup-client.shop.svc"));
@@ -366,7 +369,7 @@ fn after_a_recovery_the_sidecar_also_calls_the_service_for_clients() {
             "finishTime": "2026-11-24T03:00:09Z"}}});
     object.status = Some(serde_json::from_value(status).unwrap());
     let text = config_map(&object, &cluster, &backup).0.data.unwrap().into_values().next().unwrap();
-    let config: api::sidecar::SidecarConfig = serde_json::from_str(&text).unwrap();
+    let config: api::sidecar_protocol::SidecarConfig = serde_json::from_str(&text).unwrap();
     let both = ["http://orders.shop.svc:2379", "http://orders-client.shop.svc:2379"];
     assert_eq!(config.endpoints, both);
 }
@@ -378,7 +381,7 @@ fn etcd_s_own_id_is_handed_over_and_never_restarts_the_sidecar() {
         object.status = Some(serde_json::from_value(status).unwrap());
         let (map, hash) = config_map(&object, &cluster, &backup);
         let text = map.data.unwrap().into_values().next().unwrap();
-        let config: api::sidecar::SidecarConfig = serde_json::from_str(&text).unwrap();
+        let config: api::sidecar_protocol::SidecarConfig = serde_json::from_str(&text).unwrap();
         (config.etcd_cluster_id, hash)
     };
     let (none, unknown) = with(json!({}));

@@ -1,6 +1,6 @@
 //! The `PersistentVolumeClaim` of the backups. Without an owner reference it outlives the cluster.
 
-use api::{annotations, labels, objects};
+use api::names::{annotations, labels, objects};
 use k8s_openapi::api::core::v1::{
     PersistentVolumeClaim, PersistentVolumeClaimSpec, VolumeResourceRequirements,
 };

@@ -1,6 +1,6 @@
 //! The volumes of a sidecar's pod: one folder with all settings, and the backups.
 
-use api::sidecar::paths;
+use api::sidecar_protocol::paths;
 use k8s_openapi::api::core::v1::{
     ConfigMapProjection, EmptyDirVolumeSource, KeyToPath, PersistentVolumeClaimVolumeSource,
     ProjectedVolumeSource, SecretProjection, Volume, VolumeMount, VolumeProjection,

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use api::sidecar::{BackupOrder, RequestState};
+use api::sidecar_protocol::{BackupOrder, RequestState};
 use axum::Router;
 use axum::extract::{Path, RawQuery};
 use axum::http::StatusCode;

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use api::current::ClusterStatus;
+use api::resources::status::ClusterStatus;
 use axum::Router;
 use axum::extract::RawQuery;
 use axum::http::StatusCode;
@@ -152,7 +152,8 @@ fn a_change_log_that_only_moves_on_starts_no_reconcile() {
     let status = |until: Option<i64>, problem: Option<&str>| {
         let until = until.map(|second| Timestamp::from_second(second).unwrap());
         let (since, problem) = (until, problem.map(str::to_owned));
-        let log = api::sidecar::ChangeLogReport { since, until, problem, ..Default::default() };
+        let log =
+            api::sidecar_protocol::ChangeLogReport { since, until, problem, ..Default::default() };
         SidecarStatus { log: Some(log), ..SidecarStatus::default() }
     };
     assert!(tells_the_same(&status(Some(1), None), &status(Some(2), None)));

@@ -1,10 +1,12 @@
 //! Gives the judge what only the operator knows, and what a restarted sidecar has forgotten. Pure.
 
-use api::condition::{AVAILABLE, reason, status};
-use api::current::ClusterStatus;
-use api::internal::{Case, LOG_DELAY, Members, Recoverability, Report, Writer, judge};
-use api::proof::{Gap, Rule};
-use api::v1beta1::{BackupPolicy, BackupServiceStatus, Phase};
+use api::decisions::recoverability::{
+    Case, Gap, LOG_DELAY, Members, Recoverability, Rule, Writer, judge,
+};
+use api::names::condition::{AVAILABLE, reason, status};
+use api::resources::spec::BackupPolicy;
+use api::resources::status::{BackupServiceStatus, ClusterStatus, Phase};
+use api::sidecar_protocol::Report;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -41,8 +43,7 @@ pub(super) fn verdict(
     let last_success = known.and_then(|known| known.last_success.as_ref()).map(|time| time.0);
     let is_due = !policy.suspend && !matches!(members, Members::Hibernated { .. });
     let since = last_success.max(old.and_then(|old| awaited_since(old, now))).filter(|_| is_due);
-    let deadline =
-        since.and_then(|since| schedule::internal::deadline(policy, since, state.spread));
+    let deadline = since.and_then(|since| schedule::deadline(policy, since, state.spread));
     // A valid policy is all the evidence that `InvalidPolicy` needs.
     let settled = [reason::NO_BACKUP_YET, reason::INVALID_POLICY];
     let problem =
@@ -55,7 +56,7 @@ pub(super) fn verdict(
 pub fn deadline(state: &BackupState, known: Option<&BackupServiceStatus>) -> Option<Timestamp> {
     let DesiredBackup::Valid(backup) = &state.wanted else { return None };
     let last = known.filter(|known| !known.suspended)?.last_success.as_ref()?;
-    schedule::internal::deadline(&backup.policy, last.0, state.spread)
+    schedule::deadline(&backup.policy, last.0, state.spread)
 }
 
 /// The first backup, and the first after a suspension, get as much time as any other.

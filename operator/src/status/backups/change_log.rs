@@ -1,10 +1,9 @@
 //! How far the change log is, in the status. Pure.
 
-use api::condition::{AVAILABLE, status::TRUE};
-use api::current::ClusterStatus;
-use api::internal::LOG_DELAY;
-use api::sidecar::{ChangeLogReport, LogHole};
-use api::v1beta1::{ChangeLogStatus, LogHoleStatus};
+use api::decisions::recoverability::LOG_DELAY;
+use api::names::{condition::AVAILABLE, condition::status::TRUE};
+use api::resources::status::{ChangeLogStatus, ClusterStatus, LogHoleStatus};
+use api::sidecar_protocol::{ChangeLogReport, LogHole};
 use jiff::Timestamp;
 
 use crate::k8s::seconds;

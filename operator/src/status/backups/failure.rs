@@ -1,8 +1,8 @@
 //! Remembers a failure and its start, because a restarted sidecar has forgotten both. Pure.
 
-use api::current::{BackupFailure, ClusterStatus};
-use api::internal::{ATTEMPTS, Check, CheckResults, Finding, Recoverability, Report};
-use api::sidecar::Failing;
+use api::decisions::recoverability::{ATTEMPTS, Recoverability};
+use api::resources::status::{BackupFailure, ClusterStatus};
+use api::sidecar_protocol::{Check, CheckResults, Failing, Finding, Report};
 
 use crate::k8s::seconds;
 

@@ -1,10 +1,9 @@
 //! Puts the judge's verdict into the words of the condition `BackupHealthy`. Pure.
 
-use api::condition::{self, reason, status};
-use api::current::ClusterStatus;
-use api::proof::Gap;
-use api::sidecar::store_identity;
-use api::v1beta1::Phase;
+use api::decisions::recoverability::Gap;
+use api::names::condition::{self, reason, status};
+use api::resources::status::{ClusterStatus, Phase};
+use api::sidecar_protocol::store_identity;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 

@@ -1,9 +1,8 @@
 //! The Event for a backup in which most keys have vanished. Pure.
 
-use api::current::ClusterStatus;
-use api::internal::{CountedBackup, KeyDropReport};
-use api::objects;
-use api::v1beta1::Backup;
+use api::names::objects;
+use api::resources::{Backup, status::ClusterStatus};
+use api::sidecar_protocol::{CountedBackup, KeyDropReport};
 use kube::ResourceExt;
 use planner::names::ClusterName;
 

@@ -1,7 +1,7 @@
 //! Backups that have disappeared from the store, in the condition `BackupHealthy`. Pure.
 
-use api::condition::BACKUPS_DISAPPEARED;
-use api::sidecar::LostBackups;
+use api::names::condition::BACKUPS_DISAPPEARED;
+use api::sidecar_protocol::LostBackups;
 
 use crate::k8s::seconds;
 

@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use api::current::ClusterStatus;
-use api::v1beta1::Phase;
+use api::resources::status::{ClusterStatus, Phase};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -53,8 +52,7 @@ fn hibernation_hides_neither_lost_backups_nor_a_missing_key() {
     for (report, expected) in
         [(json!({}), "Hibernated"), (lost(time, false), "BackupsLost"), (key, "KeyMissing")]
     {
-        let mut asleep =
-            ClusterStatus { phase: Some(Phase::Hibernated), ..ClusterStatus::default() };
+        let asleep = ClusterStatus { phase: Some(Phase::Hibernated), ..ClusterStatus::default() };
         let after = with_backups(asleep, &ClusterStatus::default(), &seen(time, report), at(time));
         assert_eq!(after.conditions[0].reason, expected);
     }

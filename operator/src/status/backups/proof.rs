@@ -1,9 +1,9 @@
 //! Gives the proof what only the Cluster's status knows. Pure.
 
-use api::condition::{self, reason, status};
-use api::current::ClusterStatus;
-use api::internal::{Report, StoreState, unsaved_users};
-use api::proof::{Facts, Gap, Reported, Rule};
+use api::decisions::recoverability::{Facts, Gap, Reported, Rule, unsaved_users};
+use api::names::condition::{self, reason, status};
+use api::resources::status::ClusterStatus;
+use api::sidecar_protocol::{Report, StoreState};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 /// Raises the stored revision. Only a user's deletion lowers it, so a restarted sidecar cannot hide a loss.
@@ -41,7 +41,6 @@ pub fn facts(cluster: &ClusterStatus, is_suspended: bool) -> Facts {
         reported: records.stored_revision.map(|revision| Reported {
             revision,
             time: recent.and_then(|it| it.creation_time.parse().ok()).unwrap_or_default(),
-            ..Reported::default()
         }),
         ..Facts::default()
     }

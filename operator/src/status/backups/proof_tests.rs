@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use api::current::ClusterStatus;
-use api::v1beta1::Phase;
+use api::resources::status::{ClusterStatus, Phase};
 use jiff::Timestamp;
 use serde_json::{Value, from_value, json};
 

@@ -1,8 +1,7 @@
 //! The encryption keys and the copy, in the status. Pure.
 
-use api::current::ClusterStatus;
-use api::internal::Report;
-use api::v1beta1::{BackupServiceStatus, CopyStatus, KeyStatus};
+use api::resources::status::{BackupServiceStatus, ClusterStatus, CopyStatus, KeyStatus};
+use api::sidecar_protocol::Report;
 
 use crate::k8s::events::ClusterEvent;
 use crate::k8s::seconds;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::current::ClusterStatus;
+use api::resources::status::ClusterStatus;
 use jiff::Timestamp;
 use serde_json::{Value, from_value, json};
 
@@ -81,7 +81,7 @@ fn causes(started: i64) -> Vec<(&'static str, BackupState)> {
     let failing = |reason| {
         let attempts = if started == 0 { 2 } else { 1 };
         let failing = json!({"failing": {"since": since, "attempts": attempts, "reason": reason, "message": ""}});
-        let checks = json!({"checks": {"needsBackup": !api::internal::refuses_any_write(reason)}});
+        let checks = json!({"checks": {"needsBackup": !api::decisions::recoverability::refuses_any_write(reason)}});
         (reason, with(merged(failing, &evidence(&checks))))
     };
     let problem = |field: &str, reason| {

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use api::cluster::Cluster;
-use api::sidecar::{Failing, SidecarStatus};
+use api::resources::Cluster;
+use api::sidecar_protocol::{Failing, SidecarStatus};
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde_json::json;
@@ -66,7 +66,7 @@ pub fn reported(seen: SidecarReport) -> BackupState {
 }
 
 /// A good backup from this time.
-pub fn stored(time: Timestamp, request: Option<&str>) -> api::sidecar::StoredBackup {
+pub fn stored(time: Timestamp, request: Option<&str>) -> api::sidecar_protocol::StoredBackup {
     serde_json::from_value(json!({
         "id": "b", "clusterUid": "u-1", "reason": "on-demand", "request": request, "etcdVersion": "3.6.16",
         "revision": 42, "compactRevision": 0, "rawSize": 9, "storedSize": 9, "manifestDigest": "ab",
@@ -217,7 +217,8 @@ fn after_a_restart_of_the_operator_the_last_word_counts() {
 
 #[test]
 fn a_restart_of_the_sidecar_takes_nothing_back() {
-    let recent = |id: &str| api::sidecar::RecentBackup { id: id.into(), ..Default::default() };
+    let recent =
+        |id: &str| api::sidecar_protocol::RecentBackup { id: id.into(), ..Default::default() };
     let looked =
         SidecarStatus { recent_backup: Some(recent("b-1")), ..good("2026-11-24T09:30:00Z") };
     let (_, before) = reconciled(&ClusterStatus::default(), &state(Some(looked.clone())), now());
@@ -372,7 +373,7 @@ fn lost_backups_are_reported_beside_the_good_ones_and_by_an_event_once() {
 fn the_log_is_not_behind_for_the_time_of_a_hibernation() {
     let mut report = good("2026-11-24T09:00:00Z");
     let mut backup = backup();
-    backup.policy.change_log = Some(api::v1beta1::ChangeLog::default());
+    backup.policy.change_log = Some(api::resources::spec::ChangeLog::default());
     let (_, healthy) = reconciled(&ClusterStatus::default(), &state(Some(report.clone())), now());
     let log = json!({"until": "2026-11-24T09:00:00Z", "problem": "no member answers", "holes": [], "waiting": 0});
     report.log = serde_json::from_value(log).unwrap();

@@ -16,7 +16,7 @@ fn daily(stores: &[&'static str]) -> Drills {
 }
 
 fn ended(hours: i64, backup: &str, result: DrillResult, blame: Option<Blame>) -> Ended {
-    let mut report = DrillReport {
+    let report = DrillReport {
         result,
         blame,
         backup: Some(backup.into()),
@@ -69,7 +69,9 @@ fn a_backup_is_marked_only_together_with_the_proof_of_a_newer_one() {
                         marks += 1;
                     }
                     Verdict::Damaged => assert_eq!(blame, Some(Blame::Bytes)),
-                    _ => assert!(matches!(result, DrillResult::Proven | DrillResult::TooSlow)),
+                    Verdict::Proven => {
+                        assert!(matches!(result, DrillResult::Proven | DrillResult::TooSlow));
+                    }
                 }
             }
             row = Some(next);
@@ -142,7 +144,7 @@ fn a_drill_of_the_previous_store_proves_nothing() {
         with_drills(ClusterStatus::default(), &ClusterStatus::default(), &state("s3://old"), at(0));
     assert_eq!(proven.conditions[0].reason, "Proven");
     for phase in [Phase::Running, Phase::Hibernated] {
-        let mut after = ClusterStatus { phase: Some(phase), ..ClusterStatus::default() };
+        let after = ClusterStatus { phase: Some(phase), ..ClusterStatus::default() };
         let after = with_drills(after, &proven, &state("s3://new"), at(100));
         assert_eq!((after.conditions[0].reason.as_str(), after.drills.len()), ("NoDrillYet", 0));
     }

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use api::annotations::DECLINE_DATA;
-use api::cluster::Cluster;
-use api::condition::{LATER_DATA, reason};
-use api::current::{ClusterStatus, Question};
-use api::internal::provenance::Data;
+use api::names::annotations::DECLINE_DATA;
+use api::names::condition::{LATER_DATA, reason};
+use api::resources::Cluster;
+use api::resources::status::{ClusterStatus, Question};
+use api::sidecar_protocol::provenance::Data;
 use kube::ResourceExt;
 
 use crate::spec::{provenance, question};

@@ -1,4 +1,4 @@
-use api::later::Origin;
+use api::sidecar_protocol::later_data::Origin;
 use serde_json::{Value, json};
 
 use super::*;

@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
-use api::condition::{READY, RECONCILING, STALLED, STORAGE_READY, TLS_READY};
+use api::names::condition::{READY, RECONCILING, STALLED, STORAGE_READY, TLS_READY};
 use jiff::SignedDuration;
 use k8s_openapi::api::core::v1::Pod;
-use planner::internal::{Exception, Outage, Prospect, prospects};
 use planner::{
-    Archive, Circumstances, ImageChange, MaintenanceTask, Member, MemberPod, MemberRevision,
-    Members, Membership, NodeState, OldMembers, OrderState, Phase, PodRole, PodState,
-    RecordedMember, Rollout, RunningTask, plan,
+    Archive, Circumstances, Exception, ImageChange, MaintenanceTask, Member, MemberPod,
+    MemberRevision, Members, Membership, NodeState, OldMembers, OrderState, Outage, Phase, PodRole,
+    PodState, Prospect, RecordedMember, Rollout, RunningTask, plan, prospects,
 };
 use serde_json::{from_value, json};
 

@@ -3,18 +3,17 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use api::condition::{
+use api::names::condition::{
     AUTH_READY, BACKUP_HEALTHY, DEGRADED, IGNORED_FIELD, READY, RECONCILING, STALLED,
     STORAGE_READY, TLS_READY, UNSUPPORTED_FIELD, UNSUPPORTED_VERSION,
 };
-use api::current::ClusterStatus;
+use api::resources::status::ClusterStatus;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use planner::internal::Prospect;
 use planner::{
-    Archive, FailedTemplate, Image, MemberRevision, Membership, Phase, Plan, Record, Requeue,
-    RestoreSource, Rollout, Unschedulable,
+    Archive, FailedTemplate, Image, MemberRevision, Membership, Phase, Plan, Prospect, Record,
+    Requeue, RestoreSource, Rollout, Unschedulable,
 };
 use serde_json::{from_value, json};
 
@@ -327,7 +326,7 @@ impl Operator {
     pub(super) fn stalls(&mut self, found: &Reconciled, minute: i64) -> bool {
         let (before, now) = (&self.status, at(minute));
         let (conditions, findings) = found.judge(&before.conditions, now);
-        let mut after = ClusterStatus {
+        let after = ClusterStatus {
             observed_generation: Some(self.generation),
             conditions,
             ..ClusterStatus::default()

@@ -1,8 +1,8 @@
 use std::sync::Arc;
 
-use api::annotations::DECLINE_DATA;
-use api::internal::provenance::Data;
-use api::sidecar::{BackupList, SidecarStatus};
+use api::names::annotations::DECLINE_DATA;
+use api::sidecar_protocol::provenance::Data;
+use api::sidecar_protocol::{BackupList, SidecarStatus};
 use serde_json::{Value, from_value, json};
 
 use super::*;

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use archive::timeline::Moment;
+use archive::choosing::moment::Moment;
 use archive_reader::{Leased, RestorePlan, Target};
 
 use super::{CommonArgs, Config, Jump, MemberFlags, Quota, RestoreError, RestoreId};
@@ -28,7 +28,7 @@ impl Config {
             uid: common.uid.clone(),
             data_dir: super::data_dir(data_dir)?,
             member: MemberFlags::try_from(member)?,
-            bump: Some(Jump::by(api::restore::REVISION_JUMP)),
+            bump: Some(Jump::by(api::init_protocol::restore_report::REVISION_JUMP)),
             without_passwords: false,
             quota: Quota::of(common.quota_backend_bytes),
             leased: Leased::Keep,

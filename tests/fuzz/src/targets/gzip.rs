@@ -7,7 +7,7 @@
 
 use std::sync::LazyLock;
 
-use archive::gzip::{CHUNK, Decoder, Unpacker};
+use archive::formats::gzip::{CHUNK, Decoder, Unpacker};
 use bytes::Bytes;
 use tokio::runtime::{Builder, Runtime};
 

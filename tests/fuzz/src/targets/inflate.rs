@@ -4,7 +4,7 @@
 //! error of the announced length | deflate stream
 //! ```
 
-use archive::gzip::Unpacker;
+use archive::formats::gzip::Unpacker;
 use bytes::Bytes;
 use flate2::{Crc, Decompress, FlushDecompress, Status};
 

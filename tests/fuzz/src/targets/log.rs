@@ -4,8 +4,10 @@
 //! first and last revision of the name, 8 bytes each | place and bits of damage, 3 bytes | protobuf without its SHA-256
 //! ```
 
-use archive::digest::Digest;
-use archive::log::{Entry, Opened, PieceName, PieceReader, Position, Reader, RunId, Writer};
+use archive::base::digest::Digest;
+use archive::formats::log::{
+    Entry, Opened, PieceName, PieceReader, Position, Reader, RunId, Writer,
+};
 use jiff::Timestamp;
 
 use super::gzip::member;

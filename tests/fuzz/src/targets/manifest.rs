@@ -2,13 +2,16 @@
 
 use std::sync::{Arc, LazyLock};
 
-use archive::layout::ArchivePath;
-use archive::log::{self, RunInfo};
-use archive::manifest::Manifest;
-use archive::retention::{Fate, Policy};
-use archive::store::{Store, objects::Objects};
-use archive::verification::Verification;
-use archive::{Error, catalogue, compatibility};
+use archive::Error;
+use archive::choosing::compatibility;
+use archive::deleting::log;
+use archive::deleting::retention::{Fate, Policy};
+use archive::formats::layout::ArchivePath;
+use archive::formats::log::{RunId, RunInfo};
+use archive::formats::manifest::Manifest;
+use archive::formats::verification::Verification;
+use archive::listing::catalogue;
+use archive::stores::{Store, objects::Objects};
 use archive_reader::{Reader, Rules, Scope, StoreSource};
 use bytes::Bytes;
 use jiff::{SignedDuration, Timestamp};
@@ -49,7 +52,7 @@ fn verification(bytes: &[u8]) {
 
 async fn run_json(bytes: &[u8]) {
     let (store, other, archive) = (Objects::memory(), Objects::memory(), archive());
-    let run: log::RunId = "20261122T164906Z-00000001".parse().unwrap();
+    let run: RunId = "20261122T164906Z-00000001".parse().unwrap();
     let key = run.info(&archive).unwrap();
     store.put_if_absent(&key, Bytes::copy_from_slice(bytes), None).await.unwrap();
     let Some(read) = valid(RunInfo::read(&store, &archive, run).await) else { return };
@@ -84,13 +87,13 @@ async fn listing(text: &str) {
 
     let bases: Vec<_> =
         backups.iter().map(|backup| log::Base { is_sound: true, ..backup.base(None) }).collect();
-    let runs = log::list(&store, &archive).await.unwrap();
+    let runs = archive::listing::log::list(&store, &archive).await.unwrap();
     assert!(log::holes(&runs, &bases).holes.iter().all(|hole| hole.first <= hole.last));
     let expired = log::expired(&runs, &bases, now, SignedDuration::from_hours(24));
     assert!(runs.last().is_none_or(|last| !expired.runs.contains(&last.id)));
-    let until = log::tip(&runs).map_or(0, |tip| tip.piece.last);
+    let until = archive::formats::log::tip(&runs).map_or(0, |tip| tip.piece.last);
     for base in &bases {
-        let Ok(steps) = log::path(&runs, base.revision, until) else { continue };
+        let Ok(steps) = archive::formats::log::path(&runs, base.revision, until) else { continue };
         let end = steps.iter().fold(base.revision, |end, step| {
             assert!(step.piece.first - 1 <= end, "the path has a gap after revision {end}");
             step.piece.last

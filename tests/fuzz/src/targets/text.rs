@@ -9,9 +9,12 @@ use std::fmt::{Debug, Display};
 use std::path::{Component, Path};
 use std::str::FromStr;
 
-use api::{duration::Duration, quantity};
-use archive::log::{PieceName, RunId, UsersChanged};
-use archive::{digest::Digest, key::Key, layout::BackupId, location::Location, timeline::Moment};
+use api::resources::{duration::Duration, quantity};
+use archive::base::{digest::Digest, key::Key};
+use archive::choosing::moment::Moment;
+use archive::formats::layout::BackupId;
+use archive::formats::log::{PieceName, RunId, UsersChanged};
+use archive::stores::location::Location;
 use credentials::AwsFile;
 use encryption::Keys;
 use jiff::{SignedDuration, Timestamp};

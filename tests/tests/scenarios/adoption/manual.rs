@@ -3,7 +3,7 @@
 use std::net::TcpListener;
 
 use anyhow::{Context, Result, ensure};
-use api::v1beta1::{ClusterStatus, Phase};
+use api::resources::status::{ClusterStatus, Phase};
 use etcd::KeyValue;
 use serde_json::json;
 use testbed::cluster::Cluster;
@@ -74,7 +74,7 @@ async fn a_subchart_moves_by_the_commands_of_the_manual_and_keeps_its_quorum() -
 async fn the_runbook_recovers_a_migration_whose_old_members_were_deleted() -> Result<()> {
     Sandbox::run("move-early", async |sandbox| {
         let commands = steps(RARE, "The old members were deleted")?;
-        let old = OldEtcd::start(sandbox, api::image::DEFAULT_VERSION, None).await?;
+        let old = OldEtcd::start(sandbox, api::names::image::DEFAULT_VERSION, None).await?;
         let adopt = json!({"endpoints": old.urls(1), "removeOldMembers": false});
         let claim = json!({"spec": {"resources": {"requests": {"storage": "1Gi"}}}});
         let spec = json!({"size": 3, "adopt": adopt, "storage": {"volumeClaimTemplate": claim}});

@@ -1,9 +1,8 @@
 //! An etcd with a password and without TLS, as charts set it up by default.
 
 use anyhow::{Context, Result, ensure};
-use api::condition::reason;
-use api::image::DEFAULT_VERSION;
-use api::v1beta1::{ClusterStatus, Phase};
+use api::names::{condition::reason, image::DEFAULT_VERSION};
+use api::resources::status::{ClusterStatus, Phase};
 use etcd::{Endpoint, MemberClient, ROOT, Timeouts, Token, User};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;

@@ -55,7 +55,7 @@ async fn requested_backup(sandbox: &Sandbox, store: &BackupStore) -> Result<(Tes
     })
     .await?;
     ensure!(status.recent_backup.is_some() && status.last_success.is_some(), "{status:?}");
-    cluster.condition(api::condition::BACKUP_HEALTHY).await?;
+    cluster.condition(api::names::condition::BACKUP_HEALTHY).await?;
     let archive = store.archive(sandbox, &cluster).await?;
     ensure!(archive.iter().any(|file| file.contains("/manifest-")), "no manifest: {archive:?}");
     Ok((cluster, id))

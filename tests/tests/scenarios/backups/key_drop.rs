@@ -42,5 +42,5 @@ pub(super) async fn has_one_event(sandbox: &Sandbox, cluster: &TestCluster) -> R
     let mut events = request(sandbox.api::<Event>().list(&ListParams::default())).await?.items;
     events.retain(|event| event.reason.as_deref() == Some(REASON));
     ensure!(matches!(&events[..], [event] if event.series.is_none()), "{events:?}");
-    cluster.condition(api::condition::BACKUP_HEALTHY).await.map(drop)
+    cluster.condition(api::names::condition::BACKUP_HEALTHY).await.map(drop)
 }

@@ -1,8 +1,8 @@
 //! Changes of a backup policy, of every field, while the members run.
 
 use anyhow::{Context, Result, ensure};
-use api::sidecar::SidecarConfig;
-use api::v1beta1::BackupPolicy;
+use api::resources::spec::BackupPolicy;
+use api::sidecar_protocol::SidecarConfig;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use kube::ResourceExt;
@@ -101,7 +101,7 @@ async fn deployment(sandbox: &Sandbox) -> Result<Deployment> {
 async fn config_hash(sandbox: &Sandbox) -> Result<String> {
     let template = deployment(sandbox).await?.spec.context("no spec")?.template;
     let annotations = template.metadata.and_then(|meta| meta.annotations).unwrap_or_default();
-    annotations.get(api::annotations::CONFIG_HASH).cloned().context("no hash")
+    annotations.get(api::names::annotations::CONFIG_HASH).cloned().context("no hash")
 }
 
 /// Waits until the `ConfigMap` has the policy and a new pod of the sidecar has it too.
@@ -153,7 +153,7 @@ async fn a_volume_that_cannot_grow_is_reported_while_backups_stay_healthy() -> R
         backups(&cluster, "a first backup", |status| status.backups >= 1).await?;
         cluster.change(json!({"backup": {"pv": {"volumeSizeInMB": 128}}})).await?;
         let says = |condition: &k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition| {
-            condition.type_ == api::condition::BACKUP_HEALTHY
+            condition.type_ == api::names::condition::BACKUP_HEALTHY
                 && condition.status == "True"
                 && condition.message.contains("the backup volume stays at 64Mi")
                 && condition.message.contains("storageclass")

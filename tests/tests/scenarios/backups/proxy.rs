@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use kube::ResourceExt;
 use serde_json::json;
-use testbed::internal::ForwardProxy;
+use testbed::ForwardProxy;
 use tests::scenario::bucket::{BUCKET, policy_at};
 use tests::scenario::{Bucket, OwnOperator, Poll, Sandbox, TIMEOUT, TestCluster, data, until};
 
@@ -25,7 +25,7 @@ async fn a_bucket_behind_a_proxy_gets_backups_and_restores_a_new_cluster() -> Re
         let cluster = started(sandbox, json!({"size": 1, "backup": policy})).await?;
         data::fill(sandbox, &cluster).await?;
         let (keys, members) = (data::keys(&cluster).await?, pod_uids(&cluster).await?);
-        let sidecar = format!("deployment/{}", api::objects::backup_sidecar("kv"));
+        let sidecar = format!("deployment/{}", api::names::objects::backup_sidecar("kv"));
         let list = ["set", "env", "--list", &sidecar];
         let variables = sandbox.kubectl(&list, "").await?;
         ensure!(!variables.contains("PROXY"), "the operator's own proxy was passed on");
@@ -38,7 +38,7 @@ async fn a_bucket_behind_a_proxy_gets_backups_and_restores_a_new_cluster() -> Re
         })
         .await?;
         sandbox.kubectl(&["rollout", "status", &sidecar], "").await?;
-        cluster.condition(api::condition::BACKUP_HEALTHY).await?;
+        cluster.condition(api::names::condition::BACKUP_HEALTHY).await?;
         backup_now(sandbox, "now", &json!({})).await?;
         ensure!(pod_uids(&cluster).await? == members, "the setting has replaced a member");
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use api::v1beta1::Backup;
+use api::resources::Backup;
 use kube::api::ListParams;
 use serde_json::{Value, json};
 use tests::scenario::{

@@ -1,7 +1,7 @@
 //! Errors of a store are reported in a condition, and backups go on by themselves once the error is corrected.
 
 use anyhow::{Result, bail, ensure};
-use api::v1beta1::{Backup, BackupPhase};
+use api::resources::{Backup, BackupPhase};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, ResourceQuota};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::api::PostParams;
@@ -18,7 +18,7 @@ use super::{BACKUP_PVC, backup_now, id_of, schedule, started};
 /// Waits until the backups are unhealthy, and returns that condition.
 async fn unhealthy(cluster: &TestCluster) -> Result<Condition> {
     let is_unhealthy = |condition: &Condition| {
-        condition.type_ == api::condition::BACKUP_HEALTHY && condition.status == "False"
+        condition.type_ == api::names::condition::BACKUP_HEALTHY && condition.status == "False"
     };
     cluster.condition_that("unhealthy backups", is_unhealthy).await
 }
@@ -32,7 +32,7 @@ pub(super) async fn wrong_credentials(sandbox: &Sandbox) -> Result<(BackupStore,
     sandbox.say(&format!("{}: {}", condition.reason, condition.message));
     ensure!(condition.message.contains("credentials"), "{}", condition.message);
     bucket.write_credentials(&sandbox.api(), SECRET_KEY).await?;
-    cluster.condition(api::condition::BACKUP_HEALTHY).await?;
+    cluster.condition(api::names::condition::BACKUP_HEALTHY).await?;
     Ok((BackupStore::Bucket(Box::new(bucket)), cluster))
 }
 
@@ -53,7 +53,7 @@ async fn a_missing_credentials_secret_is_reported_until_the_policy_names_another
             condition.message
         );
         cluster.change(json!({"backup": bucket.policy()})).await?;
-        cluster.condition(api::condition::BACKUP_HEALTHY).await.map(drop)
+        cluster.condition(api::names::condition::BACKUP_HEALTHY).await.map(drop)
     })
     .await
 }
@@ -85,7 +85,7 @@ pub(super) async fn private_ca(
     let certificate = format!("--from-file={}", front.authority().display());
     sandbox.kubectl(&["create", "configmap", "company", &certificate], "").await?;
     cluster.change(json!({"backup": behind_front(&json!({}), Some("caConfigMap"))})).await?;
-    cluster.condition(api::condition::BACKUP_HEALTHY).await?;
+    cluster.condition(api::names::condition::BACKUP_HEALTHY).await?;
     backup_now(sandbox, "now", &json!({})).await?;
 
     sandbox.kubectl(&["create", "secret", "generic", "company", &certificate], "").await?;
@@ -119,7 +119,7 @@ async fn a_credentials_secret_without_keys_is_reported_and_one_with_single_keys_
             "{condition:?}"
         );
         put(json!({"accessKey": ACCESS_KEY, "secretKey": SECRET_KEY})).await?;
-        cluster.condition(api::condition::BACKUP_HEALTHY).await.map(drop)
+        cluster.condition(api::names::condition::BACKUP_HEALTHY).await.map(drop)
     })
     .await
 }
@@ -136,7 +136,7 @@ async fn a_missing_bucket_is_reported_until_it_is_created() -> Result<()> {
         sandbox.say(&format!("{}: {}", condition.reason, condition.message));
         ensure!(condition.message.contains("not-there"), "{}", condition.message);
         bucket.server().create_bucket("not-there").await;
-        cluster.condition(api::condition::BACKUP_HEALTHY).await.map(drop)
+        cluster.condition(api::names::condition::BACKUP_HEALTHY).await.map(drop)
     })
     .await
 }
@@ -199,7 +199,9 @@ async fn deleting_the_backup_volume_claim_is_reported_before_and_after_backups_a
         let words = "earlier backups, the last of";
         let healthy = cluster.until("what was lost, beside good backups", TIMEOUT, |status| {
             let mut all = status.conditions.iter().filter(|it| it.status == "True");
-            all.any(|it| it.type_ == api::condition::BACKUP_HEALTHY && it.message.contains(words))
+            all.any(|it| {
+                it.type_ == api::names::condition::BACKUP_HEALTHY && it.message.contains(words)
+            })
         });
         healthy.await?;
         let first = request(sandbox.api::<Backup>().get("first")).await?.status.unwrap_or_default();

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
-use api::cluster::Cluster;
-use api::current::{MemberModes, TlsMode};
-use api::{annotations, condition, objects};
+use api::names::{annotations, condition, objects};
+use api::resources::Cluster;
+use api::resources::status::{MemberModes, TlsMode};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;

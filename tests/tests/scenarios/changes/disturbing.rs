@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
-use api::cluster::Cluster;
-use api::current::TlsMode::{self, Both, Plain, Secure};
-use api::v1beta1::ClusterStatus;
+use api::resources::Cluster;
+use api::resources::status::ClusterStatus;
+use api::resources::status::TlsMode::{self, Both, Plain, Secure};
 use serde_json::json;
 use tests::localkube::layout::STORAGE_CLASS;
 use tests::scenario::storage_class::{second_class, storage_of};

@@ -1,9 +1,9 @@
 //! In the middle of a change, the spec is reverted or all members are lost.
 
 use anyhow::Result;
-use api::condition::STALLED;
-use api::current::TlsMode::{Both, Plain, Secure};
-use api::v1beta1::{ClusterStatus, Phase};
+use api::names::condition::STALLED;
+use api::resources::status::TlsMode::{Both, Plain, Secure};
+use api::resources::status::{ClusterStatus, Phase};
 use kube::ResourceExt;
 use serde_json::{Value, json};
 use tests::localkube::layout::STORAGE_CLASS;

@@ -1,9 +1,9 @@
 //! From the smallest spec to a protected cluster, and through the loss of its namespace.
 
 use anyhow::{Result, bail, ensure};
-use api::current::TlsMode;
+use api::resources::status::TlsMode;
 use etcd::{Login, User};
-use fault::internal::Timer;
+use fault::Timer;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Event, Namespace};
 use kube::Api;

@@ -1,8 +1,8 @@
 //! Volumes that cannot work replace no member.
 
 use anyhow::{Result, ensure};
-use api::condition::{RECONCILING, STALLED, STORAGE_READY, reason};
-use api::current::TlsMode::Plain;
+use api::names::condition::{RECONCILING, STALLED, STORAGE_READY, reason};
+use api::resources::status::TlsMode::Plain;
 use serde_json::{Value, json};
 use tests::localkube::layout::STORAGE_CLASS;
 use tests::scenario::Sandbox;

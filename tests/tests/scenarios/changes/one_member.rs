@@ -1,9 +1,9 @@
 //! Every change with a single member, on each version of etcd.
 
 use anyhow::{Context, Result, ensure};
-use api::annotations::ALLOW_PLAIN_CLIENTS;
-use api::condition::{TLS_READY, reason};
-use api::current::TlsMode;
+use api::names::annotations::ALLOW_PLAIN_CLIENTS;
+use api::names::condition::{TLS_READY, reason};
+use api::resources::status::TlsMode;
 use kube::ResourceExt;
 use serde_json::{Value, json};
 use tests::localkube::layout::STORAGE_CLASS;

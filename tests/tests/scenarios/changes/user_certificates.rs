@@ -1,8 +1,8 @@
 //! `TLS.static` is added to a cluster that has a password.
 
 use anyhow::Result;
-use api::condition::{TLS_READY, reason};
-use api::current::TlsMode::{Both, Plain, Secure};
+use api::names::condition::{TLS_READY, reason};
+use api::resources::status::TlsMode::{Both, Plain, Secure};
 use etcd::User;
 use serde_json::json;
 use tests::scenario::certificates::{Authority, OPERATOR, PEER, SERVER, put};

@@ -5,7 +5,7 @@
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use api::condition::{LATER_DATA, REBUILDABLE, reason};
+use api::names::condition::{LATER_DATA, REBUILDABLE, reason};
 use etcd::KeyValue;
 use serde_json::{Value, json};
 use testbed::s3::{ACCESS_KEY, SECRET_KEY};

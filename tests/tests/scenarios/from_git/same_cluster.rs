@@ -1,8 +1,8 @@
 //! A rebuild brings back the same cluster, or says what differs.
 
 use anyhow::{Context, Result, ensure};
-use api::condition::{AUTH_READY, READY, REBUILDABLE, STALLED, STORAGE_READY, reason};
-use api::labels;
+use api::names::condition::{AUTH_READY, READY, REBUILDABLE, STALLED, STORAGE_READY, reason};
+use api::names::labels;
 use etcd::User;
 use kube::ResourceExt;
 use serde_json::{Value, json};

@@ -1,8 +1,8 @@
 //! A bucket, and clusters of one member that are created from the same manifest again and again.
 
 use anyhow::{Context, Result, ensure};
-use api::labels;
-use api::v1beta1::Phase;
+use api::names::labels;
+use api::resources::status::Phase;
 use etcd::KeyValue;
 use serde_json::{Value, json};
 use tests::scenario::{Bucket, Poll, Sandbox, TIMEOUT, TestCluster, until};
@@ -100,7 +100,8 @@ impl<'a> Site<'a> {
 pub(super) async fn has(cluster: &TestCluster, keys: &[KeyValue]) -> Result<()> {
     // This may include the three minutes of silence.
     let status = Box::pin(cluster.ready_within(1, TIMEOUT * 2)).await?.status;
-    let ignored = status.conditions.iter().find(|it| it.type_ == api::condition::IGNORED_FIELD);
+    let ignored =
+        status.conditions.iter().find(|it| it.type_ == api::names::condition::IGNORED_FIELD);
     ensure!(ignored.is_none(), "{ignored:?}");
     tests::keys::same(keys, &all_keys(cluster).await?)
 }

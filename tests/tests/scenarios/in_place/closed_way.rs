@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
-use api::v1beta1::EtcdRestorePhase::{Failed, Succeeded};
+use api::resources::EtcdRestorePhase::{Failed, Succeeded};
 use k8s_openapi::api::core::v1::ResourceQuota;
 use serde_json::json;
 use tests::keys::same;

@@ -1,8 +1,8 @@
 //! A restore in place that cannot succeed changes nothing, and no recovery reverts one that did.
 
 use anyhow::{Context, Result, ensure};
-use api::v1beta1::EtcdRestorePhase::{Failed, Skipped};
-use api::v1beta1::Phase;
+use api::resources::EtcdRestorePhase::{Failed, Skipped};
+use api::resources::status::Phase;
 use serde_json::json;
 use tests::keys::same;
 use tests::scenario::in_place::{ends, restore, start};

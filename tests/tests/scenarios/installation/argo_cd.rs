@@ -2,7 +2,7 @@
 //! foreground.
 
 use anyhow::{Result, ensure};
-use api::v1beta1::Phase;
+use api::resources::status::Phase;
 use serde_json::{Value, json};
 use tests::scenario::{OldEtcd, OldEtcdSetup, Sandbox};
 

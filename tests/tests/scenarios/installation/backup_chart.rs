@@ -187,7 +187,7 @@ async fn the_policy_follows_the_values() -> Result<()> {
         "changeLog": {"maxLoss": "10s", "keep": "24h"},
     });
     assert_eq!(policy(&objects)?, expected);
-    let image = format!("quay.io/coreos/etcd:v{}", api::image::DEFAULT_VERSION);
+    let image = format!("quay.io/coreos/etcd:v{}", api::names::image::DEFAULT_VERSION);
     let [_, drill] = pods(&objects)?;
     assert_eq!(at(drill, "/containers/0/image"), &image);
 

@@ -2,7 +2,7 @@
 //! does. The values are those of docs/helm.md.
 
 use anyhow::{Result, ensure};
-use api::image::{DEFAULT_REPOSITORY, DEFAULT_VERSION, reference};
+use api::names::image::{DEFAULT_REPOSITORY, DEFAULT_VERSION, reference};
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
 use tests::localkube::node::QUIET;

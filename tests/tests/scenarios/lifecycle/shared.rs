@@ -23,7 +23,7 @@ pub(crate) async fn created(sandbox: &Sandbox, mut spec: Value) -> Result<TestCl
 /// an earlier step would hide a lost write.
 pub(crate) async fn emptied(cluster: &TestCluster) -> Result<ReadyCluster> {
     let ready = cluster.ready(SIZE).await?;
-    let url = format!("http://{}:{}", ip_of(ready.leader()?)?, api::ports::CLIENT);
+    let url = format!("http://{}:{}", ip_of(ready.leader()?)?, api::names::ports::CLIENT);
     until("the deletion of all keys", TIMEOUT, async || {
         let mut etcd = Client::connect([&url], None).await?;
         etcd.delete("", Some(DeleteOptions::new().with_all_keys())).await?;

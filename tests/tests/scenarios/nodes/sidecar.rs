@@ -1,7 +1,7 @@
 //! The node of a backup sidecar stops. Kubernetes keeps the sidecar's pod until the node is back.
 
 use anyhow::{Context, Result, ensure};
-use api::v1beta1::ClusterStatus;
+use api::resources::status::ClusterStatus;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::ListParams;
@@ -70,7 +70,7 @@ async fn names_commands_for_volume(_: &Sandbox, cluster: &TestCluster, lost: &Po
     ];
     let names_commands = |status: &ClusterStatus| {
         let mut conditions = status.conditions.iter();
-        let condition = conditions.find(|one| one.type_ == api::condition::BACKUP_HEALTHY);
+        let condition = conditions.find(|one| one.type_ == api::names::condition::BACKUP_HEALTHY);
         condition.is_some_and(|condition| {
             commands.iter().all(|command| condition.message.contains(command))
         })
@@ -89,7 +89,7 @@ async fn backups_go_on(sandbox: &Sandbox, cluster: &TestCluster, lost: &Pod) -> 
 }
 
 async fn sidecars(sandbox: &Sandbox, cluster: &TestCluster) -> Result<Vec<Pod>> {
-    let ours = api::labels::sidecar_selector_text(&cluster.name, &cluster.uid);
+    let ours = api::names::labels::sidecar_selector_text(&cluster.name, &cluster.uid);
     let list = ListParams::default().labels(&ours);
     Ok(request(sandbox.api::<Pod>().list(&list)).await?.items)
 }

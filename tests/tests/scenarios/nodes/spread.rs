@@ -1,8 +1,7 @@
 //! Members are spread over nodes and zones, and replacements keep them there.
 
 use anyhow::{Result, ensure};
-use api::condition::MEMBERS_TOGETHER;
-use api::labels;
+use api::names::{condition::MEMBERS_TOGETHER, labels};
 use serde_json::{Value, json};
 use tests::localkube::node::ZONE;
 use tests::scenario::storage_class::{second_class, storage_of, zonal_class};

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use api::condition::{BACKUP_HEALTHY, reason};
-use api::v1beta1::{ClusterStatus, Phase};
+use api::names::condition::{BACKUP_HEALTHY, reason};
+use api::resources::status::{ClusterStatus, Phase};
 use futures::future::try_join_all;
 use kube::ResourceExt;
 use serde_json::{Value, json};
@@ -243,12 +243,13 @@ async fn the_rest_is_lost_and_recovered(
 async fn lose_other_members(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()> {
     let mut pods = cluster.pods().await?;
     pods.retain(|pod| {
-        pod.labels().contains_key(api::labels::NODE) && node_of(pod).is_ok_and(|node| node != n3())
+        pod.labels().contains_key(api::names::labels::NODE)
+            && node_of(pod).is_ok_and(|node| node != n3())
     });
     try_join_all(pods.iter().map(|pod| cluster.fault(&sandbox.kube, pod, ProcessFault::Stop)))
         .await?;
     for pod in &pods {
-        let claim = api::objects::data_claim(&pod.name_any());
+        let claim = api::names::objects::data_claim(&pod.name_any());
         sandbox.kubectl(&["delete", "pvc", &claim, "--wait=false"], "").await?;
     }
     lose(sandbox, cluster, &pods).await

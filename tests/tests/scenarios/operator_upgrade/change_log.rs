@@ -206,7 +206,8 @@ async fn label_nodes(sandbox: &Sandbox, change: &str) -> Result<()> {
 async fn first_member(cluster: &TestCluster, state: &str, is_so: fn(&Pod) -> bool) -> Result<()> {
     until(&format!("the first member {state}"), TIMEOUT, async || {
         let pods = cluster.pods().await?;
-        let is_first = |pod: &&Pod| pod.annotations().contains_key(api::annotations::RESTORED_FROM);
+        let is_first =
+            |pod: &&Pod| pod.annotations().contains_key(api::names::annotations::RESTORED_FROM);
         let first = pods.iter().find(is_first);
         Ok(Poll::ready_if(first.is_some_and(is_so), || format!("{:?}", first.map(|it| &it.status))))
     })

@@ -1,7 +1,7 @@
 //! Planned moves to another Kubernetes, as `docs/move.md` describes them.
 
 use anyhow::{Context, Result, ensure};
-use api::ports;
+use api::names::ports;
 use etcd::{Endpoint, MemberClient, Tls};
 use serde_json::json;
 use tests::keys;
@@ -98,7 +98,7 @@ async fn without_a_network_path_a_hibernated_cluster_moves_through_its_bucket() 
         let source = site.create().await?;
         keys::fill(&source.client().await?, "fill/").await?;
         let old = Clients::of(sandbox, &source).await?;
-        let promise = source.condition(api::condition::REBUILDABLE).await?;
+        let promise = source.condition(api::names::condition::REBUILDABLE).await?;
         ensure!(promise.message.contains("no backup includes the CA"), "{promise:?}");
         let noted = site.noted_command().await?;
 

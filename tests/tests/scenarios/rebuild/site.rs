@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use api::{condition, objects};
+use api::names::{condition, objects};
 use etcd::{KeyValue, Login, Tls, User};
 use k8s_openapi::api::core::v1::{Namespace, Secret};
 use kube::Api;

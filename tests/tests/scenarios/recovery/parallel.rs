@@ -1,7 +1,7 @@
 //! Several recoveries at once do not wait for each other.
 
 use anyhow::{Result, bail, ensure};
-use api::v1beta1::{ClusterStatus, Phase};
+use api::resources::status::{ClusterStatus, Phase};
 use etcd::KeyValue;
 use serde_json::json;
 use tests::scenario::{BackupStore, Sandbox, TIMEOUT, TestCluster};

@@ -1,7 +1,7 @@
 //! Rare losses: only a learner is left, or the cluster had no backup policy.
 
 use anyhow::{Context, Result, ensure};
-use api::v1beta1::{ClusterStatus, Phase};
+use api::resources::status::{ClusterStatus, Phase};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use serde_json::{Value, json};

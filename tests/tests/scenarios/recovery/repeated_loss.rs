@@ -1,7 +1,7 @@
 //! Members are lost again during a recovery.
 
 use anyhow::{Context, Result, ensure};
-use api::v1beta1::ClusterStatus;
+use api::resources::status::ClusterStatus;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use serde_json::json;

@@ -1,7 +1,7 @@
 //! Restores that are refused. The status says why, no member starts, and the store is not changed.
 
 use anyhow::{Context, Result, bail, ensure};
-use api::v1beta1::{ClusterStatus, Phase};
+use api::resources::status::{ClusterStatus, Phase};
 use serde_json::{Value, json};
 use tests::scenario::{BackupStore, Sandbox, TIMEOUT, TestCluster, is_ready};
 

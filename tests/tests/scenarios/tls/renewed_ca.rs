@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use api::condition::{TLS_READY, reason};
-use api::v1beta1::ClusterStatus;
+use api::names::condition::{TLS_READY, reason};
+use api::resources::status::ClusterStatus;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
-use api::objects;
-use fault::internal::Timer;
+use api::names::objects;
+use fault::Timer;
 use k8s_openapi::{ByteString, api::core::v1::Secret};
 use kube::api::{Patch, PatchParams};
 use rcgen::{

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
-use api::condition::{STALLED, reason};
-use api::objects::data_claim;
+use api::names::condition::{STALLED, reason};
+use api::names::objects::data_claim;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use kube::api::{DeleteParams, Patch, PatchParams};
 use kube::{Api, ResourceExt};

@@ -1,8 +1,8 @@
 //! Volumes that stay after their cluster is deleted, because the spec says so.
 
 use anyhow::{Context, Result, ensure};
-use api::objects::data_claim;
-use api::v1beta1::ClusterStatus;
+use api::names::objects::data_claim;
+use api::resources::status::ClusterStatus;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Service};
 use kube::ResourceExt;
 use kube::api::ListParams;
@@ -101,7 +101,7 @@ async fn not_started(cluster: &TestCluster) -> Result<ClusterStatus> {
             status.message.as_ref().is_some_and(names_volumes)
         })
         .await?;
-    let degraded = status.conditions.iter().find(|it| it.type_ == api::condition::DEGRADED);
+    let degraded = status.conditions.iter().find(|it| it.type_ == api::names::condition::DEGRADED);
     let is_said = degraded.is_some_and(|it| it.status == "True" && it.reason == "NameClash");
     ensure!(is_said, "{degraded:?}");
     Ok(status)

@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
-use api::condition::{BACKUP_HEALTHY, reason};
-use api::objects::data_claim;
-use api::v1beta1::{Backup, Phase};
+use api::names::condition::{BACKUP_HEALTHY, reason};
+use api::names::objects::data_claim;
+use api::resources::{Backup, status::Phase};
 use kube::ResourceExt;
 use serde_json::json;
 use tests::scenario::{

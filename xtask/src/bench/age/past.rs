@@ -8,14 +8,11 @@ use std::io::Write;
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use archive::{
-    digest::Digest,
-    key::Key,
-    layout::{ATTEMPT, ArchivePath, BackupId},
-    log::{self, Change, Entry, Mark, Place, Position, RunId, RunInfo, Writer},
-    manifest::{Field, Manifest, Reason},
-    verification::{Depth, Verification},
-};
+use archive::base::{digest::Digest, key::Key};
+use archive::formats::layout::{ATTEMPT, ArchivePath, BackupId};
+use archive::formats::log::{self, Change, Entry, Mark, Place, Position, RunId, RunInfo, Writer};
+use archive::formats::manifest::{Field, Manifest, Reason};
+use archive::formats::verification::{Depth, Verification};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::bench::history::day::put_row;

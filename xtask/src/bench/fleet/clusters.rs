@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use ::tests::scenario::request;
 use anyhow::{Result, ensure};
-use api::v1beta1::Cluster;
+use api::resources::Cluster;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::api::{DeleteParams, Patch, PatchParams};
 use kube::{Api, Client};
@@ -81,7 +81,7 @@ impl Fleet<'_> {
         }
         let selector = format!(
             "{} in ({})",
-            api::labels::CLUSTER,
+            api::names::labels::CLUSTER,
             numbers.map(name).collect::<Vec<_>>().join(",")
         );
         for kind in

@@ -74,7 +74,9 @@ impl Fleet<'_> {
             )
             .await?;
             clusters.extend(
-                there.iter().filter_map(|pod| pod.labels().get(api::labels::CLUSTER).cloned()),
+                there
+                    .iter()
+                    .filter_map(|pod| pod.labels().get(api::names::labels::CLUSTER).cloned()),
             );
         }
         let start = Instant::now();

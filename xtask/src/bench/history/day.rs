@@ -6,12 +6,11 @@
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use archive::{
-    location::Location,
-    log::{self, Change, Entry, Mark, Position, Row, RunId, RunInfo, Step, Writer},
-    manifest::Manifest,
-    store::Timeouts,
+use archive::formats::log::{
+    self, Change, Entry, Mark, Position, Row, RunId, RunInfo, Step, Writer,
 };
+use archive::formats::manifest::Manifest;
+use archive::stores::{Timeouts, location::Location};
 use etcd::MemberClient;
 use jiff::SignedDuration;
 
@@ -95,7 +94,7 @@ pub(super) async fn write(
     mut keys: Keys,
     revisions: u32,
 ) -> Result<()> {
-    let store = archive::location::StoreUrl::from(Location::Files(folder.to_owned()));
+    let store = archive::stores::location::StoreUrl::from(Location::Files(folder.to_owned()));
     let (store, archive) = (store.open(Timeouts::default()).await?, backup.archive()?);
     let (mut time, etcd) = (backup.id.start(), backup.cluster.etcd_cluster_id);
     let (run, mut revision) = (RunId::new(time, 1), backup.revision);

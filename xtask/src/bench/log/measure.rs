@@ -153,7 +153,7 @@ impl<'a> Bench<'a> {
             loop {
                 let list = run_command(self.sidecar("list").arg("--json"), LIMIT).await?;
                 if let Some(backup) =
-                    serde_json::from_str::<Vec<api::sidecar::StoredBackup>>(&list)?.pop()
+                    serde_json::from_str::<Vec<api::sidecar_protocol::StoredBackup>>(&list)?.pop()
                 {
                     return anyhow::Ok((backup.id, backup.revision.try_into()?));
                 }

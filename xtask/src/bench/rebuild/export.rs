@@ -7,8 +7,8 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 use ::tests::command::{command, run};
 use ::tests::localkube::workspace;
 use anyhow::{Context, Result, ensure};
-use archive::digest::Digest;
-use archive::manifest::Manifest;
+use archive::base::digest::Digest;
+use archive::formats::manifest::Manifest;
 use encryption::Keys;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Map, Value, json};
@@ -92,7 +92,8 @@ async fn back_up(programs: &Programs, folder: &Path, escrow: &Escrow) -> Result<
     fs::create_dir(folder.join(STORE))?;
     let mut once = sidecar(programs, folder, "once");
     once.args(["--json", "--endpoints", url, "--key-file", KEY, "--escrow", &escrow.public]);
-    once.arg("--uid=lost").arg(format!("--attach={}=spec.json", api::saved::SPEC));
+    once.arg("--uid=lost")
+        .arg(format!("--attach={}=spec.json", api::sidecar_protocol::attachments::SPEC));
     Ok(serde_json::from_str(&run(&mut once, LIMIT).await?)?)
 }
 

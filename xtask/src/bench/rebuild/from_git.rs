@@ -3,7 +3,8 @@
 use ::tests::scenario::bucket::CREDENTIALS_SECRET;
 use ::tests::scenario::request;
 use anyhow::{Context, Result};
-use api::{objects, saved};
+use api::names::objects;
+use api::sidecar_protocol::attachments;
 use k8s_openapi::api::core::v1::Secret;
 use serde_json::{Value, json};
 
@@ -30,7 +31,7 @@ impl Manifests {
         ] {
             let data = request(namespace.all::<Secret>().get(&name)).await?.data;
             let metadata =
-                json!({"name": name, "namespace": home, "labels": saved::labels_of(cluster)});
+                json!({"name": name, "namespace": home, "labels": attachments::labels_of(cluster)});
             items.push(
                 json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": data}),
             );

@@ -7,9 +7,8 @@ use ::tests::plugin;
 use ::tests::progress::Progress;
 use ::tests::writer::Writer;
 use anyhow::{Context, Result, bail};
-use api::v1beta1::Cluster;
-use archive::log::RunInfo;
-use archive::manifest::Manifest;
+use api::resources::Cluster;
+use archive::formats::{log::RunInfo, manifest::Manifest};
 use jiff::Timestamp;
 use kube::{Client, ResourceExt};
 

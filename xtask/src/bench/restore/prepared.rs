@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use api::v1beta1::Cluster;
-use api::{objects, ports};
+use api::names::{objects, ports};
+use api::resources::Cluster;
 use k8s_openapi::api::core::v1::Service;
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};

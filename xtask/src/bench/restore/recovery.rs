@@ -5,7 +5,7 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use ::tests::progress::Progress;
 use anyhow::{Context, Result, bail, ensure};
-use api::v1beta1::Cluster;
+use api::resources::Cluster;
 use etcd::{Endpoint, MemberClient, Timeouts};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::LogParams;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use ::tests::command::{command, run};
 use ::tests::localkube::workspace;
 use anyhow::{Context, Result};
-use archive::manifest::Manifest;
+use archive::formats::manifest::Manifest;
 use testbed::cluster::Cluster;
 use testbed::programs::Version;
 use testbed::s3;

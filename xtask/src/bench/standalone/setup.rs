@@ -6,7 +6,7 @@ use std::time::Duration;
 use ::tests::command::{command, run};
 use ::tests::localkube::workspace;
 use anyhow::{Context, Result};
-use api::sidecar::StoredBackup;
+use api::sidecar_protocol::StoredBackup;
 use testbed::{cluster::Cluster, eventually, programs::Version, s3};
 use tokio::process::Command;
 use tokio::time::{Instant, sleep, timeout};

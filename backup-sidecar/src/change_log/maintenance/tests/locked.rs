@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use archive::{key::Key, store};
+use archive::base::key::Key;
 
 use super::*;
 use crate::scheduler::tests::hooked::{Call, Hook, Hooked};
@@ -73,7 +73,7 @@ impl Hook for Vault {
         Ok(())
     }
 
-    fn modified(&self, entry: &store::Entry) -> Timestamp {
+    fn modified(&self, entry: &archive::stores::Entry) -> Timestamp {
         // A test may have stored a backup without the hook.
         self.objects.lock().unwrap().get(&entry.key).map_or(START, |(written, _)| *written)
     }
@@ -141,7 +141,7 @@ impl World {
     }
 
     async fn runs(&self) -> Vec<Run> {
-        log::list(&*self.vault, &archive()).await.unwrap()
+        archive::listing::log::list(&*self.vault, &archive()).await.unwrap()
     }
 }
 

@@ -19,7 +19,7 @@ async fn a_piece_that_is_marked_as_damaged_ends_the_promise_and_orders_a_backup(
     assert_eq!(listed, [since.unwrap()]);
     assert!(orders.try_recv().is_err());
 
-    let piece = log::list(&*store, &archive()).await.unwrap()[0].pieces[19].name;
+    let piece = archive::listing::log::list(&*store, &archive()).await.unwrap()[0].pieces[19].name;
     log::damage::record(&*store, &archive(), &Step { piece, run }).await.unwrap();
 
     assert_eq!(both(&maintenance).await, (None, listed));
@@ -91,7 +91,7 @@ async fn expired_log_is_no_hole_but_a_piece_that_is_lost_within_keep_is() {
         (manifest.cluster.etcd_cluster_id, manifest.compact_revision) = (EtcdId(7), revision);
         world::put(&*store, &archive(), &manifest, world::GZIPPED.into()).await;
     }
-    let pieces = log::list(&*store, &archive()).await.unwrap().remove(0).pieces;
+    let pieces = archive::listing::log::list(&*store, &archive()).await.unwrap().remove(0).pieces;
     for (deleted, keep_hours, expected) in
         [(0..20, 1, vec![]), (0..0, 4, vec![6]), (24..25, 1, vec![25])]
     {

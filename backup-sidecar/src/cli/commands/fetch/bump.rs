@@ -4,7 +4,7 @@ use std::fs::File;
 use std::str::FromStr;
 
 use anyhow::{anyhow, ensure};
-use api::restore::REVISION_JUMP;
+use api::init_protocol::restore_report::REVISION_JUMP;
 use archive_reader::{Code, DatabaseFile, RestorePlan};
 
 use crate::error::Usage;

@@ -6,7 +6,10 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow, bail};
-use archive::{Error, attachments, catalogue::Listed, layout::BackupId};
+use archive::Error;
+use archive::formats::layout::BackupId;
+use archive::listing::catalogue::Listed;
+use archive::restoring::attachments;
 use archive_reader::{Backup, RestorePlan};
 use bytes::Bytes;
 use tempfile::NamedTempFile;

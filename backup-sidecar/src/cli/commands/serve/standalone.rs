@@ -3,7 +3,8 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use archive::{layout::OUTSIDE_KUBERNETES, location::StoreUrl};
+use archive::formats::layout::OUTSIDE_KUBERNETES;
+use archive::stores::location::StoreUrl;
 use archive_reader::input;
 use clap::{Arg, ArgMatches, Command, FromArgMatches, builder::Resettable, parser::ValueSource};
 
@@ -119,7 +120,7 @@ impl StandaloneArgs {
             accept_uid: self.accept_uid,
             rate,
             health_listen,
-            health_port: self.health_port.unwrap_or(api::standalone::PORT),
+            health_port: self.health_port.unwrap_or(api::sidecar_protocol::standalone::PORT),
         })
     }
 }

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use archive::{layout::ArchivePath, log::damage, timeline::Timeline};
+use archive::choosing::timeline::Timeline;
+use archive::formats::{layout::ArchivePath, log::damage};
 use archive_reader::{Backup, Catalog, Error, LogFinding};
 use jiff::Timestamp;
 use serde::Serialize;

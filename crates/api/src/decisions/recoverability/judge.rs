@@ -40,7 +40,7 @@ pub fn judge(mut case: Case<'_>, now: Timestamp) -> Recoverability {
     let mut gaps: Vec<_> = checks.iter().filter_map(broken).collect();
     gaps.extend(rules::known(case.report, &case.facts));
     let is_explained = gaps.iter().any(|gap| gap.is_reported && gap.rule <= Rule::Keys);
-    gaps.extend(rules::in_evidence(case.report, &case.facts, is_explained, now));
+    gaps.extend(rules::gaps_in_evidence(case.report, &case.facts, is_explained, now));
     gaps.extend(exceeded.too_old);
     let is_reported = |gap: &Gap| gap.is_reported || was_reported(gap, case.before);
     let (mut problems, mut pending): (Vec<_>, Vec<_>) = gaps.into_iter().partition(is_reported);

@@ -53,7 +53,12 @@ fn unsaved(why: &str) -> Gap {
 }
 
 /// The gaps that the evidence shows. If another problem explains them, those with a delay are not reported.
-pub fn in_evidence(report: &Report, facts: &Facts, is_explained: bool, now: Timestamp) -> Vec<Gap> {
+pub fn gaps_in_evidence(
+    report: &Report,
+    facts: &Facts,
+    is_explained: bool,
+    now: Timestamp,
+) -> Vec<Gap> {
     let is_progressing =
         report.running.is_some() || report.store.check().is_some_and(|check| check.is_outdated);
     let mut gaps = broken(report, facts);
@@ -76,7 +81,7 @@ fn is_excused(rule: Rule, facts: &Facts) -> bool {
 }
 
 fn broken(report: &Report, facts: &Facts) -> Vec<Gap> {
-    let mut gaps = in_stores(report, facts);
+    let mut gaps = gaps_in_stores(report, facts);
     if let Some(id) = &report.removed_key {
         let message = format!(
             "backups are encrypted with key {id}, which is no longer in the key file; add it again before any new key, \
@@ -110,7 +115,7 @@ fn broken(report: &Report, facts: &Facts) -> Vec<Gap> {
 }
 
 /// The gaps in the stored data itself, before any excuse or delay is applied.
-pub fn in_stores(report: &Report, facts: &Facts) -> Vec<Gap> {
+pub fn gaps_in_stores(report: &Report, facts: &Facts) -> Vec<Gap> {
     let mut gaps = report.store.check().map(|check| of_store(check, facts)).unwrap_or_default();
     gaps.extend(only_in_copy(report));
     gaps

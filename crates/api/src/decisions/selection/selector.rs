@@ -27,7 +27,7 @@ pub struct Selector<'a> {
     pub unsigned: Vec<&'a StoredBackup>,
 }
 
-impl<'a> Selector<'a> {
+impl Selector<'_> {
     /// `resolve` finds the wanted moment in the archive with a UID, or nothing if only the list can answer. The result
     /// is `None` if that moment's backup is newer than the list.
     pub async fn select<E, F: Future<Output = Result<Option<RestorePoint>, E>>>(

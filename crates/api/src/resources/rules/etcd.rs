@@ -22,7 +22,7 @@ pub(crate) const ETCD: [Rule; 2] = [
     },
 ];
 
-/// A subset of what [`crate::quantity`] reads.
+/// A subset of what [`crate::resources::quantity`] reads.
 pub(crate) const QUOTA: [Rule; 1] = [Rule {
     rule: "string(self).matches('^\\\\d{1,15}([.]\\\\d{1,3})?([KMG]i|[kMG])?$') && \
            quantity(string(self)).compareTo(quantity('16Mi')) >= 0 && \

@@ -1,4 +1,4 @@
-//! Reads the state that releases up to af83306d kept only in messages. No other code parses a message of ours.
+//! Reads the state that a stored status without `records` has only in its messages. No other code parses a message of ours.
 //!
 //! The words here are those of the releases, and never change. Each function is for data that lacks the newer field.
 

@@ -4,7 +4,8 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use archive::{internal::Ancestry, inventory::Usability, layout::ArchivePath};
+use archive::formats::{layout::ArchivePath, manifest::Ancestry};
+use archive::listing::inventory::Usability;
 
 use crate::inventory::backup::Backup;
 use crate::inventory::items::{Inventory, last_trusted_piece};

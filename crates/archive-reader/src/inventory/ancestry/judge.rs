@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use archive::{layout::ArchivePath, timeline::Moment};
+use archive::choosing::moment::Moment;
+use archive::formats::layout::ArchivePath;
 
 use super::branch::Branch;
 use crate::base::cluster_name::has_same_name;
@@ -22,7 +23,7 @@ pub struct Judge {
 /// The branch from which a lost cluster is restored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum BranchChoice<'a> {
-    /// The newest branch records no ancestry, so only revisions can be compared. [`api::selection::Selector`] does that.
+    /// The newest branch records no ancestry, so only revisions can be compared. [`api::decisions::selection::Selector`] does that.
     Unrecorded,
     /// This one lacks nothing.
     Complete(&'a Branch),

@@ -6,8 +6,8 @@
 //! The inputs are the [`Provenance`], in which the operator tells how the Cluster got its data and what the user has
 //! chosen, and a [`Branch`] for each cluster of the name, which sums up its stored data.
 
-use api::internal::provenance::{Data, Others, Provenance, Start};
-use archive::internal::Ancestry;
+use api::sidecar_protocol::provenance::{Data, Others, Provenance, Start};
+use archive::formats::manifest::Ancestry;
 
 use super::branch::{Branch, reaches};
 

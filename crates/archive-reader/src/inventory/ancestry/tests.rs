@@ -4,7 +4,7 @@ mod callers;
 
 use std::collections::HashSet;
 
-use api::internal::provenance::{Data, Others, Provenance, Start};
+use api::sidecar_protocol::provenance::{Data, Others, Provenance, Start};
 
 use super::branch::Branch;
 use super::judge::{BranchChoice, Judge};

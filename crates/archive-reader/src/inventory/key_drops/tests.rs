@@ -1,8 +1,6 @@
-use archive::{
-    catalogue::Committed,
-    digest::Digest,
-    manifest::{Follows, Manifest},
-};
+use archive::base::digest::Digest;
+use archive::formats::manifest::{Follows, Manifest};
+use archive::listing::catalogue::Committed;
 use proptest::prelude::*;
 
 use super::*;

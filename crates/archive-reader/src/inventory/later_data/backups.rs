@@ -1,9 +1,7 @@
 //! Finds backups that are later than the held data.
 
-use archive::{
-    layout::{ArchivePath, BackupId},
-    manifest::Follows,
-};
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::formats::manifest::Follows;
 use jiff::SignedDuration;
 
 use super::{

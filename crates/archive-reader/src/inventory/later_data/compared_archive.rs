@@ -1,6 +1,7 @@
 //! The input of every search for later data: the held data, and one archive in one store.
 
-use archive::{inventory::StoredRun, layout::ArchivePath, manifest::Seen};
+use archive::formats::{layout::ArchivePath, manifest::Seen};
+use archive::listing::inventory::StoredRun;
 
 use super::{
     finding::{Later, LaterKind},

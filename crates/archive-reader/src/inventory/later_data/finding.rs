@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use archive::layout::{ArchivePath, BackupId};
+use archive::formats::layout::{ArchivePath, BackupId};
 use jiff::Timestamp;
 
 /// Stored data that [`Held`](crate::Held) lacks. It displays as a warning that says how to select that data.

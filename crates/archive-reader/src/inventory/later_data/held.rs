@@ -1,11 +1,8 @@
 //! Describes the data of a restore, so that [`later`](crate::later) can search the stores for anything later.
 
-use archive::{
-    internal::Ancestry,
-    layout::{ArchivePath, BackupId},
-    lineage::Lineage,
-    manifest::Follows,
-};
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::formats::lineage::Lineage;
+use archive::formats::manifest::{Ancestry, Follows};
 use jiff::Timestamp;
 
 use crate::inventory::backup::Backup;

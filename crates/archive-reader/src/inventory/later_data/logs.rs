@@ -1,6 +1,7 @@
 //! Finds changes in a change log that are later than the held data.
 
-use archive::{inventory::Usability, log::PieceName};
+use archive::formats::log::PieceName;
+use archive::listing::inventory::Usability;
 
 use super::{
     compared_archive::ComparedArchive,

@@ -5,10 +5,8 @@
 //! they look only at the highest revision. Backup IDs, and so the "newest" backup, also go by revision. In contrast,
 //! `last_started` and [`Dated`] go by the writer's clock, and by revision only on a tie.
 
-use archive::{
-    inventory::{Contents, Dated},
-    manifest::{Follows, Seen},
-};
+use archive::formats::manifest::{Follows, Seen};
+use archive::listing::inventory::{Contents, Dated};
 
 use super::{
     compared_archive::ComparedArchive,

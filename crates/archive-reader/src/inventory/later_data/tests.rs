@@ -1,15 +1,13 @@
 use std::sync::Arc;
 
-use archive::{
-    catalogue::Committed,
-    digest::Digest,
-    inventory::{Contents, StoredRun, Usability},
-    layout::{ArchivePath, BackupId},
-    lineage::{Lineage, Verdict},
-    log::{Listed, PieceName, Run, RunId},
-    manifest::{Follows, Manifest},
-    retention::{Fate, Policy},
-};
+use archive::base::digest::Digest;
+use archive::deleting::retention::{Fate, Policy};
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::formats::lineage::{Lineage, Verdict};
+use archive::formats::log::{Listed, PieceName, Run, RunId};
+use archive::formats::manifest::{Follows, Manifest};
+use archive::listing::catalogue::Committed;
+use archive::listing::inventory::{Contents, StoredRun, Usability};
 use jiff::Timestamp;
 use proptest::prelude::*;
 

@@ -1,10 +1,8 @@
 //! Which manifests the overview reads.
 
-use archive::{
-    attempt::Attempt,
-    manifest::{Follows, Manifest},
-    store::{Store, objects::Objects},
-};
+use archive::formats::manifest::{Follows, Manifest};
+use archive::stores::{Store, objects::Objects};
+use archive::writing::attempt::Attempt;
 use jiff::Timestamp;
 
 use super::*;

@@ -2,12 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use archive::{
-    inventory::Dated,
-    log::{self, PieceName, Run, RunId, Step},
-    manifest::Follows,
-    timeline::{Choice, Snapshot, Timeline},
-};
+use archive::choosing::timeline::{Choice, Snapshot, Timeline};
+use archive::formats::log::{self, PieceName, Run, RunId, Step};
+use archive::formats::manifest::Follows;
+use archive::listing::inventory::Dated;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::base::revision_jump::has_jumped;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use archive::inventory::Usability;
+use archive::listing::inventory::Usability;
 
 use crate::inventory::Inventory;
 use crate::inventory::catalog::Catalog;

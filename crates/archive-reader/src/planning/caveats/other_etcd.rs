@@ -5,9 +5,10 @@
 //! store may know verdicts that a manifest lacks. A lineage is provisional if etcd or a store did not answer during the
 //! backup, and it then never counts as [settled](crate#terms).
 
-use archive::layout::OUTSIDE_KUBERNETES;
-use archive::lineage::{Earlier, Verdict};
-use archive::timeline::{Log, Moment, Timeline};
+use archive::choosing::moment::Moment;
+use archive::choosing::timeline::{Log, Timeline};
+use archive::formats::layout::OUTSIDE_KUBERNETES;
+use archive::formats::lineage::{Earlier, Verdict};
 
 use crate::base::time::seconds;
 use crate::inventory::Inventory;

@@ -3,7 +3,7 @@
 //! Such a file, for example from `etcdctl snapshot save`, is either read in place or was imported as a backup. Its
 //! manifest then has the field `file`.
 
-use archive::timeline::Moment;
+use archive::choosing::moment::Moment;
 
 use crate::base::time::seconds;
 use crate::planning::restore_plan::RestorePlan;

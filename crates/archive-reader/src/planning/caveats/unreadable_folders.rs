@@ -3,7 +3,9 @@
 //! An archive has a folder for each backup and for each run. The folders are named after their starts, so their keys
 //! sort by time.
 
-use archive::{key::Key, layout::ArchivePath, log::Run, timeline::Moment};
+use archive::base::key::Key;
+use archive::choosing::moment::Moment;
+use archive::formats::{layout::ArchivePath, log::Run};
 use jiff::Timestamp;
 
 use crate::inventory::is_of_log;

@@ -8,11 +8,9 @@
 
 use std::sync::Arc;
 
-use archive::{
-    log::{CLOCK_TOLERANCE, Run},
-    manifest::{Follows, Manifest},
-    timeline::{Moment, Timeline},
-};
+use archive::choosing::{moment::Moment, timeline::Timeline};
+use archive::formats::log::{CLOCK_TOLERANCE, Run};
+use archive::formats::manifest::{Follows, Manifest};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::base::time::seconds;

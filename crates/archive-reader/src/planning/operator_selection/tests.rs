@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
-use archive::{
-    attempt::Attempt,
-    layout::{ArchivePath, BackupId},
-    manifest::Manifest,
-    store::{Keyed, Store, objects::Objects},
-};
+use archive::formats::keyed::Keyed;
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::formats::manifest::Manifest;
+use archive::stores::{Store, objects::Objects};
+use archive::writing::attempt::Attempt;
 use encryption::Keys;
 use jiff::{SignedDuration, Timestamp};
 
@@ -39,7 +38,7 @@ impl Site {
     }
 
     /// A backup that takes 40 seconds. Returns the key of its data.
-    async fn back_up(&self, uid: &str, revision: u64, minute: u32) -> archive::key::Key {
+    async fn back_up(&self, uid: &str, revision: u64, minute: u32) -> archive::base::key::Key {
         let archive = ArchivePath::new("shop", "kv", uid).unwrap();
         let start: Timestamp = format!("2020-01-01T03:{minute:02}:00Z").parse().unwrap();
         let mut manifest = Manifest::from_bytes("golden", MANIFEST).unwrap();
@@ -284,7 +283,7 @@ async fn a_copied_folder_does_not_block_the_restore_of_a_later_cluster() {
 #[tokio::test]
 async fn damage_to_a_log_is_reported_once_backups_continue_in_a_copied_folder() {
     let site = with_a_copied_folder().await;
-    let key: archive::key::Key =
+    let key: archive::base::key::Key =
         "v1/shop/kv/copied/log/20200101T030500Z-d9deecef/run.json".parse().unwrap();
     site.store.put_if_absent(&key, "plums".into(), None).await.unwrap();
     let damage = async || Box::pin(site.reader(None).inventory()).await.unwrap().damage(|_| true);

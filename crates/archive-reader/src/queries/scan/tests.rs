@@ -1,9 +1,7 @@
 //! Scans of pieces that are written here.
 
-use archive::{
-    log::{Change, Mark, Position, Row, RunId, Writer},
-    timeline::Source,
-};
+use archive::formats::log::{Change, Mark, Position, Row, RunId, Writer};
+use archive::listing::log::Source;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt, stream, stream::BoxStream};

@@ -8,10 +8,10 @@
 
 use std::{path::Path, time::Duration};
 
-use archive::{download::Download, manifest::Manifest};
+use archive::formats::manifest::Manifest;
+use archive::restoring::download::Download;
 use bytes::Bytes;
-use snapshot::Hasher;
-use snapshot::internal::{DIGEST, Structure};
+use snapshot::{DIGEST, Hasher, Structure};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
 use super::destination::{Destination, create};
@@ -126,7 +126,7 @@ mod tests {
                 send.try_send(Bytes::copy_from_slice(chunk)).unwrap();
             }
             drop(send);
-            let expected = archive::digest::Digest::of(&bytes[..68]);
+            let expected = archive::base::digest::Digest::of(&bytes[..68]);
             assert_eq!(&hash_pages(100, chunks).finish(), expected.as_bytes());
         }
     }

@@ -2,7 +2,7 @@
 
 use std::{path::PathBuf, time::Duration};
 
-use archive::timeline::OtherUsers;
+use archive::restoring::users::OtherUsers;
 
 /// A checked database in the format of `etcdctl snapshot save`; but see
 /// [`Destination::append_up_to`](crate::Destination::append_up_to).

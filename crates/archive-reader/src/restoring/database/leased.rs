@@ -4,8 +4,10 @@ use std::fs::{self, File};
 use std::path::Path;
 use std::time::Duration;
 
-use archive::log::{self, Entry, Step};
-use archive::timeline::{Log, Moment, Pieces, Snapshot, Timeline};
+use archive::choosing::moment::Moment;
+use archive::choosing::timeline::{Log, Snapshot, Timeline};
+use archive::formats::log::{self, Entry, Step};
+use archive::restoring::pieces::Pieces;
 use snapshot::{Database, build};
 use tokio::time::timeout;
 

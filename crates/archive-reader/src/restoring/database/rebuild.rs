@@ -11,11 +11,9 @@ use std::{
     time::Duration,
 };
 
-use archive::{
-    digest::Digest,
-    manifest::Raw,
-    timeline::{self, OtherUsers, Pieces},
-};
+use archive::base::digest::Digest;
+use archive::formats::manifest::Raw;
+use archive::restoring::{pieces::Pieces, rebuild, users::OtherUsers};
 use snapshot::{
     Database, ReadAt,
     build::{self, Options},
@@ -147,7 +145,7 @@ impl Work {
         let snapshot = Counted { file: &file, reads: &self.reads };
         if let Some(max_size) = self.append_up_to {
             let own = file.try_clone()?;
-            match timeline::append(&snapshot, size, pieces, revision, max_size, own) {
+            match rebuild::append(&snapshot, size, pieces, revision, max_size, own) {
                 Ok(Some((it, users))) => return Ok((it.size, it.unknown_leases, users)),
                 // Frees the space of the pages that were appended in vain.
                 unchanged => {
@@ -156,7 +154,7 @@ impl Work {
                 }
             }
         }
-        match timeline::rebuild(&snapshot, size, pieces, revision, self.options, create(&new)?) {
+        match rebuild::rebuild(&snapshot, size, pieces, revision, self.options, create(&new)?) {
             Ok((rebuilt, users)) => {
                 fs::rename(&new, &old)?;
                 Ok((rebuilt.checked.size, rebuilt.unknown_leases, users))

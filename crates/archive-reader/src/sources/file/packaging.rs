@@ -186,7 +186,7 @@ impl Search<'_, '_> {
             ForeignError::OtherKey => {
                 "is encrypted with age, but not to any key in --key-file; pass the file with its key".to_owned()
             }
-            error => format!("is a truncated or damaged age file ({error}); copy it again"),
+            error @ ForeignError::Header => format!("is a truncated or damaged age file ({error}); copy it again"),
         })
     }
 

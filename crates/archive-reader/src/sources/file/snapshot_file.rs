@@ -3,7 +3,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use archive::{Error, Result, download::Origin, manifest::ImportedFile};
+use archive::formats::manifest::ImportedFile;
+use archive::restoring::download::Origin;
+use archive::{Error, Result};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt, stream, stream::BoxStream};

@@ -4,7 +4,7 @@ use std::io::{self, Cursor, Read, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use archive::download::Origin;
+use archive::restoring::download::Origin;
 use encryption::Keys;
 use flate2::{Compression, write::GzEncoder, write::ZlibEncoder};
 use futures::TryStreamExt;

@@ -3,11 +3,9 @@
 use bytes::Bytes;
 
 use super::*;
-use crate::{
-    fixture::{self, at, put},
-    layout::{ATTEMPT, BackupId, clock_probe},
-    store::objects::Objects,
-};
+use crate::fixture::{self, at, put};
+use crate::formats::layout::{ATTEMPT, BackupId, clock_probe};
+use crate::stores::objects::Objects;
 
 /// The store in memory uses the real clock, so an object written now is a day old at this time.
 fn tomorrow() -> Timestamp {
@@ -37,7 +35,10 @@ async fn a_folder_without_a_manifest_goes_after_a_day_and_others_stay() {
     assert!(left.objects().all(|key| key.as_str().contains("/20261122T100000Z/")), "{left:?}");
     assert_eq!(remove_as_of(&store, &left, tomorrow()).await.unwrap(), 2);
     assert!(found(&store, tomorrow()).await.is_empty());
-    assert_eq!(crate::catalogue::list(&store, &fixture::archive()).await.unwrap().len(), 1);
+    assert_eq!(
+        crate::listing::catalogue::list(&store, &fixture::archive()).await.unwrap().len(),
+        1
+    );
 }
 
 #[tokio::test]
@@ -49,7 +50,7 @@ async fn what_is_young_by_either_clock_stays() {
     let store = Objects::memory();
     half_a_backup(&store, "2020-01-01T00:00:00Z".parse().unwrap()).await;
     let data = fixture::archive().data(BackupId::new(7, "2020-01-01T00:00:00Z".parse().unwrap()));
-    let written = crate::store::Store::head(&store, &data.unwrap()).await.unwrap().modified;
+    let written = crate::stores::Store::head(&store, &data.unwrap()).await.unwrap().modified;
     let just_short = written + AGE;
     assert!(found(&store, just_short).await.is_empty(), "by the store's clock");
     assert_eq!(found(&store, tomorrow()).await.len(), 2);
@@ -70,7 +71,8 @@ async fn a_manifest_that_came_after_the_look_saves_its_folder() {
 #[tokio::test]
 async fn a_writer_that_is_still_at_work_finds_its_note_gone_before_its_data() {
     let store: std::sync::Arc<dyn Store> = std::sync::Arc::new(Objects::memory());
-    let begin = crate::attempt::Attempt::begin(store.clone(), fixture::archive(), at("10:00:00"));
+    let begin =
+        crate::writing::attempt::Attempt::begin(store.clone(), fixture::archive(), at("10:00:00"));
     let attempt = begin.await.unwrap();
     let id = attempt.id(7);
     put(&*store, fixture::archive().data(id).unwrap(), "plums").await;
@@ -84,16 +86,19 @@ async fn a_writer_that_is_still_at_work_finds_its_note_gone_before_its_data() {
 
     let manifest = fixture::manifest(7, &at("10:00:00").to_string());
     assert_eq!(attempt.commit(&manifest).await.unwrap_err().reason(), "AlreadyExists");
-    assert!(crate::catalogue::list(&*store, &fixture::archive()).await.unwrap().is_empty());
+    assert!(
+        crate::listing::catalogue::list(&*store, &fixture::archive()).await.unwrap().is_empty()
+    );
 }
 
 /// For a clock that is a day ahead, a new folder and a running upload look a day old.
 #[tokio::test]
 async fn what_is_old_only_by_a_clock_that_is_ahead_stays() {
     let folder = tempfile::tempdir().unwrap();
-    let store = crate::store::files::Files::open(folder.path(), crate::store::Timeouts::default())
-        .await
-        .unwrap();
+    let store =
+        crate::stores::files::Files::open(folder.path(), crate::stores::Timeouts::default())
+            .await
+            .unwrap();
     let id = BackupId::new(7, at("10:00:00"));
     let archive = fixture::archive().folder().unwrap();
     put(&store, fixture::archive().object(id, ATTEMPT).unwrap(), "{}").await;
@@ -112,9 +117,10 @@ async fn what_is_old_only_by_a_clock_that_is_ahead_stays() {
 #[tokio::test]
 async fn what_is_old_by_the_store_s_clock_goes_with_the_note_of_its_removal() {
     let folder = tempfile::tempdir().unwrap();
-    let store = crate::store::files::Files::open(folder.path(), crate::store::Timeouts::default())
-        .await
-        .unwrap();
+    let store =
+        crate::stores::files::Files::open(folder.path(), crate::stores::Timeouts::default())
+            .await
+            .unwrap();
     let id = BackupId::new(7, at("10:00:00"));
     let key = fixture::archive().object(id, ATTEMPT).unwrap();
     put(&store, key.clone(), "{}").await;
@@ -148,9 +154,10 @@ async fn what_a_person_put_there_stays() {
 #[tokio::test]
 async fn an_unfinished_upload_goes_after_a_day() {
     let folder = tempfile::tempdir().unwrap();
-    let store = crate::store::files::Files::open(folder.path(), crate::store::Timeouts::default())
-        .await
-        .unwrap();
+    let store =
+        crate::stores::files::Files::open(folder.path(), crate::stores::Timeouts::default())
+            .await
+            .unwrap();
     let id = BackupId::new(7, at("10:00:00"));
     let key = fixture::archive().data(id).unwrap();
     let mut upload = store.begin_upload(&key, None).await.unwrap();

@@ -25,7 +25,7 @@ pub struct Expired {
 }
 
 /// The pieces that may be deleted: they are older than `keep`, and no remaining backup needs them to reach a time
-/// within `keep`. `now` is the store's current time, see [`now`](crate::log::now).
+/// within `keep`. `now` is the store's current time, see [`now`](crate::listing::log::now).
 ///
 /// A restore to any moment since `now - keep` needs the newest sound backup before that time (see [`first`]) and the
 /// whole log since that backup. The newest piece with changes always stays, because the next writer continues from it.

@@ -7,15 +7,13 @@ use std::path::Path;
 use futures::TryStreamExt;
 
 use super::*;
-use crate::{
-    abandoned,
-    catalogue::{self, Listed},
-    fixture::{self, archive, at},
-    keep,
-    key::Key,
-    layout::{BackupId, ObjectPath, clock_probe},
-    store::{Timeouts, files::Files},
-};
+use crate::base::key::Key;
+use crate::deleting::{abandoned, keep};
+use crate::fixture::{self, archive, at};
+use crate::formats::layout::{BackupId, ObjectPath, clock_probe};
+use crate::listing::catalogue::{self, Listed};
+use crate::stores::Timeouts;
+use crate::stores::files::Files;
 
 /// One record of each kind.
 fn records(id: BackupId, time: Timestamp) -> [Key; 6] {

@@ -3,11 +3,10 @@
 use std::sync::Mutex;
 
 use super::*;
-use crate::{
-    abandoned, fixture,
-    hooked::{Call, Hook, Hooked},
-    store::objects::Objects,
-};
+use crate::deleting::abandoned;
+use crate::fixture;
+use crate::hooked::{Call, Hook, Hooked};
+use crate::stores::objects::Objects;
 
 /// Refuses some deletions and records the names of all objects to delete.
 #[derive(Debug)]
@@ -118,8 +117,8 @@ async fn a_backup_that_a_reader_has_opened_since_the_list_is_kept() {
 #[tokio::test]
 async fn a_recent_read_is_judged_by_the_clock_of_the_store_and_not_by_that_of_the_sidecar() {
     let folder = tempfile::tempdir().unwrap();
-    let timeouts = crate::store::Timeouts::default();
-    let store = crate::store::files::Files::open(folder.path(), timeouts).await.unwrap();
+    let timeouts = crate::stores::Timeouts::default();
+    let store = crate::stores::files::Files::open(folder.path(), timeouts).await.unwrap();
     let [forgotten, read] =
         [fixture::store(&store, 5, "10:00:00").await, fixture::store(&store, 9, "11:00:00").await];
     let (asked, ahead) = (fixture::at("12:00:00"), "2099-01-01T00:00:00Z".parse().unwrap());
@@ -136,7 +135,7 @@ async fn a_recent_read_is_judged_by_the_clock_of_the_store_and_not_by_that_of_th
     for now in [ahead, asked] {
         let all = listed(&store).await;
         let store_time = super::now(&store, &all[0], now).await.unwrap();
-        assert_eq!(crate::retention::pinned(&all, store_time), [read].into(), "{now}");
+        assert_eq!(crate::deleting::retention::pinned(&all, store_time), [read].into(), "{now}");
     }
     assert_eq!(objects(&store).await, before, "the note for the time is gone");
 }

@@ -7,7 +7,8 @@ use bytes::Bytes;
 use proptest::prelude::*;
 
 use super::*;
-use crate::{error::Result, store::Parts};
+use crate::error::Result;
+use crate::stores::Parts;
 
 /// Compressible text that never repeats at the size of a block.
 pub(super) fn text(length: usize) -> Vec<u8> {

@@ -1,4 +1,4 @@
-//! The names of an encrypted run's objects. Earlier releases do not know them, and so leave such a run alone.
+//! The names of an encrypted run's objects.
 
 use encryption::KeyId;
 

@@ -1,12 +1,12 @@
 //! A process that runs for years does not remember every run.
 
 use super::*;
-use crate::{
-    fixture::{archive, at},
-    log::{self, Expired, RunInfo},
-    manifest::EtcdId,
-    store::objects::Objects,
-};
+use crate::deleting::log::Expired;
+use crate::fixture::{archive, at};
+use crate::formats::log::RunInfo;
+use crate::formats::manifest::EtcdId;
+use crate::listing::log;
+use crate::stores::objects::Objects;
 
 #[tokio::test]
 async fn an_expired_run_is_forgotten_and_the_others_keep_their_key() {

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use proptest::{collection::vec, prelude::*, sample::Index};
 
 use super::*;
-use crate::digest::Digest;
+use crate::base::digest::Digest;
 
 mod damage;
 mod stored;

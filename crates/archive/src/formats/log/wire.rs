@@ -32,7 +32,7 @@ pub(super) fn next(message: &mut Bytes) -> Result<Option<(u64, Value)>, Problem>
         Wire::Varint(number) => Value::Number(number),
         Wire::Bytes(body) => Value::Bytes(message.slice_ref(body)),
         Wire::Fixed(mut body) if body.len() == size_of::<u64>() => Value::Fixed(body.get_u64_le()),
-        _ => Value::Other,
+        Wire::Fixed(_) => Value::Other,
     };
     let size = message.len().saturating_sub(cursor.rest().len());
     message.advance(size);

@@ -4,7 +4,7 @@
 //! stored format, so no library's hashing is used.
 
 use serde::{Deserialize, Serialize};
-use snapshot::internal::KeySample;
+use snapshot::KeySample;
 
 use crate::base::digest::Digest;
 

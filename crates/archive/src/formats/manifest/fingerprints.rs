@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use snapshot::internal::{KeySample, rank};
+use snapshot::{KeySample, rank};
 
 use super::bloom_filter::BloomFilter;
 use crate::base::digest::Digest;

@@ -25,7 +25,7 @@ impl Manifest {
             return Err(Error::damaged(what, "its manifest does not name its key"));
         }
         for warning in manifest.warnings(what) {
-            tracing::warn!(target: "archive::manifest", "{warning}");
+            tracing::warn!(target: "archive::formats::manifest", "{warning}");
         }
         Ok(manifest)
     }

@@ -5,11 +5,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::*;
-use crate::{
-    choosing::newest::*,
-    fixture::{self, *},
-    store::objects::Objects,
-};
+use crate::choosing::newest::*;
+use crate::fixture::{self, *};
+use crate::stores::objects::Objects;
 
 fn memory() -> Arc<dyn Store> {
     Arc::new(Objects::memory())

@@ -53,7 +53,7 @@ impl StoredRun {
         names.any(|name| (name.first.saturating_sub(1)..=name.last).contains(&revision))
     }
 
-    /// The run as [`crate::log::list`] returns it: without an inferred `info`.
+    /// The run as [`crate::listing::log::list`] returns it: without an inferred `info`.
     pub fn as_listed(&self) -> Run {
         let mut run = self.run.clone();
         if self.info_state != Usability::Usable {

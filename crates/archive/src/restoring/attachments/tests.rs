@@ -5,13 +5,12 @@ use encryption::Keys;
 use jiff::SignedDuration;
 
 use super::*;
-use crate::{
-    abandoned,
-    attachments::Name,
-    attempt::Attempt,
-    fixture,
-    store::{Keyed, objects::Objects},
-};
+use crate::deleting::abandoned;
+use crate::fixture;
+use crate::formats::attachments::Name;
+use crate::formats::keyed::Keyed;
+use crate::stores::objects::Objects;
+use crate::writing::attempt::Attempt;
 
 fn new_keys() -> Keys {
     Keys::parse("the key file", Keys::generate().as_bytes()).unwrap()

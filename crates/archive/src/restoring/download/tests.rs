@@ -6,8 +6,11 @@ use std::time::Duration;
 use flate2::{Compression, write::GzEncoder};
 
 use super::*;
-use crate::manifest::ENCRYPTED_FORMAT;
-use crate::{digest::Digest, fixture, layout::ENCRYPTED_DATA, store::objects::Objects};
+use crate::base::digest::Digest;
+use crate::fixture;
+use crate::formats::layout::ENCRYPTED_DATA;
+use crate::formats::manifest::ENCRYPTED_FORMAT;
+use crate::stores::objects::Objects;
 
 /// A store that sends small pieces and breaks connections after the given numbers of bytes, last first.
 struct Breaking {

@@ -131,7 +131,8 @@ mod tests {
     use futures::TryStreamExt;
 
     use super::*;
-    use crate::store::{Store, Timeouts, files::Files};
+    use crate::stores::files::Files;
+    use crate::stores::{Store, Timeouts};
 
     #[tokio::test]
     async fn a_file_that_cannot_be_read_still_has_a_size() {

@@ -67,14 +67,14 @@ impl Renewing {
         let store = store
             .inspect_err(|error| {
                 tracing::warn!(
-                    target: "archive::location::renewing",
+                    target: "archive::stores::location::renewing",
                     %error,
                     "the renewed credentials cannot be used"
                 );
             })
             .ok()?;
         tracing::info!(
-            target: "archive::location::renewing",
+            target: "archive::stores::location::renewing",
             "using the renewed credentials for {}",
             store.name()
         );

@@ -69,7 +69,7 @@ impl S3 {
     fn warn_of_kept_versions(&self) {
         if self.features.deletion_of_versions.is_newly_missing() {
             tracing::warn!(
-                target: "archive::store::s3::deletion",
+                target: "archive::stores::s3::deletion",
                 "nothing is really deleted from {}: it keeps old versions, and these credentials may not delete \
                  them; allow s3:DeleteObjectVersion",
                 self.name()

@@ -1,12 +1,12 @@
 //! What the backups bring back once no member is left.
 
-use api::cluster::Cluster;
-use api::condition::{REBUILDABLE, status};
-use api::current::ClusterStatus;
-use api::internal::rebuild::{
+use api::decisions::rebuild::{
     Site, lost_with_kubernetes, needs_command, needs_copy, why_restore_is_unproven,
 };
-use api::v1beta1::{BackupPolicy, QuorumLossPolicy};
+use api::names::condition::{REBUILDABLE, status};
+use api::resources::Cluster;
+use api::resources::spec::{BackupPolicy, QuorumLossPolicy};
+use api::resources::status::ClusterStatus;
 use jiff::Timestamp;
 use kube::ResourceExt;
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use api::cluster::Cluster;
-use api::current::ClusterStatus;
-use api::v1beta1::{Health, MemberStatus, Role, StorageType};
+use api::resources::Cluster;
+use api::resources::spec::StorageType;
+use api::resources::status::{ClusterStatus, Health, MemberStatus, Role};
 
 use super::answer::{Forecast, Outcome, listed};
 use crate::status::placement::{Placement, ZONE_LABEL};

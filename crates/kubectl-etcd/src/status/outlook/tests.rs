@@ -1,4 +1,4 @@
-use api::internal::rebuild::Site;
+use api::decisions::rebuild::Site;
 use serde_json::{Value, json};
 
 use super::answer::Outcome::{

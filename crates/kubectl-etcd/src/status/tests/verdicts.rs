@@ -1,6 +1,6 @@
 //! The verdict, and which findings the screen shows.
 
-use api::cluster::Cluster;
+use api::resources::Cluster;
 use serde_json::{Value, json};
 
 use super::{attention, cluster, now, screen};

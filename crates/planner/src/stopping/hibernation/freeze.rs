@@ -38,7 +38,7 @@ pub(super) fn holds_all(
     let is_same_cluster = backup.cluster_id.is_none_or(|id| id == view.members.cluster_id);
     let databases = &view.observed.space;
     // Users and roles must be unchanged since the backup was requested. `auth_revision` is etcd's counter of their
-    // changes. The check is skipped if either value is unknown: an earlier release or CRD records none.
+    // changes. The check is skipped if either value is unknown: an earlier release may have recorded none.
     let has_current_users = hibernation
         .auth_revision
         .zip(databases.auth_revision)

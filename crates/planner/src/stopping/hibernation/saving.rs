@@ -118,8 +118,8 @@ pub(super) fn save(
     }
     let until = hibernation.began.checked_add(BACKUP_TIMEOUT).ok().filter(|_| is_on_volumes);
     let retry = OrderRetry { after: Some(ORDER_AGAIN_AFTER), until };
-    // etcd's present `auth_revision` is needed only to compare with a recorded one. An earlier release or CRD records
-    // none.
+    // etcd's present `auth_revision` is needed only to compare with a recorded one. An earlier release may have
+    // recorded none.
     let is_auth_revision_unknown =
         hibernation.auth_revision.is_some() && view.observed.space.auth_revision.is_none();
     match OrderStep::next(answer, &retry, view.now) {

@@ -11,13 +11,13 @@ mod waits;
 
 use std::time::Duration;
 
-use api::annotations::{ALLOW_PLAIN_CLIENTS, RESTORE_FROM, START_EMPTY};
-use api::cluster::{Cluster, IfNoBackup};
-use api::current::{Choice, Question};
-use api::internal::rebuild::{Finding, NeededSecret};
-use api::internal::survey::{Holding, Survey};
-use api::selection::{Selected, Selection};
-use api::sidecar::StoredBackup;
+use api::decisions::rebuild::{Finding, NeededSecret};
+use api::names::annotations::{ALLOW_PLAIN_CLIENTS, RESTORE_FROM, START_EMPTY};
+use api::resources::Cluster;
+use api::resources::spec::IfNoBackup;
+use api::resources::status::{Choice, Question};
+use api::sidecar_protocol::survey::{Holding, Survey};
+use api::sidecar_protocol::{Selected, Selection, StoredBackup};
 
 use super::running_source::is_deleted;
 use crate::observe::earlier_cluster::take_over;

@@ -3,9 +3,9 @@
 //! A running cluster with a change log writes to the store at least every minute. Its *silence* is the time since the
 //! last such write. After [`STOPPED_AFTER`] it counts as stopped.
 
-use api::current::StartRecord;
-use api::internal::survey::{STOPPED_AFTER, Survey};
-use fault::internal::Timer;
+use api::resources::status::StartRecord;
+use api::sidecar_protocol::survey::{STOPPED_AFTER, Survey};
+use fault::Timer;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 

@@ -1,12 +1,10 @@
 //! Each rule of `spec.restore.ifNoBackup`, and their order.
 
-use api::annotations::{ALLOW_PLAIN_CLIENTS, RESTORE_FROM, SOURCE_STOPPED, START_EMPTY};
-use api::cluster::{Cluster, IfNoBackup};
-use api::current::StartRecord;
-use api::internal::rebuild::{ClientSettings, Finding};
-use api::internal::survey::{Holding, Survey, SurveyedBackup, SurveyedCluster};
-use api::selection::{Selected, Selection};
-use api::sidecar::StoredBackup;
+use api::decisions::rebuild::{ClientSettings, Finding};
+use api::names::annotations::{ALLOW_PLAIN_CLIENTS, RESTORE_FROM, SOURCE_STOPPED, START_EMPTY};
+use api::resources::{Cluster, spec::IfNoBackup, status::StartRecord};
+use api::sidecar_protocol::survey::{Holding, Survey, SurveyedBackup, SurveyedCluster};
+use api::sidecar_protocol::{Selected, Selection, StoredBackup};
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use serde_json::{Value, from_value, json};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
-use api::cluster::Cluster;
+use api::resources::Cluster;
 use axum::Router;
 use axum::extract::RawQuery;
 use axum::routing::get;
@@ -41,7 +41,7 @@ fn cluster() -> Value {
     json!({
         "apiVersion": "etcd.coreos.com/v1beta1", "kind": "Cluster",
         "metadata": {"name": "orders", "namespace": "shop", "uid": "u-1", "resourceVersion": "41",
-                     "finalizers": [api::finalizers::FINAL_BACKUP]},
+                     "finalizers": [api::names::finalizers::FINAL_BACKUP]},
         "spec": {"size": 1, "backup": {"pv": {"volumeSizeInMB": 64}}}, "status": {"served": true},
     })
 }
@@ -89,7 +89,7 @@ async fn start_sidecar(
     };
     let backups = || async { json!({"backups": []}).to_string() };
     let routes = Router::new().route("/v1/status", get(status)).route("/v1/backups", get(backups));
-    FakeSidecar::start_at((ip, api::ports::SIDECAR).into(), server_tls(&ca), routes).await
+    FakeSidecar::start_at((ip, api::names::ports::SIDECAR).into(), server_tls(&ca), routes).await
 }
 
 /// Runs `act` as an operator that has just started. `act` can wait for the sidecar's news.
@@ -110,7 +110,7 @@ async fn with_operator<T>(
     caches.clusters.wait_until_ready().await.unwrap();
     caches.services.filled().await;
     caches.deployments.filled().await;
-    let (watches, mut news) = SidecarWatches::new();
+    let (sidecars, mut news) = SidecarWatches::new();
     let defaults = BackupDefaults {
         namespace: "ops".into(),
         sidecar_image: "sidecar:latest".into(),
@@ -119,7 +119,7 @@ async fn with_operator<T>(
         spread: None,
         proxy: None,
     };
-    let (memory, cluster) = (BackupMemory::new(defaults, watches), validate(object));
+    let (memory, cluster) = (BackupMemory::new(defaults, sidecars), validate(object));
     let at = BackupContext { client: &client, caches: &caches, memory: &memory, cluster: &cluster };
     Box::pin(act(&at, &mut news)).await
 }

@@ -1,6 +1,6 @@
 //! Steps on volumes that may hold somebody else's data.
 
-use api::annotations::{DATA_OWNER, FOREIGN_DATA};
+use api::names::annotations::{DATA_OWNER, FOREIGN_DATA};
 use kube::ResourceExt;
 
 use super::*;

@@ -1,6 +1,6 @@
 //! Changing an image.
 
-use api::{annotations, image};
+use api::names::{annotations, image};
 use k8s_openapi::api::core::v1::Pod;
 use planner::{Image, PodData, RecordChange};
 

@@ -9,7 +9,7 @@ pub mod refusals;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use api::cluster::Cluster;
+use api::resources::Cluster;
 use futures::future::LocalBoxFuture;
 use http::{Method, Request, Response, StatusCode};
 use kube::Client;
@@ -73,7 +73,7 @@ pub(crate) fn current() -> ClusterState {
         chosen: None,
         restore_request: None,
         preflight: planner::Preflight::default(),
-        healing: planner::internal::Healing::default(),
+        healing: planner::Healing::default(),
         replication: BTreeMap::new(),
         move_limits: crate::resources::placement::NodeLimits::default(),
         claims: BTreeMap::new(),
@@ -432,7 +432,7 @@ async fn only_the_very_pod_that_was_seen_is_marked() {
     assert_eq!(calls[0].body["metadata"]["uid"], "p-2");
     // The pod's status changes constantly while the pod starts.
     assert!(calls[0].body["metadata"]["resourceVersion"].is_null());
-    assert_eq!(calls[0].body["metadata"]["annotations"][api::annotations::SERVED], "true");
+    assert_eq!(calls[0].body["metadata"]["annotations"][api::names::annotations::SERVED], "true");
 }
 
 #[tokio::test]
@@ -497,7 +497,7 @@ async fn a_first_member_from_a_backup_is_pinned_to_it_and_no_service_leads_to_it
     assert_eq!(outcome.unwrap(), StepOutcome::Done);
     assert_eq!(calls[0].body["status"]["nextMember"], 8);
     let pod = &calls[1].body;
-    assert_eq!(pod["metadata"]["labels"][api::labels::COMPONENT], "restoring-member");
+    assert_eq!(pod["metadata"]["labels"][api::names::labels::COMPONENT], "restoring-member");
     let args = pod["spec"]["initContainers"][1]["args"].to_string();
     for words in [
         "--backup=000000000000002a-20261124T030000Z",
@@ -515,8 +515,11 @@ async fn the_end_of_a_restore_is_one_write_and_then_the_services_lead_to_the_mem
     assert_eq!(outcome.unwrap(), StepOutcome::Done);
     assert_eq!(calls.len(), 2);
     // The same step labels the pod. Otherwise a pause right after the step would keep clients out until it ends.
-    let label = &calls[1].body["metadata"]["labels"][api::labels::COMPONENT];
-    assert_eq!((&calls[1].method, label), (&Method::PATCH, &json!(api::labels::COMPONENT_MEMBER)));
+    let label = &calls[1].body["metadata"]["labels"][api::names::labels::COMPONENT];
+    assert_eq!(
+        (&calls[1].method, label),
+        (&Method::PATCH, &json!(api::names::labels::COMPONENT_MEMBER))
+    );
     let status = &calls[0].body["status"];
     assert_eq!((&status["clusterId"], &status["served"]), (&json!("c2"), &json!(true)));
     let rows: Vec<_> = status["memberStatuses"].as_array().unwrap().iter().collect();
@@ -548,7 +551,7 @@ fn durable(current: &mut ClusterState) {
     .unwrap();
     current.cluster = Arc::new(cluster);
     let claim = json!({"metadata": {"name": "data-orders-0002", "namespace": "shop", "uid": "c-2",
-        "resourceVersion": "78", "labels": {api::labels::CLUSTER_UID: "u-1"}}});
+        "resourceVersion": "78", "labels": {api::names::labels::CLUSTER_UID: "u-1"}}});
     current.claims.insert(2, Arc::new(serde_json::from_value(claim).unwrap()));
     current.observed.membership = Membership::Known(planner::Members {
         cluster_id: 0xc1,
@@ -589,7 +592,7 @@ async fn a_new_member_s_claim_comes_before_its_pod_which_names_it() {
 #[tokio::test]
 async fn a_claim_of_another_owner_is_a_clash_and_no_pod_is_made_on_it() {
     let foreign: Answer = |_| {
-        let labels = json!({api::labels::CLUSTER_UID: "u-0"});
+        let labels = json!({api::names::labels::CLUSTER_UID: "u-0"});
         (StatusCode::OK, json!({"metadata": {"name": "data-orders-0007", "labels": labels}}))
     };
     let step = Step::CreatePod {
@@ -603,7 +606,7 @@ async fn a_claim_of_another_owner_is_a_clash_and_no_pod_is_made_on_it() {
 
 /// A list with a claim of an earlier cluster, which ends with it or not.
 fn left_behind(owners: &Value) -> (StatusCode, Value) {
-    let labels = json!({api::labels::CLUSTER_UID: "u-0"});
+    let labels = json!({api::names::labels::CLUSTER_UID: "u-0"});
     let metadata = json!({"name": "data-orders-0003", "labels": labels, "ownerReferences": owners});
     let list = json!({"apiVersion": "v1", "kind": "PersistentVolumeClaimList", "metadata": {},
                       "items": [{"metadata": metadata}]});
@@ -643,7 +646,7 @@ async fn a_member_that_returns_gets_a_pod_that_bears_the_mark_and_no_new_number(
     assert_eq!(paths(&calls), [(Method::POST, "pods")]);
     let pod = &calls[0].body;
     assert_eq!(pod["metadata"]["name"], "orders-0002");
-    assert_eq!(pod["metadata"]["annotations"][api::annotations::SERVED], "true");
+    assert_eq!(pod["metadata"]["annotations"][api::names::annotations::SERVED], "true");
     assert!(pod["spec"]["volumes"].to_string().contains("data-orders-0002"));
 }
 
@@ -655,7 +658,7 @@ async fn the_pod_is_marked_before_its_volume() {
     assert_eq!(paths(&calls), patches);
     let meta = &calls[1].body["metadata"];
     assert_eq!(
-        (&meta["uid"], &meta["annotations"][api::annotations::HOLDS]),
+        (&meta["uid"], &meta["annotations"][api::names::annotations::HOLDS]),
         (&json!("c-2"), &json!("c1"))
     );
 }

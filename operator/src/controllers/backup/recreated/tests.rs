@@ -1,4 +1,4 @@
-use api::annotations::STORED_AS;
+use api::names::annotations::STORED_AS;
 use axum::Router;
 use axum::extract::RawQuery;
 use axum::routing::get;

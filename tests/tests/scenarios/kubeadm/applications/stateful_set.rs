@@ -91,7 +91,7 @@ fn stateful_set(endpoint: &str) -> Value {
         "hostNetwork": true, "nodeSelector": {"node-role.kubernetes.io/control-plane": ""},
         "securityContext": {"runAsUser": 1001, "fsGroup": 1001},
         "containers": [{
-            "name": "etcd", "image": format!("{ETCD_REPOSITORY}:v{}", api::image::DEFAULT_VERSION),
+            "name": "etcd", "image": format!("{ETCD_REPOSITORY}:v{}", api::names::image::DEFAULT_VERSION),
             "command": [
                 "etcd", "--name=kv-0", "--data-dir=/data/etcd", "--quota-backend-bytes=1000000",
                 "--listen-peer-urls=http://127.0.0.1:2380", "--initial-advertise-peer-urls=http://127.0.0.1:2380",

@@ -7,7 +7,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use api::labels;
+use api::names::labels;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use serde::Deserialize;
@@ -147,5 +147,5 @@ impl MemberFile {
 
 /// The IP address and the client port of a member.
 pub(super) fn address(pod: &Pod) -> Result<String> {
-    Ok(format!("{}:{}", ip_of(pod)?, api::ports::CLIENT))
+    Ok(format!("{}:{}", ip_of(pod)?, api::names::ports::CLIENT))
 }

@@ -1,6 +1,7 @@
 //! The log of an idle etcd does not grow in the first store or in the copy, also with encryption and object lock.
 
-use archive::{attempt::Attempt, store::Keyed};
+use archive::formats::keyed::Keyed;
+use archive::writing::attempt::Attempt;
 use encryption::Keys;
 
 use super::*;

@@ -4,15 +4,12 @@ use std::collections::HashSet;
 use std::future::ready;
 use std::sync::{Arc, LazyLock};
 
-use api::selection::{Purpose, Selection};
-use archive::{
-    catalogue::Committed,
-    digest::Digest,
-    inventory::Contents,
-    layout::{ArchivePath, BackupId},
-    manifest::Manifest,
-    timeline::Moment,
-};
+use api::sidecar_protocol::{Purpose, Selection};
+use archive::base::digest::Digest;
+use archive::choosing::moment::Moment;
+use archive::formats::layout::{ArchivePath, BackupId};
+use archive::formats::manifest::Manifest;
+use archive::listing::{catalogue::Committed, inventory::Contents};
 use futures::FutureExt;
 use jiff::Timestamp;
 

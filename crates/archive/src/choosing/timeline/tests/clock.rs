@@ -3,12 +3,11 @@
 use std::sync::Arc;
 
 use super::*;
-use crate::{
-    fixture,
-    log::{Change, Entry, Place, Row, RunInfo, Writer, compress, write_piece},
-    store::{Store, objects::Objects},
-    timeline::StoredLog,
-};
+use crate::fixture;
+use crate::formats::log::{Change, Entry, Place, Row, RunInfo, Writer, compress, write_piece};
+use crate::listing::log::StoredLog;
+use crate::stores::Store;
+use crate::stores::objects::Objects;
 
 /// Two hours.
 const OFF: i64 = 7200;

@@ -10,15 +10,17 @@ use snapshot::{
 };
 
 use super::*;
-use crate::{
-    catalogue, fixture,
-    log::{
-        Auth, Change, Entry, Lease, Listed, PieceName, Position, Row, RunId, RunInfo, Writer,
-        compress,
-    },
-    store::{Store, objects::Objects},
-    timeline::{OtherUsers, Pieces, StoredLog, rebuild},
+use crate::fixture;
+use crate::formats::log::{
+    Auth, Change, Entry, Lease, Listed, PieceName, Position, Row, RunId, RunInfo, Writer, compress,
 };
+use crate::listing::catalogue;
+use crate::listing::log::StoredLog;
+use crate::restoring::pieces::Pieces;
+use crate::restoring::rebuild::rebuild;
+use crate::restoring::users::OtherUsers;
+use crate::stores::Store;
+use crate::stores::objects::Objects;
 
 fn at(text: &str) -> Timestamp {
     fixture::at(text)

@@ -5,18 +5,18 @@ use bytes::Bytes;
 use futures::{StreamExt, stream, stream::BoxStream};
 
 use super::*;
-use crate::{
-    digest::Digest,
-    error::Result,
-    fixture,
-    layout::BackupId,
-    listing::log::source::Source,
-    log::{
-        self, Base, Change, Entry, Listed, Mark, PieceName, Place, Position, Row, RunInfo, Writer,
-    },
-    manifest::EtcdId,
-    timeline::{Log, Moment, Snapshot, Timeline},
+use crate::base::digest::Digest;
+use crate::choosing::moment::Moment;
+use crate::choosing::timeline::{Log, Snapshot, Timeline};
+use crate::deleting::log::{self, Base};
+use crate::error::Result;
+use crate::fixture;
+use crate::formats::layout::BackupId;
+use crate::formats::log::{
+    Change, Entry, Listed, Mark, PieceName, Place, Position, Row, RunInfo, Writer,
 };
+use crate::formats::manifest::EtcdId;
+use crate::listing::log::source::Source;
 
 const HOUR: i64 = 3600;
 const DAY: i64 = 24 * HOUR;
@@ -204,7 +204,7 @@ impl Source for World {
             writer.add(&Entry::Change(Change { revision, rows, more: false })).unwrap();
         }
         writer.add(&mark(time, last)).unwrap();
-        let bytes = log::compress(writer.finish().unwrap().raw).await.unwrap();
+        let bytes = crate::formats::log::compress(writer.finish().unwrap().raw).await.unwrap();
         Ok(stream::iter([Ok(bytes)]).boxed())
     }
 }

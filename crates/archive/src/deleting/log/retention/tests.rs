@@ -4,12 +4,10 @@ use proptest::prelude::*;
 use serde_json::Map;
 
 use super::*;
-use crate::{
-    digest::Digest,
-    fixture,
-    log::{Listed, Place, RunInfo, UsersChanged, path},
-    manifest::EtcdId,
-};
+use crate::base::digest::Digest;
+use crate::fixture;
+use crate::formats::log::{Listed, Place, RunInfo, UsersChanged, path};
+use crate::formats::manifest::EtcdId;
 
 fn at(minute: u64) -> Timestamp {
     Timestamp::from_second(1_800_000_000 + i64::try_from(minute).unwrap() * 60).unwrap()

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use serde_json::Map;
 
 use super::*;
-use crate::{
-    catalogue, fixture,
-    layout::ArchivePath,
-    log::list,
-    manifest::EtcdId,
-    store::{Store, objects::Objects},
-};
+use crate::fixture;
+use crate::formats::layout::ArchivePath;
+use crate::formats::manifest::EtcdId;
+use crate::listing::catalogue;
+use crate::listing::log::list;
+use crate::stores::Store;
+use crate::stores::objects::Objects;
 
 fn archive() -> ArchivePath {
     ArchivePath::new("prod", "orders", "u1").unwrap()

@@ -2,14 +2,13 @@
 
 use std::cmp::Reverse;
 
-use api::annotations::{ALLOW_PLAIN_CLIENTS, RESTORE_FROM, SOURCE_STOPPED, START_EMPTY};
-use api::condition::reason;
-use api::current::Choice;
-use api::drill::{COPY, FIRST};
-use api::export_command::NOTED_KEY_ID;
-use api::internal::rebuild::secrets_command;
-use api::internal::survey::{Holding, SurveyedCluster};
-use api::sidecar::StoredBackup;
+use api::decisions::{export_command::NOTED_KEY_ID, rebuild::secrets_command};
+use api::init_protocol::drill::{COPY, FIRST};
+use api::names::annotations::{ALLOW_PLAIN_CLIENTS, RESTORE_FROM, SOURCE_STOPPED, START_EMPTY};
+use api::names::condition::reason;
+use api::resources::status::Choice;
+use api::sidecar_protocol::StoredBackup;
+use api::sidecar_protocol::survey::{Holding, SurveyedCluster};
 use kube::ResourceExt;
 
 use super::{StartFacts, Wait};

@@ -1,8 +1,8 @@
 //! The reasons for which a restore does not begin although its backup is selected.
 
-use api::annotations::{ALLOW_PLAIN_CLIENTS, SOURCE_STOPPED};
-use api::internal::rebuild::{Finding, SecretSource};
-use api::sidecar::StoredBackup;
+use api::decisions::rebuild::{Finding, SecretSource};
+use api::names::annotations::{ALLOW_PLAIN_CLIENTS, SOURCE_STOPPED};
+use api::sidecar_protocol::StoredBackup;
 
 use super::{StartDecision, StartFacts};
 use crate::apply::restore_source::start::running_source::{last_writer, stopped_after};

@@ -1,7 +1,7 @@
-//! What only our own crates share. It may change in any release.
+//! When the newest backup becomes too old.
 
-use api::proof::backup_age;
-use api::v1beta1::BackupPolicy;
+use api::decisions::recoverability::age_limit;
+use api::resources::spec::BackupPolicy;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::calendar::Cron;
@@ -13,7 +13,7 @@ pub fn deadline(
     last: Timestamp,
     spread: SignedDuration,
 ) -> Option<Timestamp> {
-    if let Some(limit) = backup_age::limit(policy) {
+    if let Some(limit) = age_limit(policy) {
         return last.saturating_add(limit).ok();
     }
     let cron =

@@ -1,12 +1,4 @@
-//! What only the tests of this workspace use. It may change in any release.
-
-pub use crate::forward_proxy::ForwardProxy;
-pub use crate::on_default_version;
-
-/// Returns `all` with `THOROUGH_TESTS`, which `cargo xtask test --all` sets, and otherwise `sample`.
-pub fn sample_or_all<T>(sample: T, all: T) -> T {
-    if std::env::var_os("THOROUGH_TESTS").is_some() { all } else { sample }
-}
+//! A certificate of a kind that etcd accepts and rustls does not.
 
 /// A client certificate of X.509 version 1, which rcgen cannot write. OpenSSL 3.0 has signed it without extensions. It
 /// is valid from 2020 to 2120.

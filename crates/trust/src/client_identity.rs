@@ -1,4 +1,4 @@
-//! What only the crates of this workspace use. It may change in any release.
+//! A client's own certificate.
 
 use std::sync::Arc;
 
