@@ -54,7 +54,6 @@ spec:
               command: [/tools/etcd-restore-init, install, --to=/tools, --certificates=/tools/ca-certificates.crt]
               {{- include "etcd-backup.container" dict | nindent 14 }}
               resources: {{ $s.drill.resources | default dict | toJson }}
-              {{- /* Variables, here and below, because an image.tag of an earlier release would refuse the flags. */}}
               env:
                 - {name: ETCD_INSTALL_ETCD, value: /usr/local/bin/etcd}
               volumeMounts:
