@@ -4245,6 +4245,11 @@ spec:
                       Whether the operator may read nodes. If it may not, a recovery needs your
                       approval.
                     type: boolean
+                  release:
+                    description: >-
+                      The release of the operator that manages the cluster. kubectl etcd warns if its
+                      own differs.
+                    type: string
                   restoredInPlace:
                     description: Set if the last restore was a restore in place.
                     properties:
@@ -4537,7 +4542,7 @@ spec:
             type: object
         required:
         - spec
-        title: Cluster
+        title: Cluster 0.2.0
         type: object
         x-kubernetes-validations:
         - message: >-
@@ -4843,7 +4848,7 @@ spec:
             type: object
         required:
         - spec
-        title: Backup
+        title: Backup 0.2.0
         type: object
     served: true
     storage: true
@@ -5343,7 +5348,7 @@ spec:
             type: object
         required:
         - spec
-        title: EtcdRestore
+        title: EtcdRestore 0.2.0
         type: object
     selectableFields:
     - jsonPath: .spec.clusterName
@@ -5716,7 +5721,7 @@ spec:
           value: json
         - name: LOG_LEVEL
           value: info
-        image: registry.example.com/etcd-operator:0.1.2
+        image: registry.example.com/etcd-operator:0.2.0
         livenessProbe:
           httpGet:
             path: /healthz

@@ -230,7 +230,7 @@ spec:
             type: object
         required:
         - spec
-        title: Backup
+        title: Backup 0.2.0
         type: object
     served: true
     storage: true

@@ -4229,6 +4229,11 @@ spec:
                       Whether the operator may read nodes. If it may not, a recovery needs your
                       approval.
                     type: boolean
+                  release:
+                    description: >-
+                      The release of the operator that manages the cluster. kubectl etcd warns if its
+                      own differs.
+                    type: string
                   restoredInPlace:
                     description: Set if the last restore was a restore in place.
                     properties:
@@ -4521,7 +4526,7 @@ spec:
             type: object
         required:
         - spec
-        title: Cluster
+        title: Cluster 0.2.0
         type: object
         x-kubernetes-validations:
         - message: >-

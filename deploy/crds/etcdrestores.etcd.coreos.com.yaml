@@ -492,7 +492,7 @@ spec:
             type: object
         required:
         - spec
-        title: EtcdRestore
+        title: EtcdRestore 0.2.0
         type: object
     selectableFields:
     - jsonPath: .spec.clusterName

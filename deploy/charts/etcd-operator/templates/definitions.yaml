@@ -4233,6 +4233,11 @@ spec:
                       Whether the operator may read nodes. If it may not, a recovery needs your
                       approval.
                     type: boolean
+                  release:
+                    description: >-
+                      The release of the operator that manages the cluster. kubectl etcd warns if its
+                      own differs.
+                    type: string
                   restoredInPlace:
                     description: Set if the last restore was a restore in place.
                     properties:
@@ -4525,7 +4530,7 @@ spec:
             type: object
         required:
         - spec
-        title: Cluster
+        title: Cluster 0.2.0
         type: object
         x-kubernetes-validations:
         - message: >-
@@ -4833,7 +4838,7 @@ spec:
             type: object
         required:
         - spec
-        title: Backup
+        title: Backup 0.2.0
         type: object
     served: true
     storage: true
@@ -5335,7 +5340,7 @@ spec:
             type: object
         required:
         - spec
-        title: EtcdRestore
+        title: EtcdRestore 0.2.0
         type: object
     selectableFields:
     - jsonPath: .spec.clusterName
