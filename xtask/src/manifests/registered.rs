@@ -18,36 +18,45 @@ pub(super) struct Metric {
     pub(super) labels: Vec<String>,
 }
 
-/// The metrics of the source files below `folder`.
+/// The metrics of the binary whose source is in `folder`.
 pub(super) fn metrics(folder: &Path) -> Result<Vec<Metric>> {
-    let mut metrics = Vec::new();
+    let sources = with_metrics(folder)?;
+    let mut files = Vec::new();
+    for source in &sources {
+        let mut file = File::default();
+        file.visit_file(source);
+        files.push(file);
+    }
+    let structs = files.iter().flat_map(|file| file.structs.clone()).collect();
+    let calls = files.iter().flat_map(|file| file.calls.iter().map(move |call| (file, call)));
+    calls.map(|(file, call)| file.metric(call, &structs)).collect()
+}
+
+/// The files below `folder` that use the metrics library, without tests.
+fn with_metrics(folder: &Path) -> Result<Vec<syn::File>> {
+    let mut sources = Vec::new();
     for entry in folder.read_dir().with_context(|| format!("listing {}", folder.display()))? {
         let path = entry?.path();
         if path.file_stem().is_some_and(|name| name == "tests") {
             continue;
         }
         if path.is_dir() {
-            metrics.extend(self::metrics(&path)?);
+            sources.extend(with_metrics(&path)?);
         } else if path.extension().is_some_and(|it| it == "rs") {
-            metrics.extend(of_file(&read(&path)?).with_context(|| path.display().to_string())?);
+            let code = read(&path)?;
+            if code.contains("prometheus_client") {
+                sources.push(syn::parse_file(&code).with_context(|| path.display().to_string())?);
+            }
         }
     }
-    Ok(metrics)
+    Ok(sources)
 }
 
-fn of_file(code: &str) -> Result<Vec<Metric>> {
-    if !code.contains("registry.register") {
-        return Ok(Vec::new());
-    }
-    let syntax = syn::parse_file(code)?;
-    let mut file = File::default();
-    file.visit_file(&syntax);
-    file.calls.iter().map(|call| file.metric(call)).collect()
-}
+type Structs<'a> = BTreeMap<String, &'a ItemStruct>;
 
 #[derive(Default)]
 struct File<'a> {
-    structs: BTreeMap<String, &'a ItemStruct>,
+    structs: Structs<'a>,
     /// The latest `let` of each name.
     locals: BTreeMap<String, &'a Expr>,
     /// The arguments of each call, with the values of local variables in place of their names.
@@ -67,7 +76,8 @@ impl<'a> Visit<'a> for File<'a> {
     }
 
     fn visit_expr_method_call(&mut self, call: &'a ExprMethodCall) {
-        if call.method == "register" || call.method == "register_with_unit" {
+        if call.method == "register" && call.args.len() == 3 || call.method == "register_with_unit"
+        {
             let value = |it| self.locals.get(text(it).trim_end_matches(" ()")).copied();
             self.calls.push(call.args.iter().map(|it| value(it).unwrap_or(it)).collect());
         }
@@ -76,9 +86,9 @@ impl<'a> Visit<'a> for File<'a> {
 }
 
 impl File<'_> {
-    /// The metric must be the clone of a field of a struct `…Metrics`, such as `self.steps.clone()`. That struct and the
-    /// one with the labels must be in the same file.
-    fn metric(&self, arguments: &[&Expr]) -> Result<Metric> {
+    /// A metric has a type and labels only if it is the clone of a field of a struct `…Metrics` in this file, such as
+    /// `self.steps.clone()`. Its labels are among `structs`, unless this file defines them.
+    fn metric(&self, arguments: &[&Expr], structs: &Structs<'_>) -> Result<Metric> {
         let [name, help, unit @ .., metric] = arguments else {
             anyhow::bail!("a call of `register` has too few arguments");
         };
@@ -91,7 +101,7 @@ impl File<'_> {
         let mut fields = owners.flat_map(|(_, owner)| &owner.fields);
         let field = fields.find(|it| metric.split(" . ").nth(1) == Some(&text(&it.ident)));
         for word in field.map(|it| text(&it.ty)).unwrap_or_default().split(' ') {
-            if let Some(set) = self.structs.get(word) {
+            if let Some(set) = self.structs.get(word).or(structs.get(word)) {
                 labels.extend(set.fields.iter().map(|it| text(&it.ident)));
             } else if word == "Counter" {
                 name.push_str("_total");
