@@ -34,7 +34,7 @@ async fn an_etcd_with_jwt_is_joined_only_with_its_key_and_its_empty_return_is_re
         for secret in ["signing-key", "other-key"] {
             put_signing_key(sandbox, secret).await?;
         }
-        let mut setup = OldEtcdSetup {
+        let setup = OldEtcdSetup {
             jwt_secret: Some("signing-key"),
             has_short_names: true,
             ..OldEtcdSetup::default()
@@ -88,7 +88,7 @@ async fn etcd_3_5_17_needs_the_root_password_although_it_gives_its_status_to_eve
 
 async fn needs_the_root_password(name: &str, version: &str) -> Result<()> {
     Sandbox::run(name, async |sandbox| {
-        let mut setup = OldEtcdSetup { version, ..OldEtcdSetup::default() };
+        let setup = OldEtcdSetup { version, ..OldEtcdSetup::default() };
         let old = with_password(sandbox, setup).await?;
         old.etcdctl(sandbox, "--user=root:plum user add app:pear").await?;
         sandbox.put_user("typo", ROOT, "plun").await?;

@@ -38,7 +38,7 @@ async fn sync(sandbox: &Sandbox, before: &[Value], after: &[Value]) -> Result<()
 async fn a_swapped_subchart_waits_beside_the_old_data_and_is_not_pruned() -> Result<()> {
     Sandbox::run("argo", async |sandbox| {
         let helm = Helm::new(sandbox.namespace()).await?;
-        let mut setup = OldEtcdSetup { members: 0, ..OldEtcdSetup::default() };
+        let setup = OldEtcdSetup { members: 0, ..OldEtcdSetup::default() };
         let values = json!({"etcd": {"objects": OldEtcd::manifests(sandbox.namespace(), setup)}});
         let original = helm.render(&helm.parent_of_old_etcd("gateway").await?, &values).await?;
         sync(sandbox, &[], &original).await?;

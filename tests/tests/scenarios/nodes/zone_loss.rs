@@ -44,7 +44,7 @@ async fn the_log_outlasts_a_dead_zone_and_then_the_loss_of_all_members() -> Resu
         sandbox.kube.kill_node(n3()).await?;
         protection_returns(sandbox, &site, &writer).await?;
         the_rest_is_lost_and_recovered(sandbox, &site.cluster, writer).await?;
-        the_node_returns(sandbox, &site.cluster).await
+        Box::pin(the_node_returns(sandbox, &site.cluster)).await
     })
     .await
 }
@@ -57,7 +57,7 @@ async fn the_same_holds_for_a_zone_that_is_cut_off_first() -> Result<()> {
         sandbox.kube.cut(n3()).await?;
         protection_returns(sandbox, &site, &writer).await?;
         the_rest_is_lost_and_recovered(sandbox, &site.cluster, writer).await?;
-        the_node_returns(sandbox, &site.cluster).await?;
+        Box::pin(the_node_returns(sandbox, &site.cluster)).await?;
         forecasts(sandbox, "kv", &SURVIVES).await.map(drop)
     })
     .await
@@ -116,7 +116,7 @@ async fn a_backup_volume_in_a_dead_zone_is_named_and_the_way_out_reports_its_los
             output["attention"]
         );
         sandbox.kubectl(&["get", "pvc", "kv-pvc"], "").await?;
-        the_node_returns(sandbox, cluster).await
+        Box::pin(the_node_returns(sandbox, cluster)).await
     })
     .await
 }
