@@ -3,6 +3,7 @@
 use planner::{Archive, Observed, Phase, Plan};
 
 use crate::error::Error;
+use crate::k8s::is_unacceptable;
 use crate::sidecar::state::{BackupState, DesiredBackup};
 
 /// This plan, whose message begins with that cause. The planner knows only that the sidecar does not answer.
@@ -13,7 +14,7 @@ pub fn with_sidecar_cause(plan: Plan, observed: &Observed, backups: &BackupState
     if !is_needed || !matches!(observed.archive, Archive::Unknown(_)) {
         return plan;
     }
-    let cause = match (&backups.wanted, &backups.error) {
+    let cause = match (&backups.wanted, backups.lasting_error()) {
         (DesiredBackup::Invalid(why), _) => Some(why.clone()),
         (_, Some(error)) if needs_user(error) => Some(error.message()),
         _ => backups.refusal.clone().or_else(|| backups.stranded.clone()),
@@ -29,7 +30,7 @@ fn needs_user(error: &Error) -> bool {
             | Error::Unusable { .. }
             | Error::KeyMissing { .. }
             | Error::Clash { .. }
-    )
+    ) || is_unacceptable(error)
 }
 
 #[cfg(test)]
@@ -42,11 +43,28 @@ mod tests {
     #[test]
     fn a_recovery_that_waits_for_the_sidecar_names_its_missing_secret() {
         let missing =
-            Error::Missing { kind: "Secret", name: "s3".into(), remedy: "create it".into() };
+            || Error::Missing { kind: "Secret", name: "s3".into(), remedy: "create it".into() };
+        assert_eq!(said(Phase::QuorumLost, missing()), "Secret s3 is missing; create it; waiting");
+        assert_eq!(said(Phase::Healing, missing()), "waiting");
+    }
+
+    #[test]
+    fn it_also_names_a_policy_that_refuses_the_new_sidecar() {
+        let status = kube::core::Status::failure("denied the request", "Forbidden").with_code(403);
+        let source = Box::new(kube::Error::Api(status.boxed()));
+        let refused = Error::Kubernetes { what: "applying an object", is_creation: false, source };
+        let message = said(Phase::QuorumLost, refused);
+        assert!(
+            message.contains("denied the request") && message.ends_with("; waiting"),
+            "{message}"
+        );
+    }
+
+    fn said(phase: Phase, error: Error) -> String {
         let backups = BackupState {
             wanted: DesiredBackup::Nothing,
             seen: SidecarReport::default(),
-            error: Some(missing),
+            error: Some(error),
             shortage: None,
             volume_lost: false,
             follows_spec: true,
@@ -56,18 +74,14 @@ mod tests {
         };
         let observed =
             Observed { archive: Archive::Unknown("refused".into()), ..Observed::default() };
-        let said = |phase| {
-            let plan = Plan {
-                phase,
-                message: "waiting".into(),
-                step: None,
-                image_to_pull: None,
-                question: None,
-                requeue: Requeue::Later,
-            };
-            with_sidecar_cause(plan, &observed, &backups).message
+        let plan = Plan {
+            phase,
+            message: "waiting".into(),
+            step: None,
+            image_to_pull: None,
+            question: None,
+            requeue: Requeue::Later,
         };
-        assert_eq!(said(Phase::QuorumLost), "Secret s3 is missing; create it; waiting");
-        assert_eq!(said(Phase::Healing), "waiting");
+        with_sidecar_cause(plan, &observed, &backups).message
     }
 }

@@ -90,6 +90,7 @@ impl BackupContext<'_> {
             (DesiredBackup::Valid(backup), Ok(())) if may_change => {
                 Box::pin(self.apply_objects(&object, backup, refusals)).await
             }
+            (DesiredBackup::Valid(_), Ok(())) => self.check_unchanged(),
             (_, done) => done,
         };
         (Box::pin(self.state(&object, wanted, done, refusals)).await, object)

@@ -33,6 +33,21 @@ impl BackupContext<'_> {
         !self.keeps_sidecar() && written_by.is_none_or(|release| release != CURRENT)
     }
 
+    /// Fails if the sidecar must be replaced, although the operator may not change it now. Of the reasons for that, only
+    /// unusable certificates apply to a cluster that has a sidecar and is not paused.
+    pub(super) fn check_unchanged(&self) -> Result<(), Error> {
+        if !self.has_outdated_template() {
+            return Ok(());
+        }
+        Err(Error::Unusable {
+            kind: "Deployment",
+            name: objects::backup_sidecar(&self.cluster.name.name),
+            why: "it is of another release, and is replaced once the cluster's certificates are usable; see the \
+                  condition TLSReady"
+                .into(),
+        })
+    }
+
     /// Fails if the pod from this release's template is of another release too, so that waiting would not help.
     pub(super) fn check_image(&self, seen: &SidecarReport) -> Result<(), Error> {
         let is_replaced =
@@ -42,8 +57,8 @@ impl BackupContext<'_> {
             kind: "image",
             name: self.memory.defaults.sidecar_image.clone(),
             why: format!(
-                "its sidecar is of release {release}, but the operator is of release {CURRENT}; remove the \
-                 operator's SIDECAR_IMAGE, or set it to an image of {CURRENT} with a tag of its own"
+                "its sidecar is of release {release}, but the operator is of release {CURRENT}; give the image \
+                 of {CURRENT} a tag of its own, and use that for the operator and any SIDECAR_IMAGE"
             ),
         })
     }

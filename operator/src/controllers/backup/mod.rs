@@ -135,7 +135,7 @@ async fn source(backup: &Backup, ctx: &Context) -> (BackupSource, Option<Arc<Sid
         Ok(Some(sidecar)) if is_hibernated => (BackupSource::Hibernated { uid }, Some(sidecar)),
         Ok(Some(sidecar)) => (BackupSource::Ready { uid }, Some(sidecar)),
         Ok(None) => {
-            (BackupSource::Unreachable("the backup sidecar is not running yet".into()), None)
+            (BackupSource::Unreachable("the backup sidecar is not running yet, or must be replaced; see the Cluster's condition BackupHealthy".into()), None)
         }
         Err(error) => (BackupSource::Unreachable(error.message()), None),
     }

@@ -124,7 +124,7 @@ async fn with_operator<T>(
     Box::pin(act(&at, &mut news)).await
 }
 
-/// Whether the operator uses the sidecar once that has answered, and what it reports.
+/// Whether the operator uses the sidecar once that has answered, and what it reports while it may change nothing.
 async fn seen(
     object: Value,
     template: Option<&str>,
@@ -149,7 +149,7 @@ async fn seen(
 }
 
 #[tokio::test]
-async fn a_sidecar_is_used_only_once_it_is_replaced_and_the_wait_is_no_error() {
+async fn a_sidecar_is_used_only_once_it_is_replaced_and_one_that_may_not_be_is_reported() {
     for (template, running, expected) in [
         (None, None, false),
         (Some("99.0.0"), Some("99.0.0"), false),
@@ -158,7 +158,10 @@ async fn a_sidecar_is_used_only_once_it_is_replaced_and_the_wait_is_no_error() {
     ] {
         let (is_used, state) = Box::pin(seen(cluster(), template, running)).await;
         assert_eq!(is_used, expected, "{template:?} {running:?}");
-        assert!(state.error.is_none() && state.shortage.is_none(), "{:?}", state.error);
+        let is_written = template == Some(CURRENT);
+        let why = state.lasting_error().map(Error::message);
+        assert_eq!(why.map(|why| why.contains("TLSReady")), (!is_written).then_some(true));
+        assert!(state.shortage.is_none(), "{:?}", state.shortage);
     }
 }
 
