@@ -51,11 +51,9 @@ spec:
             {{- with $fallback }}
             - name: fallback-etcd
               image: {{ printf "%s:v%s" $s.drill.repository . | toJson }}
-              command: [/tools/etcd-restore-init, install, --to=/tools, --certificates=/tools/ca-certificates.crt]
+              command: [/tools/etcd-restore-init, install, --to=/tools, --certificates=/tools/ca-certificates.crt, --etcd=/usr/local/bin/etcd]
               {{- include "etcd-backup.container" dict | nindent 14 }}
               resources: {{ $s.drill.resources | default dict | toJson }}
-              env:
-                - {name: ETCD_INSTALL_ETCD, value: /usr/local/bin/etcd}
               volumeMounts:
                 - {name: tools, mountPath: /tools}
             {{- end }}
@@ -68,6 +66,9 @@ spec:
                 - --cluster={{ $s.name }}
                 - --all-members
                 - --version-setting=drill.etcdVersion
+                {{- if $fallback }}
+                - --fallback-etcd=/tools/etcd
+                {{- end }}
                 {{- with $s.drill.rto }}
                 - --rto={{ . }}
                 {{- end }}
@@ -78,9 +79,6 @@ spec:
                 {{- range $s.extraEnvVars }}{{ $own = append $own .name }}{{ end }}
                 {{- if not (has "SSL_CERT_FILE" $own) }}
                 - {name: SSL_CERT_FILE, value: /tools/ca-certificates.crt}
-                {{- end }}
-                {{- if $fallback }}
-                - {name: ETCD_DRILL_FALLBACK_ETCD, value: /tools/etcd}
                 {{- end }}
                 {{- include "etcd-backup.credentials" (list $s .url .prefix) | indent 16 }}
                 {{- include "etcd-backup.env" $s | nindent 16 }}

@@ -220,7 +220,8 @@ async fn a_drill_has_a_second_etcd_unless_the_values_choose_the_image() -> Resul
         let [_, drill] = pods(&objects)?;
         assert_eq!(at(drill, "/containers/0/image"), image);
         assert_eq!(at(named(drill, "/initContainers", "fallback-etcd"), "/image"), &fallback);
-        assert_eq!(variable(drill, "ETCD_DRILL_FALLBACK_ETCD").is_null(), fallback.is_null());
+        let args = at(drill, "/containers/0/args").to_string();
+        assert_eq!(args.contains("--fallback-etcd=/tools/etcd"), !fallback.is_null(), "{args}");
     }
     Ok(())
 }
