@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
-use kube::api::{GetParams, ListParams, Request, VersionMatch};
+use kube::api::{ListParams, Request, VersionMatch};
 use kube_objects::{Names, Namespaces};
 use serde_json::{Value, json};
 use tests::localkube::LocalKube;
@@ -198,7 +198,7 @@ fn ensure_same(expected: &Value, actual: &Value) -> Result<()> {
 }
 
 async fn get(server: &ApiServer, path: &str) -> Result<Value> {
-    request(server.client.request(Request::new("").get(path, &GetParams::default())?)).await
+    request(server.client.request(hyper::Request::get(format!("/{path}")).body(Vec::new())?)).await
 }
 
 fn path(api_version: &str) -> String {
