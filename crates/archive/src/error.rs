@@ -3,8 +3,6 @@
 //! Each kind of store translates its errors in one function (`stores/objects/error.rs`, `stores/s3/error.rs`). The
 //! texts here tell users what to do.
 
-use crate::base::key::Key;
-
 /// The result of a call to a store.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
@@ -171,8 +169,8 @@ pub enum Denial {
     ReadOnly,
     /// This user may not use a file or a folder.
     FileAccess,
-    /// This user may not list this folder of a file system.
-    Folder(Key),
+    /// This user may not list the folder of a file system that has this key.
+    Folder(String),
 }
 
 impl Denial {
@@ -284,7 +282,7 @@ impl Error {
     }
 
     /// This user may not list a folder of a file system.
-    pub(crate) fn folder_denied(folder: Key, error: &std::io::Error) -> Self {
+    pub(crate) fn folder_denied(folder: String, error: &std::io::Error) -> Self {
         let what = format!("listing the folder {folder}");
         let detail = format!("{error}; {}", owner_advice());
         Self::Denied { what, detail, cause: Denial::Folder(folder) }

@@ -60,15 +60,15 @@ impl Listing {
             let Err(error @ Error::Denied { cause: Denial::Folder(denied), .. }) = &entry else {
                 return Some(entry);
             };
-            if !self.may_skip(denied) {
+            let Some(denied) = denied.parse().ok().filter(|key| self.may_skip(key)) else {
                 return Some(entry);
-            }
+            };
             if self.skipped.lock().insert(denied.clone()) {
                 (self.skipped.warn)(&format!(
                     "a folder is skipped, and may hold later data: {error}"
                 ));
             }
-            self.met.insert(denied.clone());
+            self.met.insert(denied);
         }
         // Only a complete listing shows that a folder has become readable, or is gone.
         let is_listed = |key: &Key| *key == self.folder || key.below(&self.folder).is_some();

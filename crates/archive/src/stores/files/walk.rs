@@ -71,7 +71,7 @@ impl Walk {
         // A folder that can be read but not searched shows only names, so the fault is its own.
         let is_searchable = fs::symlink_metadata(self.root.join(key.as_str())).is_ok();
         let folder = self.open.pop_if(|_| !is_searchable).map_or(key, |above| above.key);
-        Ok(Some(Err(Error::folder_denied(folder, &error))))
+        Ok(Some(Err(Error::folder_denied(folder.to_string(), &error))))
     }
 
     /// Opens a folder, or returns the object in a file.
