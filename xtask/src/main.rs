@@ -75,7 +75,7 @@ enum Task {
         #[arg(long)]
         check: bool,
     },
-    /// Set the project's version in the crates, the lock files, the charts, install.yaml and the manual
+    /// Set the project's version in the crates, the lock files, the CRDs, the charts, install.yaml and the manual
     SetVersion {
         /// Three numbers, such as 1.2.3
         version: String,

@@ -8,20 +8,30 @@ use ::tests::localkube::workspace;
 use anyhow::{Context, Result, ensure};
 
 const WORKSPACE_VERSION: &str = "[workspace.package]\nversion = \"";
+const CHART_CRDS: &str = "deploy/charts/etcd-operator/templates/definitions.yaml";
 const LOCK_FILES: [&str; 2] = ["Cargo.lock", "tests/fuzz/Cargo.lock"];
 
 /// The README and any page of the manual may name the image.
 const IMAGE: &str = "registry.example.com/etcd-operator:";
 
 /// Files that must name the version, with the text that precedes it.
-const PLACES: [(&str, &str); 10] = [
+const PLACES: &[(&str, &str)] = &[
     ("Cargo.toml", WORKSPACE_VERSION),
     ("deploy/charts/etcd/Chart.yaml", "\nversion: "),
     ("deploy/charts/etcd-backup/Chart.yaml", "\nversion: "),
     ("deploy/charts/etcd-backup/Chart.yaml", "\nappVersion: "),
     ("deploy/charts/etcd-operator/Chart.yaml", "\nversion: "),
     ("deploy/charts/etcd-operator/Chart.yaml", "\nappVersion: "),
+    (CHART_CRDS, "title: Backup "),
+    (CHART_CRDS, "title: Cluster "),
+    (CHART_CRDS, "title: EtcdRestore "),
+    ("deploy/crds/backups.etcd.coreos.com.yaml", "title: Backup "),
+    ("deploy/crds/clusters.etcd.coreos.com.yaml", "title: Cluster "),
+    ("deploy/crds/etcdrestores.etcd.coreos.com.yaml", "title: EtcdRestore "),
     ("deploy/install.yaml", "/etcd-operator:"),
+    ("deploy/install.yaml", "title: Backup "),
+    ("deploy/install.yaml", "title: Cluster "),
+    ("deploy/install.yaml", "title: EtcdRestore "),
     ("docs/helm.md", "{name: etcd, version: "),
     ("docs/install.md", "newTag: \""),
     ("docs/install.md", "--version\n   etcd-operator "),
