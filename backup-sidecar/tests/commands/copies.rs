@@ -312,6 +312,7 @@ async fn the_same_store_named_twice_is_refused() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_manifest_with_an_invalid_field_and_unknown_ones_is_copied_byte_for_byte() {
     let (etcd, far) = (Followed::in_a_folder().await, Archive::in_a_folder());
     let mut manifest = serde_json::json!(etcd.archive.take(&etcd.cluster, &[]).await);

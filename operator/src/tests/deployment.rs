@@ -41,9 +41,11 @@ fn pods_of_the_operator_fit_its_image() {
     let deployment: Value = serde_saphyr::from_str(DEPLOYMENT).unwrap();
     let pod = &deployment["spec"]["template"]["spec"];
     assert_eq!(pod["affinity"]["nodeAffinity"], json!(on_supported_nodes(None)));
+    let built = CONTAINERFILE.split("programs='").nth(1).unwrap().split('\'').next().unwrap();
+    let installed = format!(" /out{};", program("$program")[0]);
+    assert!(CONTAINERFILE.contains(&installed), "{installed}");
     for name in ["etcd-restore-init", "etcd-backup-sidecar"] {
-        let entry_point = format!("ENTRYPOINT {}", json!(program(name)));
-        assert!(CONTAINERFILE.contains(&entry_point), "{entry_point}");
+        assert!(built.split(' ').any(|program| program == name), "{name}");
     }
 }
 
