@@ -57,16 +57,12 @@ pub(crate) fn run(check: bool) -> Result<()> {
     write_or_compare(&deploy, chart::files(&deploy)?, check)?;
     write_or_compare(
         &docs(),
-        vec![
-            (fields::PAGE, fields::page()?),
-            (routes::PAGE, routes::page()?),
-            (metrics::PAGE, metrics::page()?),
-        ],
+        vec![(fields::PAGE, fields::page()?), (routes::PAGE, routes::page()?)],
         check,
     )
 }
 
-/// Like [`run`], but also runs Helm for the steps of a restore, and builds the binaries for the page about commands.
+/// Like [`run`], but also runs Helm for the steps of a restore, and builds the binaries for the pages about commands and metrics.
 pub(crate) async fn run_all(check: bool) -> Result<()> {
     run(check)?;
     let mut build = command("cargo");
@@ -94,7 +90,10 @@ async fn restore_steps(check: bool) -> Result<()> {
 }
 
 async fn pages_from(binaries: &Path) -> Result<Vec<File>> {
-    Ok(vec![(reference::COMMANDS, reference::commands(binaries).await?)])
+    Ok(vec![
+        (reference::COMMANDS, reference::commands(binaries).await?),
+        (metrics::PAGE, metrics::page()?),
+    ])
 }
 
 fn docs() -> PathBuf {

@@ -25,7 +25,7 @@ async fn flags(line: &str) -> BTreeSet<String> {
 }
 
 #[tokio::test]
-async fn the_page_about_commands_is_current() {
+async fn the_pages_about_commands_and_metrics_are_current() {
     let pages = pages_from(&binaries()).await.unwrap();
     assert!(pages[0].1.contains("### etcd-backup-sidecar put-back\n"));
     write_or_compare(&docs(), pages, true).unwrap();
