@@ -1,6 +1,6 @@
 //! Warns if the plugin and the operator are of different releases.
 //!
-//! The command goes on, because whoever runs it may be in an outage, with no time for an installation.
+//! The command goes on, because the user may be in an outage, with no time for an installation.
 
 use api::names::release::{self, CURRENT};
 use api::resources::Cluster;
