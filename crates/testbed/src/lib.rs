@@ -6,6 +6,7 @@
 //! member starts.
 
 #![allow(
+    missing_docs,
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::panic,

@@ -15,6 +15,7 @@ pub const CONTAINERS: &str = probes::CONTAINERS;
 
 /// Something that tests or the demo need, and that we cannot install everywhere.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[allow(missing_docs, reason = "`name` describes each")]
 pub enum Need {
     Go,
     Node,

@@ -1,5 +1,7 @@
 //! Decides whether etcd has gone back. Within one history, the revision and the raft index only grow.
 
+#![allow(missing_docs, reason = "a comment would repeat the name")]
+
 /// How far an etcd was at one time. Leave out the raft index when comparing across cluster IDs, because a restore resets it.
 #[derive(Clone, Copy, Debug)]
 pub struct Progress {

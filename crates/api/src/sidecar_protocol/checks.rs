@@ -1,5 +1,7 @@
 //! The results of the sidecar's checks, as its status has them.
 
+#![allow(missing_docs, reason = "a comment would repeat the name")]
+
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 

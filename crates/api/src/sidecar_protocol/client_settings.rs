@@ -1,5 +1,7 @@
 //! What the spec that is attached to a backup demanded of clients. The sidecar sends this with the selected backup.
 
+#![allow(missing_docs, reason = "a comment would repeat the name")]
+
 use serde::{Deserialize, Serialize};
 
 use crate::resources::cluster::ClusterSpec;

@@ -46,8 +46,10 @@ pub struct Evidence {
     /// Set if a recovery from the copy would use data that the first store lacks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub only_in_copy: Option<OnlyInCopy>,
+    /// The results of the sidecar's checks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub checks: Option<Checks>,
+    /// Set if most keys have vanished between two backups.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key_drop: Option<Box<KeyDropReport>>,
 }

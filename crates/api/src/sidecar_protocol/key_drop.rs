@@ -1,5 +1,7 @@
 //! A backup in which most keys have vanished.
 
+#![allow(missing_docs, reason = "a comment would repeat the name")]
+
 use serde::{Deserialize, Serialize};
 
 /// The last drop that the sidecar has noticed. It is sent once the retention after that backup has ended.

@@ -1,6 +1,8 @@
 //! Where a Cluster's data came from, and what its user has chosen. The operator tells the sidecar, whose backups then
 //! record their ancestry.
 
+#![allow(missing_docs, reason = "a comment would repeat the name")]
+
 use serde::{Deserialize, Serialize};
 
 /// What the Cluster's status and annotations say now.

@@ -3,6 +3,8 @@
 //! [`SidecarStatus`] is the wire format. An optional part of it may be absent because nothing is wrong, because it is
 //! not known yet, or because the sidecar is read-only. The conversion tells these apart.
 
+#![allow(missing_docs, reason = "a comment would repeat the name")]
+
 #[cfg(test)]
 mod tests;
 

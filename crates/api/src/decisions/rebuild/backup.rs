@@ -1,5 +1,7 @@
 //! What a spec is compared with.
 
+#![allow(missing_docs, reason = "a comment would repeat the name")]
+
 use crate::resources::cluster::ClusterSpec;
 use crate::sidecar_protocol::attachments::SavedSecret;
 use crate::sidecar_protocol::backups::StoredBackup;

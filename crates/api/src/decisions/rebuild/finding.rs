@@ -1,5 +1,7 @@
 //! The results of a comparison, in words that fit both before and during a rebuild.
 
+#![allow(missing_docs, reason = "a comment would repeat the name")]
+
 use std::fmt;
 
 use etcd_version::Version;

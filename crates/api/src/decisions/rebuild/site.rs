@@ -1,5 +1,7 @@
 //! Whether the stores would outlast this Kubernetes.
 
+#![allow(missing_docs, reason = "a comment would repeat the name")]
+
 use std::net::IpAddr;
 
 use crate::resources::spec::backup::BackupPolicy;

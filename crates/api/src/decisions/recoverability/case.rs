@@ -1,5 +1,7 @@
 //! What the judge is given.
 
+#![allow(missing_docs, reason = "a comment would repeat the name")]
+
 use jiff::Timestamp;
 
 use super::facts::Facts;

@@ -1,5 +1,7 @@
 //! The one judge of whether a recovery would work now, for the operator and for `serve --standalone`. Pure.
 
+#![allow(missing_docs, reason = "a comment would repeat the name")]
+
 use jiff::{SignedDuration, Timestamp};
 
 use super::case::{Case, Writer};

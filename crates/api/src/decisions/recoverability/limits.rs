@@ -2,6 +2,8 @@
 //!
 //! This file has what holds for every writer. `standalone_limits` and `sidecar_limits` decide what each one reports.
 
+#![allow(missing_docs, reason = "a comment would repeat the name")]
+
 use jiff::{SignedDuration, Timestamp};
 
 use super::case::Case;

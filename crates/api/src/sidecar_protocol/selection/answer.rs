@@ -51,6 +51,7 @@ pub struct Selected {
     /// The UIDs of the other clusters of the name that have backups.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub other_uids: Vec<String>,
+    /// What the backup's saved spec asks of clients, if that spec can be read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clients: Option<ClientSettings>,
     /// Set if this cluster was selected as the last of its name, but does not have all the data.
