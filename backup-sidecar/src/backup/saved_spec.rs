@@ -17,7 +17,9 @@ impl MemberSettings {
     pub(crate) fn of(spec: &Value) -> Self {
         let claim = spec.pointer("/storage/volumeClaimTemplate/spec");
         let volume = claim.map(|claim| [claim.get("storageClassName"), claim.get("accessModes")]);
-        Self(json!([spec.get("TLS"), volume]))
+        // Releases up to 0.1.2 saved plain HTTP by omitting the field.
+        let tls = spec.get("TLS").filter(|tls| tls["enabled"] != false);
+        Self(json!([tls, volume]))
     }
 
     /// Whether the backup has a spec with other settings. A backup without a spec cannot bring back old ones.

@@ -60,10 +60,10 @@ impl SavedConfig {
             let newest_manifest = newest_authentic(chosen).await?;
             newest = read_attachments(chosen, &newest_manifest).await?;
             let newest_spec = spec_of(&newest_manifest, &newest)?.unwrap_or_default();
-            // A field that the newest spec lacks is not removed, so data that was served over TLS returns with TLS.
+            // What the newest spec lacks or turns off stays, so data that was served over TLS returns with TLS.
             for field in ["backup", "TLS", "storage"] {
-                if let (Some(fields), Some(value)) = (spec.as_object_mut(), newest_spec.get(field))
-                {
+                let value = newest_spec.get(field).filter(|it| it["enabled"] != false);
+                if let (Some(fields), Some(value)) = (spec.as_object_mut(), value) {
                     fields.insert(field.to_owned(), value.clone());
                 }
             }

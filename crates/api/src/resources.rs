@@ -9,6 +9,8 @@ pub(crate) mod backup;
 pub(crate) mod cluster;
 #[cfg(feature = "crd")]
 pub mod crd;
+#[cfg(feature = "crd")]
+mod defaults;
 pub mod duration;
 pub(crate) mod etcd_restore;
 pub(crate) mod pinned_backup;

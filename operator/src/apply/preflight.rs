@@ -125,7 +125,7 @@ impl PreflightCheck<'_> {
 /// Whether the members stop for a hibernation on their volumes, so that they need no new ones.
 fn returns_on_volumes(cluster: &Cluster) -> bool {
     let is_restored = crate::spec::in_place::running(cluster).is_some();
-    cluster.spec.hibernated && cluster.spec.storage.is_some() && !is_restored
+    cluster.spec.hibernated && cluster.storage().is_some() && !is_restored
 }
 
 fn is_adding_volumes(cluster: &ValidatedCluster) -> bool {

@@ -148,7 +148,8 @@ pub async fn ensure(
     is_held: bool,
     freshness: ReadFrom,
 ) -> Result<Arc<Certificates>, Error> {
-    let ClusterSpec { tls, auth, service, .. } = cluster.spec.clone();
+    let ClusterSpec { auth, service, .. } = cluster.spec.clone();
+    let tls = cluster.tls();
     let served = cluster.status.as_ref().is_some_and(|status| status.served);
     let jwt = cluster.spec.etcd.as_ref().and_then(|etcd| etcd.jwt.clone());
     let keeps_backups = keeps_backups(&cluster.spec);

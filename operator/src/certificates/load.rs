@@ -120,8 +120,8 @@ impl SecretLoader<'_> {
     /// Reads all Secrets that the spec needs.
     pub async fn load(&self) -> Result<LoadedSecrets, Error> {
         let store = SecretStore::new(self.client, self.validated);
-        let tls = self.cluster.spec.tls.as_ref();
-        let read = match tls.map(|tls| (&tls.auto, &tls.static_tls)) {
+        let tls = self.cluster.tls();
+        let read = match tls.as_ref().map(|tls| (&tls.auto, &tls.static_tls)) {
             Some((Some(_), _)) => self.issued(store).await,
             Some((None, Some(wanted))) => self.of_user(store, wanted).await,
             _ => Ok(LoadedSecrets { for_clients: Some(Data::new()), ..LoadedSecrets::default() }),
@@ -160,7 +160,7 @@ impl SecretLoader<'_> {
         let renewal = published.zip(loaded.for_clients.as_ref());
         let renewal = renewal.and_then(|(secret, wanted)| client_renewal::event(secret, wanted));
         let has_root_certificate =
-            spec.tls.as_ref().is_some_and(|tls| tls.auto.is_some()) && !loaded.is_starting;
+            self.cluster.tls().is_some_and(|tls| tls.auto.is_some()) && !loaded.is_starting;
         let is_named = root_secret.is_some();
         // Also if the spec does not say it any more: authentication stays on, and the operator needs its user.
         let has_default = is_needed || before.is_some();

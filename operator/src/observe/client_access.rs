@@ -51,7 +51,7 @@ impl ClientAccess {
     /// The problem, if the Secret names a user by a certificate or a password, and etcd refuses that user.
     pub async fn problem(&mut self, current: &ClusterState, now: Timestamp) -> Option<SpecProblem> {
         let (spec, name) = (&current.cluster.spec, &current.name.name);
-        let has_certificate = spec.tls.as_ref().is_some_and(|tls| tls.auto.is_some())
+        let has_certificate = current.cluster.tls().is_some_and(|tls| tls.auto.is_some())
             && !TlsProgress::of(&current.cluster).is_starting();
         let serves = current.observed.has_served() && current.observed.record.restore.is_none();
         if !serves || !has_certificate && current.certificates.users.is_none() {

@@ -142,7 +142,7 @@ fn in_the_way(caches: &Caches, cluster: &Cluster) -> Option<EarlierCluster> {
     }
     let mut earlier =
         EarlierCluster::find(caches, cluster).filter(|_| cluster.spec.restore.is_none())?;
-    if cluster.spec.storage.is_none() {
+    if cluster.storage().is_none() {
         // No member of this cluster gets a volume.
         earlier.claims.clear();
     }

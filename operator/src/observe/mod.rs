@@ -323,7 +323,7 @@ async fn claims_of(
     let uid = cluster.uid().unwrap_or_default();
     let mut claims = volumes::labelled(client, caches, name, &uid, from).await?;
     let has_volumes = spec::modes::recorded(cluster).is_some_and(|modes| modes.has_volumes);
-    if from == ReadFrom::Fresh && (cluster.spec.storage.is_some() || has_volumes) {
+    if from == ReadFrom::Fresh && (cluster.storage().is_some() || has_volumes) {
         volumes::find(client, name, &uid, numbers.into_iter(), &mut claims).await?;
     }
     Ok(claims)

@@ -94,7 +94,7 @@ fn has_precedence(one: &Cluster, other: &Cluster) -> bool {
 /// The names that the present spec needs. If a later spec needs one that is taken, the status says so then.
 fn needed(cluster: &Cluster) -> BTreeSet<(Kind, String)> {
     let (spec, name) = (&cluster.spec, cluster.name_any());
-    let makes_certificates = spec.tls.as_ref().is_some_and(|tls| tls.auto.is_some());
+    let makes_certificates = cluster.tls().is_some_and(|tls| tls.auto.is_some());
     let mut needed = objects::needed(&name, makes_certificates, spec.backup.is_some());
     if spec.backup.is_none() {
         needed.remove(&(Kind::Service, objects::backup_sidecar(&name)));

@@ -149,13 +149,13 @@ pub fn place(
     if let Err(why) = check_names(policy, defaults) {
         return Some(Err(why));
     }
-    let place = match policy.storage_type {
+    let place = match policy.storage_type() {
         StorageType::PersistentVolume => on_volume(policy, defaults),
         StorageType::S3 => in_s3(policy.s3.as_ref(), defaults),
         StorageType::Gcs => in_gcs(policy),
         StorageType::Azure => in_azure(policy),
     };
-    let s3 = policy.s3.as_ref().filter(|_| policy.storage_type == StorageType::S3);
+    let s3 = policy.s3.as_ref().filter(|_| policy.storage_type() == StorageType::S3);
     let copy = policy.copy.as_ref().and_then(|copy| copy_store(copy, defaults));
     Some(place.map(|(store, credentials, volume)| ValidatedBackup {
         policy: policy.clone(),
@@ -173,7 +173,7 @@ pub fn place(
 fn check_names(policy: &BackupPolicy, defaults: &BackupDefaults) -> Result<(), String> {
     let check = |s3, gcs, azure| store_names::check("spec.backup", s3, gcs, azure);
     let has_own_bucket = policy.s3.as_ref().and_then(S3Source::bucket).is_some();
-    match (policy.storage_type, &defaults.bucket) {
+    match (policy.storage_type(), &defaults.bucket) {
         (StorageType::PersistentVolume, _) => Ok(()),
         (StorageType::S3, Some(bucket)) if !has_own_bucket => {
             store_names::check_name("the operator's --backup-s3-bucket", &bucket.name)

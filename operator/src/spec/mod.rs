@@ -121,7 +121,7 @@ pub struct SpecProblem {
 
 /// Validates the spec, together with the version in the status.
 pub fn validate(cluster: &Cluster) -> ValidatedCluster {
-    let spec = &cluster.spec;
+    let spec = &cluster.effective_spec();
     // Until the cluster has data, the version can still be corrected.
     let serving = cluster.status.as_ref().filter(|status| status.served);
     let running = serving.and_then(|status| status.current_version.clone());
@@ -167,7 +167,7 @@ pub fn validate(cluster: &Cluster) -> ValidatedCluster {
         version,
         pod: spec.pod.clone().unwrap_or_default(),
         etcd: spec.etcd.clone().unwrap_or_default(),
-        storage: spec.storage.as_ref().map(storage),
+        storage: spec.enabled_storage().map(storage),
         service: spec.service.clone().unwrap_or_default(),
         // A frozen etcd has nothing newer than its copy, so that clients may go on from the revision that they know.
         keep_revisions: spec.restore.as_ref().is_some_and(|restore| restore.keep_revisions)
@@ -275,7 +275,7 @@ fn image_of_spec(spec: &ClusterSpec, repository: &str, running: Option<&str>) ->
 
 /// The Secret with the client certificate of the operator.
 fn client_secret(spec: &ClusterSpec, name: &str) -> Option<String> {
-    let tls = spec.tls.as_ref()?;
+    let tls = spec.enabled_tls()?;
     let secret = tls.static_tls.as_ref().and_then(|given| given.operator_secret.clone());
     secret.or_else(|| tls.auto.as_ref().map(|_| objects::operator_tls(name)))
 }

@@ -2,7 +2,7 @@
 
 use api::resources::spec::{ClaimSpec, PlainClients};
 use api::resources::status::MemberModes;
-use api::resources::{Cluster, ClusterSpec};
+use api::resources::Cluster;
 use planner::{TlsMode, TlsModes};
 use serde::{Deserialize, Serialize};
 
@@ -21,7 +21,7 @@ pub struct TlsProgress {
 impl TlsProgress {
     /// Reads the spec and the record.
     pub fn of(cluster: &Cluster) -> Self {
-        let wanted = wanted_tls(&cluster.spec);
+        let wanted = wanted_tls(cluster);
         Self { wanted, modes: recorded(cluster).map_or(TlsModes::all(wanted), read) }
     }
 
@@ -36,8 +36,8 @@ impl TlsProgress {
     }
 }
 
-fn wanted_tls(spec: &ClusterSpec) -> TlsMode {
-    match &spec.tls {
+fn wanted_tls(cluster: &Cluster) -> TlsMode {
+    match cluster.tls() {
         None => TlsMode::Plain,
         Some(tls) if tls.plain_clients == Some(PlainClients::Allow) => TlsMode::Both,
         Some(_) => TlsMode::Secure,

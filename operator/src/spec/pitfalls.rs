@@ -37,8 +37,7 @@ fn warning(condition: &'static str, reason: &'static str, message: String) -> Sp
 }
 
 fn tiny_volumes(cluster: &Cluster, is_new: bool) -> Option<SpecProblem> {
-    let template = cluster.spec.storage.as_ref()?.volume_claim_template.as_ref()?;
-    let size = &template.spec.resources.as_ref()?.requests.as_ref()?.get("storage")?.0;
+    let size = cluster.spec.enabled_storage()?.volume_size()?;
     quantity::thousandths(size).filter(|it| it / 1000 < SMALLEST_VOLUME)?;
     let message = format!(
         "spec.storage requests volumes of {size}, which is less than one megabyte: use a unit, as in 10Gi"
@@ -56,7 +55,7 @@ fn unused_store(cluster: &Cluster) -> Option<SpecProblem> {
         ("gcs", "GCS", StorageType::Gcs, backup.gcs.is_some()),
         ("azure", "Azure", StorageType::Azure, backup.azure.is_some()),
     ];
-    let (field, type_, ..) = stores.into_iter().find(|it| it.3 && it.2 != backup.storage_type)?;
+    let (field, type_, ..) = stores.into_iter().find(|it| it.3 && it.2 != backup.storage_type())?;
     let message = format!(
         "spec.backup.{field} is ignored, and no backup is stored there, because spec.backup.storageType is not {type_}: \
          set storageType: {type_}, or remove {field}"

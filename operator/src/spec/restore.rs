@@ -198,7 +198,7 @@ pub fn is_still_requested(cluster: &Cluster, recorded: &str) -> bool {
     let types =
         [StorageType::PersistentVolume, StorageType::S3, StorageType::Gcs, StorageType::Azure];
     let mut earlier = cluster.clone();
-    types.into_iter().any(|storage_type| {
+    types.map(Some).into_iter().chain([None]).any(|storage_type| {
         if let Some(restore) = &mut earlier.spec.restore {
             restore.storage_type = storage_type;
         }
@@ -332,17 +332,9 @@ fn in_store(
     if s3.as_ref().is_some_and(|it| it.bucket().is_none()) && defaults.bucket.is_none() {
         return Err("spec.restore.location.s3 names no bucket: add bucket: NAME".into());
     }
-    let storage_type = if location.s3.is_some() {
-        StorageType::S3
-    } else if location.gcs.is_some() {
-        StorageType::Gcs
-    } else {
-        StorageType::Azure
-    };
     let mut as_policy = cluster.clone();
     let own = cluster.spec.backup.clone().unwrap_or_default();
     as_policy.spec.backup = Some(BackupPolicy {
-        storage_type,
         s3: location.s3.clone(),
         gcs: location.gcs.clone(),
         azure: location.azure.clone(),

@@ -114,7 +114,7 @@ fn certificates_and_user(
         (None, None) => (reason::CERTIFICATES_VALID, "the certificates are valid".to_owned()),
     };
     let tls = (condition::TLS_READY, status::TRUE, why, message);
-    let tls = spec.tls.as_ref().map(|_| tls);
+    let tls = current.cluster.tls().map(|_| tls);
     let auth = spec.auth.as_ref().and_then(|auth| root_user::condition(current, auth));
     tls.into_iter().chain(auth).filter(|(type_, ..)| is_well(type_)).collect()
 }

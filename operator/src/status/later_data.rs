@@ -233,7 +233,7 @@ fn restore_command(cluster: &Cluster, later: &LaterArchive) -> String {
         uid: Some(later.cluster_uid.clone()),
         ..RestoreLocation::default()
     };
-    match (policy.copy, policy.storage_type) {
+    match (policy.copy.clone(), policy.storage_type()) {
         (Some(copy), _) if later.store == drill::COPY => {
             location =
                 RestoreLocation { s3: copy.s3, gcs: copy.gcs, azure: copy.azure, ..location };

@@ -48,7 +48,7 @@ pub fn with_rebuildable(
         before.iter().find(|it| it.type_ == REBUILDABLE && it.observed_generation == generation);
     let was_true = known.is_some_and(|it| it.status == status::TRUE);
     let listed = backups.seen.backups.as_ref().map(|list| list.backups.as_slice());
-    let reads_copy = reads_copy(&cluster.spec, sites.unwrap_or_default());
+    let reads_copy = reads_copy(&cluster.effective_spec(), sites.unwrap_or_default());
     let why_unproven = doubt_in_status(&after, reads_copy);
     // A restart of the operator must not change the status.
     let is_starting = (listed.is_none() || later.is_pending) && !is_just_declined(cluster);
@@ -68,7 +68,7 @@ pub fn with_rebuildable(
     let uncompared =
         "the store is still being checked for backups of other clusters under this name";
     let policy = if_no_backup::policy(cluster);
-    let is_only_from_git = policy.is_some() && !has_command(&cluster.spec);
+    let is_only_from_git = policy.is_some() && !has_command(&cluster.effective_spec());
     let others = if is_only_from_git { &later.other_data } else { &later.export_obstacles };
     let why_unproven = why_unproven.or(others.is_none().then_some(uncompared));
     let findings = findings(current, newest, policy.is_some());
@@ -89,7 +89,7 @@ pub fn with_rebuildable(
         )
     } else {
         let mut parts = steps(&findings, policy.is_some());
-        parts.extend(caveats(&cluster.spec, policy, sites.unwrap_or_default()));
+        parts.extend(caveats(&cluster.effective_spec(), policy, sites.unwrap_or_default()));
         (status::TRUE, reason::SPEC_FITS_BACKUP, parts.join("; "))
     };
     // Only a promise can mislead about Git.
@@ -176,7 +176,7 @@ fn findings(
     newest: Option<&StoredBackup>,
     is_from_git: bool,
 ) -> Vec<Finding> {
-    let mut spec = current.cluster.spec.clone();
+    let mut spec = current.cluster.effective_spec();
     if !is_from_git {
         // The rebuild command sets both.
         (spec.restore, spec.version) = (None, None);
@@ -186,7 +186,7 @@ fn findings(
 
 /// The list does not show a backup's key and Secrets. Unless the rebuild is unproven, they follow the spec.
 fn facts(current: &ClusterState, newest: Option<&StoredBackup>) -> BackupFacts {
-    let mut facts = BackupFacts::expected(&current.cluster.spec);
+    let mut facts = BackupFacts::expected(&current.cluster.effective_spec());
     if let Some(clients) = &mut facts.clients {
         clients.requires_tls |= TlsProgress::of(&current.cluster).needs_approval();
         clients.has_password |= current.certificates.users.is_some();

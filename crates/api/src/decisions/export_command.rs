@@ -56,7 +56,7 @@ pub(crate) fn command_for(
 type Bucket = (String, bool);
 
 fn first(policy: &BackupPolicy) -> Option<Bucket> {
-    match policy.storage_type {
+    match policy.storage_type() {
         StorageType::PersistentVolume => None,
         StorageType::S3 => Some(s3(&policy.s3.clone().unwrap_or_default())),
         StorageType::Gcs => policy.gcs.as_ref().map(gcs),

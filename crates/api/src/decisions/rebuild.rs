@@ -22,6 +22,7 @@ use crate::names::objects;
 use crate::resources::cluster::ClusterSpec;
 use crate::resources::quantity;
 use crate::resources::spec::etcd::EtcdPolicy;
+use crate::resources::spec::storage::StoragePolicy;
 use crate::sidecar_protocol::attachments::SavedSecret;
 pub use crate::sidecar_protocol::client_settings::ClientSettings;
 use crate::sidecar_protocol::client_settings::serves_tls;
@@ -103,9 +104,7 @@ fn version(spec: &ClusterSpec, backup: &BackupFacts) -> Option<Finding> {
 
 /// Running members keep their larger volumes, so only a rebuild gets a size that was lowered.
 fn size(spec: &ClusterSpec, backup: &BackupFacts) -> Option<Finding> {
-    let claim = spec.storage.as_ref().and_then(|it| it.volume_claim_template.as_ref());
-    let volume = claim.and_then(|it| it.spec.resources.as_ref()?.requests.as_ref()?.get("storage"));
-    let volume = volume.map(|size| size.0.as_str());
+    let volume = spec.enabled_storage().and_then(StoragePolicy::volume_size);
     let quota = quota(&spec.etcd.clone().unwrap_or_default(), volume);
     let capacity = volume.and_then(quantity::bytes).and_then(|it| u64::try_from(it).ok());
     let room = capacity.map_or(quota, |capacity| quota.min(capacity));
@@ -126,7 +125,7 @@ fn authentication(spec: &ClusterSpec, backup: &BackupFacts) -> Option<Finding> {
 }
 
 fn certificates(spec: &ClusterSpec, backup: &BackupFacts) -> Option<Finding> {
-    if spec.tls.as_ref()?.static_tls.is_some() {
+    if spec.enabled_tls()?.static_tls.is_some() {
         return Some(Finding::OwnCertificates);
     }
     (!backup.secrets.contains(&SavedSecret::ClientCa)).then_some(Finding::NewCa)
@@ -159,7 +158,7 @@ fn secret(
 
 /// Whether the operator uses root's password. With a generated CA it has root's certificate.
 fn logs_in(spec: &ClusterSpec) -> bool {
-    let has_root_certificate = spec.tls.as_ref().is_some_and(|tls| tls.auto.is_some());
+    let has_root_certificate = spec.enabled_tls().is_some_and(|tls| tls.auto.is_some());
     spec.auth.as_ref().is_some_and(|auth| {
         auth.root_secret.is_some() || auth.enabled == Some(true) && !has_root_certificate
     })

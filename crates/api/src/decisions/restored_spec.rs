@@ -36,7 +36,7 @@ pub fn key_secret(cluster: &str, policy: &BackupPolicy) -> Option<String> {
 /// The backups of a cluster in its first store.
 pub fn first_store(cluster: &str, policy: &BackupPolicy) -> RestoreLocation {
     let base = RestoreLocation { cluster_name: cluster.to_owned(), ..RestoreLocation::default() };
-    match policy.storage_type {
+    match policy.storage_type() {
         StorageType::S3 => {
             RestoreLocation { s3: Some(policy.s3.clone().unwrap_or_default()), ..base }
         }

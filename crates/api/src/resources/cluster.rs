@@ -199,9 +199,12 @@ pub struct ClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub self_hosted: Option<SelfHostedPolicy>,
 
-    /// TLS for members and clients. Default: plain HTTP. The condition TLSReady reports the state of the certificates.
-    /// Once the cluster has members, the field can be added or removed only with plainClients: Allow, and nothing else in
-    /// it can change.
+    /// TLS for members and clients. Default: auto for a cluster that starts empty. A cluster that starts on a backup,
+    /// on kept volumes or on a running etcd takes the TLS of that data, and a running cluster keeps what it has. The
+    /// condition TLSReady reports the state of the certificates.
+    ///
+    /// Once the cluster has members, TLS can be turned on or off only by way of plainClients: Allow, and nothing else in
+    /// this field can change.
     #[serde(rename = "TLS", default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsPolicy>,
 
@@ -216,9 +219,10 @@ pub struct ClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<ServicePolicy>,
 
-    /// Gives each member its own volume, so that its data outlives its pod. If unset, the data is deleted with the pod.
-    /// The size can grow in place. If you add the field, or change storageClassName or accessModes, the members are
-    /// replaced one at a time. Neither the field nor storageClassName can be removed once such a volume holds data.
+    /// Gives each member its own volume, so that its data outlives its pod. Default: volumes in the default class for
+    /// a new cluster; a running cluster keeps what it has. The size can grow in place. If you add volumes, or change
+    /// storageClassName or accessModes, the members are replaced one at a time. Once a volume holds data, you can
+    /// neither turn storage off nor remove storageClassName.
     ///
     /// etcd is not started on a volume that has lost its data, and that member is replaced while the others have a
     /// quorum. A deleted claim has no effect until its pod is gone too; the member is then replaced.
@@ -231,6 +235,16 @@ pub struct ClusterSpec {
 }
 
 impl ClusterSpec {
+    /// The TLS of an effective or a saved spec, or `None` if it is off. Releases up to 0.1.2 saved that by omitting it.
+    pub fn enabled_tls(&self) -> Option<&TlsPolicy> {
+        self.tls.as_ref().filter(|tls| tls.enabled != Some(false))
+    }
+
+    /// The same as [`Self::enabled_tls`] for the members' volumes.
+    pub fn enabled_storage(&self) -> Option<&StoragePolicy> {
+        self.storage.as_ref().filter(|storage| storage.enabled != Some(false))
+    }
+
     /// The running etcd from which a new cluster starts with a copy.
     pub fn copied(&self) -> Option<&AdoptPolicy> {
         self.adopt.as_ref().filter(|policy| policy.mode == AdoptMode::Copy)

@@ -42,7 +42,7 @@ pub(crate) const NAME: Rule = Rule {
               with a dash, such as kv-store, because it is used in host names",
 };
 
-pub(crate) const SPEC: [Rule; 5] = [
+pub(crate) const SPEC: [Rule; 6] = [
     Rule {
         rule: "!has(self.adopt) || !has(self.restore)",
         message: "adopt and restore are mutually exclusive, because a new cluster gets its data from one place: \
@@ -66,18 +66,24 @@ pub(crate) const SPEC: [Rule; 5] = [
                   member: set it to half of their size or less",
     },
     Rule {
+        rule: "!self.?etcd.quotaBackendBytes.hasValue() || !self.?storage.size.hasValue() || \
+               !isQuantity(self.storage.size) || !isQuantity(string(self.etcd.quotaBackendBytes)) || \
+               quantity(string(self.etcd.quotaBackendBytes)).isLessThan(quantity(self.storage.size))",
+        message: "etcd.quotaBackendBytes must be smaller than storage.size, because a full disk stops a member: set it \
+                  to half of that size or less",
+    },
+    Rule {
         rule: "!has(self.restore) || has(self.backup) || has(self.restore.location)",
         message: "backup policy must be set if restore policy is set: add spec.backup with the storage that holds the \
                   backups, or name that storage in restore.location",
     },
     Rule {
-        rule: "!has(self.restore) || !has(self.backup) || \
-               !has(self.restore.backupClusterName) || \
-               self.restore.storageType == self.backup.storageType || \
-               self.restore.storageType in ['', 'PersistentVolume'] && \
-               self.backup.storageType in ['', 'PersistentVolume']",
-        message: "restore.storageType and backup.storageType must be the same: set both to PersistentVolume, S3, GCS \
-                  or Azure",
+        rule: concat!(
+            "!has(self.backup) || !self.?restore.backupClusterName.hasValue() || !has(self.restore.storageType) || \
+             (self.restore.storageType == '' ? 'PersistentVolume' : self.restore.storageType) == ",
+            backup::storage_type!("self.backup")
+        ),
+        message: "restore.storageType must be the type of the store in spec.backup: remove restore.storageType",
     },
 ];
 

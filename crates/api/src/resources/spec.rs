@@ -30,7 +30,7 @@ pub use restore_source::{ClaimSource, RestoreLocation, RestoreTarget};
 pub use retention::Retention;
 pub use self_hosted::SelfHostedPolicy;
 pub use service::{ServicePolicy, ServiceType};
-pub use storage::{ClaimSpec, StoragePolicy, TemplateMetadata, VolumeClaimTemplate};
+pub use storage::{ClaimSpec, StoragePolicy, TemplateMetadata, VolumeClaimTemplate, WhenDeleted};
 pub use stores::{
     AzureSource, GcsSource, ObjectLock, ObjectLockMode, PvSource, S3Source, ServerSideEncryption,
     StorageType,

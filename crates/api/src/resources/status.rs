@@ -19,7 +19,7 @@ pub use backup_service::{
 };
 pub use hibernation::HibernationStatus;
 pub use members::{FailedPods, Health, MemberStatus, MembersStatus, Role};
-pub use modes::{MemberModes, TlsMode};
+pub use modes::{Defaults, MemberModes, TlsMode};
 pub use phase::Phase;
 pub use protection::{CopyStatus, DrillStatus, KeyStatus};
 pub use question::{Choice, Question};

@@ -18,7 +18,7 @@ pub struct ClientSettings {
 
 impl ClientSettings {
     pub fn of(spec: &ClusterSpec) -> Self {
-        let plain_clients = spec.tls.as_ref().and_then(|tls| tls.plain_clients);
+        let plain_clients = spec.enabled_tls().and_then(|tls| tls.plain_clients);
         Self {
             requires_tls: serves_tls(spec) && plain_clients != Some(PlainClients::Allow),
             has_password: spec.auth.as_ref().is_some_and(|auth| auth.enabled == Some(true)),
@@ -28,7 +28,7 @@ impl ClientSettings {
 
 /// `TLS.static` may have certificates only for peers.
 pub(crate) fn serves_tls(spec: &ClusterSpec) -> bool {
-    spec.tls.as_ref().is_some_and(|tls| {
+    spec.enabled_tls().is_some_and(|tls| {
         let server = tls.static_tls.as_ref().and_then(|given| given.member.as_ref()?.server());
         tls.auto.is_some() || server.is_some()
     })

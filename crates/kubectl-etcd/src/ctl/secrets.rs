@@ -29,11 +29,11 @@ pub(super) struct User {
 
 /// The Secret with the operator's client certificate.
 pub(super) fn certificate_name(cluster: &Cluster) -> Option<String> {
-    let tls = cluster.spec.tls.as_ref()?;
+    let tls = cluster.tls()?;
     if tls.auto.is_some() {
         return Some(objects::operator_tls(&cluster.name_any()));
     }
-    tls.static_tls.as_ref()?.operator_secret.clone()
+    tls.static_tls?.operator_secret
 }
 
 impl Certificate {
@@ -52,7 +52,7 @@ impl Certificate {
                 cluster.name_any()
             )
         })?;
-        let is_generated = cluster.spec.tls.as_ref().is_some_and(|tls| tls.auto.is_some());
+        let is_generated = cluster.tls().is_some_and(|tls| tls.auto.is_some());
         let ca = secret.filter(|_| is_generated).and_then(|secret| text(&secret, "ca.crt"));
         Ok(Self { chain, key, ca })
     }

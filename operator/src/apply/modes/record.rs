@@ -33,7 +33,7 @@ pub fn due(cluster: &ValidatedCluster, current: &ClusterState) -> Option<MemberM
     let mut record = before.unwrap_or_default();
     modes::write(next_tls(cluster, current, before.map(modes::read))?, &mut record);
 
-    if let Some(tls) = &current.cluster.spec.tls {
+    if let Some(tls) = current.cluster.tls() {
         record.has_static_certificates = tls.static_tls.is_some();
     }
 
@@ -49,7 +49,7 @@ pub fn due(cluster: &ValidatedCluster, current: &ClusterState) -> Option<MemberM
     if !volumes.is_empty() {
         record.has_volumes = true;
         record.has_storage_class = volumes.iter().any(|it| it.storage_class_name.is_some());
-    } else if current.cluster.spec.storage.is_none() {
+    } else if current.cluster.storage().is_none() {
         record.has_volumes = false;
         record.has_storage_class = false;
     }

@@ -33,7 +33,7 @@ pub(super) fn findings_for_survey(cluster: &Cluster, survey: &Survey) -> Vec<Fin
     let secrets = SavedSecret::ALL.into_iter().filter(is_saved).collect();
     let backup =
         BackupFacts { is_encrypted: survey.is_encrypted, secrets, ..backup_facts(selected) };
-    compare(&cluster.name_any(), &cluster.spec, &backup)
+    compare(&cluster.name_any(), &cluster.effective_spec(), &backup)
 }
 
 /// Returns the differences that the user should know of, although the restore goes ahead.
@@ -55,7 +55,7 @@ pub(super) fn warnings(cluster: &Cluster, selected: &Selected, intent: Intent) -
         // the checks of whether a rebuild would work.
         _ => false,
     };
-    let findings = compare(&cluster.name_any(), &cluster.spec, &backup_facts(selected));
+    let findings = compare(&cluster.name_any(), &cluster.effective_spec(), &backup_facts(selected));
     findings.iter().filter(is_warning).map(ToString::to_string).collect()
 }
 

@@ -219,7 +219,7 @@ impl BackupContext<'_> {
         let mode = SidecarMode {
             spread: self.memory.defaults.spread,
             proxy: self.memory.defaults.proxy.clone(),
-            saved: IncludedSecret::all(&self.cluster.name.name, &object.spec, backup),
+            saved: IncludedSecret::all(&self.cluster.name.name, &object.effective_spec(), backup),
             ..SidecarMode::backup(self.cluster)
         };
         let (map, config) = config::config_map(object, self.cluster, backup);

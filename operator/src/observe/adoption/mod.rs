@@ -103,7 +103,7 @@ async fn to_join(
         );
     }
     is_first(&found, &current.cluster, &caches.clusters.state())?;
-    fits(&found, cluster, current.cluster.spec.tls.as_ref())?;
+    fits(&found, cluster, current.cluster.tls().as_ref())?;
     has_client_service(client, cluster).await?;
     let peers = peer_certificate(client, current, cluster).await?;
     let members = found.members.iter().map(|(member, _)| *member);

@@ -77,7 +77,7 @@ pub(super) async fn peer_certificate(
     current: &ClusterState,
     cluster: &ValidatedCluster,
 ) -> Result<Option<Tls>, Obstacle> {
-    let of_user = current.cluster.spec.tls.as_ref().and_then(|tls| tls.static_tls.as_ref());
+    let of_user = current.cluster.spec.enabled_tls().and_then(|tls| tls.static_tls.as_ref());
     let Some(name) = of_user.and_then(|it| it.member.as_ref()?.peer_secret.as_ref()) else {
         return Ok(None);
     };

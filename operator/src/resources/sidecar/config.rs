@@ -1,7 +1,7 @@
 //! The configuration file of a sidecar.
 
 use api::names::{objects, ports};
-use api::resources::spec::BackupPolicy;
+use api::resources::spec::{BackupPolicy, StoragePolicy, TlsPolicy};
 use api::resources::status::RestoreCause;
 use api::resources::{Cluster, ClusterSpec};
 use api::sidecar_protocol::{ClusterIdentity, SidecarConfig};
@@ -58,9 +58,13 @@ pub fn config_map(
 /// The spec for a rebuild, without changes that have not taken effect. With untried certificates or volumes the rebuilt
 /// cluster might not start, and with an unapproved `Allow` it would be open.
 fn saved_spec(object: &Cluster, cluster: &ValidatedCluster) -> ClusterSpec {
-    let mut spec = object.spec.clone();
-    spec.storage.take_if(|_| recorded(object).is_some_and(|modes| !modes.has_volumes));
-    spec.tls.take_if(|_| cluster.tls_progress.is_starting());
+    let mut spec = object.effective_spec();
+    if recorded(object).is_some_and(|modes| !modes.has_volumes) {
+        spec.storage = Some(StoragePolicy::disabled());
+    }
+    if cluster.tls_progress.is_starting() {
+        spec.tls = Some(TlsPolicy::disabled());
+    }
     if let Some(tls) = spec.tls.as_mut().filter(|_| cluster.tls_progress.needs_approval()) {
         tls.plain_clients = None;
     }

@@ -37,7 +37,7 @@ pub enum Address {
 impl Address {
     /// The addresses of the first store and the copy, if they are buckets.
     pub fn of_stores(policy: &BackupPolicy) -> [Option<Self>; 2] {
-        let first = match policy.storage_type {
+        let first = match policy.storage_type() {
             StorageType::PersistentVolume => None,
             StorageType::S3 => Some(address(&policy.s3.clone().unwrap_or_default())),
             StorageType::Gcs | StorageType::Azure => Some(Self::Known(Site::Outside)),

@@ -2,17 +2,46 @@
 
 use super::rule::Rule;
 
-pub(crate) const BACKUP: [Rule; 5] = [
+/// The type of the store in a backup policy, as [`crate::resources::spec::BackupPolicy::storage_type`] finds it.
+macro_rules! storage_type {
+    ($policy:literal) => {
+        concat!(
+            "(has(",
+            $policy,
+            ".storageType) ? (",
+            $policy,
+            ".storageType == '' ? 'PersistentVolume' : ",
+            $policy,
+            ".storageType) : has(",
+            $policy,
+            ".pv) ? 'PersistentVolume' : has(",
+            $policy,
+            ".s3) ? 'S3' : has(",
+            $policy,
+            ".gcs) ? 'GCS' : 'Azure')"
+        )
+    };
+}
+pub(super) use storage_type;
+
+pub(crate) const BACKUP: [Rule; 6] = [
     Rule {
-        rule: "self.storageType in ['S3', 'GCS', 'Azure'] || has(self.pv)",
-        message: "backups on a PersistentVolume need its size: add pv: {volumeSizeInMB: 10240}, or set storageType: S3",
+        rule: "has(self.storageType) || has(self.pv) || \
+               (has(self.s3) ? 1 : 0) + (has(self.gcs) ? 1 : 0) + (has(self.azure) ? 1 : 0) == 1",
+        message: "backup must name one store: set s3: {bucket: NAME}, gcs, azure, or pv: {volumeSizeInMB: 10240}; a \
+                  second store goes under copy",
     },
     Rule {
-        rule: "self.storageType != 'GCS' || has(self.gcs)",
+        rule: "!has(self.storageType) || self.storageType in ['S3', 'GCS', 'Azure'] || has(self.pv)",
+        message: "backups on a PersistentVolume need its size: add pv: {volumeSizeInMB: 10240}; for a bucket, set \
+                  storageType to S3, GCS or Azure",
+    },
+    Rule {
+        rule: "self.?storageType.orValue('') != 'GCS' || has(self.gcs)",
         message: "backups in GCS need a bucket: add gcs: {bucket: NAME}",
     },
     Rule {
-        rule: "self.storageType != 'Azure' || has(self.azure)",
+        rule: "self.?storageType.orValue('') != 'Azure' || has(self.azure)",
         message: "backups in Azure need a container: add azure: {container: NAME, account: NAME}",
     },
     Rule {
@@ -28,7 +57,7 @@ pub(crate) const BACKUP: [Rule; 5] = [
 
 pub(crate) const STORAGE_TYPE: [Rule; 1] = [Rule {
     rule: "self in ['', 'PersistentVolume', 'S3', 'GCS', 'Azure']",
-    message: "storageType must be PersistentVolume, S3, GCS or Azure; the default is PersistentVolume",
+    message: "storageType must be PersistentVolume, S3, GCS or Azure, or be omitted",
 }];
 
 /// Five fields of the characters that a CronJob's schedule has, or a word that stands for them.

@@ -1,13 +1,47 @@
 //! Which changes of `TLS` and `storage` a cluster with members accepts.
 //!
-//! Every change needs `status.records.modes`. The rules are at the root because they read the status.
+//! Every change needs `status.records.modes`. The rules are at the root because they read the status. They compare
+//! effective values, so spelling out a default is no change.
 
 use super::rule::Rule;
 
 /// A rule that holds until the first member is created.
 macro_rules! with_members {
-    ($rule:literal) => {
-        concat!("oldSelf.?status.nextMember.orValue(0) == 0 || ", $rule)
+    ($($part:expr),+) => {
+        concat!("oldSelf.?status.nextMember.orValue(0) == 0 || ", $($part),+)
+    };
+}
+
+/// The TLS mode that the spec of `self` or `oldSelf` asks for. It must agree with [`crate::resources::defaults`].
+macro_rules! tls_mode {
+    ($object:literal) => {
+        concat!(
+            "(has(",
+            $object,
+            ".spec.TLS) ? (!",
+            $object,
+            ".spec.TLS.?enabled.orValue(true) ? 'Plain' : ",
+            $object,
+            ".spec.TLS.?plainClients.orValue('') == 'Allow' ? 'Both' : 'Secure') : \
+             !oldSelf.?status.records.modes.hasValue() ? oldSelf.?status.records.defaults.tls.orValue('Plain') : \
+             oldSelf.status.records.modes.leastSecure == 'Plain' || \
+             oldSelf.status.records.modes.?hasStaticCertificates.orValue(false) && \
+             oldSelf.status.records.modes.mostSecure != 'Secure' ? 'Plain' : oldSelf.status.records.modes.newMembers)"
+        )
+    };
+}
+
+/// Whether the spec of `self` or `oldSelf` asks for volumes. It must agree with [`crate::resources::defaults`].
+macro_rules! has_storage {
+    ($object:literal) => {
+        concat!(
+            "(has(",
+            $object,
+            ".spec.storage) ? ",
+            $object,
+            ".spec.storage.?enabled.orValue(true) : oldSelf.?status.records.modes.hasVolumes.orValue(\
+             oldSelf.?status.records.defaults.storage.orValue(false)))"
+        )
     };
 }
 
@@ -16,9 +50,11 @@ macro_rules! with_members {
 macro_rules! with_data {
     ($rule:literal) => {
         concat!(
-            "!oldSelf.?status.served.orValue(false) || oldSelf.?status.restore.backup.hasValue() || \
-             !self.spec.?storage.volumeClaimTemplate.hasValue() || \
-             !oldSelf.spec.?storage.volumeClaimTemplate.hasValue() || ",
+            "!oldSelf.?status.served.orValue(false) || oldSelf.?status.restore.backup.hasValue() || !",
+            has_storage!("self"),
+            " || !",
+            has_storage!("oldSelf"),
+            " || ",
             $rule
         )
     };
@@ -34,9 +70,11 @@ pub(super) const TLS_CHANGES: [Rule; 7] = [
     },
     Rule {
         rule: with_members!(
-            "!has(self.spec.TLS) || !has(oldSelf.spec.TLS) || \
-             has(self.spec.TLS.static) == has(oldSelf.spec.TLS.static) && \
-             (!has(self.spec.TLS.static) || self.spec.TLS.static == oldSelf.spec.TLS.static)"
+            tls_mode!("self"),
+            " == 'Plain' || ",
+            tls_mode!("oldSelf"),
+            " == 'Plain' || self.spec.?TLS.static.hasValue() == oldSelf.spec.?TLS.static.hasValue() && \
+             (!self.spec.?TLS.static.hasValue() || self.spec.TLS.static == oldSelf.spec.TLS.static)"
         ),
         message: "TLS cannot be changed once the cluster has members, except for plainClients: revert the change; to \
                   replace certificates, update the same Secrets; for other TLS settings, turn TLS off and on again, \
@@ -44,41 +82,53 @@ pub(super) const TLS_CHANGES: [Rule; 7] = [
                   with spec.restore instead",
     },
     Rule {
-        rule: with_members!(
-            "has(oldSelf.spec.TLS) || !has(self.spec.TLS) || self.spec.TLS.?plainClients.orValue('') == 'Allow'"
-        ),
+        rule: with_members!(tls_mode!("oldSelf"), " != 'Plain' || ", tls_mode!("self"), " != 'Secure'"),
         message: "TLS cannot be turned on in one step, because that would lock out the present clients: add it with \
                   TLS.plainClients: Allow, move the clients to TLS, and then set Refuse",
     },
     Rule {
         rule: with_members!(
-            "has(self.spec.TLS) || !has(oldSelf.spec.TLS) || \
-             oldSelf.spec.TLS.?plainClients.orValue('') == 'Allow' && \
-             oldSelf.?status.records.modes.mostSecure.orValue('Secure') != 'Secure'"
+            tls_mode!("self"),
+            " != 'Plain' || ",
+            tls_mode!("oldSelf"),
+            " == 'Plain' || ",
+            tls_mode!("oldSelf"),
+            " == 'Both' && oldSelf.?status.records.modes.mostSecure.orValue('Secure') != 'Secure'"
         ),
         message: "TLS cannot be turned off until every member serves plain clients: revert the change, or set \
                   TLS.plainClients: Allow first and follow the status message; if TLS covers only clients or only \
                   peers, restore a backup into a new cluster with spec.restore instead",
     },
     Rule {
-        rule: "has(oldSelf.spec.TLS) || !has(self.spec.TLS) || \
-               oldSelf.?status.records.modes.mostSecure.orValue('Plain') == 'Plain' || \
-               has(self.spec.TLS.static) == oldSelf.?status.records.modes.hasStaticCertificates.orValue(false)",
+        rule: concat!(
+            "oldSelf.?status.records.modes.mostSecure.orValue('Plain') == 'Plain' || ",
+            tls_mode!("oldSelf"),
+            " != 'Plain' || ",
+            tls_mode!("self"),
+            " == 'Plain' || \
+             self.spec.?TLS.static.hasValue() == oldSelf.?status.records.modes.hasStaticCertificates.orValue(false)"
+        ),
         message: "TLS is still being turned off, and some members have the earlier certificates: add it as it was, \
                   or wait until the cluster is Ready",
     },
     Rule {
-        rule: "!has(self.spec.TLS) || self.spec.TLS.?plainClients.orValue('') == 'Allow' || \
-               oldSelf.spec.?TLS.plainClients.orValue('') != 'Allow' || \
-               oldSelf.?status.records.modes.leastSecure.orValue('Both') != 'Plain'",
+        rule: concat!(
+            "oldSelf.?status.records.modes.leastSecure.orValue('Both') != 'Plain' || ",
+            tls_mode!("oldSelf"),
+            " != 'Both' || ",
+            tls_mode!("self"),
+            " != 'Secure'"
+        ),
         message: "plain clients cannot be refused before all members serve TLS: keep TLS.plainClients: Allow until the \
                   cluster is Ready and the clients have moved",
     },
     Rule {
         rule: with_members!(
-            "oldSelf.?status.records.modes.hasValue() || \
-             (self.spec.?TLS.plainClients.orValue('') == 'Allow') == \
-             (oldSelf.spec.?TLS.plainClients.orValue('') == 'Allow')"
+            "oldSelf.?status.records.modes.hasValue() || (",
+            tls_mode!("self"),
+            " == 'Both') == (",
+            tls_mode!("oldSelf"),
+            " == 'Both')"
         ),
         message: "TLS.plainClients cannot be changed until the operator has written status.records.modes: upgrade the \
                   operator, and retry when the cluster is running, is not paused and has finished any adoption",
@@ -88,32 +138,31 @@ pub(super) const TLS_CHANGES: [Rule; 7] = [
 pub(super) const STORAGE_CHANGES: [Rule; 4] = [
     Rule {
         rule: with_members!(
-            "has(oldSelf.spec.storage) || !has(self.spec.storage) || oldSelf.?status.records.modes.hasValue()"
+            "oldSelf.?status.records.modes.hasValue() || ",
+            has_storage!("oldSelf"),
+            " || !",
+            has_storage!("self")
         ),
         message: "storage cannot be added until the operator has written status.records.modes: upgrade the operator, \
                   and retry when the cluster is running, is not paused and has finished any adoption",
     },
     Rule {
         rule: with_members!(
-            "has(self.spec.storage) || !has(oldSelf.spec.storage) || \
-             !oldSelf.?status.records.modes.hasVolumes.orValue(true)"
+            "!oldSelf.?status.records.modes.hasVolumes.orValue(oldSelf.?status.served.orValue(false)) || ",
+            has_storage!("self"),
+            " || !",
+            has_storage!("oldSelf")
         ),
-        message: "storage cannot be removed once a volume may hold data, because all volumes would be deleted: revert \
-                  the change, or restore a backup into a new cluster with spec.restore",
+        message: "storage cannot be turned off once a volume may hold data, because all volumes would be deleted: \
+                  revert the change, or restore a backup into a new cluster with spec.restore",
     },
     Rule {
         rule: with_data!(
             "oldSelf.?status.records.modes.hasValue() || \
-             has(self.spec.storage.volumeClaimTemplate.spec.storageClassName) == \
-             has(oldSelf.spec.storage.volumeClaimTemplate.spec.storageClassName) && \
-             (!has(self.spec.storage.volumeClaimTemplate.spec.storageClassName) || \
-             self.spec.storage.volumeClaimTemplate.spec.storageClassName == \
-             oldSelf.spec.storage.volumeClaimTemplate.spec.storageClassName) && \
-             has(self.spec.storage.volumeClaimTemplate.spec.accessModes) == \
-             has(oldSelf.spec.storage.volumeClaimTemplate.spec.accessModes) && \
-             (!has(self.spec.storage.volumeClaimTemplate.spec.accessModes) || \
-             self.spec.storage.volumeClaimTemplate.spec.accessModes == \
-             oldSelf.spec.storage.volumeClaimTemplate.spec.accessModes)"
+             self.spec.?storage.volumeClaimTemplate.spec.storageClassName.orValue('-') == \
+             oldSelf.spec.?storage.volumeClaimTemplate.spec.storageClassName.orValue('-') && \
+             self.spec.?storage.volumeClaimTemplate.spec.accessModes.orValue(['ReadWriteOnce']) == \
+             oldSelf.spec.?storage.volumeClaimTemplate.spec.accessModes.orValue(['ReadWriteOnce'])"
         ),
         message: "storageClassName and accessModes cannot be changed until the operator has written \
                   status.records.modes: upgrade the operator, and retry when the cluster is running, is not paused \
@@ -121,8 +170,8 @@ pub(super) const STORAGE_CHANGES: [Rule; 4] = [
     },
     Rule {
         rule: with_data!(
-            "has(self.spec.storage.volumeClaimTemplate.spec.storageClassName) || \
-             !has(oldSelf.spec.storage.volumeClaimTemplate.spec.storageClassName) || \
+            "self.spec.?storage.volumeClaimTemplate.spec.storageClassName.hasValue() || \
+             !oldSelf.spec.?storage.volumeClaimTemplate.spec.storageClassName.hasValue() || \
              !oldSelf.?status.records.modes.hasStorageClass.orValue(false)"
         ),
         message: "storageClassName cannot be removed once a volume of that class holds data, because all volumes \

@@ -1,5 +1,6 @@
 //! Rules of what a cluster starts from.
 
+use super::backup::storage_type;
 use super::rule::Rule;
 
 pub(crate) const BACKUP_CLUSTER_NAME: [Rule; 1] = [Rule {
@@ -42,9 +43,11 @@ pub(crate) const IF_NO_BACKUP: [Rule; 4] = [
                   backup.cleanupBackupsOnClusterDelete, or remove spec.restore",
     },
     Rule {
-        rule: "!has(self.spec.restore) || !has(self.spec.restore.ifNoBackup) || !has(self.spec.backup) || \
-               self.spec.restore.ifNoBackup != 'StartEmpty' || has(self.spec.backup.copy) || \
-               !(self.spec.backup.storageType in ['', 'PersistentVolume'])",
+        rule: concat!(
+            "self.spec.?restore.ifNoBackup.orValue('') != 'StartEmpty' || !has(self.spec.backup) || \
+             has(self.spec.backup.copy) || 'PersistentVolume' != ",
+            storage_type!("self.spec.backup")
+        ),
         message: "restore.ifNoBackup: StartEmpty needs a bucket, because a lost backup volume looks like a first \
                   installation: store the backups in S3, GCS or Azure, or add backup.copy",
     },

@@ -2,15 +2,24 @@
 
 use super::rule::Rule;
 
-pub(crate) const STORAGE: [Rule; 1] = [Rule {
-    rule: "has(self.volumeClaimTemplate)",
-    message: "storage needs a volumeClaimTemplate with a size; omit storage to keep the data in the pods",
-}];
+pub(crate) const STORAGE: [Rule; 3] = [
+    Rule {
+        rule: "self.?enabled.orValue(true) || !has(self.size) && !has(self.volumeClaimTemplate)",
+        message: "storage with enabled: false has no volumes: remove size and volumeClaimTemplate, or remove enabled",
+    },
+    Rule {
+        rule: "!has(self.size) || !self.?volumeClaimTemplate.spec.resources.requests.hasValue()",
+        message: "set the volumes' size in either size or volumeClaimTemplate, not both",
+    },
+    Rule {
+        rule: "!has(self.whenDeleted) || !self.?keep.orValue(false)",
+        message: "keep: true and whenDeleted: Delete contradict each other: remove one of them",
+    },
+];
 
-pub(crate) const CLAIM: [Rule; 1] = [Rule {
-    rule: "has(self.resources) && has(self.resources.requests) && \
-           'storage' in self.resources.requests",
-    message: "the volumes need a size: add resources: {requests: {storage: 10Gi}}",
+pub(crate) const STORAGE_SIZE: [Rule; 1] = [Rule {
+    rule: "isQuantity(self) && quantity(self).isGreaterThan(quantity('0'))",
+    message: "size must be an amount of storage, such as 10Gi",
 }];
 
 /// Schema of an access mode. The length is what lets the API server bound the rules' cost.

@@ -2,18 +2,23 @@
 
 use super::rule::Rule;
 
-pub(crate) const TLS: [Rule; 4] = [
+pub(crate) const TLS: [Rule; 5] = [
     Rule {
-        rule: "has(self.auto) != has(self.static)",
-        message: "TLS is either auto or static: set auto: {} to have the operator generate and renew certificates, or \
-                  static to use your own, or omit TLS",
+        rule: "self.?enabled.orValue(true) || !has(self.auto) && !has(self.static) && !has(self.plainClients)",
+        message: "TLS with enabled: false has no other settings: remove auto, static and plainClients, or remove \
+                  enabled",
+    },
+    Rule {
+        rule: "!has(self.auto) || !has(self.static)",
+        message: "TLS is either auto or static: remove static to have the operator generate and renew certificates, or \
+                  auto to use your own",
     },
     Rule {
         rule: "!has(self.static) || has(self.static.member) && \
                (has(self.static.member.peerSecret) || has(self.static.member.clientSecret) || \
                has(self.static.member.serverSecret))",
-        message: "TLS needs the members' certificates: add static: {member: {peerSecret: NAME}}, or set auto: {}, or \
-                  omit TLS",
+        message: "TLS needs the members' certificates: add static: {member: {peerSecret: NAME}}, or remove static \
+                  to have the operator generate them",
     },
     Rule {
         rule: "!has(self.static) || !has(self.static.member) || \

@@ -16,26 +16,26 @@ use crate::resources::rules;
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::BACKUP)))]
 pub struct BackupPolicy {
-    /// PersistentVolume, S3, GCS or Azure.
-    #[serde(default)]
-    pub storage_type: StorageType,
+    /// PersistentVolume, S3, GCS or Azure. Default: the type of the store that is set, such as S3 for s3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage_type: Option<StorageType>,
 
-    /// The volume, with storageType PersistentVolume.
+    /// A volume for the backups.
     ///
     /// Only a backup's owner and the fsGroup can read its files. If the operator runs with --pv-provisioner, create
     /// its StorageClass etcd-backup-… yourself, or set storageClassName.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pv: Option<PvSource>,
 
-    /// The bucket, with storageType S3. If empty or unset, the bucket that the operator was started with.
+    /// A bucket in Amazon S3 or a compatible store. If empty, the bucket that the operator was started with.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub s3: Option<S3Source>,
 
-    /// The bucket, with storageType GCS.
+    /// A bucket of Google Cloud Storage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gcs: Option<GcsSource>,
 
-    /// The container, with storageType Azure.
+    /// A container of Azure Blob Storage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub azure: Option<AzureSource>,
 
@@ -161,6 +161,20 @@ pub struct BackupPolicy {
     /// apply. {}: no requests or limits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<ResourceRequirements>,
+}
+
+impl BackupPolicy {
+    /// The type of the first store.
+    pub fn storage_type(&self) -> StorageType {
+        let named = [
+            (StorageType::PersistentVolume, self.pv.is_some()),
+            (StorageType::S3, self.s3.is_some()),
+            (StorageType::Gcs, self.gcs.is_some()),
+            (StorageType::Azure, self.azure.is_some()),
+        ];
+        let named = named.into_iter().find_map(|(type_, is_set)| is_set.then_some(type_));
+        self.storage_type.or(named).unwrap_or_default()
+    }
 }
 
 /// How fast changes are stored, and for how long they are kept.

@@ -29,10 +29,9 @@ pub struct RestorePolicy {
     )]
     pub backup_cluster_name: Option<String>,
 
-    /// The store of that backup: PersistentVolume, S3, GCS or Azure, the same as backup.storageType. The field is
-    /// ignored if backup or location is set.
-    #[serde(default)]
-    pub storage_type: StorageType,
+    /// The type of the store in spec.backup, which holds that backup. You can omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage_type: Option<StorageType>,
 
     /// Name of a Backup in this namespace. Only that backup is restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]

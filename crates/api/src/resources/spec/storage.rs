@@ -3,10 +3,14 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::VolumeResourceRequirements;
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use serde::{Deserialize, Serialize};
 
 #[cfg(feature = "crd")]
 use crate::resources::rules;
+
+/// The smallest default size of a volume.
+const DEFAULT_GIBIBYTES: u64 = 10;
 
 /// Volumes for the members' data.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -14,18 +18,72 @@ use crate::resources::rules;
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::STORAGE)))]
 pub struct StoragePolicy {
+    /// False keeps the data in the pods, where it is lost with them. Default: true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub enabled: Option<bool>,
+
+    /// Size of each volume, such as 10Gi. This is the short form of volumeClaimTemplate. Default: 10Gi, or twice
+    /// etcd.quotaBackendBytes if that is more.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(
+        feature = "crd",
+        schemars(length(max = 32), extend("x-kubernetes-validations" = rules::STORAGE_SIZE))
+    )]
+    pub size: Option<String>,
+
     /// Template of each member's PersistentVolumeClaim, named data-MEMBER.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub volume_claim_template: Option<VolumeClaimTemplate>,
 
-    /// Keep the claims when the cluster is deleted. False: the claims are deleted too. The claim of a member that was
+    /// True keeps the claims when the cluster is deleted, even after a final backup. The claim of a member that was
     /// removed from the cluster is always deleted.
-    ///
-    /// After you change this field, unpause the cluster and wait for the condition StorageReady before you delete it.
-    /// A new cluster of the same name does not start beside kept claims, unless it takes them over or has
-    /// spec.restore. With spec.restore, it uses new volumes and leaves the old ones alone.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keep: bool,
+
+    /// Delete removes the claims with the cluster even if they have the only copy of the data. It is meant for test
+    /// clusters. By default, they are deleted only after a final backup with every acknowledged write was read back, or
+    /// with backup.cleanupBackupsOnClusterDelete. Otherwise they stay, and an Event says how to delete them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub when_deleted: Option<WhenDeleted>,
+}
+
+impl StoragePolicy {
+    /// No volumes.
+    pub fn disabled() -> Self {
+        Self { enabled: Some(false), ..Self::default() }
+    }
+
+    /// The requested size of each volume.
+    pub fn volume_size(&self) -> Option<&str> {
+        let of_template = || {
+            let resources = self.volume_claim_template.as_ref()?.spec.resources.as_ref()?;
+            Some(resources.requests.as_ref()?.get("storage")?.0.as_str())
+        };
+        self.size.as_deref().or_else(of_template)
+    }
+
+    /// The same volumes as a template. `quota` is etcd's, in bytes.
+    pub(crate) fn spelled_out(mut self, quota: u64) -> Self {
+        if self.enabled == Some(false) {
+            return Self::disabled();
+        }
+        let gibibytes = quota.saturating_mul(2).div_ceil(1 << 30).max(DEFAULT_GIBIBYTES);
+        let size = self.volume_size().map_or_else(|| format!("{gibibytes}Gi"), str::to_owned);
+        let claim = &mut self.volume_claim_template.get_or_insert_default().spec;
+        let requests = claim.resources.get_or_insert_default().requests.get_or_insert_default();
+        requests.insert("storage".into(), Quantity(size));
+        Self { enabled: None, size: None, ..self }
+    }
+}
+
+/// What becomes of the members' claims when their cluster is deleted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
+// In the CRD, this description would replace that of the field.
+#[cfg_attr(feature = "crd", schemars(description = ""))]
+pub enum WhenDeleted {
+    /// They are deleted with it.
+    Delete,
 }
 
 /// The claim that is created for each member.
@@ -44,7 +102,6 @@ pub struct VolumeClaimTemplate {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
-#[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::CLAIM)))]
 pub struct ClaimSpec {
     /// Access modes of the volumes. Default: ReadWriteOnce. A change replaces the members one at a time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -67,7 +124,7 @@ pub struct ClaimSpec {
     #[cfg_attr(feature = "crd", schemars(length(max = 253)))]
     pub storage_class_name: Option<String>,
 
-    /// Size of a volume: requests.storage. It may grow, if the StorageClass can expand volumes.
+    /// Size of a volume: requests.storage. Default: storage.size. It may grow, if the StorageClass can expand volumes.
     ///
     /// A volume cannot shrink: a smaller size only cancels an expansion that the storage could not provide.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -11,6 +11,10 @@ use crate::resources::rules;
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::TLS)))]
 pub struct TlsPolicy {
+    /// False serves plain HTTP to anyone who reaches port 2379. Default: true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub enabled: Option<bool>,
+
     /// Certificates that you issue and renew, in Secrets.
     ///
     /// One self-signed certificate can serve for all three Secrets if you also put it under ca.crt. The reason
@@ -21,8 +25,8 @@ pub struct TlsPolicy {
     #[serde(rename = "static", default, skip_serializing_if = "Option::is_none")]
     pub static_tls: Option<StaticTls>,
 
-    /// Certificates that the operator generates and renews: set auto: {}. The client certificate is in the Secret
-    /// CLUSTER-connection, as ca.crt, tls.crt and tls.key. CLUSTER-client-tls has the same files.
+    /// Certificates that the operator generates and renews. This is the default without static. The client certificate
+    /// is in the Secret CLUSTER-connection, as ca.crt, tls.crt and tls.key. CLUSTER-client-tls has the same files.
     ///
     /// The other Secrets are CLUSTER-peer-ca and CLUSTER-client-ca (the CAs, each with its successor),
     /// CLUSTER-peer-tls and CLUSTER-server-tls (the members), and CLUSTER-operator-tls (etcd's user root). The server
@@ -40,6 +44,21 @@ pub struct TlsPolicy {
     /// etcd.coreos.com/allow-plain-clients to the Cluster's UID.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plain_clients: Option<PlainClients>,
+}
+
+impl TlsPolicy {
+    /// No TLS.
+    pub fn disabled() -> Self {
+        Self { enabled: Some(false), ..Self::default() }
+    }
+
+    /// The same policy, which names the source of its certificates.
+    pub(crate) fn spelled_out(self) -> Self {
+        if self.enabled == Some(false) {
+            return Self::disabled();
+        }
+        Self { enabled: None, auto: self.static_tls.is_none().then_some(AutoTls {}), ..self }
+    }
 }
 
 /// Whether the client port also serves plain HTTP.

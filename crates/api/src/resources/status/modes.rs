@@ -1,4 +1,4 @@
-//! `status.records.modes`.
+//! `status.records.modes` and `status.records.defaults`.
 
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +20,21 @@ pub struct MemberModes {
     pub has_volumes: bool,
     /// True if such a volume was requested with a storageClassName.
     pub has_storage_class: bool,
+}
+
+/// What an omitted spec.TLS and spec.storage mean for a cluster that has no data yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
+pub struct Defaults {
+    /// The TLS mode of the data that the cluster starts with: Plain, Both or Secure.
+    pub tls: TlsMode,
+    /// Whether the members get volumes.
+    pub storage: bool,
+}
+
+impl Defaults {
+    /// Those of a cluster that starts empty.
+    pub const SAFE: Self = Self { tls: TlsMode::Secure, storage: true };
 }
 
 /// What a member serves.

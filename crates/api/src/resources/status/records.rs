@@ -3,7 +3,7 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::{Deserialize, Serialize};
 
-use super::modes::MemberModes;
+use super::modes::{Defaults, MemberModes};
 use super::question::Question;
 
 /// What the operator remembers for its own decisions.
@@ -49,6 +49,9 @@ pub struct Records {
     /// only while this is set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub modes: Option<MemberModes>,
+    /// What an omitted spec.TLS and spec.storage mean until modes is set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub defaults: Option<Defaults>,
     /// The highest revision that a member has reported since the last restore. It is updated whenever the status changes
     /// for another reason.
     #[serde(skip_serializing_if = "Option::is_none")]

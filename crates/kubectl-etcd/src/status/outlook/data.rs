@@ -37,7 +37,7 @@ impl Backups<'_> {
         let is_manual = spec.recovery.quorum_loss == QuorumLossPolicy::Manual;
         let needs_approval = is_manual || reads_nodes == Some(false);
         let steps = applicable([
-            (spec.storage.is_some(), "declared their volumes lost"),
+            (self.cluster.storage().is_some(), "declared their volumes lost"),
             (spec.paused, "unset spec.paused"),
             (needs_approval, "approved it"),
         ]);
@@ -50,7 +50,7 @@ impl Backups<'_> {
                 matches!(placement.first_bucket, None | Some(Site::Inside)),
                 "the first store is in this Kubernetes, and must not be lost with the members' nodes",
             ),
-            (spec.storage.is_none(), "if their nodes are dead, you must confirm that first"),
+            (self.cluster.storage().is_none(), "if their nodes are dead, you must confirm that first"),
             (
                 reads_nodes.is_none() && !is_manual,
                 "if the operator may not read nodes, you must approve it",
@@ -90,7 +90,7 @@ impl Backups<'_> {
     }
 
     fn rebuild(&self, policy: &BackupPolicy, placement: &Placement) -> Forecast {
-        let (spec, sites) = (&self.cluster.spec, placement.sites());
+        let (spec, sites) = (&self.cluster.effective_spec(), placement.sites());
         let is_from_manifest = spec.restore.as_ref().is_some_and(|it| it.if_no_backup.is_some());
         let needs_export = needs_command(&self.cluster.name_any(), spec);
         let step = match (is_from_manifest, needs_export) {

@@ -120,7 +120,7 @@ impl<'a> Voters<'a> {
             ),
         };
         let policy = self.cluster.spec.backup.as_ref();
-        if policy.is_some_and(|policy| policy.storage_type == StorageType::PersistentVolume) {
+        if policy.is_some_and(|policy| policy.storage_type() == StorageType::PersistentVolume) {
             let effect = if has_all {
                 "its backups can be lost too"
             } else {
