@@ -72,7 +72,7 @@ impl StepRunner<'_> {
         match step {
             Step::CreatePod { number, data } => self.create_member(*number, data).await,
             Step::MarkHasData { number } => self.mark_has_data(*number).await,
-            Step::SaveRecord(change) => self.save_record(change).await,
+            Step::SaveRecord(change) => Box::pin(self.save_record(change)).await,
             Step::FinishRestore { cluster_id, number } => {
                 self.finish_restore(*cluster_id, *number).await?;
                 // Clients must reach the member even if the cluster is paused from now on.
@@ -118,7 +118,7 @@ impl StepRunner<'_> {
             RecordChange::Served(cluster_id) => self.record_served(*cluster_id).await,
             RecordChange::Adoption(running) => self.record_adoption(running).await,
             RecordChange::AdoptionFinished => self.finish_adoption().await,
-            RecordChange::Restore(restore) => self.record_restore(restore).await,
+            RecordChange::Restore(restore) => Box::pin(self.record_restore(restore)).await,
             RecordChange::Hibernation(record) => self.record_hibernation(record.as_ref()).await,
             RecordChange::InPlace(record) => self.record_in_place(record.as_ref()).await,
             RecordChange::RecoveryCancelled => {
