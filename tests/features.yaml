@@ -38,6 +38,9 @@
   features:
     status: lifecycle::two_small_clusters_follow_their_specs_and_one_is_deleted
     deletion: lifecycle::two_small_clusters_follow_their_specs_and_one_is_deleted
+    safe defaults: defaults::the_short_manifest_is_safe_and_one_answer_brings_its_data_back
+    a deleted Cluster: defaults::the_short_manifest_is_safe_and_one_answer_brings_its_data_back
+    TLS of the source, and a missed target: defaults::the_short_manifest_is_safe_and_one_answer_brings_its_data_back
     reuse of a name: resize::a_cluster_keeps_its_members_until_it_is_recreated_and_shrinks
     pause: healing::a_cluster_is_healed_until_it_loses_its_quorum
     scaling: resize::seven_to_one_to_seven_loses_no_acknowledged_write

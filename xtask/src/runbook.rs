@@ -39,7 +39,6 @@ const PLACES: [(&str, &str); 7] = [
 const NAMED_AFTER_CONDITIONS: [&str; 5] = [
     api::names::condition::LATER_DATA,
     api::names::condition::STALLED,
-    api::names::condition::STARTED_EMPTY,
     api::names::condition::UNSUPPORTED_FIELD,
     api::names::condition::UNSUPPORTED_VERSION,
 ];

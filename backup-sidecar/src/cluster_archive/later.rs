@@ -218,8 +218,6 @@ impl Candidate<'_> {
         self.overview.name.clone_into(&mut report.store);
         report.revision = self.revision();
         report.obstacle = self.obstacle();
-        let usability = self.base_backup().map(|base| base.usability());
-        report.needs_key = Some(usability == Some(Usability::Unreadable(Obstacle::KeyMissing)));
         report
     }
 

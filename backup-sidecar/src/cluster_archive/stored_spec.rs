@@ -50,22 +50,26 @@ pub(crate) async fn add_client_settings(
             copied => copied,
         }
     };
-    let spec = match with_timeout(TIMEOUT, "reading the backup's spec", Box::pin(reading)).await {
-        Err(error) if is_object_unusable(&error) => None,
-        spec => spec?,
-    };
-    let spec = spec.and_then(|spec| serde_json::from_value(spec).ok());
-    selected.clients = spec.as_ref().map(ClientSettings::of);
+    selected.clients =
+        match with_timeout(TIMEOUT, "reading the backup's spec", Box::pin(reading)).await {
+            Err(error) if is_object_unusable(&error) => None,
+            clients => clients?,
+        };
     Ok(())
 }
 
-/// Reads the manifest and then the spec of a backup from one store.
+/// Reads the manifest and then the spec of a backup from one store. A backup that no operator took has no spec, but its
+/// manifest has the members' URLs.
 async fn read_from(
     archive: &ClusterArchive,
     id: BackupId,
     uid: Option<&str>,
-) -> Result<Option<Value>> {
-    read(&*archive.store, &archive.committed(id, uid).await?.manifest).await
+) -> Result<Option<ClientSettings>> {
+    let manifest = archive.committed(id, uid).await?.manifest;
+    Ok(match read(&*archive.store, &manifest).await? {
+        Some(spec) => serde_json::from_value(spec).ok().as_ref().map(ClientSettings::of),
+        None => ClientSettings::of_urls(manifest.members.iter().flat_map(|it| &it.client_urls)),
+    })
 }
 
 /// Whether the object itself is the problem: it is missing, damaged, or needs another key or release. False if the

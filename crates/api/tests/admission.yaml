@@ -202,6 +202,11 @@
       pv: {volumeSizeInMB: 512}
       backupIntervalInSecond: 30
       maxBackups: 5
+- case: a bucket without a storage type
+  spec: {size: 3, backup: {s3: {bucket: b}}, restore: {backupClusterName: kv, ifNoBackup: StartEmpty}}
+- case: two buckets without a storage type
+  spec: {size: 3, backup: {s3: {bucket: b}, gcs: {bucket: shop}}}
+  refused: backup must name one store
 - case: the seed's empty storage type
   spec: {size: 3, backup: {storageType: "", pv: {volumeSizeInMB: 512}, maxBackups: 0}}
 - case: backups in the operator's bucket
@@ -234,7 +239,7 @@
   spec: {size: 3, backup: {storageType: Azure, azure: {container: shop, account: acme}}}
 - case: an unknown store
   spec: {size: 3, backup: {storageType: Tape, pv: {volumeSizeInMB: 512}}}
-  refused: "storageType must be PersistentVolume, S3, GCS or Azure; the default is PersistentVolume"
+  refused: "storageType must be PersistentVolume, S3, GCS or Azure, or be omitted"
 - case: no bucket in GCS
   spec: {size: 3, backup: {storageType: GCS}}
   refused: "backups in GCS need a bucket: add gcs: {bucket: NAME}"
@@ -310,7 +315,7 @@
   spec: {size: 3, backup: {storageType: S3, copy: {s3: {}}}}
   refused: "copy.s3 needs a bucket"
 - case: a volume without a size
-  spec: {size: 3, backup: {maxBackups: 5}}
+  spec: {size: 3, backup: {storageType: PersistentVolume, maxBackups: 5}}
   refused: "backups on a PersistentVolume need its size: add pv: {volumeSizeInMB: 10240}"
 - case: a volume of no size
   spec: {size: 3, backup: {pv: {volumeSizeInMB: 0}}}
@@ -342,7 +347,7 @@
     size: 3
     backup: {storageType: S3}
     restore: {backupClusterName: kv, storageType: PersistentVolume}
-  refused: restore.storageType and backup.storageType must be the same
+  refused: restore.storageType must be the type of the store in spec.backup
 - case: one manifest for Git
   spec:
     size: 3
@@ -491,10 +496,14 @@
   spec: {size: 3, TLS: {auto: {}}}
 - case: TLS of both kinds
   spec: {size: 3, TLS: {auto: {}, static: {member: {peerSecret: p}}}}
-  refused: "TLS is either auto or static: set auto: {}"
+  refused: "TLS is either auto or static: remove static"
 - case: TLS of no kind
   spec: {size: 3, TLS: {}}
-  refused: "TLS is either auto or static: set auto: {}"
+- case: no TLS
+  spec: {size: 3, TLS: {enabled: false}}
+- case: no TLS with settings
+  spec: {size: 3, TLS: {enabled: false, plainClients: Allow}}
+  refused: "TLS with enabled: false has no other settings"
 - case: clients with certificates and an operator without
   spec: {size: 3, TLS: {static: {member: {serverSecret: s}}}}
   refused: "operatorSecret and the members' clientSecret must be set together"
@@ -545,10 +554,27 @@
         spec: {storageClassName: fast, resources: {requests: {storage: 2Gi}}}
 - case: storage of no kind
   spec: {size: 3, storage: {}}
-  refused: storage needs a volumeClaimTemplate with a size
+- case: storage in short
+  spec: {size: 3, storage: {size: 10Gi, whenDeleted: Delete}}
+- case: storage of no amount
+  spec: {size: 3, storage: {size: 10 GB}}
+  refused: size must be an amount of storage, such as 10Gi
+- case: storage with two sizes
+  spec: {size: 3, storage: {size: 1Gi, volumeClaimTemplate: {spec: {resources: {requests: {storage: 2Gi}}}}}}
+  refused: set the volumes' size in either size or volumeClaimTemplate
+- case: storage in short, below the quota
+  spec: {size: 3, storage: {size: 1Gi}, etcd: {quotaBackendBytes: 2Gi}}
+  refused: etcd.quotaBackendBytes must be smaller than storage.size
+- case: no storage
+  spec: {size: 3, storage: {enabled: false}}
+- case: no storage with a size
+  spec: {size: 3, storage: {enabled: false, size: 1Gi}}
+  refused: "storage with enabled: false has no volumes"
+- case: storage that is kept and deleted
+  spec: {size: 3, storage: {keep: true, whenDeleted: Delete}}
+  refused: "keep: true and whenDeleted: Delete contradict each other"
 - case: volumes without a size
   spec: {size: 3, storage: {volumeClaimTemplate: {spec: {storageClassName: fast}}}}
-  refused: "the volumes need a size: add resources: {requests: {storage: 10Gi}}"
 - case: a volume with one of the operator's labels
   spec:
     size: 3

@@ -6,6 +6,7 @@ pub mod backup_objects;
 pub mod backup_volume;
 pub mod corrupt_members;
 pub mod create_pod;
+pub mod defaults;
 pub mod drill;
 pub mod dry_run;
 pub mod end_members;

@@ -1,5 +1,5 @@
 //! Takes over volumes and members of an earlier cluster of the same name. They are in a namespace
-//! that was restored by Velero or from exported manifests, or `spec.storage.keep` kept them.
+//! that was restored by Velero or from exported manifests, or they have outlived their Cluster.
 //!
 //! They have the UID of their cluster in a label, and no owner. A new cluster does not start beside
 //! them. Its status names them, and asks for the annotation `etcd.coreos.com/take-over`, by which the user
@@ -29,6 +29,8 @@ use crate::observe::earlier_cluster::EarlierCluster;
 use crate::resources::owner::owned_by;
 #[cfg(test)]
 use crate::spec::SpecProblem;
+use crate::spec::confirmation::is_confirmed;
+use crate::spec::source::{self, Search};
 use crate::spec::{origin, validate};
 use crate::status::later_data;
 
@@ -36,17 +38,20 @@ use crate::status::later_data;
 /// anything was changed: the caches do not contain the changes yet.
 pub async fn carry_out(client: &Client, caches: &Caches, cluster: &Cluster) -> Result<bool, Error> {
     let is_new = !cluster.status.as_ref().is_some_and(|status| status.served);
-    let is_restored = is_new && cluster.spec.restore.is_some();
     let is_asked = cluster.annotations().contains_key(annotations::TAKE_OVER);
-    if cluster.spec.paused || !(is_asked || is_restored) {
+    if cluster.spec.paused || !(is_asked || is_new) {
         return Ok(false);
     }
     let Some(earlier) = EarlierCluster::find(caches, cluster) else { return Ok(false) };
     let may =
         earlier.is_approved(cluster) && earlier.fits(cluster) && earlier.home(cluster).is_none();
     if !may {
-        // A restored cluster starts beside the volumes, so its own need other names.
-        return Ok(is_restored && reserve(client, cluster, &earlier).await?);
+        // A cluster that starts beside the volumes needs other names for its own. Until the user has answered, its
+        // spec must stay free to change.
+        let is_asking = source::search(cluster) == Some(Search::Precaution)
+            && source::choice(cluster).is_none()
+            && !source::is_declined(cluster);
+        return Ok(is_new && !is_asking && reserve(client, cluster, &earlier).await?);
     }
     reserve(client, cluster, &earlier).await?;
     let validated = validate(cluster);
@@ -57,7 +62,6 @@ pub async fn carry_out(client: &Client, caches: &Caches, cluster: &Cluster) -> R
     );
     let what = "taking over the objects of an earlier cluster with this name";
     for claim in &earlier.claims {
-        // The spec decides whether the PersistentVolumeClaim gets an owner (`spec.storage.keep`).
         let change = json!({"metadata": {"labels": {labels::CLUSTER_UID: validated.uid}}});
         claims.patch_unchanged(claim.as_ref(), change, what).await?;
     }
@@ -89,6 +93,12 @@ async fn reserve(
     // With the volumes, the cluster counts as one that has served, and would not be compared with its stores.
     if !status.served && origin::open_condition(cluster).is_none() {
         status.conditions.extend(later_data::of_new_cluster(cluster, clock::now()));
+    }
+    // Volumes that have appeared since the search for data must be asked about.
+    let is_declined =
+        is_confirmed(cluster, annotations::START_EMPTY) || origin::is_acknowledged(cluster);
+    if let Some(start) = status.records.as_mut().and_then(|records| records.start.as_mut()) {
+        start.empty_generation.take_if(|_| !is_declined);
     }
     if status == before {
         return Ok(false);

@@ -17,7 +17,7 @@ use crate::spec::ValidatedCluster;
 use crate::spec::store_access::Data;
 
 /// Key of the URL of the Service for clients. etcdctl has the same word.
-const ENDPOINTS: &str = "endpoints";
+pub const ENDPOINTS: &str = "endpoints";
 /// Keys of a user, as in every Secret of the type `kubernetes.io/basic-auth`.
 pub const USER: [&str; 2] = ["username", "password"];
 /// The other keys that the operator writes. More keys are the user's.

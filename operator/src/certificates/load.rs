@@ -34,7 +34,7 @@ use crate::k8s::owner::is_owned;
 use crate::k8s::watches::Caches;
 use crate::spec::store_access::Data;
 use crate::spec::tls::TlsSettings;
-use crate::spec::{ValidatedCluster, if_no_backup};
+use crate::spec::{ValidatedCluster, source};
 
 /// What the operator's flags say of certificates.
 pub struct CertificateSettings {
@@ -169,7 +169,7 @@ impl SecretLoader<'_> {
         let (mut root, mut fingerprint) = (None, None);
         if let Some(name) = &name {
             // A secret manager may be late, and would then supply another password after a loss.
-            let is_supplied = is_named && if_no_backup::policy(self.cluster).is_some();
+            let is_supplied = is_named && source::if_no_backup(self.cluster).is_some();
             // With another password the operator could not log in any more.
             let may_create =
                 is_needed && !is_supplied && (has_root_certificate || before.is_none());

@@ -18,7 +18,7 @@ use kube::runtime::controller::Action;
 use kube::runtime::reflector::ObjectRef;
 use planner::{Phase, Requeue};
 
-use crate::apply::{joining, takeover};
+use crate::apply::{defaults, joining, takeover};
 use crate::clock::now;
 use crate::controllers::cluster::postponed::PostponedError;
 use crate::controllers::context::Context;
@@ -189,8 +189,8 @@ async fn one_step(
     Ok(Action::requeue(if stay.is_empty() { pause } else { pause.min(pod_shutdown::AGAIN) }))
 }
 
-/// Ends an overdue freeze, and takes over what an earlier cluster has left. Returns whether anything was changed. No
-/// step may be taken until this has succeeded.
+/// Ends an overdue freeze, records the defaults, and takes over what an earlier cluster has left. Returns whether anything
+/// was changed. No step may be taken until this has succeeded.
 async fn prepare(
     key: &ObjectRef<GuardedCluster>,
     ctx: &Context,
@@ -199,6 +199,7 @@ async fn prepare(
     let Some(guarded) = ctx.caches.clusters.get(key) else { return Ok(false) };
     let Ok(cluster) = &guarded.0 else { return Ok(false) };
     Ok(Box::pin(freeze::end_if_overdue(cluster, ctx, history)).await?
+        || Box::pin(defaults::record(&ctx.client, &ctx.caches, cluster)).await?
         || takeover::carry_out(&ctx.client, &ctx.caches, cluster).await?)
 }
 

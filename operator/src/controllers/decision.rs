@@ -90,8 +90,7 @@ pub async fn decide(
     let of_tls = Box::pin(obstacles::of_tls(&cluster, &current, &mut history.known_user)).await;
     cluster.modes.wanted_tls.take_if(|_| of_tls.is_some());
     let about_tls = of_tls.as_ref().and_then(|problem| obstacles::tls_question(problem, &cluster));
-    let take_over = earlier_cluster::take_over_question(caches, &current.cluster);
-    let of_problems = take_over.into_iter().chain(about_tls).collect();
+    let of_problems = about_tls.into_iter().collect();
     let replaced = Box::pin(replaced_stateful_set::problem(client, &current, &cluster)).await?;
     cluster.problems.extend([old_etcd, shared, of_tls, replaced].into_iter().flatten());
     let backups = backup_context(&cluster, ctx);
@@ -158,7 +157,7 @@ fn awaits_archive(plan: &Plan) -> bool {
         && plan.requeue == Requeue::Later
 }
 
-/// The question that the plan waits on. `of_start` is that of `spec.restore.ifNoBackup`, which a pause or a blocking
+/// The question that the plan waits on. `of_start` is that about the data of a new cluster, which a pause or a blocking
 /// problem overrules.
 fn question_of(
     plan: &Plan,
@@ -186,7 +185,7 @@ fn validated(current: &ClusterState, ctx: &Context, history: &History) -> Valida
         .chain(freeze::problem(&current.cluster))
         .chain(name_clash::problem(&ctx.caches, &current.cluster))
         .chain(earlier_cluster::problem(&ctx.caches, &current.cluster))
-        .chain(pitfalls::find(&current.cluster, now()));
+        .chain(pitfalls::find(&current.cluster));
     let cluster = ValidatedCluster {
         sees_nodes: ctx.caches.nodes.is_some(),
         restores_with_etcdutl: ctx.restores_with_etcdutl,

@@ -65,7 +65,7 @@ pub async fn find(
     kept: &mut Option<CopyAccess>,
 ) -> Option<Result<Box<CopySource>, String>> {
     let has_served = cluster.status.as_ref().is_some_and(|status| status.served);
-    let policy = frozen(cluster).map(|it| &it.policy).or(cluster.spec.copied());
+    let policy = frozen(cluster).map(|it| &it.policy).or(crate::spec::source::copied(cluster));
     let Some(policy) = policy.filter(|_| !has_served) else {
         *kept = None;
         return None;

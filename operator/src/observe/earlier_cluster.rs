@@ -7,7 +7,7 @@ use api::names::condition::{self, reason};
 use api::names::objects::data_claim;
 use api::names::{annotations, labels};
 use api::resources::Cluster;
-use api::resources::status::{Choice, Question};
+use api::resources::status::Choice;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;
@@ -96,31 +96,11 @@ impl EarlierCluster {
         all.into_iter().flatten().collect::<Vec<_>>().join(" and ")
     }
 
-    fn obstacle(&self, cluster: &Cluster) -> String {
-        let (names, name, uid) = (self.names(), cluster.name_any(), &self.uid);
-        format!("{names} may hold data of an earlier cluster {name} ({uid})")
-    }
-
     /// The namespace in which the members belong, if it is not the cluster's.
-    fn other_namespace(&self, caches: &Caches, cluster: &Cluster) -> Option<String> {
+    pub fn other_namespace(&self, caches: &Caches, cluster: &Cluster) -> Option<String> {
         let clusters = caches.clusters.state();
         let original = clusters.iter().find(|it| it.uid().as_ref() == Some(&self.uid));
         original.and_then(|it| it.namespace()).or_else(|| self.home(cluster).cloned())
-    }
-
-    fn message(&self, caches: &Caches, cluster: &Cluster) -> String {
-        let there = self.obstacle(cluster);
-        if let Some(home) = self.other_namespace(caches, cluster) {
-            return format!(
-                "{there}, whose peer URLs are in the namespace {home}, so its members cannot run here: start this \
-                 cluster from a backup (spec.restore), or under another name"
-            );
-        }
-        format!(
-            "{there}: to continue with that data, run {}; to start without it, use another name or a backup \
-             (spec.restore)",
-            question::command(cluster)
-        )
     }
 }
 
@@ -135,52 +115,20 @@ pub fn take_over(uid: &str, names: &str) -> Choice {
     )
 }
 
-/// The earlier cluster that keeps this one from starting, unless `spec.restore` decides about its data.
-fn in_the_way(caches: &Caches, cluster: &Cluster) -> Option<EarlierCluster> {
-    if cluster.status.as_ref().is_some_and(|status| status.served) {
-        return None;
-    }
-    let mut earlier =
-        EarlierCluster::find(caches, cluster).filter(|_| cluster.spec.restore.is_none())?;
-    if cluster.storage().is_none() {
-        // No member of this cluster gets a volume.
-        earlier.claims.clear();
-    }
-    let is_empty = earlier.claims.is_empty() && earlier.pods.is_empty();
-    let takes_over = earlier.is_approved(cluster) && earlier.home(cluster).is_none();
-    (!is_empty && !takes_over).then_some(earlier)
-}
-
-/// The question that goes with [`problem`], if an approval ends it.
-pub fn take_over_question(caches: &Caches, cluster: &Cluster) -> Option<Question> {
-    let earlier =
-        in_the_way(caches, cluster).filter(|it| it.other_namespace(caches, cluster).is_none())?;
-    let choices = vec![take_over(&earlier.uid, &earlier.names())];
-    Some(question::question(reason::NAME_CLASH, earlier.obstacle(cluster), choices))
-}
-
-/// Why this cluster is not started beside an earlier one's data, or does not take that over.
+/// Why a cluster that has served does not take over an earlier one's data, although the user has approved that.
 pub fn problem(caches: &Caches, cluster: &Cluster) -> Option<SpecProblem> {
-    let problem = |message, blocks| {
-        let (condition, reason) = (condition::DEGRADED, reason::NAME_CLASH);
-        Some(SpecProblem { condition, reason, message, blocks })
-    };
-    let has_served = cluster.status.as_ref().is_some_and(|status| status.served);
-    let is_approved = |earlier: &EarlierCluster| earlier.is_approved(cluster);
-    if has_served {
-        let refused = EarlierCluster::find(caches, cluster).filter(is_approved)?;
-        let (names, key) = (refused.names(), annotations::TAKE_OVER);
-        let message = format!(
+    cluster.status.as_ref().filter(|status| status.served)?;
+    let refused = EarlierCluster::find(caches, cluster)
+        .filter(|earlier| earlier.is_approved(cluster) && !earlier.fits(cluster))?;
+    let (names, key) = (refused.names(), annotations::TAKE_OVER);
+    Some(SpecProblem {
+        condition: condition::DEGRADED,
+        reason: reason::NAME_CLASH,
+        message: format!(
             "{names} cannot be taken over, because the cluster has data of its own: remove the annotation {key}"
-        );
-        return if refused.fits(cluster) { None } else { problem(message, false) };
-    }
-    problem(in_the_way(caches, cluster)?.message(caches, cluster), true)
-}
-
-/// Whether this cluster is not started until the user decides about an earlier one's data.
-pub fn is_held(caches: &Caches, cluster: &Cluster) -> bool {
-    problem(caches, cluster).is_some_and(|problem| problem.blocks)
+        ),
+        blocks: false,
+    })
 }
 
 pub(crate) fn uid_of(meta: &ObjectMeta) -> Option<&String> {

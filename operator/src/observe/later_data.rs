@@ -15,7 +15,7 @@ use crate::sidecar::client::SidecarClient;
 use crate::sidecar::comparison::{Answer, Comparisons};
 use crate::sidecar::watch::SidecarWatches;
 use crate::spec::origin::{self, Start};
-use crate::spec::{if_no_backup, rebuild};
+use crate::spec::{rebuild, source};
 
 /// What was found.
 #[derive(Debug, Default)]
@@ -77,7 +77,7 @@ pub async fn find(
 }
 
 fn of_running(cluster: &Cluster, rivals: Option<Vec<Rival>>) -> LaterData {
-    let other_data = match if_no_backup::policy(cluster) {
+    let other_data = match source::if_no_backup(cluster) {
         Some(_) => rivals.as_ref().map(|all| {
             all.iter().filter(|it| !it.only_for_export).map(|it| it.data.clone()).collect()
         }),

@@ -123,8 +123,7 @@ pub async fn read(
     // A cluster that is not started gets no Secret, since another cluster may need the name.
     let is_held = cluster.spec.paused
         || name_clash::is_held(caches, &cluster)
-        || start::is_held(caches, &cluster, &name)
-        || earlier_cluster::is_held(caches, &cluster);
+        || start::is_held(caches, &cluster, &name);
     let certificates = certificates.ensure(client, caches, &cluster, is_held, from);
     let certificates = Box::pin(certificates).await?;
     let access = certificates.connections.as_ref();

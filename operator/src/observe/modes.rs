@@ -54,7 +54,7 @@ pub fn requested_volume(claim: &PersistentVolumeClaim) -> Option<RequestedVolume
 }
 
 /// A pod of an earlier release has no annotation, and is secure if it has any certificate.
-fn tls_of_pod(pod: &Pod) -> TlsMode {
+pub fn tls_of_pod(pod: &Pod) -> TlsMode {
     annotated_tls(pod.annotations()).unwrap_or_else(|| {
         let mut flags = etcd_container::find(pod).into_iter().flat_map(|it| &it.args).flatten();
         let has_certificate = flags.any(|flag| flag.contains("-cert-file="));
@@ -62,7 +62,8 @@ fn tls_of_pod(pod: &Pod) -> TlsMode {
     })
 }
 
-fn annotated_tls(all: &BTreeMap<String, String>) -> Option<TlsMode> {
+/// The mode in the annotations of a pod or a PVC.
+pub fn annotated_tls(all: &BTreeMap<String, String>) -> Option<TlsMode> {
     let value = all.get(annotations::TLS_MODE)?;
     let modes = [TlsMode::Plain, TlsMode::Both, TlsMode::Secure];
     modes.into_iter().find(|mode| tls_annotation(*mode) == value)

@@ -99,7 +99,9 @@ fn needed(cluster: &Cluster) -> BTreeSet<(Kind, String)> {
     if spec.backup.is_none() {
         needed.remove(&(Kind::Service, objects::backup_sidecar(&name)));
     }
-    if has_served(cluster) || spec.restore.is_none() && spec.copied().is_none() {
+    if has_served(cluster)
+        || spec.backup.is_none() && spec.restore.is_none() && spec.copied().is_none()
+    {
         needed.remove(&(Kind::Service, objects::restore_reader(&name)));
     }
     needed
@@ -170,8 +172,10 @@ mod tests {
 
     #[test]
     fn names_that_do_no_harm_are_started() {
-        let (plain, backed_up) =
-            (json!({"size": 1}), json!({"size": 1, "backup": {"pv": {"volumeSizeInMB": 64}}}));
+        let (plain, backed_up) = (
+            json!({"size": 1, "TLS": {"enabled": false}}),
+            json!({"size": 1, "backup": {"pv": {"volumeSizeInMB": 64}}}),
+        );
         let encrypted = json!({"size": 1, "TLS": {"auto": {}}});
         let pair =
             |kv, other| held(&[cluster("kv", 1, false, kv), cluster("kv-backup", 2, false, other)]);

@@ -24,7 +24,8 @@ pub fn are_asked(cluster: &Cluster) -> bool {
     let has_served = status.is_some_and(|status| status.served);
     let adoption = status.and_then(|status| status.adoption.as_ref());
     let is_under_way = adoption.is_some_and(|adoption| !adoption.old_members.is_empty());
-    let joins = cluster.spec.adoption().is_some_and(|policy| policy.mode == AdoptMode::Join);
+    let joins =
+        crate::spec::source::adoption(cluster).is_some_and(|policy| policy.mode == AdoptMode::Join);
     is_under_way || joins && !has_served
 }
 

@@ -48,7 +48,7 @@ pub async fn warning(
 ) -> Result<Option<ClusterEvent>, Error> {
     Ok(find(client, current).await?.map(|found| ClusterEvent {
         warning: true,
-        reason: condition::STARTED_EMPTY,
+        reason: "StartedEmpty",
         note: format!(
             "this cluster starts empty, although {found}; if you need that data, keep its volumes, delete this Cluster, \
              and follow docs/move.md"

@@ -60,7 +60,11 @@ impl<'a> RestoreKind<'a> {
             None => !current.observed.has_served(),
         };
         if is_new {
-            return if cluster.spec.copied().is_some() { Self::Copy } else { Self::Requested };
+            return if spec::source::copied(cluster).is_some() {
+                Self::Copy
+            } else {
+                Self::Requested
+            };
         }
         let hibernation = record.hibernation.as_ref();
         let is_saved = hibernation.is_some_and(|it| it.backup.is_some());
@@ -101,7 +105,7 @@ impl<'a> RestoreKind<'a> {
             Server::Sidecar => {
                 spec::backup::key_secret(&cluster.held_encryption.applied_to(object))
             }
-            Server::ForSpec => spec::restore::key_secret(object),
+            Server::ForSpec => spec::restore::key_secret(&spec::source::with_source(object)),
             Server::ForRequest => in_place::key_secret(object, current.restore_request.as_ref()?),
         }
     }

@@ -1,9 +1,9 @@
-//! A new cluster with `spec.restore.ifNoBackup`, until it is decided which data it starts with.
+//! A new cluster, until it is decided which data it starts with.
 
 use std::time::Duration;
 
 use api::resources::Cluster;
-use api::resources::status::{Question, StartRecord};
+use api::resources::status::{Question, StartRecord, TlsMode};
 use kube::ResourceExt;
 use planner::names::ClusterName;
 
@@ -11,7 +11,7 @@ use crate::k8s::events::ClusterEvent;
 use crate::k8s::owner::is_owned;
 use crate::k8s::watches::Caches;
 use crate::observe::lost_status;
-use crate::spec::{SpecProblem, if_no_backup};
+use crate::spec::{SpecProblem, source};
 
 /// What a check of the stores leaves to the reconcile.
 #[derive(Default)]
@@ -22,6 +22,8 @@ pub struct StartCheck {
     pub event: Option<ClusterEvent>,
     /// The backup's etcd version, if the status must get it.
     pub version: Option<String>,
+    /// The TLS mode of the backup, if the status must get it.
+    pub tls: Option<TlsMode>,
     /// What is missing, and may still arrive.
     pub problem: Option<SpecProblem>,
     /// What the user has to decide.
@@ -36,7 +38,7 @@ pub struct StartCheck {
 /// were taken over, or whose status was lost, need their certificates.
 pub fn is_held(caches: &Caches, cluster: &Cluster, name: &ClusterName) -> bool {
     let uid = cluster.uid().unwrap_or_default();
-    if_no_backup::is_undecided(cluster)
+    source::is_undecided(cluster)
         && !lost_status::has_traces(caches, cluster, name)
         && caches.claims.in_namespace(&name.namespace, |head| head.is_of_uid(&uid)).is_empty()
         && !caches.pods.of_cluster(name).iter().any(|pod| is_owned(&pod.metadata, &uid))

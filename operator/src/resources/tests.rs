@@ -20,6 +20,7 @@ fn cluster() -> ValidatedCluster {
         "spec": {
             "size": 5,
             "version": "3.7.3",
+            "storage": {"enabled": false},
             "pod": {
                 "antiAffinity": true,
                 "nodeSelector": {"disk": "ssd"},

@@ -12,7 +12,6 @@ pub mod certificate_names;
 pub mod confirmation;
 pub mod drill;
 pub mod held_encryption;
-pub mod if_no_backup;
 pub mod in_place;
 pub mod modes;
 pub mod origin;
@@ -22,6 +21,7 @@ pub mod provenance;
 pub mod question;
 pub mod rebuild;
 pub mod restore;
+pub mod source;
 pub mod store_access;
 pub mod store_names;
 pub mod store_proxy;
@@ -125,7 +125,7 @@ pub fn validate(cluster: &Cluster) -> ValidatedCluster {
     // Until the cluster has data, the version can still be corrected.
     let serving = cluster.status.as_ref().filter(|status| status.served);
     let running = serving.and_then(|status| status.current_version.clone());
-    let version = running.clone().or_else(|| if_no_backup::inherited_version(cluster));
+    let version = running.clone().or_else(|| source::inherited_version(cluster));
     let version = version.unwrap_or_else(|| wanted_version(spec));
     let mut problems: Vec<SpecProblem> =
         version_problem(spec, running.as_deref()).into_iter().collect();
@@ -146,12 +146,14 @@ pub fn validate(cluster: &Cluster) -> ValidatedCluster {
             paused: spec.paused,
             hibernated: spec.hibernated,
             replace_after: spec.recovery.replace_after.get(),
-            from_backup: spec.restore.is_some() && !if_no_backup::starts_empty(cluster)
-                || spec.copied().is_some()
+            from_backup: source::is_store(cluster)
+                || source::copied(cluster).is_some()
                 || in_place::last_succeeded(cluster).is_some(),
-            adopts: spec.adoption().filter(|it| it.mode == AdoptMode::Join).map(|policy| {
-                if policy.remove_old_members { OldMembers::Leave } else { OldMembers::Stay }
-            }),
+            adopts: source::adoption(cluster).filter(|it| it.mode == AdoptMode::Join).map(
+                |policy| {
+                    if policy.remove_old_members { OldMembers::Leave } else { OldMembers::Stay }
+                },
+            ),
             quorum_loss: match spec.recovery.quorum_loss {
                 QuorumLossPolicy::Automatic => planner::QuorumLossPolicy::Automatic,
                 QuorumLossPolicy::Manual => planner::QuorumLossPolicy::Manual,
@@ -170,8 +172,12 @@ pub fn validate(cluster: &Cluster) -> ValidatedCluster {
         storage: spec.enabled_storage().map(storage),
         service: spec.service.clone().unwrap_or_default(),
         // A frozen etcd has nothing newer than its copy, so that clients may go on from the revision that they know.
-        keep_revisions: spec.restore.as_ref().is_some_and(|restore| restore.keep_revisions)
-            || spec.copied().is_some_and(|policy| policy.freeze),
+        keep_revisions: source::with_source(cluster)
+            .spec
+            .restore
+            .as_ref()
+            .is_some_and(|it| it.keep_revisions)
+            || source::copied(cluster).is_some_and(|policy| policy.freeze),
         keeps_backups: keeps_backups(spec),
         held_encryption: HeldEncryption::No,
         tls: TlsSettings::default(),
@@ -472,7 +478,9 @@ mod tests {
                           "restore": {"backupClusterName": "old", "keepRevisions": true}});
         let validated = fresh(&spec);
         assert!(validated.problems.is_empty() && validated.desired.from_backup);
-        assert!(validated.keep_revisions);
+        assert!(!validated.keep_revisions, "that is not meant for the data of its own name");
+        let restore = json!({"cause": "Manual", "firstMember": 0, "stage": "Restoring"});
+        assert!(validate(&cluster(&spec, &json!({"restore": restore}))).keep_revisions);
     }
 
     #[test]
@@ -507,7 +515,7 @@ mod tests {
         ] {
             let cluster = serde_json::json!({
                 "metadata": {"name": "kv"}, "status": {"currentVersion": "3.5.17"},
-                "spec": {"size": 1, "version": version, "restore": {"ifNoBackup": policy}},
+                "spec": {"size": 1, "version": version, "restore": {"ifNoBackup": policy, "backup": "b"}},
             });
             assert_eq!(validate(&serde_json::from_value(cluster).unwrap()).version, expected);
         }

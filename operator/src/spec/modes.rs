@@ -1,8 +1,8 @@
 //! The TLS mode and the volumes that the spec asks for, and how far the status says that members have followed. Pure.
 
+use api::resources::Cluster;
 use api::resources::spec::{ClaimSpec, PlainClients};
 use api::resources::status::MemberModes;
-use api::resources::Cluster;
 use planner::{TlsMode, TlsModes};
 use serde::{Deserialize, Serialize};
 
@@ -65,14 +65,18 @@ pub fn read(record: MemberModes) -> TlsModes {
 
 /// Puts the TLS modes into a record.
 pub fn write(modes: TlsModes, record: &mut MemberModes) {
-    let recorded = |mode| match mode {
+    record.least_secure = to_status(modes.least_secure);
+    record.most_secure = to_status(modes.most_secure);
+    record.new_members = to_status(modes.new);
+}
+
+/// The mode as the status has it.
+pub fn to_status(mode: TlsMode) -> api::resources::status::TlsMode {
+    match mode {
         TlsMode::Plain => api::resources::status::TlsMode::Plain,
         TlsMode::Both => api::resources::status::TlsMode::Both,
         TlsMode::Secure => api::resources::status::TlsMode::Secure,
-    };
-    record.least_secure = recorded(modes.least_secure);
-    record.most_secure = recorded(modes.most_secure);
-    record.new_members = recorded(modes.new);
+    }
 }
 
 /// The value of [`api::names::annotations::TLS_MODE`].

@@ -2,32 +2,22 @@
 //!
 //! Earlier releases accepted them, so admission cannot refuse them: a cluster could not be created again from Git.
 
-use api::names::annotations;
 use api::names::condition::{self, reason};
 use api::resources::spec::StorageType;
 use api::resources::status::{ClusterStatus, RestoreCause};
 use api::resources::{Cluster, quantity};
-use jiff::{SignedDuration, Timestamp};
-use kube::ResourceExt;
 
-use crate::spec::confirmation::is_confirmed;
-use crate::spec::{SpecProblem, if_no_backup, origin, provenance, restore};
+use crate::spec::{SpecProblem, restore, source};
 
 /// Below this size the unit is missing or mistyped, as in `8` or `512m`.
 const SMALLEST_VOLUME: u128 = 1 << 20;
-/// For how long a cluster warns that it started empty. After that its users have decided to keep it.
-const EMPTY_WARNING: SignedDuration = SignedDuration::from_hours(24);
 
 /// All that apply to this cluster.
-pub fn find(cluster: &Cluster, now: Timestamp) -> Vec<SpecProblem> {
+pub fn find(cluster: &Cluster) -> Vec<SpecProblem> {
     let served = cluster.status.as_ref().filter(|status| status.served);
     let mut found = vec![tiny_volumes(cluster, served.is_none()), unused_store(cluster)];
     if let Some(status) = served {
-        found.extend([
-            missing_policy(cluster, status),
-            ignored_source(cluster, status),
-            started_empty(cluster, status, now),
-        ]);
+        found.extend([missing_policy(cluster, status), ignored_source(cluster, status)]);
     }
     found.into_iter().flatten().collect()
 }
@@ -88,50 +78,13 @@ fn ignored_source(cluster: &Cluster, status: &ClusterStatus) -> Option<SpecProbl
         Some((asked, cause)) => asked.is_some() || cause == RestoreCause::Manual,
     };
     let field = spec.restore.as_ref().map(|_| "restore").or(spec.copied().map(|_| "adopt"));
-    let field = field.filter(|_| !is_carried_out && if_no_backup::policy(cluster).is_none())?;
+    let field = field.filter(|_| !is_carried_out && source::if_no_backup(cluster).is_none())?;
     let message = format!(
         "spec.{field} is ignored, because it only applies to a new cluster and this one already has data: remove \
          spec.{field}. To get that data, create a Cluster with another name, or replace the present data with an \
          EtcdRestore (docs/restore.md)"
     );
     Some(warning(condition::IGNORED_FIELD, reason::CLUSTER_HAS_DATA, message))
-}
-
-fn started_empty(cluster: &Cluster, status: &ClusterStatus, now: Timestamp) -> Option<SpecProblem> {
-    let earlier = status.backup_service_status.as_ref()?.earlier_backups;
-    // `ifNoBackup` has found the stores empty, so the other backups are of a later cluster, such as a rehearsal.
-    if if_no_backup::record(cluster).empty_generation.is_some()
-        && !is_confirmed(cluster, annotations::START_EMPTY)
-    {
-        return None;
-    }
-    let has_source = status
-        .last_restore
-        .as_ref()
-        .is_some_and(|it| it.asked.is_some() || it.cause == RestoreCause::Manual)
-        || cluster.spec.adoption().is_some()
-        || cluster.annotations().contains_key(annotations::TAKE_OVER);
-    // These are the answers to the condition `LaterData`.
-    let has_decided = origin::is_acknowledged(cluster)
-        || !provenance::declined(cluster).is_empty()
-        || status.in_place_restores.iter().any(|row| row.has_succeeded() && row.selected.external);
-    let is_young = now.duration_since(cluster.creation_timestamp()?.0) < EMPTY_WARNING;
-    let name = cluster.name_any();
-    // Only that condition knows whether a restore can read the data.
-    let advice = if origin::open_condition(cluster).is_some() {
-        let namespace = cluster.namespace().unwrap_or_default();
-        format!(
-            "run `kubectl etcd status {name} -n {namespace}` and follow the condition LaterData"
-        )
-    } else {
-        "create a cluster with spec.restore (docs/restore.md#several-clusters-had-the-name)".into()
-    };
-    let message = format!(
-        "this cluster started empty, although its store holds backups of an earlier cluster named {name}: if you need \
-         that data, {advice}"
-    );
-    (earlier > 0 && is_young && !has_source && !has_decided)
-        .then(|| warning(condition::STARTED_EMPTY, reason::EARLIER_BACKUPS, message))
 }
 
 #[cfg(test)]
@@ -149,13 +102,8 @@ mod tests {
             .unwrap()
     }
 
-    fn reasons_after(hours: i64, cluster: &Cluster) -> Vec<&'static str> {
-        let now = CREATED.parse::<Timestamp>().unwrap() + SignedDuration::from_hours(hours);
-        find(cluster, now).into_iter().map(|it| it.reason).collect()
-    }
-
     fn reasons(spec: Value, status: &Value) -> Vec<&'static str> {
-        reasons_after(0, &cluster(spec, status))
+        find(&cluster(spec, status)).into_iter().map(|it| it.reason).collect()
     }
 
     fn backup() -> Value {
@@ -175,7 +123,7 @@ mod tests {
                 json!({"storage": {"volumeClaimTemplate": claim}}),
                 &json!({"served": served}),
             );
-            find(&cluster, Timestamp::UNIX_EPOCH).first().map(|it| it.blocks)
+            find(&cluster).first().map(|it| it.blocks)
         };
         assert_eq!(
             ["8", "512m", "8Gi", "64M"].map(|size| sized(size, false)),
@@ -217,65 +165,10 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_cluster_beside_backups_of_its_name_warns_for_a_day() {
-        let beside = |mut status: Value, earlier: i64| {
-            status["backupServiceStatus"] =
-                json!({"backups": 1, "backupSize": 0.1, "earlierBackups": earlier});
-            cluster(json!({}), &status)
-        };
-        let empty = json!({"served": true});
-        assert_eq!(reasons_after(1, &beside(empty.clone(), 2)), ["EarlierBackups"]);
-        assert!(reasons_after(25, &beside(empty.clone(), 2)).is_empty());
-        assert!(reasons_after(1, &beside(empty, 0)).is_empty());
-        assert!(reasons_after(1, &beside(restored("Manual", None), 2)).is_empty());
-    }
-
-    #[test]
-    fn an_empty_cluster_leaves_the_advice_to_the_condition_about_later_data() {
-        let later = json!({"type": "LaterData", "status": "True", "reason": "LaterBackups", "message": "",
-                           "lastTransitionTime": CREATED});
-        let service = json!({"backups": 1, "backupSize": 0.1, "earlierBackups": 2});
-        let status = json!({"served": true, "conditions": [later], "backupServiceStatus": service});
-        let found = find(&cluster(json!({}), &status), CREATED.parse().unwrap());
-        let message = &found[0].message;
-        assert!(message.contains("`kubectl etcd status kv -n shop`"), "{message}");
-        assert!(message.contains("LaterData") && !message.contains("spec.restore"), "{message}");
-    }
-
-    #[test]
     fn a_hibernated_cluster_without_volumes_needs_its_backup_policy() {
         let hibernation = json!({"began": CREATED, "ending": true, "backup": backup()});
         let status = json!({"served": true, "hibernation": hibernation});
         assert_eq!(reasons(json!({}), &status), ["NoBackupPolicy"]);
         assert!(reasons(json!({"backup": {"pv": {"volumeSizeInMB": 64}}}), &status).is_empty());
-    }
-
-    #[test]
-    fn an_empty_cluster_stops_warning_once_the_user_has_followed_the_advice() {
-        let after = |external: bool, failure: Option<&str>| {
-            let selected =
-                json!({"backup": backup(), "revision": 7, "message": "", "external": external});
-            let row = json!({"name": "kv-later", "uid": "r-1", "began": CREATED, "finished": CREATED,
-                             "failure": failure, "selected": selected});
-            let service = json!({"backups": 1, "backupSize": 0.1, "earlierBackups": 2});
-            let status =
-                json!({"served": true, "inPlaceRestores": [row], "backupServiceStatus": service});
-            cluster(json!({}), &status)
-        };
-        assert!(reasons_after(1, &after(true, None)).is_empty());
-        assert_eq!(reasons_after(1, &after(true, Some("cancelled"))), ["EarlierBackups"]);
-        let mut own_data = after(false, None);
-        assert_eq!(reasons_after(1, &own_data), ["EarlierBackups"]);
-        own_data.metadata.uid = Some("u-1".into());
-        own_data.annotations_mut().insert(annotations::IGNORE_LATER_DATA.into(), "u-1".into());
-        assert!(reasons_after(1, &own_data).is_empty());
-    }
-
-    #[test]
-    fn a_rehearsal_is_not_an_earlier_cluster() {
-        let service = json!({"backups": 1, "backupSize": 0.1, "earlierBackups": 2});
-        let records = json!({"start": {"emptyGeneration": 1}});
-        let status = json!({"served": true, "records": records, "backupServiceStatus": service});
-        assert!(reasons_after(1, &cluster(json!({}), &status)).is_empty());
     }
 }

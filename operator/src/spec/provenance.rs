@@ -7,8 +7,8 @@ use api::sidecar_protocol::provenance::{Data, Others, Provenance, Start};
 use kube::ResourceExt;
 
 use crate::spec::confirmation::is_confirmed;
-use crate::spec::if_no_backup;
 use crate::spec::origin::{self, uid_in};
+use crate::spec::source;
 
 /// What the sidecar is told.
 pub fn of(cluster: &Cluster) -> Provenance {
@@ -49,7 +49,7 @@ fn start(cluster: &Cluster) -> (Start, Others) {
     let last_restore = cluster.status.as_ref().and_then(|status| status.last_restore.as_ref());
     let start = match (last_restore, origin::predecessor(cluster)) {
         (Some(last), _) if last.cause != RestoreCause::Manual => Start::Unknown,
-        (last, _) if cluster.spec.adoption().is_some() => {
+        (last, _) if source::adoption(cluster).is_some() => {
             Start::Moved { revision: last.map_or(0, restored_revision) }
         }
         (Some(last), _) => return restored(cluster, last),
@@ -65,7 +65,7 @@ fn start(cluster: &Cluster) -> (Start, Others) {
 fn restored(cluster: &Cluster, last: &LastRestoreStatus) -> (Start, Others) {
     let Some(uid) = uid_in(&last.backup.location) else { return Default::default() };
     let in_spec = cluster.spec.restore.as_ref().filter(|restore| origin::is_chosen(restore));
-    let (is_rollback, others) = match (if_no_backup::choice(cluster), in_spec) {
+    let (is_rollback, others) = match (source::choice(cluster), in_spec) {
         (Some(choice), _) => (choice.contains('/'), Others::Declined),
         (None, Some(restore)) if !origin::wants_latest(cluster) => {
             (restore.target.is_some() || restore.backup.is_some(), Others::DeclinedBySpec)

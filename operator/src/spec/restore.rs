@@ -10,8 +10,8 @@ use kube::ResourceExt;
 use crate::spec::backup;
 use crate::spec::backup::{Credentials, KeySecret, ValidatedBackup, place as place_of};
 use crate::spec::backup_defaults::BackupDefaults;
-use crate::spec::if_no_backup;
 use crate::spec::pod_template::hash;
+use crate::spec::source;
 use crate::spec::store_access::StoreAccess;
 use crate::spec::store_names;
 use crate::spec::store_url::volume as volume_store;
@@ -172,6 +172,10 @@ fn is_future(cluster: &Cluster, time: Timestamp, now: Timestamp) -> bool {
 /// A hash of the requested restore and its store, or of the etcd to copy; `None` without either. With another hash the
 /// user requests another restore.
 pub fn asked(cluster: &Cluster, defaults: &BackupDefaults) -> Option<String> {
+    let choice = source::choice(cluster).unwrap_or_default();
+    // If a wrong `spec.version` is removed, the backup must be selected again for its version.
+    let version = source::search(cluster).and(cluster.spec.version.as_deref()).unwrap_or_default();
+    let cluster = &*source::with_source(cluster);
     if let Some(policy) = cluster.spec.copied() {
         // Clients may have written between two freezes, so each needs a copy of its own.
         let frozen = cluster.status.as_ref().and_then(|it| it.adoption.as_ref()?.frozen.as_ref());
@@ -180,16 +184,21 @@ pub fn asked(cluster: &Cluster, defaults: &BackupDefaults) -> Option<String> {
     }
     let restore = cluster.spec.restore.as_ref()?;
     let own = own_place(cluster, defaults).ok().filter(|_| restore.location.is_none());
-    let choice = if_no_backup::choice(cluster).unwrap_or_default();
-    // If a wrong `spec.version` is removed, the backup must be selected again for its version.
-    let version = restore.if_no_backup.and(cluster.spec.version.as_deref()).unwrap_or_default();
-    let text = serde_json::to_string(restore).ok()? + choice + version;
+    let text = serde_json::to_string(&as_hashed(restore)).ok()? + choice + version;
     Some(hash(&format!("{text} {}", own.map(|own| own.store).unwrap_or_default())))
 }
 
 /// A hash of `spec.restore` alone, which says whether the field has changed since it was carried out.
 pub fn requested(cluster: &Cluster) -> String {
-    hash(&serde_json::to_string(&cluster.spec.restore).unwrap_or_default())
+    hash(&serde_json::to_string(&cluster.spec.restore.as_ref().map(as_hashed)).unwrap_or_default())
+}
+
+/// Stored hashes include `storageType`, for which the CRD had a default.
+fn as_hashed(restore: &RestorePolicy) -> RestorePolicy {
+    RestorePolicy {
+        storage_type: Some(restore.storage_type.unwrap_or_default()),
+        ..restore.clone()
+    }
 }
 
 /// Whether `spec.restore` still asks for what [`requested`] has recorded. `storageType` does not count, because it must
@@ -198,7 +207,7 @@ pub fn is_still_requested(cluster: &Cluster, recorded: &str) -> bool {
     let types =
         [StorageType::PersistentVolume, StorageType::S3, StorageType::Gcs, StorageType::Azure];
     let mut earlier = cluster.clone();
-    types.map(Some).into_iter().chain([None]).any(|storage_type| {
+    types.map(Some).into_iter().any(|storage_type| {
         if let Some(restore) = &mut earlier.spec.restore {
             restore.storage_type = storage_type;
         }
@@ -420,7 +429,7 @@ mod tests {
         let hash = |backup: &Value, restore: Option<&Value>| {
             let cluster: Cluster = serde_json::from_value(json!({
                 "metadata": {"name": "copy", "namespace": "shop", "uid": "u-9"},
-                "spec": {"size": 3, "backup": backup, "restore": restore},
+                "spec": {"size": 3, "backup": backup, "restore": restore}, "status": {"served": true},
             }))
             .unwrap();
             asked(&cluster, &defaults())

@@ -227,11 +227,12 @@ impl Situation<'_> {
         (self.plan.phase == Phase::Failed).then(|| Cause::new(Need::User, reason::WAITING, why))
     }
 
-    /// What a new cluster has found for `spec.restore`.
+    /// What a new cluster has found in the stores.
     fn first_source(&self) -> Option<&RestoreSource> {
         let observed = &self.current.observed;
         let has_begun = observed.has_served() || observed.record.restore.is_some();
-        (self.current.cluster.spec.restore.is_some() && !has_begun).then_some(&observed.source)
+        (crate::spec::source::is_store(&self.current.cluster) && !has_begun)
+            .then_some(&observed.source)
     }
 
     /// A member that only the user can put right. A pause is the time for such changes by hand.

@@ -99,7 +99,7 @@ pub fn name_clash_event(
 
 /// Reasons of conditions that have an Event: etcd's alarms, errors of a restore, and problems with what members
 /// need. The Warning of a new phase with the same message replaces the Event.
-const PROBLEMS: [(&str, &str); 26] = [
+const PROBLEMS: [(&str, &str); 25] = [
     (api::names::condition::AUTH_READY, reason::TOKEN_KEY_UNUSABLE),
     (api::names::condition::DEGRADED, reason::SERVICE_CLASH),
     (api::names::condition::DEGRADED, reason::OLD_ETCD_SERVES),
@@ -108,7 +108,6 @@ const PROBLEMS: [(&str, &str); 26] = [
     (api::names::condition::DEGRADED, reason::NO_BACKUP_POLICY),
     (api::names::condition::IGNORED_FIELD, reason::CLUSTER_HAS_DATA),
     (api::names::condition::IGNORED_FIELD, reason::OTHER_STORAGE_TYPE),
-    (api::names::condition::STARTED_EMPTY, reason::EARLIER_BACKUPS),
     (api::names::condition::STORAGE_READY, reason::VOLUME_TOO_SMALL),
     (api::names::condition::DEGRADED, reason::NAME_CLASH),
     (api::names::condition::DEGRADED, reason::FAILED_CREATE),

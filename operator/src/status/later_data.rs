@@ -1,6 +1,6 @@
 //! The condition `LaterData`. Pure.
 //!
-//! A cluster gets it as Unknown before it first serves, so a cluster from an earlier release never has it. It is removed
+//! A cluster that starts on a backup or on volumes gets it as Unknown before it first serves. It is removed
 //! if nothing is later. Once True, it stays until the user restores that data or decides to do without it.
 //!
 //! A running cluster can get it again, with the reason `OtherData`.
@@ -9,11 +9,10 @@ mod other_data;
 #[cfg(test)]
 mod tests;
 
-use api::decisions::export_command::{NOTED_KEY_ID, export_command};
+use api::decisions::restored_spec::{first_store, second_store};
 use api::init_protocol::drill;
+use api::names::annotations;
 use api::names::condition::{LATER_DATA, reason, status};
-use api::names::{annotations, objects};
-use api::resources::spec::{ClaimSource, RestoreLocation, StorageType};
 use api::resources::status::{ClusterStatus, LaterRecord, Question};
 use api::resources::{Cluster, EtcdRestore};
 use api::sidecar_protocol::later_data::{Comparison, LaterArchive};
@@ -28,24 +27,24 @@ pub use self::other_data::{
 use crate::k8s::events::ClusterEvent;
 use crate::observe::later_data::LaterData;
 use crate::spec::origin::uid_in;
-use crate::spec::{if_no_backup, in_place, origin, question};
+use crate::spec::{in_place, origin, question, source};
 use crate::status::conditions::since;
 
 const NOT_COMPARED: &str =
     "whether the backups hold newer data from a deleted Cluster of this name";
 /// Keeps the message short if a name had many clusters.
 const MOST_NAMED: usize = 3;
-const RUNBOOK: &str = "docs/runbook.md#if-git-has-created-an-empty-cluster";
 
 /// Status, reason and message.
 type Finding = (&'static str, &'static str, String);
 
-/// The condition for a cluster that has not served yet. `None` if it has nothing to be compared with, or gets the data of
-/// a running etcd.
+/// The condition for a cluster that has not served yet. Only a backup or volumes can turn out to be older than the stores.
 pub fn of_new_cluster(cluster: &Cluster, now: Timestamp) -> Option<Condition> {
     let spec = &cluster.spec;
-    let has_source = spec.backup.is_some() || spec.restore.is_some();
-    let is_wanted = has_source && spec.adoption().is_none() && !origin::is_acknowledged(cluster);
+    let has_source = spec.restore.is_some()
+        || spec.backup.is_some()
+            && (source::choice(cluster).is_some() || origin::predecessor(cluster).is_some());
+    let is_wanted = has_source && !origin::is_acknowledged(cluster);
     is_wanted.then(|| condition(cluster, not_compared(None), now))
 }
 
@@ -142,6 +141,10 @@ fn finding(
     found: &LaterData,
     stores: Result<&Comparison, &String>,
 ) -> Option<Finding> {
+    // A cluster starts empty only beside empty stores, or after an answer.
+    if found.origin.as_ref().is_some_and(|it| it.backup.is_none() && it.cluster_uid.is_none()) {
+        return None;
+    }
     let stores = match stores {
         Ok(stores) => stores,
         Err(why) => return Some(not_compared(Some(why))),
@@ -154,8 +157,8 @@ fn finding(
     }
     // The stores have answered for the clusters that they know.
     let (uid, names) = found.volumes.as_ref()?;
-    let source = found.origin.as_ref().and_then(|origin| origin.cluster_uid.as_ref());
-    if source == Some(uid) || stores.backed_up.contains(uid) {
+    let restored = found.origin.as_ref().and_then(|origin| origin.cluster_uid.as_ref());
+    if restored == Some(uid) || stores.backed_up.contains(uid) {
         return None;
     }
     let message = format!(
@@ -169,7 +172,7 @@ fn finding(
 
 /// With `restore-from`, the user has already chosen against the other clusters.
 fn undeclined(cluster: &Cluster, stores: &Comparison) -> Vec<LaterArchive> {
-    let chosen = if_no_backup::choice(cluster).and_then(|choice| choice.split('/').next());
+    let chosen = source::choice(cluster).and_then(|choice| choice.split('/').next());
     let is_open = |later: &&LaterArchive| chosen.is_none_or(|uid| uid == later.cluster_uid);
     stores.later.iter().filter(is_open).cloned().collect()
 }
@@ -181,10 +184,7 @@ fn in_stores(cluster: &Cluster, found: &LaterData, later: &[LaterArchive]) -> Op
         Some(origin) if origin.backup.is_some() => {
             format!("this cluster was restored to revision {}", origin.revision)
         }
-        Some(origin) if origin.cluster_uid.is_some() => {
-            format!("this cluster took over volumes at revision {}", origin.revision)
-        }
-        Some(_) => "this cluster started empty".to_owned(),
+        Some(origin) => format!("this cluster took over volumes at revision {}", origin.revision),
     };
     let describe = |it: &LaterArchive| {
         let store = if it.store == drill::COPY { "the copy" } else { "the store" };
@@ -195,7 +195,10 @@ fn in_stores(cluster: &Cluster, found: &LaterData, later: &[LaterArchive]) -> Op
         "{start}, but the backups hold newer data from a previous Cluster {name} {}",
         describe(newest)
     )];
-    parts.extend(advice(cluster, found, newest));
+    let command = restore_command(cluster, newest);
+    parts.push(format!("to restore it, after a backup of the present data: `{command}`"));
+    parts.push(how_to_ignore(cluster));
+    parts.extend(newest.obstacle.iter().map(|why| format!("it cannot be read as it is: {why}")));
     let others = later.iter().take(MOST_NAMED).skip(1);
     parts.extend(
         others.map(|it| format!("there is also newer data from another one {}", describe(it))),
@@ -206,45 +209,13 @@ fn in_stores(cluster: &Cluster, found: &LaterData, later: &[LaterArchive]) -> Op
     Some(parts.join("; "))
 }
 
-/// Without the earlier key a restore in place cannot work, so only the rebuild is offered then.
-fn advice(cluster: &Cluster, found: &LaterData, later: &LaterArchive) -> Vec<String> {
-    let rebuild = how_to_rebuild(cluster, found, later);
-    if let Some(how) = rebuild.as_ref().filter(|_| later.needs_key == Some(true)) {
-        return vec![format!("it needs another key, so rebuild it: {how}"), how_to_ignore(cluster)];
-    }
-    let command = restore_command(cluster, later);
-    let mut parts = vec![
-        format!("to restore it, after a backup of the present data: `{command}`"),
-        how_to_ignore(cluster),
-    ];
-    parts.extend(later.obstacle.iter().map(|why| format!("it cannot be read as it is: {why}")));
-    parts.extend(
-        rebuild.map(|how| format!("if that cluster's Secrets are lost, rebuild it instead: {how}")),
-    );
-    parts
-}
-
 /// Creates an `EtcdRestore` of the archive's newest data, with its change log.
 fn restore_command(cluster: &Cluster, later: &LaterArchive) -> String {
     let name = cluster.name_any();
     let policy = cluster.spec.backup.clone().unwrap_or_default();
-    let mut location = RestoreLocation {
-        cluster_name: name.clone(),
-        uid: Some(later.cluster_uid.clone()),
-        ..RestoreLocation::default()
-    };
-    match (policy.copy.clone(), policy.storage_type()) {
-        (Some(copy), _) if later.store == drill::COPY => {
-            location =
-                RestoreLocation { s3: copy.s3, gcs: copy.gcs, azure: copy.azure, ..location };
-        }
-        (_, StorageType::PersistentVolume) => {
-            location.pv = Some(ClaimSource { claim_name: objects::backup_claim(&name) });
-        }
-        (_, StorageType::S3) => location.s3 = Some(policy.s3.unwrap_or_default()),
-        (_, StorageType::Gcs) => location.gcs = policy.gcs,
-        (_, StorageType::Azure) => location.azure = policy.azure,
-    }
+    let copy = second_store(&name, &policy).filter(|_| later.store == drill::COPY);
+    let mut location = copy.unwrap_or_else(|| first_store(&name, &policy));
+    location.uid = Some(later.cluster_uid.clone());
     let request = json!({
         "apiVersion": EtcdRestore::api_version(&()),
         "kind": EtcdRestore::kind(&()),
@@ -255,27 +226,6 @@ fn restore_command(cluster: &Cluster, later: &LaterArchive) -> String {
     // Only a NUL cannot be quoted, and JSON escapes it.
     let request = shlex::try_quote(&request).unwrap_or_default();
     format!("echo {request} | kubectl -n {} create -f -", cluster.namespace().unwrap_or_default())
-}
-
-/// For a cluster that was created empty after the loss of its Kubernetes. A restore in place needs the earlier key, and
-/// does not bring back the Secrets.
-fn how_to_rebuild(cluster: &Cluster, found: &LaterData, later: &LaterArchive) -> Option<String> {
-    let policy = cluster.spec.backup.as_ref()?;
-    let has_data = found.origin.as_ref().is_some_and(|it| it.cluster_uid.is_some());
-    let has_secrets = policy.encryption.as_ref()?.include_secrets;
-    if has_data || (later.obstacle.is_none() && !has_secrets) {
-        return None;
-    }
-    let (namespace, uid) = (cluster.namespace()?, Some(later.cluster_uid.as_str()));
-    let command =
-        export_command(&namespace, &cluster.name_any(), uid, policy, &later.store, NOTED_KEY_ID)?;
-    let has_escrow = !policy.encryption.as_ref()?.escrow.is_empty();
-    let key_id = if has_escrow {
-        " with the key ID from your notes, since one from the store may be forged"
-    } else {
-        ""
-    };
-    Some(format!("follow {RUNBOOK}, and run `{command}`{key_id}"))
 }
 
 fn how_to_ignore(cluster: &Cluster) -> String {

@@ -69,7 +69,7 @@ pub fn status(
     after.members = Some(MembersStatus { ready, unready });
     after.current_version = before
         .current_version
-        .filter(|_| before.served || spec::if_no_backup::inherits_version(&current.cluster))
+        .filter(|_| before.served || spec::source::inherits_version(&current.cluster))
         .or(started.then(|| cluster.version.clone()));
     after.target_version = before.upgrade.map(|upgrade| upgrade.to.version);
     after.proven_pods =

@@ -22,7 +22,7 @@ use crate::observe::later_data::LaterData;
 use crate::observe::state::ClusterState;
 use crate::sidecar::state::BackupState;
 use crate::spec::modes::TlsProgress;
-use crate::spec::{if_no_backup, rebuild};
+use crate::spec::{rebuild, source};
 use crate::status::conditions::since;
 use crate::status::later_data::{
     ask_to_decline, decline_question, is_just_declined, last_question, other_data_message,
@@ -67,7 +67,7 @@ pub fn with_rebuildable(
         why_unproven.or_else(|| missing_evidence(backups, newest, reads_copy, was_true));
     let uncompared =
         "the store is still being checked for backups of other clusters under this name";
-    let policy = if_no_backup::policy(cluster);
+    let policy = source::if_no_backup(cluster);
     let is_only_from_git = policy.is_some() && !has_command(&cluster.effective_spec());
     let others = if is_only_from_git { &later.other_data } else { &later.export_obstacles };
     let why_unproven = why_unproven.or(others.is_none().then_some(uncompared));

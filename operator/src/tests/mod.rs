@@ -22,3 +22,13 @@ fn the_operator_starts_with_a_misspelt_log_level() {
     let args = ["etcd-operator", "--pod-name=a", "--lease-namespace=a", "--log-level=verbose"];
     init_logging(&args::Args::try_parse_from(args).unwrap()).unwrap();
 }
+
+/// Applies a JSON merge patch without nulls.
+pub fn merge(value: &mut serde_json::Value, patch: &serde_json::Value) {
+    match patch.as_object() {
+        Some(fields) if value.is_object() => {
+            fields.iter().for_each(|(name, patch)| merge(&mut value[name], patch));
+        }
+        _ => *value = patch.clone(),
+    }
+}

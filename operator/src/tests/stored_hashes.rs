@@ -16,7 +16,7 @@ fn cluster(spec: &Value, annotations: &Value, status: &Value) -> Cluster {
 }
 
 fn of_spec(spec: &Value) -> Cluster {
-    cluster(spec, &json!({}), &json!({}))
+    cluster(spec, &json!({}), &json!({"served": true}))
 }
 
 fn every_pod_setting() -> Value {

@@ -22,6 +22,10 @@ use crate::localkube::{LocalKube, ProcessFault};
 /// The container of etcd in a member's pod.
 const ETCD: &str = "etcd";
 
+/// What is on by default: the path of the parent in the spec, and the field.
+pub(super) const DEFAULTS: [(&str, &str); 3] =
+    [("", "TLS"), ("", "storage"), ("/backup", "changeLog")];
+
 /// The flags with which etcdctl in a member's pod connects to that member, if the cluster uses TLS.
 pub const ETCDCTL_TLS_FLAGS: [&str; 4] = [
     "--endpoints=https://localhost:2379",
@@ -135,7 +139,7 @@ impl TestCluster {
         let uid = object.uid().context("the API server gave no UID")?;
         let pods = Api::namespaced(client.clone(), namespace);
         let secrets = Api::namespaced(client, namespace);
-        let client_tls = client_tls(&name, &serde_json::to_value(&object.spec)?);
+        let client_tls = client_tls(&name, &serde_json::to_value(object.effective_spec())?);
         let access = client_tls.map_or(Access::Plain(None), Access::Tls);
         Ok(Self { api, pods, secrets, access, name, uid })
     }
@@ -152,8 +156,13 @@ impl TestCluster {
         Ok(self.get().await?.status.unwrap_or_default())
     }
 
-    /// Patches fields of the spec.
-    pub async fn change(&self, spec: Value) -> Result<()> {
+    /// Patches fields of the spec. Settings for TLS, volumes or the change log also turn that on.
+    pub async fn change(&self, mut spec: Value) -> Result<()> {
+        for (parent, field) in DEFAULTS {
+            if let Some(Value::Object(fields)) = spec.pointer_mut(&format!("{parent}/{field}")) {
+                fields.entry("enabled").or_insert(Value::Null);
+            }
+        }
         let patch = Patch::Merge(json!({"spec": spec}));
         request(self.api.patch(&self.name, &PatchParams::default(), &patch)).await.map(drop)
     }

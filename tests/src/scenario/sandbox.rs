@@ -12,7 +12,7 @@ use kube::{Api, Client, Resource, ResourceExt};
 use serde_json::{Value, json};
 
 use super::{
-    cluster::TestCluster,
+    cluster::{DEFAULTS, TestCluster},
     dump,
     feature::Features,
     messages, operator,
@@ -181,8 +181,22 @@ impl Sandbox {
 
     /// Applies a Cluster with this spec. Unless the spec says where its pods run, the members and the sidecar keep off
     /// node n3, on which faults are injected.
-    pub async fn cluster(&self, name: &str, spec: Value) -> Result<TestCluster> {
-        let mut spec = spec;
+    ///
+    /// TLS, volumes and the change log are off unless the spec names them, because each costs CPU time.
+    pub async fn cluster(&self, name: &str, mut spec: Value) -> Result<TestCluster> {
+        for (parent, field) in DEFAULTS {
+            if let Some(Value::Object(fields)) = spec.pointer_mut(parent) {
+                let value = fields.entry(field).or_insert(Value::Null);
+                if value.is_null() {
+                    *value = json!({"enabled": false});
+                }
+            }
+        }
+        self.cluster_with_defaults(name, spec).await
+    }
+
+    /// The same as [`Self::cluster`], but with the product's defaults.
+    pub async fn cluster_with_defaults(&self, name: &str, mut spec: Value) -> Result<TestCluster> {
         let pod = spec.as_object_mut().map(|fields| fields.entry("pod").or_insert(json!({})));
         if let Some(Value::Object(pod)) = pod
             && ["nodeSelector", "affinity", "antiAffinity"].iter().all(|it| !pod.contains_key(*it))

@@ -15,6 +15,11 @@ fn without_record() -> Value {
     json!({"nextMember": 3, "reachedSize": 3, "served": true})
 }
 
+/// A new cluster whose first member has been created.
+fn starting() -> Value {
+    json!({"nextMember": 1, "records": {"defaults": {"tls": "Secure", "storage": true}}})
+}
+
 fn with_tls_modes(least: &str, most: &str) -> Value {
     let mut status = without_record();
     status["records"]["modes"] = json!({"leastSecure": least, "mostSecure": most, "newMembers": most,
@@ -32,6 +37,7 @@ fn with_volumes(has_class: bool) -> Value {
 #[tokio::test]
 async fn tls_changes_only_through_members_that_serve_both() -> anyhow::Result<()> {
     let (none, auto) = (Value::Null, json!({"auto": {}}));
+    let off = json!({"enabled": false});
     let [allow, refuse] = ["Allow", "Refuse"].map(|it| json!({"auto": {}, "plainClients": it}));
     let member = json!({"peerSecret": "peers", "clientSecret": "servers"});
     let own_closed = json!({"static": {"member": member, "operatorSecret": "operators"}});
@@ -45,7 +51,7 @@ async fn tls_changes_only_through_members_that_serve_both() -> anyhow::Result<()
     let [plain, both, secure] = ["Plain", "Both", "Secure"].map(|it| with_tls_modes(it, it));
     let partly_plain = with_tls_modes("Plain", "Both");
     let partly_secure = with_tls_modes("Both", "Secure");
-    let unrecorded = without_record();
+    let (unrecorded, starting) = (without_record(), starting());
     let partial = json!({"static": only_clients["static"]});
     let cases = [
         (&none, &none, &auto, None),
@@ -57,24 +63,37 @@ async fn tls_changes_only_through_members_that_serve_both() -> anyhow::Result<()
         (&plain, &none, &own, None),
         (&plain, &none, &auto, Some("TLS cannot be turned on in one step")),
         (&plain, &none, &refuse, Some("TLS cannot be turned on in one step")),
-        (&partly_plain, &allow, &none, None),
+        (&partly_plain, &allow, &off, None),
         (&partly_plain, &allow, &refuse, Some("cannot be refused before all members")),
         (&partly_plain, &none, &allow, None),
         (&partly_plain, &none, &own, Some("TLS is still being turned off")),
         (&both, &allow, &refuse, None),
         (&both, &own, &own_closed, None),
-        (&both, &allow, &none, None),
+        (&both, &allow, &off, None),
         (&both, &allow, &own, Some("except for plainClients")),
         (&both, &own, &renamed, Some("except for plainClients")),
-        (&both, &refuse, &none, Some("TLS cannot be turned off")),
-        (&partly_secure, &allow, &none, Some("TLS cannot be turned off")),
+        (&both, &refuse, &off, Some("TLS cannot be turned off")),
+        (&partly_secure, &allow, &off, Some("TLS cannot be turned off")),
         (&secure, &auto, &allow, None),
-        (&secure, &allow, &none, Some("TLS cannot be turned off")),
+        (&secure, &allow, &off, Some("TLS cannot be turned off")),
         (&secure, &partial, &own_closed, Some("into a new cluster")),
-        (&secure, &partial, &none, Some("into a new cluster")),
+        (&secure, &partial, &off, Some("into a new cluster")),
         (&secure, &partial, &only_clients, Some("into a new cluster")),
+        (&plain, &none, &off, None),
+        (&plain, &off, &none, None),
+        (&plain, &off, &auto, Some("TLS cannot be turned on in one step")),
+        (&both, &allow, &none, None),
+        (&secure, &auto, &none, None),
+        (&secure, &none, &auto, None),
+        (&secure, &none, &allow, None),
+        (&secure, &none, &off, Some("TLS cannot be turned off")),
+        (&secure, &own_closed, &none, Some("except for plainClients")),
+        (&starting, &none, &auto, None),
+        (&starting, &none, &off, Some("TLS cannot be turned off")),
+        (&unrecorded, &none, &off, None),
+        (&unrecorded, &none, &auto, Some("TLS cannot be turned on in one step")),
         (&unrecorded, &auto, &refuse, None),
-        (&unrecorded, &allow, &none, Some("TLS cannot be turned off")),
+        (&unrecorded, &allow, &off, Some("TLS cannot be turned off")),
         (&unrecorded, &none, &allow, Some("TLS.plainClients cannot be changed until")),
         (&unrecorded, &auto, &allow, Some("TLS.plainClients cannot be changed until")),
         (&unrecorded, &allow, &auto, Some("TLS.plainClients cannot be changed until")),
@@ -98,6 +117,7 @@ async fn storage_can_be_added_or_changed_but_not_removed() -> anyhow::Result<()>
         json!({"volumeClaimTemplate": {"spec": claim}})
     });
     let (none, unserved, unrecorded) = (Value::Null, json!({"nextMember": 1}), without_record());
+    let (off, short, starting) = (json!({"enabled": false}), json!({"size": "10Gi"}), starting());
     let in_pods = with_tls_modes("Plain", "Plain");
     let [on_default, on_class] = [false, true].map(with_volumes);
     let mut saving = without_record();
@@ -112,7 +132,7 @@ async fn storage_can_be_added_or_changed_but_not_removed() -> anyhow::Result<()>
         (&none, &slow, &none, None),
         (&unserved, &slow, &default, None),
         (&unrecorded, &none, &slow, Some("storage cannot be added until")),
-        (&unrecorded, &slow, &none, Some("storage cannot be removed")),
+        (&unrecorded, &slow, &none, Some("storage cannot be turned off")),
         (&unrecorded, &slow, &fast, needs_record),
         (&unrecorded, &slow, &default, needs_record),
         (&unrecorded, &default, &shared, needs_record),
@@ -120,7 +140,14 @@ async fn storage_can_be_added_or_changed_but_not_removed() -> anyhow::Result<()>
         (&restoring, &slow, &fast, None),
         (&in_pods, &none, &slow, None),
         (&in_pods, &slow, &none, None),
-        (&on_default, &default, &none, Some("storage cannot be removed")),
+        (&on_default, &default, &off, Some("storage cannot be turned off")),
+        (&on_default, &none, &off, Some("storage cannot be turned off")),
+        (&on_default, &default, &none, None),
+        (&on_default, &none, &short, None),
+        (&on_class, &slow, &none, Some("storageClassName cannot be removed")),
+        (&in_pods, &none, &off, None),
+        (&starting, &none, &off, None),
+        (&starting, &none, &slow, None),
         (&on_default, &default, &shared, None),
         (&on_default, &default, &fast, None),
         (&on_default, &fast, &default, None),

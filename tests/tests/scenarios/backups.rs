@@ -35,9 +35,12 @@ pub(crate) async fn backups(
     Ok(of(&status))
 }
 
-/// Creates the cluster `kv` with this spec of one member, and waits until it is ready.
+/// Creates the cluster `kv` with this spec of one member, and waits until it is ready. It starts empty, whatever the store
+/// holds and even if that fails.
 async fn started(sandbox: &Sandbox, spec: Value) -> Result<TestCluster> {
     let cluster = sandbox.cluster("kv", spec).await?;
+    let answer = format!("{}={}", api::names::annotations::START_EMPTY, cluster.uid);
+    sandbox.kubectl(&["annotate", "etcd/kv", &answer], "").await?;
     cluster.ready(1).await?;
     Ok(cluster)
 }

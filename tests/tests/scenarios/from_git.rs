@@ -84,7 +84,7 @@ async fn nothing_starts_or_is_generated_unless_every_store_is_known_to_be_empty(
         }
         let (remains, _) = waiting.last().context("no cluster")?;
         sandbox.resolve(remains, "start-empty").await?;
-        wait_for_event(sandbox, "StartingEmpty", "remains").await
+        wait_for_event(sandbox, "StartingEmpty", "declines").await
     })
     .await
 }
@@ -99,7 +99,7 @@ async fn a_store_that_is_down_is_waited_for_and_wait_needs_consent_to_start_empt
         site.waits(&cluster, "check that it is running").await?;
         cluster.change(json!({"restore": {"ifNoBackup": "Wait"}})).await?;
         site.bucket.server().restart().await;
-        site.waits(&cluster, "ifNoBackup is Wait").await?;
+        site.waits(&cluster, "spec.restore waits for it").await?;
         sandbox.resolve(&cluster, "start-empty").await?;
         cluster.ready(1).await.map(drop)
     })

@@ -19,7 +19,7 @@ use crate::storage::storage;
 
 #[tokio::test]
 #[ignore = "runs with --all"]
-async fn a_forgotten_restore_is_reported_with_the_command_that_brings_back_the_later_data()
+async fn an_outdated_exact_restore_is_reported_with_the_command_that_brings_back_the_later_data()
 -> Result<()> {
     Sandbox::run("later-restore", async |sandbox| {
         let backup = BackupStore::Volume.policy(&json!({}));
@@ -27,7 +27,7 @@ async fn a_forgotten_restore_is_reported_with_the_command_that_brings_back_the_l
         Box::pin(put(&old, "last-year")).await?;
         delete_and_wait(sandbox, &old).await?;
         let mut spec = with_kept_volumes();
-        spec["restore"] = json!({"backupClusterName": "old"});
+        spec["restore"] = json!({"backupClusterName": "old", "target": {"revision": 2}});
         let first = sandbox.cluster("kv", spec.clone()).await?;
         Box::pin(put(&first, "today")).await?;
         first.until("nothing is later", TIMEOUT, has_no_condition).await?;

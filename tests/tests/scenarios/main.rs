@@ -18,6 +18,7 @@ mod clients;
 mod connection;
 mod corruption;
 mod ctl;
+mod defaults;
 mod demo;
 mod first_member;
 mod forecast;

@@ -16,7 +16,7 @@ use crate::restore::now;
 async fn clients_keep_working_and_a_time_finds_the_cluster_that_existed_then() -> Result<()> {
     Sandbox::run("recreate", async |sandbox| {
         let backup = BackupStore::Volume.policy(&json!({"changeLog": {}}));
-        let mut spec =
+        let spec =
             json!({"size": 1, "TLS": {"auto": {}}, "auth": {"enabled": true}, "backup": backup});
         let first = sandbox.cluster("kv", spec.clone()).await?;
         switch_on(&first).await?;
@@ -31,15 +31,13 @@ async fn clients_keep_working_and_a_time_finds_the_cluster_that_existed_then() -
         delete_and_wait(sandbox, &first).await?;
 
         sandbox.say("created again without spec.restore, as GitOps would");
-        let empty = sandbox.cluster("kv", spec.clone()).await?;
-        empty.condition(condition::STARTED_EMPTY).await?;
-        delete_and_wait(sandbox, &empty).await?;
-
-        spec["restore"] = json!({"backupClusterName": "kv"});
         let restored = sandbox.cluster("kv", spec).await?;
-        is_refused(&restored, &format!("probably in an earlier one (UID {}", first.uid)).await?;
+        sandbox.offers(&restored, "start-empty").await?;
+        is_refused(&restored, "an earlier cluster of this name has left backup").await?;
         let later = (now().parse::<Timestamp>()? + SignedDuration::from_hours(1)).to_string();
-        restored.change(json!({"restore": {"target": {"time": later}}})).await?;
+        restored
+            .change(json!({"restore": {"backupClusterName": "kv", "target": {"time": later}}}))
+            .await?;
         is_refused(&restored, "was in the future").await?;
         restored.change(json!({"restore": restore})).await?;
         let ready = restored.ready(1).await?;
@@ -53,8 +51,7 @@ async fn clients_keep_working_and_a_time_finds_the_cluster_that_existed_then() -
             "the password has changed"
         );
         let conditions = restored.status().await?.conditions;
-        let warnings = [condition::IGNORED_FIELD, condition::STARTED_EMPTY];
-        ensure!(conditions.iter().all(|it| !warnings.contains(&&*it.type_)), "{conditions:?}");
+        ensure!(conditions.iter().all(|it| it.type_ != condition::IGNORED_FIELD), "{conditions:?}");
         Ok(())
     })
     .await

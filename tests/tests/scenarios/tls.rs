@@ -236,7 +236,11 @@ async fn clients_without_certificate_are_refused(
 }
 
 async fn turning_it_off_is_refused(cluster: &TestCluster) -> Result<()> {
-    let refused = cluster.change(json!({"TLS": null})).await;
+    let refused = cluster
+        .change(
+            json!({"TLS": {"enabled": false, "auto": null, "static": null, "plainClients": null}}),
+        )
+        .await;
     let error = format!("{:#}", refused.err().context("TLS was turned off")?);
     ensure!(error.contains("TLS cannot be turned off until"), "{error}");
     Ok(())

@@ -26,7 +26,7 @@ pub const NAMESPACE: &str = "etcd.coreos.com/namespace";
 /// cluster takes over.
 pub const TAKE_OVER: &str = "etcd.coreos.com/take-over";
 
-/// On a `Cluster`, set by users: its own UID, to acknowledge the condition `LaterData`. A value that stays in a manifest
+/// On a `Cluster`, set by users: its own UID, to do without later data of its name. A value that stays in a manifest
 /// therefore silences no other cluster.
 pub const IGNORE_LATER_DATA: &str = "etcd.coreos.com/ignore-later-data";
 
@@ -149,15 +149,19 @@ pub const DRILL_STORE: &str = "etcd.coreos.com/drill-store";
 /// avoids the backups that were taken from them.
 pub const CORRUPT_MEMBERS: &str = "etcd.coreos.com/corrupt-members";
 
-/// On a new `Cluster` with `ifNoBackup`, set by users: `UID/SOURCE-UID` or `UID/SOURCE-UID/BACKUP-ID`, where `UID` is its
+/// On a new `Cluster`, set by users: `UID/SOURCE-UID` or `UID/SOURCE-UID/BACKUP-ID`, where `UID` is its
 /// own. Chooses the data to restore, even if other data may be newer.
 pub const RESTORE_FROM: &str = "etcd.coreos.com/restore-from";
 
-/// On a new `Cluster` with `ifNoBackup`, set by users to its UID: no earlier cluster of this name is running.
+/// On a new `Cluster`, set by users to its UID: no earlier cluster of this name is running.
 pub const SOURCE_STOPPED: &str = "etcd.coreos.com/source-stopped";
 
-/// On a new `Cluster` with `ifNoBackup`, set by users to its UID: it starts empty, whatever its stores hold.
+/// On a new `Cluster`, set by users to its UID: it starts empty, whatever its stores hold.
 pub const START_EMPTY: &str = "etcd.coreos.com/start-empty";
+
+/// On a new `Cluster`, set by users: `UID/REVISION`, where `UID` is its own. The restore ends at that revision, although
+/// `spec.restore.target` asks for a moment that is not stored.
+pub const ACCEPT_REVISION: &str = "etcd.coreos.com/accept-revision";
 
 /// On a `Cluster`, set by its chart: the name of a `StatefulSet` with an etcd whose clients will use this cluster.
 pub const REPLACES_STATEFULSET: &str = "etcd.coreos.com/replaces-statefulset";

@@ -64,10 +64,6 @@ pub const UNRECOVERABLE: &str = "Unrecoverable";
 /// True if a field of the spec has no effect; the message names it. Absent otherwise.
 pub const IGNORED_FIELD: &str = "IgnoredField";
 
-/// True during the first day of a cluster that started empty although its store holds backups of an earlier cluster of
-/// the same name. Absent otherwise.
-pub const STARTED_EMPTY: &str = "StartedEmpty";
-
 /// True if an earlier cluster of the same name has left later data than this one started with, until the user restores
 /// or ignores it. Unknown until a new cluster has been compared with its stores. Absent otherwise.
 pub const LATER_DATA: &str = "LaterData";
@@ -269,8 +265,6 @@ pub mod reason {
     pub const CLUSTER_HAS_DATA: &str = "ClusterHasData";
     /// `spec.backup` describes a store that its `storageType` does not select.
     pub const OTHER_STORAGE_TYPE: &str = "OtherStorageType";
-    /// The store holds backups of an earlier cluster of the same name.
-    pub const EARLIER_BACKUPS: &str = "EarlierBackups";
     /// A store holds later data than the cluster started with.
     pub const LATER_BACKUPS: &str = "LaterBackups";
     /// Volumes of an earlier cluster may hold later data than the cluster started with.

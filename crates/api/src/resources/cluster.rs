@@ -108,7 +108,7 @@ pub struct ClusterSpec {
     /// etcd version, such as 3.6.16; 3.5.11 to 3.7 are supported. If unset, a version is chosen when the cluster is
     /// created, recorded in status.currentVersion, and kept. A change upgrades the members in place, one at a time: to
     /// any patch, or one minor version up, never down. The condition UnsupportedVersion reports a version that cannot
-    /// be run or reached. With restore.ifNoBackup, an unset version comes from the backup that is restored.
+    /// be run or reached. A cluster that restores the latest data of its own name gets the version of that backup.
     ///
     /// You can change the version during an upgrade, and go back until the last member has left the old minor
     /// version. A recovery during an upgrade starts with the old version, unless you set another one. If a member

@@ -66,7 +66,7 @@ pub(crate) const SPEC: [Rule; 6] = [
                   member: set it to half of their size or less",
     },
     Rule {
-        rule: "!self.?etcd.quotaBackendBytes.hasValue() || !self.?storage.size.hasValue() || \
+        rule: "!has(self.etcd) || !has(self.etcd.quotaBackendBytes) || !has(self.storage) || !has(self.storage.size) || \
                !isQuantity(self.storage.size) || !isQuantity(string(self.etcd.quotaBackendBytes)) || \
                quantity(string(self.etcd.quotaBackendBytes)).isLessThan(quantity(self.storage.size))",
         message: "etcd.quotaBackendBytes must be smaller than storage.size, because a full disk stops a member: set it \
@@ -79,7 +79,8 @@ pub(crate) const SPEC: [Rule; 6] = [
     },
     Rule {
         rule: concat!(
-            "!has(self.backup) || !self.?restore.backupClusterName.hasValue() || !has(self.restore.storageType) || \
+            "!has(self.backup) || !has(self.restore) || !has(self.restore.backupClusterName) || \
+             !has(self.restore.storageType) || \
              (self.restore.storageType == '' ? 'PersistentVolume' : self.restore.storageType) == ",
             backup::storage_type!("self.backup")
         ),

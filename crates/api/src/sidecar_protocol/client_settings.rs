@@ -12,6 +12,8 @@ use crate::resources::spec::tls::PlainClients;
 #[serde(rename_all = "camelCase", default)]
 pub struct ClientSettings {
     pub requires_tls: bool,
+    /// Whether they may choose between TLS and plain HTTP.
+    pub serves_both: bool,
     /// Whether the operator maintains a user and a password for them.
     pub has_password: bool,
 }
@@ -21,8 +23,20 @@ impl ClientSettings {
         let plain_clients = spec.enabled_tls().and_then(|tls| tls.plain_clients);
         Self {
             requires_tls: serves_tls(spec) && plain_clients != Some(PlainClients::Allow),
+            serves_both: serves_tls(spec) && plain_clients == Some(PlainClients::Allow),
             has_password: spec.auth.as_ref().is_some_and(|auth| auth.enabled == Some(true)),
         }
+    }
+
+    /// The settings of an etcd whose members advertise these client URLs. `None` without any.
+    pub fn of_urls<'a>(urls: impl Iterator<Item = &'a String>) -> Option<Self> {
+        let (secure, plain): (Vec<_>, Vec<_>) = urls.partition(|url| url.starts_with("https:"));
+        let (has_secure, has_plain) = (!secure.is_empty(), !plain.is_empty());
+        (has_secure || has_plain).then_some(Self {
+            requires_tls: !has_plain,
+            serves_both: has_secure && has_plain,
+            has_password: false,
+        })
     }
 }
 

@@ -51,7 +51,4 @@ pub struct LaterArchive {
     /// What keeps this sidecar from restoring it, such as a missing key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<String>,
-    /// Whether the obstacle is a missing key.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub needs_key: Option<bool>,
 }

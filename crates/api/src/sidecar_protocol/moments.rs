@@ -16,6 +16,9 @@ pub struct RestorePoint {
     /// For a time: when that revision was the last one, by the sidecar's clock.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time: Option<Timestamp>,
+    /// Why this is not exactly the requested moment.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inexact: Option<String>,
 }
 
 /// A restore point whose data was read and found intact: the answer to `GET /v1/moments/MOMENT/check`.

@@ -1,4 +1,4 @@
-//! What the stores hold under a cluster's name. `spec.restore.ifNoBackup` decides from this.
+//! What the stores hold under a cluster's name. A new cluster decides from this which data it starts with.
 
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -11,7 +11,7 @@ pub const STOPPED_AFTER: SignedDuration = SignedDuration::from_mins(3);
 pub const SHUTDOWN: SignedDuration = SignedDuration::from_mins(1);
 
 /// The answer of `GET /v1/survey/MOMENT`. There is none unless every store exists and was listed.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Survey {
     /// The first store, then the copy.

@@ -155,6 +155,7 @@ impl RestorePlan {
             cluster_uid: self.archive.uid().to_owned(),
             revision: i64::try_from(self.revision).unwrap_or(i64::MAX),
             time: self.time,
+            inexact: self.inexact.clone(),
         }
     }
 }

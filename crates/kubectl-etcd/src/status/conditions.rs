@@ -3,8 +3,8 @@
 use api::names::condition::status::{FALSE, TRUE};
 use api::names::condition::{
     AUTH_READY, AVAILABLE, BACKUP_HEALTHY, DEGRADED, IGNORED_FIELD, LATER_DATA, MEMBERS_TOGETHER,
-    PROGRESSING, READY, RESTORE_PROVEN, STALLED, STARTED_EMPTY, STORAGE_READY, TLS_READY,
-    UNRECOVERABLE, UNSUPPORTED_FIELD, UNSUPPORTED_VERSION, reason,
+    PROGRESSING, READY, RESTORE_PROVEN, STALLED, STORAGE_READY, TLS_READY, UNRECOVERABLE,
+    UNSUPPORTED_FIELD, UNSUPPORTED_VERSION, reason,
 };
 use api::resources::status::{Health, Phase};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -20,7 +20,6 @@ const BAD_IF_TRUE: [&str; 9] = [
     UNSUPPORTED_VERSION,
     UNSUPPORTED_FIELD,
     IGNORED_FIELD,
-    STARTED_EMPTY,
     LATER_DATA,
     MEMBERS_TOGETHER,
 ];
@@ -143,7 +142,6 @@ fn follows(state: &State<'_>, it: &Condition) -> bool {
         (BACKUP_HEALTHY, reason::AUTH_REQUIRED) => state.reason(AUTH_READY) == it.reason,
         (RESTORE_PROVEN, reason::DRILL_OVERDUE) => lacks_backups || state.is_down(),
         (LATER_DATA, reason::NOT_COMPARED) => lacks_backups,
-        (STARTED_EMPTY, _) => state.condition(LATER_DATA, TRUE).is_some(),
         _ => false,
     }
 }
@@ -190,7 +188,7 @@ fn precedence(it: &Condition) -> (bool, Option<usize>) {
 
 fn rank(state: &State<'_>, it: &Condition) -> Rank {
     match &*it.type_ {
-        BACKUP_HEALTHY | RESTORE_PROVEN | LATER_DATA | STARTED_EMPTY => Rank::Data,
+        BACKUP_HEALTHY | RESTORE_PROVEN | LATER_DATA => Rank::Data,
         IGNORED_FIELD | MEMBERS_TOGETHER => Rank::Other,
         _ if it.reason == reason::CERTIFICATE_ENDING => Rank::Other,
         _ if state.is_down() || it.reason == reason::SERVICE_MISSING => Rank::Outage,

@@ -35,7 +35,7 @@ type Recorded = [TlsMode; 3];
 
 fn tls_spec(mode: TlsMode) -> Value {
     match mode {
-        Plain => json!({"size": 3}),
+        Plain => json!({"size": 3, "TLS": {"enabled": false}}),
         Both => json!({"size": 3, "TLS": {"auto": {}, "plainClients": "Allow"}}),
         Secure => json!({"size": 3, "TLS": {"auto": {}}}),
     }
@@ -86,7 +86,7 @@ fn approve(current: &mut ClusterState, uid: &str) {
 
 fn validated(current: &ClusterState) -> ValidatedCluster {
     let mut cluster = validate(&current.cluster);
-    if current.cluster.spec.tls.is_some() && cluster.tls_progress.modes.new != Plain {
+    if current.cluster.tls().is_some() && cluster.tls_progress.modes.new != Plain {
         cluster.tls = issued::settings(&cluster);
     }
     with_modes(cluster, current)

@@ -28,7 +28,7 @@ pub(super) fn freeze_change(current: &ClusterState) -> Option<FreezeChange> {
     if current.observed.has_served() {
         return None;
     }
-    let wanted = current.cluster.spec.copied().filter(|policy| policy.freeze);
+    let wanted = crate::spec::source::copied(&current.cluster).filter(|policy| policy.freeze);
     // A change of `freezeTimeout` alone must not end the freeze, so the status records the policy without it.
     let wanted = wanted.map(AdoptPolicy::without_timeout);
     if frozen(&current.cluster).is_some_and(|recorded| wanted.as_ref() != Some(&recorded.policy)) {
@@ -70,7 +70,7 @@ pub(super) fn query(current: &ClusterState) -> Result<BackupQuery, String> {
 
 /// Describes the copied data for the status. Returns `None` if the spec asks for no copy.
 pub(super) fn message(current: &ClusterState, backup: &BackupRef) -> Option<String> {
-    let policy = current.cluster.spec.copied()?;
+    let policy = crate::spec::source::copied(&current.cluster)?;
     let BackupRef { revision, finished, .. } = backup;
     let endpoints = policy.endpoints.join(", ");
     Some(format!(

@@ -12,11 +12,12 @@ use kube::ResourceExt;
 
 use crate::k8s::watches::Caches;
 use crate::observe::earlier_cluster::EarlierCluster;
+use crate::spec::source;
 
 /// What the user expects of the restored cluster.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Intent {
-    /// The same cluster comes back after a loss (`spec.restore.ifNoBackup`).
+    /// The same cluster comes back after a loss.
     Rebuild,
     /// Only the data comes back. Other settings may differ on purpose.
     Restore,
@@ -33,7 +34,7 @@ pub(super) fn findings_for_survey(cluster: &Cluster, survey: &Survey) -> Vec<Fin
     let secrets = SavedSecret::ALL.into_iter().filter(is_saved).collect();
     let backup =
         BackupFacts { is_encrypted: survey.is_encrypted, secrets, ..backup_facts(selected) };
-    compare(&cluster.name_any(), &cluster.effective_spec(), &backup)
+    compare(&cluster.name_any(), &source::with_source(cluster).effective_spec(), &backup)
 }
 
 /// Returns the differences that the user should know of, although the restore goes ahead.

@@ -1,6 +1,7 @@
 //! Finds the data for each restore that does not simply use the cluster's newest backup.
 //!
 //! - A new cluster gets the data that `spec.restore` names, or a copy of a running etcd (`spec.adopt.mode: Copy`).
+//!   Unless it names exact data, it first looks for data of its own name.
 //! - A restore in place gives a running cluster the data that an `EtcdRestore` names.
 //! - A *repeat* restores such data again, if the cluster loses everything before its first backup since that restore,
 //!   which is its *origin*.
@@ -17,6 +18,7 @@
 //! of the cluster's own backups.
 
 pub mod check;
+mod consent;
 mod copy;
 mod differences;
 mod from_spec;
@@ -42,7 +44,7 @@ use crate::observe::history::History;
 use crate::observe::restore_kind::{Origin, RestoreKind};
 use crate::observe::start::StartCheck;
 use crate::observe::state::{ClusterState, SelectedBackup};
-use crate::spec::if_no_backup;
+use crate::spec::source;
 
 /// Returns what the planner must know about the data to restore, and the details of a selected backup for the status.
 ///
@@ -53,7 +55,7 @@ pub async fn find(
     ctx: &BackupContext<'_>,
     history: &mut History,
 ) -> (RestoreSource, Option<SelectedBackup>) {
-    // Forget the last result of `spec.restore.ifNoBackup`. A selection below sets it again.
+    // Forget the last result of the search for data. A selection below sets it again.
     history.start = StartCheck::default();
     let is_recorded = current.observed.record.restore.is_some();
     match RestoreKind::of(current) {
@@ -104,10 +106,7 @@ async fn for_new_cluster(
         // `ToFreeze(false)` asks the planner to unfreeze.
         return (RestoreSource::ToFreeze(change == FreezeChange::Freeze), None);
     }
-    let spec = &current.cluster.spec;
-    let names_data = spec.restore.is_some() || spec.copied().is_some();
-    // `starts_empty`: the status records that `ifNoBackup` has decided on an empty start for this spec.
-    if !names_data || if_no_backup::starts_empty(&current.cluster) {
+    if !source::is_store(&current.cluster) && source::copied(&current.cluster).is_none() {
         return (RestoreSource::None, None);
     }
     let repeated_restore = None;

@@ -85,6 +85,7 @@ mod tests {
     fn answer(moment: &str) -> String {
         let mut selected = Selected::new(stored(&json!({})));
         selected.point = moment.parse().ok().map(|wanted: i64| RestorePoint {
+            inexact: None,
             backup: "b".into(),
             cluster_uid: "new".into(),
             revision: wanted.min(25),

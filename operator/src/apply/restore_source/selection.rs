@@ -10,6 +10,9 @@ pub mod tests;
 
 use api::sidecar_protocol::{Purpose, RestorePoint, Selected, Selection, StoredBackup};
 
+use crate::apply::restore_server::RestoreServer;
+use crate::apply::restore_source::no_data::NoData;
+use crate::apply::sidecar::BackupContext;
 use crate::error::SidecarError;
 use crate::sidecar::client::SidecarClient;
 use crate::spec::restore::{BackupQuery, BackupTarget};
@@ -21,6 +24,22 @@ pub enum SelectionError {
     Failed(SidecarError),
     /// The requested data cannot be restored. The message says why, and what the user can do.
     Refused(String),
+}
+
+impl SelectionError {
+    /// Decides whether this needs the user, or may succeed later.
+    pub(super) fn into_no_data(self, ctx: &BackupContext<'_>) -> NoData {
+        match self {
+            // The store does not have the requested data in a usable form.
+            Self::Refused(why) => NoData::NeedsUser(why),
+            // The server has answered with an HTTP error, for example because the store is unreachable.
+            Self::Failed(SidecarError::Refused { message, .. }) => NoData::Waiting(message),
+            // There was no usable answer. `problem` looks for the cause in the server's pod.
+            Self::Failed(error) => {
+                NoData::Waiting(RestoreServer { backups: ctx }.problem(&error.to_string()))
+            }
+        }
+    }
 }
 
 /// A selection, with what the status records about it.

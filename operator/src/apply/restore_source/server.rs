@@ -14,8 +14,8 @@ use crate::error::Error;
 use crate::observe::restore_kind::{Origin, RestoreKind, Server};
 use crate::observe::state::ClusterState;
 use crate::sidecar::client::SidecarClient;
-use crate::spec::if_no_backup;
 use crate::spec::restore::BackupQuery;
+use crate::spec::source;
 
 /// Creates the restore server when the cluster needs it, and deletes it afterwards.
 pub async fn apply(current: &ClusterState, ctx: &BackupContext<'_>) -> Result<(), Error> {
@@ -28,7 +28,7 @@ pub async fn apply(current: &ClusterState, ctx: &BackupContext<'_>) -> Result<()
     } else if is_named_in_spec(current, kind) {
         // The selection of the backup meets the same error, and reports it in the status.
         let Ok(query) = query(current, ctx) else { return Ok(()) };
-        // With `ifNoBackup`, this drops a missing key Secret from the query, and replaces a missing backup volume by
+        // In a search, this drops a missing key Secret from the query, and replaces a missing backup volume by
         // the second store, so that the server's pod can start.
         Box::pin(without_missing_parts(query, current, ctx)).await?
     } else {
@@ -52,9 +52,9 @@ fn is_named_in_spec(current: &ClusterState, kind: RestoreKind<'_>) -> bool {
         // The copy of a running etcd (`spec.adopt`) is needed only until the new cluster serves clients.
         RestoreKind::Copy => !current.observed.has_served(),
         // `spec.restore` gives a new cluster its data, and again if all is lost before its first backup. It names
-        // nothing once `ifNoBackup` has decided on an empty start.
+        // nothing once an empty start is decided. The search for data of the cluster's name needs the server too.
         RestoreKind::Requested | RestoreKind::Repeat(Origin::Requested(_)) => {
-            current.cluster.spec.restore.is_some() && !if_no_backup::starts_empty(&current.cluster)
+            source::is_store(&current.cluster)
         }
         // These get their data from an `EtcdRestore`, or from the cluster's own backups. `GivenUp` returns to the data
         // from before an abandoned restore in place, and `Waking` ends a hibernation.

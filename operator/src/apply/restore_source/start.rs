@@ -1,10 +1,9 @@
-//! Carries out `spec.restore.ifNoBackup`, with which one manifest both creates a cluster and rebuilds it after a
-//! loss.
+//! Looks for data of a new cluster's name, so that the cluster does not start empty or with older data beside it.
 //!
-//! This module gathers the facts, and [`decision`] decides whether the new cluster restores, starts empty or waits. The
-//! main fact is the restore server's survey of the stores.
+//! This module gathers the facts, and [`decision`] decides whether the new cluster restores that data, starts without it
+//! or waits. The main fact is the restore server's survey of the stores.
 //!
-//! The planner sees a restore that waits, until it gets a backup or the status records an empty start.
+//! The planner sees a restore that waits, until it gets a backup or the status records a start without that data.
 
 mod decision;
 mod running_source;
@@ -16,95 +15,117 @@ use api::names::condition::{DEGRADED, reason};
 use api::resources::Cluster;
 use api::sidecar_protocol::survey::Survey;
 use api::sidecar_protocol::{Selected, Selection};
+use jiff::SignedDuration;
+use kube::ResourceExt;
 
-use crate::apply::restore_source::differences;
+use crate::apply::restore_server::RestoreServer;
 use crate::apply::restore_source::no_data::NoData;
-use crate::apply::restore_source::selection::{self, SelectionError};
+use crate::apply::restore_source::server::client_for;
+use crate::apply::restore_source::spec_query::{query, secret_exists, without_missing_parts};
 use crate::apply::restore_source::start::decision::{LeftBehind, StartDecision, StartFacts};
+use crate::apply::restore_source::volume::missing_volume_problem;
+use crate::apply::restore_source::{consent, differences, selection};
 use crate::apply::sidecar::BackupContext;
-use crate::certificates::secrets::SecretStore;
 use crate::clock;
-use crate::error::Error;
+use crate::error::SidecarError;
 use crate::k8s::events::ClusterEvent;
 use crate::observe::earlier_cluster::EarlierCluster;
 use crate::observe::start::StartCheck;
-use crate::sidecar::client::SidecarClient;
-use crate::spec::backup::KeySecret;
+use crate::observe::state::ClusterState;
+use crate::spec::SpecProblem;
 use crate::spec::restore::BackupQuery;
-use crate::spec::{SpecProblem, if_no_backup};
+use crate::spec::source::{self, Search};
 
-/// Narrows the query to the data that the user has chosen with the annotation `restore-from`, if any. A choice is
-/// `SOURCE-UID` or `SOURCE-UID/BACKUP-ID`. It needs `ifNoBackup`, with which the spec itself can name neither.
-pub(super) fn with_user_choice(query: BackupQuery, cluster: &Cluster) -> BackupQuery {
-    let Some(choice) = if_no_backup::choice(cluster) else { return query };
-    let mut parts = choice.split('/').map(str::to_owned);
-    BackupQuery { uid: parts.next(), id: parts.next(), ..query }
+/// A first installation asks nothing, so the restore server gets this long to start.
+const SERVER_START: SignedDuration = SignedDuration::from_mins(1);
+
+/// What the stores have said.
+enum Answer {
+    /// There is no store that could hold data, or the user has declined whatever they hold.
+    NotNeeded,
+    Surveyed(Box<(BackupQuery, Survey)>),
+    /// The restore server has not answered yet.
+    Pending(String),
+    Failed(NoData),
 }
 
-/// Returns the backups' encryption key if its Secret exists. The result has `is_generated: false`, so that the
-/// operator does not create the Secret: a new key would open no backup.
-pub(super) async fn existing_key(
-    key: Option<KeySecret>,
-    ctx: &BackupContext<'_>,
-) -> Result<Option<KeySecret>, Error> {
-    let Some(KeySecret { name, .. }) = key else { return Ok(None) };
-    Ok(secret_exists(&name, ctx).await?.then_some(KeySecret { name, is_generated: false }))
+async fn ask_stores(current: &ClusterState, ctx: &BackupContext<'_>) -> Answer {
+    let cluster = &current.cluster;
+    let is_precaution = source::search(cluster) == Some(Search::Precaution);
+    if source::is_declined(cluster) || is_precaution && cluster.spec.backup.is_none() {
+        return Answer::NotNeeded;
+    }
+    let query = match query(current, ctx) {
+        Ok(query) => Box::pin(without_missing_parts(query, current, ctx)).await,
+        Err(why) => return Answer::Failed(NoData::NeedsUser(why)),
+    };
+    let query = match query {
+        Ok(query) => query,
+        Err(error) => return Answer::Pending(error.message()),
+    };
+    match missing_volume_problem(&query, ctx).await {
+        Some(_) if is_precaution => return Answer::NotNeeded,
+        Some(problem) => return Answer::Failed(NoData::NeedsUser(problem)),
+        None => {}
+    }
+    let server = match client_for(&query, ctx).await {
+        Ok(server) => server,
+        Err(why) => return Answer::Pending(why),
+    };
+    match server.survey(&selection::moment(&query), query.uid.as_deref()).await {
+        Ok(survey) => Answer::Surveyed(Box::new((query, survey))),
+        Err(SidecarError::Refused { message, .. }) => Answer::Failed(NoData::Waiting(message)),
+        Err(error) => Answer::Pending(RestoreServer { backups: ctx }.problem(&error.to_string())),
+    }
 }
 
-/// Whether the Secret exists in the cluster's namespace, and is not being deleted.
-async fn secret_exists(secret: &str, ctx: &BackupContext<'_>) -> Result<bool, Error> {
-    let found = SecretStore::new(ctx.client, ctx.cluster).get(secret).await?;
-    Ok(found.is_some_and(|secret| secret.metadata.deletion_timestamp.is_none()))
-}
-
-/// Asks the restore server for the survey. Fails unless every store has answered.
-pub(super) async fn survey(
-    server: &SidecarClient,
-    query: &BackupQuery,
-) -> Result<Survey, SelectionError> {
-    let survey = server.survey(&selection::moment(query), query.uid.as_deref()).await;
-    survey.map_err(SelectionError::Failed)
-}
-
-/// Returns the backup to restore now, or why there is none. This writes nothing itself: `check` receives the changes
-/// of the status, the question, the Event and the time of the next check, and the reconcile applies them.
+/// Returns the backup to restore now and the query that has found it, or why there is none. This writes nothing itself:
+/// `check` receives the changes of the status, the question, the Event and the time of the next check, and the reconcile
+/// applies them.
 pub(super) async fn select(
-    cluster: &Cluster,
-    query: &BackupQuery,
-    survey: &Survey,
+    current: &ClusterState,
     ctx: &BackupContext<'_>,
     check: &mut StartCheck,
-) -> Result<Selected, NoData> {
+) -> Result<(BackupQuery, Selected), NoData> {
+    let cluster = &*current.cluster;
+    let age = cluster.creation_timestamp().map(|time| clock::now().duration_since(time.0));
+    let (mut query, mut survey, mut failure) = (None, Survey::default(), None);
+    match Box::pin(ask_stores(current, ctx)).await {
+        Answer::NotNeeded => {}
+        Answer::Surveyed(found) => (query, survey) = (Some(found.0), found.1),
+        Answer::Pending(why) if age.is_none_or(|age| age < SERVER_START) => {
+            return Err(NoData::Waiting(why));
+        }
+        Answer::Pending(why) => failure = Some(NoData::Waiting(why)),
+        Answer::Failed(why) => failure = Some(why),
+    }
     // The record in the status remembers whether an earlier cluster of this name was seen writing to the store.
-    let old_record = if_no_backup::record(cluster);
-    let mut record = running_source::track_running_source(old_record.clone(), survey, clock::now());
+    let old_record = source::record(cluster);
+    let mut record =
+        running_source::track_running_source(old_record.clone(), &survey, clock::now());
     // What a restore of the selected backup needs or changes, such as a Secret or another etcd version.
-    let findings = differences::findings_for_survey(cluster, survey);
-    let missing_secrets = missing_secrets(&findings, query, ctx).await?;
-    // The pods and volumes that an earlier Cluster of this name has left in Kubernetes.
-    let left_behind = EarlierCluster::find(ctx.caches, cluster).map(|earlier| LeftBehind {
-        names: earlier.names(),
-        // `home` is set if the volumes come from another namespace. Their members cannot run here, because their peer
-        // URLs still name that namespace.
-        can_be_taken_over: earlier.home(cluster).is_none() && earlier.fits(cluster),
-        has_pods: !earlier.pods.is_empty(),
-        uid: earlier.uid,
-    });
+    let findings = differences::findings_for_survey(cluster, &survey);
+    let has_key = query.as_ref().is_some_and(|query| query.place.key.is_some());
     let facts = StartFacts {
         cluster,
-        stores: store_names(query),
-        survey,
-        left_behind,
+        stores: query.as_ref().map(store_names).unwrap_or_default(),
+        survey: &survey,
+        failure,
+        left_behind: left_behind(cluster, ctx),
         findings: &findings,
-        missing_secrets,
+        missing_secrets: missing_secrets(&findings, has_key, ctx).await?,
         running_source: record.running_source.clone(),
     };
     let selected = match facts.decide() {
-        StartDecision::Restore(selected) => Ok(selected.clone()),
+        StartDecision::Restore(selected) => {
+            let unasked = || NoData::Waiting("the stores have not been listed".into());
+            query.map(|query| (query, selected.clone())).ok_or_else(unasked)
+        }
         StartDecision::Blocked(why) => {
             check.question = why.question;
             Err(NoData::NeedsUser(why.message))
         }
+        StartDecision::RecordTls(mode) => Err(consent::record_tls(mode, check)),
         // A cluster without `spec.version` runs the version in its status, so that must be the backup's before the
         // first member starts.
         StartDecision::RecordVersion(version) => {
@@ -131,21 +152,32 @@ pub(super) async fn select(
             check.question = why.question;
             Err(NoData::Waiting(why.message))
         }
-        StartDecision::StartEmpty(note) => {
-            // Once the status has this field, a later reconcile starts the cluster empty. The decision holds only for
-            // this generation, because a changed spec may name other stores.
+        StartDecision::StartWithout(note) => {
+            // The decision holds only for this generation, because a changed spec may name other stores.
             record.empty_generation = cluster.metadata.generation;
             let reason = "StartingEmpty";
-            check.event = Some(ClusterEvent { warning: false, reason, note, pod: None });
-            Err(NoData::Waiting("recording that the cluster starts empty".into()))
+            check.event = note.map(|note| ClusterEvent { warning: false, reason, note, pod: None });
+            Err(NoData::Waiting("recording that no earlier data of this name is used".into()))
         }
     };
     if selected.is_err() {
-        record.found_backup = found_backup(survey).filter(|_| record.empty_generation.is_none());
+        record.found_backup = found_backup(&survey).filter(|_| record.empty_generation.is_none());
     }
     // `None` leaves the record in the status as it is.
     check.record = (record != old_record).then_some(record);
     selected
+}
+
+/// The pods and volumes that an earlier Cluster of this name has left in Kubernetes.
+fn left_behind(cluster: &Cluster, ctx: &BackupContext<'_>) -> Option<LeftBehind> {
+    let earlier = EarlierCluster::find(ctx.caches, cluster)?;
+    Some(LeftBehind {
+        names: earlier.names(),
+        other_namespace: earlier.other_namespace(ctx.caches, cluster),
+        fits: earlier.fits(cluster),
+        has_pods: !earlier.pods.is_empty(),
+        uid: earlier.uid,
+    })
 }
 
 /// The ID of the backup that the survey has selected, which `kubectl etcd status` shows.
@@ -157,7 +189,7 @@ fn found_backup(survey: &Survey) -> Option<String> {
 /// Returns the Secrets that the backup needs according to `findings`, and that do not exist.
 async fn missing_secrets<'a>(
     findings: &'a [Finding],
-    query: &BackupQuery,
+    has_key: bool,
     ctx: &BackupContext<'_>,
 ) -> Result<Vec<&'a NeededSecret>, NoData> {
     let mut missing = Vec::new();
@@ -167,7 +199,7 @@ async fn missing_secrets<'a>(
         let is_present = if is_encryption_key {
             // `without_missing_parts` has dropped the key from the query if its Secret was missing. A Secret that has
             // appeared since does not count, because the survey could not check any backup's signature with it.
-            query.place.key.is_some()
+            has_key
         } else {
             secret_exists(&secret.name, ctx)
                 .await

@@ -8,7 +8,7 @@ use super::volume::how_to_use_copy;
 use crate::spec::backup_defaults::{self, BackupDefaults};
 use crate::spec::restore;
 
-fn defaults() -> BackupDefaults {
+pub(super) fn defaults() -> BackupDefaults {
     BackupDefaults {
         sidecar_image: "sidecar:1".into(),
         namespace: "etcd-operator".into(),

@@ -60,7 +60,8 @@ pub(super) async fn missing_volume_problem(
 }
 
 /// Returns advice on how to restore from the second store (`spec.backup.copy`), or `None` if there is none. The copy
-/// may lack the latest changes, so the operator switches to it on its own only with `spec.restore.ifNoBackup`.
+/// may lack the latest changes, so the operator switches to it on its own only for the latest data of the
+/// cluster's own name.
 pub(super) fn how_to_use_copy(query: &BackupQuery) -> Option<String> {
     // `place` is the store with the backups to restore, and `policy` has its backup settings.
     let copy = query.place.policy.copy.clone()?;

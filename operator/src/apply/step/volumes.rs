@@ -25,6 +25,7 @@ use crate::resources::member_start::MemberStart;
 use crate::resources::pod::member_pod;
 use crate::resources::volume::{member_claim, mode_annotations};
 use crate::spec::ValidatedCluster;
+use crate::spec::confirmation::is_confirmed;
 use crate::spec::modes::tls_annotation;
 use crate::status::outcome::StepOutcome;
 
@@ -53,10 +54,10 @@ impl StepRunner<'_> {
         Err(Error::Clash { kind: "PersistentVolumeClaim", name: name.to_owned() })
     }
 
-    /// Refuses to start empty beside volumes that an earlier cluster of this name has kept (`spec.storage.keep`). The
-    /// user may expect their data.
+    /// Refuses to start empty beside volumes that an earlier cluster of this name has left, and that the caches do not
+    /// have yet. The user may expect their data.
     pub async fn refuse_kept_volumes(&self) -> Result<(), Error> {
-        if self.cluster.storage.is_none() {
+        if self.cluster.storage.is_none() || is_confirmed(&self.object, annotations::START_EMPTY) {
             return Ok(());
         }
         let (name, member) = (&self.cluster.name.name, labels::COMPONENT_MEMBER);

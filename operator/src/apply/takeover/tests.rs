@@ -5,7 +5,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::*;
 use crate::k8s::fake_api_server::FakeApiServer;
-use crate::observe::earlier_cluster::{problem, take_over_question};
+use crate::observe::earlier_cluster::problem;
 
 const CLUSTERS: &str = "/apis/etcd.coreos.com/v1beta1/namespaces/shop/clusters";
 const CLAIMS: &str = "/api/v1/namespaces/shop/persistentvolumeclaims";
@@ -71,9 +71,6 @@ async fn reconcile_once(table: &FakeApiServer) -> (Option<SpecProblem>, Vec<Stri
     let cluster = table.get(&format!("{CLUSTERS}/kv")).unwrap();
     let cluster: Cluster = serde_json::from_value(cluster).unwrap();
     let problem = problem(&caches, &cluster);
-    let asks = problem.as_ref().is_some_and(|it| it.message.contains("kubectl etcd resolve"));
-    let answer = take_over_question(&caches, &cluster).map(|it| json!(it.choices[0].annotations));
-    assert_eq!(answer, asks.then(|| approval("old")));
     let has_changed = carry_out(&client, &caches, &cluster).await.unwrap();
     let changes = table.changes();
     assert_eq!(has_changed, !changes.is_empty());
@@ -81,17 +78,19 @@ async fn reconcile_once(table: &FakeApiServer) -> (Option<SpecProblem>, Vec<Stri
 }
 
 #[tokio::test]
-async fn what_an_earlier_cluster_has_left_is_named_with_the_command_that_takes_it_over() {
-    let (problem, changes) = reconcile(&restored(cluster(&json!({}), &json!({})))).await;
-    let problem = problem.unwrap();
-    assert!(problem.blocks && changes.is_empty(), "{changes:?}");
-    for words in [
-        "PersistentVolumeClaims data-kv-0000, data-kv-0001 and Pod kv-0001 may hold data",
-        "`kubectl etcd resolve kv -n shop`",
-    ] {
-        assert!(problem.message.contains(words), "{}", problem.message);
+async fn nothing_changes_until_the_user_has_answered() {
+    let table = restored(cluster(&json!({}), &json!({})));
+    assert_eq!(reconcile(&table).await, (None, vec![]));
+}
+
+#[tokio::test]
+async fn volumes_that_appear_after_the_search_call_an_empty_start_off_unless_the_user_chose_it() {
+    for (answer, writes) in [("earlier", 1), ("new", 0)] {
+        let status = json!({"nextMember": 2, "records": {"start": {"emptyGeneration": 1}}});
+        let mut object = cluster(&json!({annotations::START_EMPTY: answer}), &status);
+        object["metadata"]["generation"] = json!(1);
+        assert_eq!(reconcile(&restored(object)).await.1.len(), writes, "{answer}");
     }
-    assert!(!problem.message.contains("delete"), "{}", problem.message);
 }
 
 #[tokio::test]
@@ -130,13 +129,7 @@ async fn what_was_restored_into_another_namespace_is_not_started_there() {
     let mut claim = table.get(&path).unwrap();
     claim["metadata"]["annotations"]["etcd.coreos.com/namespace"] = json!("production");
     table.put(&path, claim);
-    let (problem, changes) = reconcile(&table).await;
-    let message = problem.unwrap().message;
-    assert!(
-        message.contains("in the namespace production") && message.contains("spec.restore"),
-        "{message}"
-    );
-    assert_eq!(changes, Vec::<String>::new());
+    assert_eq!(reconcile(&table).await, (None, vec![]));
 }
 
 #[tokio::test]
@@ -153,7 +146,7 @@ async fn a_cluster_with_data_of_its_own_takes_over_nothing_unless_it_is_the_same
 #[tokio::test]
 async fn a_restored_cluster_leaves_the_volumes_alone_and_skips_their_numbers() {
     let mut object = cluster(&json!({}), &json!({}));
-    object["spec"]["restore"] = json!({"backupClusterName": "old"});
+    object["spec"]["restore"] = json!({"backup": "nightly"});
     let table = restored(object);
     let (problem, changes) = reconcile(&table).await;
     assert_eq!((problem, changes), (None, vec![format!("PUT {CLUSTERS}/kv/status")]));

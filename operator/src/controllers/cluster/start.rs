@@ -1,5 +1,6 @@
 //! What is recorded and reported before a new cluster gets its first member.
 
+use api::resources::status::Defaults;
 use planner::{PodData, RecordChange, Step};
 
 use crate::controllers::context::Context;
@@ -25,12 +26,17 @@ pub async fn record(
         ctx.event_recorder.publish(cluster.as_ref(), &[event]).await;
     }
     let (record, version) = (history.start.record.take(), history.start.version.take());
-    if record.is_none() && version.is_none() || decided.cluster.desired.paused {
+    let tls = history.start.tls.take();
+    if record.is_none() && version.is_none() && tls.is_none() || decided.cluster.desired.paused {
         return Ok(false);
     }
     let mut status = cluster.status.clone().unwrap_or_default();
     if record.is_some() {
         status.records_mut().start = record;
+    }
+    if let Some(tls) = tls {
+        let defaults = cluster.known_defaults().unwrap_or(Defaults::SAFE);
+        status.records_mut().defaults = Some(Defaults { tls, ..defaults });
     }
     status.current_version = version.or(status.current_version.take());
     let written = Box::pin(cluster_status::write(&ctx.client, cluster, status)).await?;

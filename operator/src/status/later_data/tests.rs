@@ -36,9 +36,13 @@ fn reconcile(cluster: &mut Cluster, found: &LaterData) -> bool {
     reconcile_at(cluster, None, found)
 }
 
-/// A cluster that has begun to serve under this release.
+/// A cluster that has begun to serve on the volumes of the cluster `old`, unless its spec restores a backup.
 fn started(spec: &Value) -> Cluster {
     let mut cluster = new(spec);
+    if cluster.spec.restore.is_none() {
+        cluster.annotations_mut().insert(annotations::TAKE_OVER.into(), "old".into());
+        status_of(&mut cluster).highest_revision = Some(2);
+    }
     reconcile(&mut cluster, &LaterData::default());
     status_of(&mut cluster).served = true;
     cluster
@@ -111,14 +115,14 @@ fn it_is_unknown_until_all_stores_have_answered_and_then_gone_for_good() {
 }
 
 #[test]
-fn an_empty_cluster_names_the_copy_until_its_own_uid_acknowledges_that() {
+fn a_cluster_on_old_volumes_names_the_copy_until_its_own_uid_acknowledges_that() {
     let copy = json!({"s3": {"bucket": "far", "credentialsSecret": "keys"}});
     let mut cluster = started(&json!({"backup": {"pv": {"volumeSizeInMB": 64}, "copy": copy}}));
     let found = answer(&cluster, later_in("copy"));
     assert!(reconcile(&mut cluster, &found));
     assert!(!reconcile(&mut cluster, &found), "there is one Event");
     let message = message_of(&cluster).to_owned();
-    assert!(message.starts_with("this cluster started empty"), "{message}");
+    assert!(message.starts_with("this cluster took over volumes"), "{message}");
     assert!(message.len() < crate::k8s::events::LONGEST_NOTE, "{message}");
     let request: EtcdRestore = serde_json::from_str(message.split('\'').nth(1).unwrap()).unwrap();
     let location = request.spec.location.unwrap();
@@ -130,6 +134,7 @@ fn an_empty_cluster_names_the_copy_until_its_own_uid_acknowledges_that() {
     let lost = "the stored writes of the cluster with UID old up to revision 23";
     let choices = [(json!({key: "new"}), lost.to_owned())];
     assert_eq!(choices_of(&cluster), choices);
+    assert_names_old(&cluster);
     // As after an upgrade from a release without questions.
     status_of(&mut cluster).records_mut().questions.clear();
     cluster.annotations_mut().insert(key.into(), "old".into());
@@ -165,7 +170,7 @@ fn only_a_restore_of_the_later_data_ends_the_condition() {
 #[test]
 fn volumes_are_compared_by_their_first_revision() {
     let mut cluster = started(&json!({}));
-    cluster.annotations_mut().insert(annotations::TAKE_OVER.into(), "old".into());
+    status_of(&mut cluster).highest_revision = None;
     assert_eq!(start(&cluster), Start::NotYet);
     for revision in [None, Some(2), Some(40)] {
         reconcile_at(&mut cluster, revision, &LaterData::default());
@@ -206,42 +211,15 @@ fn kept_volumes_are_named_if_no_store_knows_their_cluster() {
 }
 
 #[test]
-fn an_empty_cluster_without_the_earlier_key_gets_the_command_that_rebuilds() {
-    let backup = json!({"pv": {"volumeSizeInMB": 64}, "encryption": {"escrow": ["age1"]},
-                        "copy": {"s3": {"bucket": "far"}}});
-    let command = "`etcd-backup-sidecar export --store s3://far --namespace shop --cluster kv --uid old \
-                   --escrow-key escrow.txt --key-id KEY_ID --strict | kubectl apply --server-side -f -`";
-    for (store, obstacle, is_named) in
-        [("copy", Some("no key"), true), ("copy", None, false), ("first", Some("no key"), false)]
-    {
-        let mut cluster = started(&json!({"backup": backup}));
-        let mut comparison = later_in(store);
-        comparison["later"][0]["obstacle"] = json!(obstacle);
-        let found = answer(&cluster, comparison);
+fn a_cluster_that_starts_empty_is_not_compared_again() {
+    for spec in [json!({}), json!({"restore": {"backupClusterName": "kv", "ifNoBackup": "Wait"}})] {
+        let mut cluster = new(&spec);
+        reconcile(&mut cluster, &LaterData::default());
+        status_of(&mut cluster).served = true;
+        let found = answer(&cluster, later_in("first"));
         reconcile(&mut cluster, &found);
-        let message = message_of(&cluster);
-        assert_eq!(message.contains(command), is_named, "{message}");
-        assert_names_old(&cluster);
+        assert_eq!(reason_of(&cluster), None, "{spec}");
     }
-}
-
-#[test]
-fn data_that_needs_another_key_leads_with_the_runbook_and_offers_no_restore_in_place() {
-    let backup = json!({"pv": {"volumeSizeInMB": 64}, "encryption": {"escrow": ["age1"]},
-                        "copy": {"s3": {"bucket": "far"}}});
-    let mut cluster = started(&json!({"backup": backup}));
-    let mut comparison = later_in("copy");
-    comparison["later"][0]["obstacle"] =
-        json!("decrypting b failed: it needs the key e9be; age -d");
-    comparison["later"][0]["needsKey"] = json!(true);
-    let found = answer(&cluster, comparison);
-    reconcile(&mut cluster, &found);
-    let message = message_of(&cluster);
-    let (before, after) = message.split_once("`etcd-backup-sidecar export ").unwrap();
-    assert!(before.contains(RUNBOOK) && !before.contains('`'), "{message}");
-    assert!(after.contains("the key ID from your notes"), "{message}");
-    assert!(["EtcdRestore", "age -d", "e9be"].iter().all(|it| !message.contains(it)), "{message}");
-    assert_names_old(&cluster);
 }
 
 /// A stored status may lack the records, so the message must give the same.

@@ -6,7 +6,7 @@ use api::sidecar_protocol::{BackupList, SidecarStatus};
 use serde_json::{Value, from_value, json};
 
 use super::*;
-use crate::observe::state::fixture::state;
+use crate::observe::state::fixture;
 use crate::sidecar::watch::SidecarReport;
 use crate::status::backups::tests::reported;
 
@@ -19,6 +19,13 @@ fn backups(has_authentication: bool) -> [StoredBackup; 1] {
         "manifestDigest": "ab", "startTime": TIME, "finishTime": TIME, "location": "s3://b",
     }]))
     .unwrap()
+}
+
+/// A cluster that has served without TLS, unless its spec has some.
+fn state(spec: &Value, status: &Value) -> ClusterState {
+    let mut status = status.clone();
+    status["nextMember"] = json!(1);
+    fixture::state(spec, &status)
 }
 
 fn from_git(mut spec: Value, status: &Value) -> ClusterState {

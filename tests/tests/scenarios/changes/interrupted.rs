@@ -31,7 +31,7 @@ async fn each_change_is_reverted_in_the_middle_and_no_write_fails() -> Result<()
         settled(sandbox, &cluster, Plain, Some(STORAGE_CLASS)).await?;
 
         Box::pin(begin(&cluster, json!({"TLS": auto_tls("Allow")}))).await?;
-        cluster.change(json!({"TLS": null})).await?;
+        cluster.change(json!({"TLS": {"enabled": false, "auto": null, "static": null, "plainClients": null}})).await?;
         settled(sandbox, &cluster, Plain, Some(STORAGE_CLASS)).await?;
 
         cluster.change(json!({"TLS": auto_tls("Allow")})).await?;

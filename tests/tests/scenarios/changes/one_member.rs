@@ -57,7 +57,12 @@ async fn there_and_back(version: &str) -> Result<()> {
         let changes = async {
             cluster.change(json!({"storage": storage_of(STORAGE_CLASS)})).await?;
             settled(sandbox, &cluster, TlsMode::Plain, Some(STORAGE_CLASS)).await?;
-            refuses(&cluster, json!({"storage": null}), "storage cannot be removed").await?;
+            refuses(
+                &cluster,
+                json!({"storage": {"enabled": false, "volumeClaimTemplate": null}}),
+                "storage cannot be turned off",
+            )
+            .await?;
             Box::pin(turn_tls_on(sandbox, &cluster)).await
         };
         sandbox.never_stalled(changes).await?;
@@ -88,7 +93,12 @@ async fn turn_tls_on(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()> {
 async fn turn_tls_off(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()> {
     cluster.change(json!({"TLS": auto_tls("Allow")})).await?;
     reports(cluster, TLS_READY, reason::APPROVAL_REQUIRED, "kubectl etcd resolve").await?;
-    refuses(cluster, json!({"TLS": null}), "TLS cannot be turned off until").await?;
+    refuses(
+        cluster,
+        json!({"TLS": {"enabled": false, "auto": null, "static": null, "plainClients": null}}),
+        "TLS cannot be turned off until",
+    )
+    .await?;
     cluster.ready(1).await?;
     serves_only_tls(cluster).await?;
 
@@ -96,7 +106,11 @@ async fn turn_tls_off(sandbox: &Sandbox, cluster: &TestCluster) -> Result<()> {
     settled(sandbox, cluster, TlsMode::Both, Some(STORAGE_CLASS)).await?;
     let is_approved = cluster.get().await?.annotations().contains_key(ALLOW_PLAIN_CLIENTS);
     ensure!(!is_approved, "the approval could open the cluster a second time");
-    cluster.change(json!({"TLS": null})).await?;
+    cluster
+        .change(
+            json!({"TLS": {"enabled": false, "auto": null, "static": null, "plainClients": null}}),
+        )
+        .await?;
     settled(sandbox, cluster, TlsMode::Plain, Some(STORAGE_CLASS)).await.map(drop)
 }
 

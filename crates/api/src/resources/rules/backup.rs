@@ -37,11 +37,11 @@ pub(crate) const BACKUP: [Rule; 6] = [
                   storageType to S3, GCS or Azure",
     },
     Rule {
-        rule: "self.?storageType.orValue('') != 'GCS' || has(self.gcs)",
+        rule: "!has(self.storageType) || self.storageType != 'GCS' || has(self.gcs)",
         message: "backups in GCS need a bucket: add gcs: {bucket: NAME}",
     },
     Rule {
-        rule: "self.?storageType.orValue('') != 'Azure' || has(self.azure)",
+        rule: "!has(self.storageType) || self.storageType != 'Azure' || has(self.azure)",
         message: "backups in Azure need a container: add azure: {container: NAME, account: NAME}",
     },
     Rule {

@@ -44,7 +44,8 @@ pub(crate) const IF_NO_BACKUP: [Rule; 4] = [
     },
     Rule {
         rule: concat!(
-            "self.spec.?restore.ifNoBackup.orValue('') != 'StartEmpty' || !has(self.spec.backup) || \
+            "!has(self.spec.restore) || !has(self.spec.restore.ifNoBackup) || \
+             self.spec.restore.ifNoBackup != 'StartEmpty' || !has(self.spec.backup) || \
              has(self.spec.backup.copy) || 'PersistentVolume' != ",
             storage_type!("self.spec.backup")
         ),

@@ -4,15 +4,15 @@ use super::rule::Rule;
 
 pub(crate) const STORAGE: [Rule; 3] = [
     Rule {
-        rule: "self.?enabled.orValue(true) || !has(self.size) && !has(self.volumeClaimTemplate)",
+        rule: "!has(self.enabled) || self.enabled || !has(self.size) && !has(self.volumeClaimTemplate)",
         message: "storage with enabled: false has no volumes: remove size and volumeClaimTemplate, or remove enabled",
     },
     Rule {
-        rule: "!has(self.size) || !self.?volumeClaimTemplate.spec.resources.requests.hasValue()",
+        rule: "!has(self.size) || !has(self.volumeClaimTemplate) || !has(self.volumeClaimTemplate.spec.resources)",
         message: "set the volumes' size in either size or volumeClaimTemplate, not both",
     },
     Rule {
-        rule: "!has(self.whenDeleted) || !self.?keep.orValue(false)",
+        rule: "!has(self.whenDeleted) || !has(self.keep) || !self.keep",
         message: "keep: true and whenDeleted: Delete contradict each other: remove one of them",
     },
 ];

@@ -4,7 +4,7 @@ use super::rule::Rule;
 
 pub(crate) const TLS: [Rule; 5] = [
     Rule {
-        rule: "self.?enabled.orValue(true) || !has(self.auto) && !has(self.static) && !has(self.plainClients)",
+        rule: "!has(self.enabled) || self.enabled || !has(self.auto) && !has(self.static) && !has(self.plainClients)",
         message: "TLS with enabled: false has no other settings: remove auto, static and plainClients, or remove \
                   enabled",
     },

@@ -16,8 +16,7 @@ use crate::resources::rules;
 pub struct RestorePolicy {
     /// The cluster whose newest backup is restored. A recreated cluster can use its own name. If several clusters had
     /// the name in this namespace, the one that existed at the target is used, or else the last one that was not
-    /// declined. If that may have less history than an earlier one, the restore waits until you choose one with
-    /// location.uid.
+    /// declined. If that may have less history than an earlier one, the restore waits until you choose one.
     ///
     /// The restore also waits if it cannot tell which cluster existed at the target. A declined cluster is used only if
     /// you ask for its UID, one of its backups or revisions, or a time before the first backup of the cluster that
@@ -44,8 +43,8 @@ pub struct RestorePolicy {
 
     /// The revision or time to restore. Default: the newest.
     ///
-    /// If that moment is not stored, the last restorable one before it is used. Cannot be combined with backup. A
-    /// time in the future stays refused until you change the spec. Without a target, the restore waits for you to
+    /// If that moment is not stored, the cluster asks before it uses the last one before it. Cannot be combined with
+    /// backup. A time in the future stays refused until you change the spec. Without a target, the restore waits for you to
     /// choose a backup if the last changes are only in a damaged one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<RestoreTarget>,

@@ -57,7 +57,7 @@ pub struct ClaimSource {
     pub claim_name: String,
 }
 
-/// The point to restore. If that point is not stored, the last stored point before it is restored.
+/// The point to restore.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]

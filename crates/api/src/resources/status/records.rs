@@ -36,7 +36,7 @@ pub struct Records {
     /// The metadata.generation whose spec.restore.target.time was refused because it was in the future.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub future_target: Option<i64>,
-    /// What the checks of spec.restore.ifNoBackup have found.
+    /// What the search for earlier data of this name has found.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub start: Option<StartRecord>,
     /// Set if the last restore was a restore in place.
@@ -165,7 +165,7 @@ pub struct DroppedChanges {
     pub stored: Option<i64>,
 }
 
-/// What the checks of spec.restore.ifNoBackup have found.
+/// What the search for earlier data of this name has found.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
@@ -176,7 +176,7 @@ pub struct StartRecord {
     /// The UID of a cluster that was still writing two minutes later.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub running_source: Option<String>,
-    /// The metadata.generation that may start empty.
+    /// The metadata.generation that may start without that data.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub empty_generation: Option<i64>,
     /// The ID of the backup that was found while the restore had to wait.

@@ -7,12 +7,13 @@ use crate::sidecar_protocol::client_settings::ClientSettings;
 use crate::sidecar_protocol::moments::RestorePoint;
 
 /// The selected data, or why there is none.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "result", rename_all = "camelCase")]
 pub enum Selection {
     /// This data is meant.
     Found(Box<Selected>),
     /// There is no backup of that cluster, or none with that ID.
+    #[default]
     Nothing,
     /// Several clusters had the name, and the user must choose one by its UID.
     Ambiguous {
@@ -51,7 +52,7 @@ pub struct Selected {
     /// The UIDs of the other clusters of the name that have backups.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub other_uids: Vec<String>,
-    /// What the backup's saved spec asks of clients, if that spec can be read.
+    /// How clients reached the data, if that is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clients: Option<ClientSettings>,
     /// Set if this cluster was selected as the last of its name, but does not have all the data.

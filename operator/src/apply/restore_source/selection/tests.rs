@@ -81,6 +81,7 @@ fn the_message_says_how_far_the_data_is_from_the_target() {
     assert_eq!(last_revision(&query(BackupTarget::Latest), &selected), None);
 
     selected.point = Some(RestorePoint {
+        inexact: None,
         backup: "b".into(),
         cluster_uid: "new".into(),
         revision: 25,

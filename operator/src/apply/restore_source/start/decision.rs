@@ -1,4 +1,4 @@
-//! Decides whether a new cluster with `spec.restore.ifNoBackup` restores, starts empty or waits. Makes no calls.
+//! Decides whether a new cluster restores the data of its name, starts without it or waits. Makes no calls.
 //!
 //! The new cluster may replace a lost one of the same name, the *source*. It must not silently start with less data
 //! than exists, or beside a source that is still running. Data without a manifest cannot be selected.
@@ -12,17 +12,18 @@ mod waits;
 use std::time::Duration;
 
 use api::decisions::rebuild::{Finding, NeededSecret};
-use api::names::annotations::{ALLOW_PLAIN_CLIENTS, RESTORE_FROM, START_EMPTY};
+use api::names::annotations::RESTORE_FROM;
 use api::resources::Cluster;
 use api::resources::spec::IfNoBackup;
-use api::resources::status::{Choice, Question};
+use api::resources::status::{Choice, TlsMode};
 use api::sidecar_protocol::survey::{Holding, Survey};
 use api::sidecar_protocol::{Selected, Selection, StoredBackup};
 
 use super::running_source::is_deleted;
+use crate::apply::restore_source::consent::{self, Wait};
+use crate::apply::restore_source::no_data::NoData;
 use crate::observe::earlier_cluster::take_over;
-use crate::spec::confirmation::is_confirmed;
-use crate::spec::if_no_backup;
+use crate::spec::source::{self, Search};
 
 /// The remedy for a backup that lacks its manifest.
 const RETURN_FILES: &str = "if you have a copy of the store, copy the manifest-*.json files back";
@@ -37,6 +38,8 @@ pub(super) struct StartFacts<'a> {
     /// The names of the stores that must answer.
     pub stores: Vec<String>,
     pub survey: &'a Survey,
+    /// Why the stores were not listed. The survey is empty then.
+    pub failure: Option<NoData>,
     pub left_behind: Option<LeftBehind>,
     /// The comparison of the spec with the selected backup.
     pub findings: &'a [Finding],
@@ -52,38 +55,28 @@ pub(super) struct LeftBehind {
     pub uid: String,
     /// The kinds and names of the objects, for messages.
     pub names: String,
-    /// Whether the new cluster could run its members on these volumes.
-    pub can_be_taken_over: bool,
+    /// Set if they come from another namespace. Their members cannot run here, because their peer URLs name that one.
+    pub other_namespace: Option<String>,
+    /// Whether the new cluster has no data but theirs.
+    pub fits: bool,
     /// Whether pods are left. Orphaned members may accept writes after the final backup.
     pub has_pods: bool,
-}
-
-/// Why the new cluster does not start yet.
-pub(super) struct Wait {
-    /// The message for the status.
-    pub message: String,
-    /// Set if an annotation ends the wait.
-    pub question: Option<Question>,
-}
-
-impl From<String> for Wait {
-    fn from(message: String) -> Self {
-        Self { message, question: None }
-    }
 }
 
 /// What the new cluster does next.
 pub(super) enum StartDecision<'a> {
     /// Restore this data now.
     Restore(&'a Selected),
+    /// The restore begins once the status has this TLS mode.
+    RecordTls(TlsMode),
     /// The restore begins once the status has this etcd version.
     RecordVersion(String),
     /// Wait for missing Secrets, which a secret manager may still deliver. This is the message for the status.
     AwaitSecrets(String),
     /// Wait for a store that has failed to answer.
     AwaitStore(Wait),
-    /// Start without data, and publish an Event with this text.
-    StartEmpty(String),
+    /// Start without the data of this name, and publish an Event with this text.
+    StartWithout(Option<String>),
     /// Wait until the source counts as stopped, which takes the time `left` unless it writes again.
     AwaitSilence { left: Duration, why: Wait },
     /// The user must act.
@@ -107,16 +100,17 @@ impl<'a> StartFacts<'a> {
             let why = "the restore server has not listed every store: check that its image is of the operator's release";
             return StartDecision::Blocked(why.to_owned().into());
         }
-        if is_confirmed(self.cluster, START_EMPTY) {
-            let searched = self.of_cluster_in_stores();
-            return self.start_empty(&format!(
-                "the annotation {START_EMPTY} declines any data {searched}"
-            ));
+        if source::is_declined(self.cluster) {
+            let key = source::declining_annotation(self.cluster);
+            return self.start_without(&format!("the annotation {key} declines any earlier data"));
+        }
+        if let Some(failure) = &self.failure {
+            return self.without_stores(failure);
         }
         if let Some(wait) = self.left_behind_problem() {
             return StartDecision::Blocked(wait);
         }
-        // A user who has chosen data expects a restore, so `ifNoBackup` must not start the cluster empty.
+        // A user who has chosen data expects a restore, so the cluster must not start empty.
         if self.are_stores_empty() && !self.has_choice() {
             return self.without_data();
         }
@@ -131,12 +125,26 @@ impl<'a> StartFacts<'a> {
         if let Some(obstacle) = self.later_data_problem(backup) {
             return self.blocked_by(obstacle);
         }
-        if let Some(wait) = self.spec_problem(backup) {
+        if source::search(self.cluster) == Some(Search::Precaution) && !self.has_choice() {
+            let StoredBackup { id, revision, finish_time, cluster_uid, .. } = backup;
+            let problem = format!(
+                "an earlier cluster of this name has left backup {id} (revision {revision}, taken {finish_time:.0})"
+            );
+            let choices = vec![self.restore_from(cluster_uid), self.empty_start()];
+            return self.blocked_by(Obstacle { problem, fix: None, choices });
+        }
+        if let Some(wait) = self.wait_until_source_tls_is_known() {
+            return wait;
+        }
+        if let Some(mode) = consent::tls_to_record(self.cluster, selected) {
+            return StartDecision::RecordTls(mode);
+        }
+        let problem = self.key_problem(backup);
+        if let Some(wait) = problem.or_else(|| consent::more_open(self.cluster, selected)) {
             return StartDecision::Blocked(wait);
         }
         let waits = [
             self.wait_for_secrets(backup),
-            self.wait_until_source_tls_is_known(),
             self.wait_for_source_to_stop(),
             self.wait_for_version_record(),
         ];
@@ -154,8 +162,9 @@ impl<'a> StartFacts<'a> {
         StartDecision::Blocked(self.ask(problem, &remedy, choices))
     }
 
-    /// Starts empty for the reason `why`. Blocks instead if this Cluster has already served clients or begun a restore.
-    fn start_empty(&self, why: &str) -> StartDecision<'a> {
+    /// Starts without earlier data for the reason `why`. Blocks instead if this Cluster has already served clients or
+    /// begun a restore.
+    fn start_without(&self, why: &str) -> StartDecision<'a> {
         let status = self.cluster.status.as_ref();
         if status.is_some_and(|status| status.served || status.restore.is_some()) {
             let message = format!(
@@ -164,17 +173,36 @@ impl<'a> StartFacts<'a> {
             );
             return StartDecision::Blocked(message.into());
         }
-        StartDecision::StartEmpty(format!("starting empty, because {why}"))
+        let has_looked = !self.stores.is_empty() || source::is_declined(self.cluster);
+        let is_news = has_looked && !source::has_other_source(self.cluster);
+        StartDecision::StartWithout(is_news.then(|| format!("starting empty, because {why}")))
     }
 
-    /// Follows `ifNoBackup` when the stores hold nothing.
+    /// Waits for a store that may hold the only data. Kept volumes are at least as new as their cluster's backups.
+    fn without_stores(&self, failure: &NoData) -> StartDecision<'a> {
+        let choices = self.take_over().into_iter().chain([self.empty_start()]).collect();
+        let ask =
+            |why: &String| self.ask(why.clone(), "to start without the backups, run", choices);
+        match failure {
+            NoData::Waiting(why) => StartDecision::AwaitStore(ask(why)),
+            NoData::NeedsUser(why) => StartDecision::Blocked(ask(why)),
+        }
+    }
+
+    fn take_over(&self) -> Option<Choice> {
+        let left =
+            self.left_behind.as_ref().filter(|it| it.fits && it.other_namespace.is_none())?;
+        Some(take_over(&left.uid, &left.names))
+    }
+
+    /// Follows the spec when the stores hold nothing.
     fn without_data(&self) -> StartDecision<'a> {
         let why = format!("there is no data {}", self.of_cluster_in_stores());
-        if if_no_backup::policy(self.cluster) == Some(IfNoBackup::StartEmpty) {
-            return self.start_empty(&why);
+        if source::search(self.cluster) != Some(Search::Rebuild(IfNoBackup::Wait)) {
+            return self.start_without(&why);
         }
         StartDecision::Blocked(self.ask(
-            format!("{why}, and spec.restore.ifNoBackup is Wait"),
+            format!("{why}, and spec.restore waits for it"),
             "check the bucket and its prefix; in another namespace, use spec.restore.location or \
              `etcd-backup-sidecar export --rehearse-in`; to start empty, run",
             vec![self.empty_start()],
@@ -184,7 +212,7 @@ impl<'a> StartFacts<'a> {
     /// Asks the user if an earlier cluster's PVCs or pods may hold newer data than the backups. That is no problem if
     /// the cluster ended with a final backup and left no pods, or if the user has chosen a backup anyway.
     fn left_behind_problem(&self) -> Option<Wait> {
-        let LeftBehind { uid, names, can_be_taken_over, has_pods } = self.left_behind.as_ref()?;
+        let LeftBehind { uid, names, other_namespace, has_pods, .. } = self.left_behind.as_ref()?;
         // `is_deleted` says that the stored data of this UID ends with the final backup of a deletion.
         let ended_with_backup = is_deleted(self.survey, uid) && !has_pods;
         if ended_with_backup || self.has_choice() {
@@ -192,8 +220,10 @@ impl<'a> StartFacts<'a> {
         }
         let mut problem =
             format!("{names} of an earlier cluster ({uid}) may hold newer data than any backup");
-        let mut choices: Vec<_> =
-            can_be_taken_over.then(|| take_over(uid, names)).into_iter().collect();
+        if let Some(home) = other_namespace {
+            problem = format!("{problem}, but its members can run only in the namespace {home}");
+        }
+        let mut choices: Vec<_> = self.take_over().into_iter().collect();
         // A choice also silences `later_data_problem`, so the user must see that problem before choosing.
         let obstacle = match self.selected() {
             Ok(Selected { backup, .. }) => {
@@ -232,7 +262,7 @@ impl<'a> StartFacts<'a> {
                 format!("no backup {searched} matches the annotation {RESTORE_FROM}"),
                 "correct or remove it",
             ),
-            // Only `Selection::Nothing` is left, because `ifNoBackup` allows no target that could be too early.
+            // Only `Selection::Nothing` is left, because a search has no target that could be too early.
             // A versioned bucket still has the deleted objects.
             _ if self.survey.stores.contains(&Holding::Hidden) => (
                 format!("delete markers hide the backups {searched}"),
@@ -290,22 +320,17 @@ impl<'a> StartFacts<'a> {
         })
     }
 
-    /// Objects if the spec does not fit the backup: only one of them has encryption, or the spec drops TLS without a
-    /// confirmation. The etcd version is not checked here, because the first member reads it from the database.
-    /// `AllowsPlainClients` needs no confirmation and is only a warning, because that spec still has TLS.
-    fn spec_problem(&self, backup: &StoredBackup) -> Option<Wait> {
+    /// Objects if only one of the spec and the backup has encryption.
+    fn key_problem(&self, backup: &StoredBackup) -> Option<Wait> {
         let id = &backup.id;
         self.findings.iter().find_map(|finding| match finding {
             Finding::NoKey => Some(format!("backup {id}: {finding}").into()),
             Finding::NotEncrypted => {
-                let fix = format!("if you trust it, set spec.restore.keySecret to \"\" {UNTIL_OWN_BACKUP}");
+                let fix = format!(
+                    "if you trust it, set spec.restore.keySecret to \"\" {UNTIL_OWN_BACKUP}"
+                );
                 Some(format!("backup {id}: {finding}: {fix}").into())
             }
-            Finding::WithoutTls if !is_confirmed(self.cluster, ALLOW_PLAIN_CLIENTS) => Some(self.ask(
-                format!("the data in backup {id} was served only over TLS, but with this spec clients need no certificate"),
-                &format!("set spec.TLS{}; to serve it without TLS, run", self.how_to_add_tls()),
-                vec![self.plain_clients()],
-            )),
             _ => None,
         })
     }
@@ -316,6 +341,6 @@ impl<'a> StartFacts<'a> {
     }
 
     fn has_choice(&self) -> bool {
-        if_no_backup::choice(self.cluster).is_some()
+        source::choice(self.cluster).is_some()
     }
 }

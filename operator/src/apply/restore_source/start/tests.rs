@@ -1,7 +1,9 @@
-//! Each rule of `spec.restore.ifNoBackup`, and their order.
+//! Each rule for the data that a new cluster starts with, and their order.
 
 use api::decisions::rebuild::{ClientSettings, Finding};
-use api::names::annotations::{ALLOW_PLAIN_CLIENTS, RESTORE_FROM, SOURCE_STOPPED, START_EMPTY};
+use api::names::annotations::{
+    ALLOW_PLAIN_CLIENTS, IGNORE_LATER_DATA, RESTORE_FROM, SOURCE_STOPPED, START_EMPTY,
+};
 use api::resources::{Cluster, spec::IfNoBackup, status::StartRecord};
 use api::sidecar_protocol::survey::{Holding, Survey, SurveyedBackup, SurveyedCluster};
 use api::sidecar_protocol::{Selected, Selection, StoredBackup};
@@ -9,9 +11,9 @@ use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use serde_json::{Value, from_value, json};
 
-use super::decision::{LeftBehind, StartDecision, StartFacts, Wait};
+use super::decision::{LeftBehind, StartDecision, StartFacts};
 use super::running_source::track_running_source;
-use crate::apply::restore_source::differences;
+use crate::apply::restore_source::{consent::Wait, differences, no_data::NoData};
 
 fn at(seconds: i64) -> Timestamp {
     "2026-11-24T03:00:00Z".parse::<Timestamp>().unwrap() + SignedDuration::from_secs(seconds)
@@ -33,6 +35,7 @@ struct Case {
     record: StartRecord,
     has_volumes: bool,
     has_pods: bool,
+    is_store_down: bool,
     secrets: Vec<&'static str>,
 }
 
@@ -40,7 +43,8 @@ struct Case {
 fn lost() -> Case {
     let cluster = json!({
         "metadata": {"name": "kv", "namespace": "shop", "uid": "new"},
-        "spec": {"size": 1, "backup": {}, "restore": {"backupClusterName": "kv", "ifNoBackup": "StartEmpty"}},
+        "spec": {"size": 1, "TLS": {"enabled": false}, "backup": {},
+                 "restore": {"backupClusterName": "kv", "ifNoBackup": "StartEmpty"}},
         "status": {"currentVersion": "3.6.16"},
     });
     let survey = Survey {
@@ -53,7 +57,15 @@ fn lost() -> Case {
         is_beyond_keys: false,
     };
     let (cluster, record) = (from_value(cluster).unwrap(), StartRecord::default());
-    Case { cluster, survey, record, has_volumes: false, has_pods: false, secrets: Vec::new() }
+    Case {
+        cluster,
+        survey,
+        record,
+        has_volumes: false,
+        has_pods: false,
+        is_store_down: false,
+        secrets: Vec::new(),
+    }
 }
 
 fn selecting(selection: Selection) -> Case {
@@ -129,13 +141,15 @@ impl Case {
         let volumes = LeftBehind {
             uid: "old".into(),
             names: "data-kv-0000".into(),
-            can_be_taken_over: true,
+            other_namespace: None,
+            fits: true,
             has_pods: self.has_pods,
         };
         let facts = StartFacts {
             cluster: &self.cluster,
             stores: vec!["s3://near".into(), "s3://far".into()],
             survey: &self.survey,
+            failure: self.is_store_down.then(|| NoData::Waiting("no answer".into())),
             left_behind: self.has_volumes.then_some(volumes),
             findings: &findings,
             missing_secrets: needed
@@ -152,7 +166,8 @@ impl Case {
             StartDecision::RecordVersion(version) => format!("record {version}"),
             StartDecision::AwaitSecrets(why) => format!("await: {why}"),
             StartDecision::AwaitStore(why) => format!("await: {}", shown(&why)),
-            StartDecision::StartEmpty(note) => format!("empty: {note}"),
+            StartDecision::RecordTls(mode) => format!("record {mode:?}"),
+            StartDecision::StartWithout(note) => format!("empty: {}", note.unwrap_or_default()),
             StartDecision::AwaitSilence { left, why } => format!("wait {left:?}: {}", shown(&why)),
             StartDecision::Blocked(why) => format!("blocked: {}", shown(&why)),
         }
@@ -190,7 +205,7 @@ fn nothing_starts_empty_unless_every_store_holds_nothing_or_the_user_says_so() {
         (empty().waiting(), "blocked", "start-empty=new"),
         (empty().waiting(), "blocked", "export --rehearse-in"),
         (empty().waiting().annotated(START_EMPTY, "new"), "empty", "annotation"),
-        (empty().waiting().annotated(START_EMPTY, "old"), "blocked", "is Wait"),
+        (empty().waiting().annotated(START_EMPTY, "old"), "blocked", "waits for it"),
         (empty().status(json!({"served": true})), "blocked", "already"),
         (empty().status(restoring), "blocked", "already"),
         (empty().volumes().annotated(RESTORE_FROM, "new/old"), "blocked", "correct or remove"),
@@ -200,6 +215,38 @@ fn nothing_starts_empty_unless_every_store_holds_nothing_or_the_user_says_so() {
         (holding(&[Holding::Nothing, Holding::Hidden]), "blocked", "undelete"),
         (lost().waiting(), "restore", "b2"),
         (lost().annotated(START_EMPTY, "new"), "empty", "annotation"),
+    ]);
+}
+
+#[test]
+fn a_manifest_that_does_not_ask_for_the_data_of_its_name_gets_one_question() {
+    let short = |case: Case| case.spec("restore", Value::Null);
+    let of_other = |case: Case| case.spec("restore", json!({"backupClusterName": "other"}));
+    let moving = |case: Case| short(case).spec("adopt", json!({"endpoints": ["http://old:2379"]}));
+    let down = || empty().with(|it| it.is_store_down = true);
+    check(vec![
+        (short(empty()), "empty", "there is no data"),
+        (short(lost().deleted()), "blocked", "[restore-from-old restore-from=new/old]"),
+        (short(lost().deleted()), "blocked", "[start-empty start-empty=new]"),
+        (short(lost().deleted().volumes()), "blocked", "restore-from=new/old]"),
+        (short(lost().deleted()).annotated(RESTORE_FROM, "new/old"), "restore", "b2"),
+        (
+            short(lost().deleted()).annotated(RESTORE_FROM, "earlier/old"),
+            "blocked",
+            "has left backup b2",
+        ),
+        (short(lost()).annotated(START_EMPTY, "new"), "empty", "declines"),
+        (short(lost().volumes()), "blocked", "take-over=old"),
+        (short(empty().volumes()), "blocked", "start-empty=new"),
+        (short(down()), "await", "start-empty=new"),
+        (short(down().volumes()), "await", "take-over=old"),
+        (short(down()).annotated(START_EMPTY, "new"), "empty", "declines"),
+        (down(), "await", "start-empty=new"),
+        (of_other(empty()), "empty", ""),
+        (of_other(lost()), "blocked", "[ignore-later-data ignore-later-data=new]"),
+        (of_other(lost()).annotated(IGNORE_LATER_DATA, "new"), "empty", ""),
+        (of_other(lost()).annotated(RESTORE_FROM, "new/old"), "restore", "b2"),
+        (moving(lost()), "blocked", "ignore-later-data=new"),
     ]);
 }
 
@@ -359,23 +406,25 @@ fn only_secrets_that_the_spec_names_may_still_arrive() {
 fn data_that_needed_tls_is_not_served_without_it_by_accident() {
     let served = |requires_tls| {
         let mut selected = Selected::new(backup());
-        selected.clients = Some(ClientSettings { requires_tls, has_password: false });
+        selected.clients = Some(ClientSettings { requires_tls, ..ClientSettings::default() });
         selecting(Selection::Found(Box::new(selected)))
     };
     check(vec![
         (served(true), "blocked", "allow-plain-clients=new"),
-        (served(true).annotated(RESTORE_FROM, "new/old"), "blocked", "set spec.TLS;"),
+        (served(true).annotated(RESTORE_FROM, "new/old"), "blocked", "remove spec.TLS;"),
         (served(true).status(json!({"nextMember": 3})), "blocked", "delete this Cluster first"),
         (served(true).annotated(ALLOW_PLAIN_CLIENTS, "old"), "blocked", "only over TLS"),
         (served(true).annotated(ALLOW_PLAIN_CLIENTS, "new"), "restore", "only over TLS"),
         (
             served(true).spec("TLS", json!({"auto": {}, "plainClients": "Allow"})),
-            "restore",
-            "Refuse",
+            "blocked",
+            "allow-plain-clients=new",
         ),
         (served(true).spec("TLS", json!({"auto": {}})), "restore", "[]"),
         (served(false), "restore", "[]"),
         (lost(), "restore", "not known"),
+        (served(false).spec("TLS", Value::Null), "record", "Plain"),
+        (served(true).spec("TLS", Value::Null), "record", "Secure"),
     ]);
 }
 
@@ -389,10 +438,11 @@ fn the_version_of_the_backup_is_recorded_before_the_restore() {
 }
 
 #[test]
-fn an_unreadable_spec_holds_back_only_a_manifest_without_tls() {
+fn an_unreadable_spec_holds_back_only_a_manifest_that_does_not_require_tls() {
     let denied = || lost().with(|it| it.survey.spec_error = Some("access denied".into()));
     check(vec![
         (denied(), "await", "access denied"),
+        (denied().spec("TLS", Value::Null), "await", "fix the store, or set spec.TLS"),
         (denied().spec("TLS", json!({"auto": {}})), "restore", "b2"),
         (denied().annotated(ALLOW_PLAIN_CLIENTS, "new"), "restore", "b2"),
         (denied().annotated(START_EMPTY, "new"), "empty", "declines"),

@@ -4,15 +4,14 @@ use std::cmp::Reverse;
 
 use api::decisions::{export_command::NOTED_KEY_ID, rebuild::secrets_command};
 use api::init_protocol::drill::{COPY, FIRST};
-use api::names::annotations::{ALLOW_PLAIN_CLIENTS, RESTORE_FROM, SOURCE_STOPPED, START_EMPTY};
-use api::names::condition::reason;
+use api::names::annotations::{RESTORE_FROM, SOURCE_STOPPED};
 use api::resources::status::Choice;
 use api::sidecar_protocol::StoredBackup;
 use api::sidecar_protocol::survey::{Holding, SurveyedCluster};
 use kube::ResourceExt;
 
 use super::{StartFacts, Wait};
-use crate::spec::question;
+use crate::spec::{question, source};
 
 /// Keeps the status small if a name had many clusters.
 const MOST_NAMED: usize = 8;
@@ -22,20 +21,7 @@ const SHORT_UID: usize = 8;
 impl StartFacts<'_> {
     /// A wait that one of the `choices` ends. `remedy` is followed by the command that shows them.
     pub(super) fn ask(&self, problem: String, remedy: &str, choices: Vec<Choice>) -> Wait {
-        let message = format!("{problem}: {remedy} {}", question::command(self.cluster));
-        Wait { message, question: Some(question::question(reason::WAITING, problem, choices)) }
-    }
-
-    /// Returns an addition to the advice to set `spec.TLS`, if the CRD's validation would refuse that change. So that
-    /// no client is locked out, a cluster with members may turn TLS on only with `plainClients: Allow`. That rule
-    /// applies once `status.nextMember`, the lowest member number that was never used, is above 0. An earlier cluster's
-    /// volumes raise that field even before a member exists.
-    pub(super) fn how_to_add_tls(&self) -> &'static str {
-        if self.cluster.status.as_ref().is_some_and(|status| status.next_member > 0) {
-            " (delete this Cluster first, which has no data yet)"
-        } else {
-            ""
-        }
+        Wait::ask(self.cluster, problem, remedy, choices)
     }
 
     /// Tells the user how to get the Secrets that are saved with this backup.
@@ -56,7 +42,7 @@ impl StartFacts<'_> {
 
     /// `None` unless `spec.backup` names the bucket that is restored.
     fn export_secrets(&self, backup: &StoredBackup) -> Option<String> {
-        let spec = &self.cluster.spec;
+        let spec = &source::with_source(self.cluster).into_owned().spec;
         if spec.restore.as_ref()?.location.is_some() {
             return None;
         }
@@ -71,7 +57,9 @@ impl StartFacts<'_> {
     /// Returns words such as `of shop/kv in s3://near or s3://far`, which follow "data" or "backup" in a message.
     pub(super) fn of_cluster_in_stores(&self) -> String {
         let namespace = self.cluster.namespace().unwrap_or_default();
-        format!("of {namespace}/{} in {}", self.cluster.name_any(), self.stores.join(" or "))
+        let stores =
+            if self.stores.is_empty() { "a store".into() } else { self.stores.join(" or ") };
+        format!("of {namespace}/{} in {stores}", self.cluster.name_any())
     }
 
     /// A choice that sets the annotation to this Cluster's UID.
@@ -79,23 +67,23 @@ impl StartFacts<'_> {
         question::choice(key, self.cluster.uid().unwrap_or_default(), effect.into(), gives_up)
     }
 
+    /// The choice to do without all data of this name.
     pub(super) fn empty_start(&self) -> Choice {
         let mut lost = self.data_besides(None);
-        if lost.is_empty() {
+        if self.failure.is_some() {
+            lost.push("any backups of this name, which cannot be listed now".into());
+        } else if lost.is_empty() {
             lost.push(format!(
                 "any data that is hidden, misplaced or elsewhere; no backup {} is visible",
                 self.of_cluster_in_stores()
             ));
         }
-        self.confirmation(START_EMPTY, "the cluster starts without data", lost.join("; "))
-    }
-
-    pub(super) fn plain_clients(&self) -> Choice {
-        self.confirmation(
-            ALLOW_PLAIN_CLIENTS,
-            "the backup is restored, and served without TLS",
-            "access control by certificates: anyone who reaches port 2379 can connect, without encryption".into(),
-        )
+        let effect = if source::has_other_source(self.cluster) {
+            "the cluster starts with the data that its spec names"
+        } else {
+            "the cluster starts without data"
+        };
+        self.confirmation(source::declining_annotation(self.cluster), effect, lost.join("; "))
     }
 
     /// It names no revision. That of a running source would change the question faster than a person can answer.
@@ -120,7 +108,7 @@ impl StartFacts<'_> {
     /// The choice of the latest data of the cluster `uid`.
     pub(super) fn restore_from(&self, uid: &str) -> Choice {
         let own = self.survey.clusters.iter().find(|it| it.uid == uid);
-        let source = own.map_or_else(|| format!("the cluster with UID {uid}"), describe);
+        let described = own.map_or_else(|| format!("the cluster with UID {uid}"), describe);
         let mut lost = self.data_besides(Some(uid));
         lost.extend(own.filter(|it| it.remains.is_some()).map(|_| {
             format!(
@@ -130,7 +118,7 @@ impl StartFacts<'_> {
         if lost.is_empty() {
             lost.push(format!("the writes that the cluster with UID {uid} has not stored"));
         }
-        self.source_choice(uid, format!("the latest stored data of {source} is restored"), &lost)
+        self.source_choice(uid, format!("the latest stored data of {described} is restored"), &lost)
     }
 
     /// The choice of the backup `previous` in place of the `damaged` one.

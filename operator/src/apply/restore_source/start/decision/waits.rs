@@ -5,6 +5,7 @@ use api::names::annotations::{ALLOW_PLAIN_CLIENTS, SOURCE_STOPPED};
 use api::sidecar_protocol::StoredBackup;
 
 use super::{StartDecision, StartFacts};
+use crate::apply::restore_source::consent;
 use crate::apply::restore_source::start::running_source::{last_writer, stopped_after};
 use crate::spec::confirmation::is_confirmed;
 
@@ -38,7 +39,7 @@ impl<'a> StartFacts<'a> {
             why = format!(
                 "{why}; no backup includes root's password, so if it is lost, set spec.TLS to {{auto: {{}}}}{}: the \
                  operator then logs in with a certificate, and sets new passwords",
-                self.how_to_add_tls()
+                consent::how_to_add_tls(self.cluster)
             );
         }
         // `AwaitSecrets` means that waiting may be enough, and `Blocked` that the user must act.
@@ -50,24 +51,20 @@ impl<'a> StartFacts<'a> {
         })
     }
 
-    /// Waits if the source's spec, which is saved with the backup, cannot be read and is needed. It is needed only to
-    /// tell whether the source required TLS, and only if the new cluster would serve plain clients without the user's
-    /// explicit consent.
+    /// Waits if the source's spec, which is saved with the backup, cannot be read and is needed. It tells whether the
+    /// source required TLS, which matters if the new cluster follows that, or would serve plain clients.
     pub(super) fn wait_until_source_tls_is_known(&self) -> Option<StartDecision<'a>> {
         let error = self.survey.spec_error.as_ref()?;
-        let is_tls_unknown =
-            self.findings.iter().any(|finding| matches!(finding, Finding::TlsUnknown));
-        // `TlsUnknown` arises only if the new cluster does not require TLS. An explicit `plainClients` shows that the
-        // user intends this.
-        let allows_plain_clients =
-            self.cluster.spec.tls.as_ref().is_some_and(|tls| tls.plain_clients.is_some())
-                || is_confirmed(self.cluster, ALLOW_PLAIN_CLIENTS);
-        (is_tls_unknown && !allows_plain_clients).then(|| {
-            StartDecision::AwaitStore(self.ask(
-                format!("cannot read whether the data was served only over TLS ({error})"),
-                "fix the store; to serve the data without TLS anyway, run",
-                vec![self.plain_clients()],
-            ))
+        let problem = format!("cannot read whether the data was served only over TLS ({error})");
+        if self.cluster.spec.tls.is_none() {
+            let message = format!("{problem}: fix the store, or set spec.TLS");
+            return Some(StartDecision::AwaitStore(message.into()));
+        }
+        let is_open = self.findings.iter().any(|finding| matches!(finding, Finding::TlsUnknown));
+        (is_open && !is_confirmed(self.cluster, ALLOW_PLAIN_CLIENTS)).then(|| {
+            let remedy = "fix the store; to serve the data without TLS anyway, run";
+            let choices = vec![consent::plain_clients(self.cluster)];
+            StartDecision::AwaitStore(self.ask(problem, remedy, choices))
         })
     }
 
