@@ -134,7 +134,6 @@ async fn one_step(
     if postponed.keep(Box::pin(start::record(&decided, ctx, history)).await) == Some(true) {
         return Ok(Action::requeue(CAUGHT_UP));
     }
-    Box::pin(start::warn(&decided, ctx)).await?;
     let desired = in_place::read(&decided.current, now()).desired(&decided.cluster.desired);
     let stay = planner::must_keep_running(&desired, &decided.current.observed, now());
     ctx.waiting.decide(&decided.current, &stay);

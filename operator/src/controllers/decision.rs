@@ -27,7 +27,8 @@ use crate::observe::pods::foreign_data;
 use crate::observe::refused_pods::member_key;
 use crate::observe::state::ClusterState;
 use crate::observe::{
-    adoption, divergence, earlier_cluster, in_place, name_clash, replaced_stateful_set,
+    adoption, divergence, earlier_cluster, exposure, in_place, migration, name_clash,
+    replaced_stateful_set,
 };
 use crate::spec::pod_template::PodTemplate;
 use crate::spec::{SpecProblem, ValidatedCluster, pitfalls, question, validate};
@@ -91,9 +92,12 @@ pub async fn decide(
     cluster.modes.wanted_tls.take_if(|_| of_tls.is_some());
     let about_tls = of_tls.as_ref().and_then(|problem| obstacles::tls_question(problem, &cluster));
     let take_over = earlier_cluster::take_over_question(caches, &current.cluster);
-    let of_problems = take_over.into_iter().chain(about_tls).collect();
     let replaced = Box::pin(replaced_stateful_set::problem(client, &current, &cluster)).await?;
-    cluster.problems.extend([old_etcd, shared, of_tls, replaced].into_iter().flatten());
+    let (waits, about_start) = replaced.or_else(|| migration::freeze(&current, &cluster)).unzip();
+    let asked = [take_over, about_tls, about_start, migration::removal(&current, &cluster)];
+    let of_problems = asked.into_iter().flatten().collect();
+    let exposed = exposure::limit(&mut cluster.service, &caches.services, &current);
+    cluster.problems.extend([old_etcd, shared, of_tls, waits, exposed].into_iter().flatten());
     let backups = backup_context(&cluster, ctx);
     cluster.held_encryption = Box::pin(needed_backup::held_encryption(&current, &backups)).await;
 

@@ -14,6 +14,7 @@ pub mod drill;
 pub mod held_encryption;
 pub mod if_no_backup;
 pub mod in_place;
+pub mod migration;
 pub mod modes;
 pub mod origin;
 pub mod pitfalls;
@@ -40,7 +41,7 @@ use api::resources::{Cluster, ClusterSpec};
 use kube::ResourceExt;
 use planner::names::{ClusterName, UrlScheme};
 use planner::version::Version;
-use planner::{AutoCompaction, Desired, Image, Modes, Observed, OldMembers, Storage, TlsMode};
+use planner::{AutoCompaction, Desired, Image, Modes, Observed, Storage, TlsMode};
 
 use crate::spec::held_encryption::HeldEncryption;
 use crate::spec::modes::TlsProgress;
@@ -149,9 +150,10 @@ pub fn validate(cluster: &Cluster) -> ValidatedCluster {
             from_backup: spec.restore.is_some() && !if_no_backup::starts_empty(cluster)
                 || spec.copied().is_some()
                 || in_place::last_succeeded(cluster).is_some(),
-            adopts: spec.adoption().filter(|it| it.mode == AdoptMode::Join).map(|policy| {
-                if policy.remove_old_members { OldMembers::Leave } else { OldMembers::Stay }
-            }),
+            adopts: spec
+                .adoption()
+                .filter(|it| it.mode == AdoptMode::Join)
+                .map(|policy| migration::old_members(cluster, &policy)),
             quorum_loss: match spec.recovery.quorum_loss {
                 QuorumLossPolicy::Automatic => planner::QuorumLossPolicy::Automatic,
                 QuorumLossPolicy::Manual => planner::QuorumLossPolicy::Manual,
@@ -171,7 +173,7 @@ pub fn validate(cluster: &Cluster) -> ValidatedCluster {
         service: spec.service.clone().unwrap_or_default(),
         // A frozen etcd has nothing newer than its copy, so that clients may go on from the revision that they know.
         keep_revisions: spec.restore.as_ref().is_some_and(|restore| restore.keep_revisions)
-            || spec.copied().is_some_and(|policy| policy.freeze),
+            || migration::freezes(cluster),
         keeps_backups: keeps_backups(spec),
         held_encryption: HeldEncryption::No,
         tls: TlsSettings::default(),

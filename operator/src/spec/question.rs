@@ -1,5 +1,6 @@
 //! Builds the questions of `status.records.questions`. Pure.
 
+use api::names::condition::DEGRADED;
 use api::resources::Cluster;
 use api::resources::status::{Choice, Question};
 use kube::ResourceExt;
@@ -7,11 +8,26 @@ use planner::names::ClusterName;
 use planner::resolve_command;
 use serde_json::json;
 
+use crate::spec::SpecProblem;
 use crate::spec::pod_template::hash;
 
 /// A question whose ID depends only on its choices. Their texts must therefore not follow the clock.
 pub fn question(reason: &str, problem: String, choices: Vec<Choice>) -> Question {
     Question { id: hash(&json!(choices).to_string()), reason: reason.into(), problem, choices }
+}
+
+/// This question, and the problem that keeps a new cluster from starting until it is answered.
+pub fn blocking(
+    cluster: &Cluster,
+    reason: &'static str,
+    problem: String,
+    choices: Vec<Choice>,
+) -> (SpecProblem, Question) {
+    let message = format!("{problem}; to choose, run {}", command(cluster));
+    (
+        SpecProblem { condition: DEGRADED, reason, message, blocks: true },
+        question(reason, problem, choices),
+    )
 }
 
 /// A choice that sets the annotation `key`, and has its name.

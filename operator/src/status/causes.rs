@@ -198,7 +198,9 @@ impl Situation<'_> {
             (_, VOLUME_GOING) => Some(self.unless_members_change()),
             (_, VERSION_CHANGE) if self.version_may_change() => Some(Need::Work),
             (TLS_READY | STORAGE_READY | UNSUPPORTED_FIELD | UNSUPPORTED_VERSION, _)
-            | (_, NAME_CLASH | NO_BACKUP_POLICY | LAST_BACKUP_MISSING) => Some(Need::User),
+            | (_, NAME_CLASH | NO_BACKUP_POLICY | LAST_BACKUP_MISSING | reason::NOT_EXPOSED) => {
+                Some(Need::User)
+            }
             _ => problem.blocks.then_some(Need::User),
         }
     }

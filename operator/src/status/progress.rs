@@ -49,7 +49,7 @@ pub fn findings(situation: &Situation<'_>, conditions: &[Condition], now: Timest
     Findings { causes, progress, advice: advice(situation) }
 }
 
-/// Whether an adoption has come as far as it may without `spec.adopt.removeOldMembers`.
+/// Whether an adoption has come as far as it may until the clients have moved.
 fn keeps_old_members(situation: &Situation<'_>) -> bool {
     let Situation { cluster, current, .. } = situation;
     let all = current.members().into_iter().flat_map(|it| &it.members);

@@ -162,8 +162,14 @@ pub const START_EMPTY: &str = "etcd.coreos.com/start-empty";
 /// On a `Cluster`, set by its chart: the name of a `StatefulSet` with an etcd whose clients will use this cluster.
 pub const REPLACES_STATEFULSET: &str = "etcd.coreos.com/replaces-statefulset";
 
-/// On a `Cluster`, set by its chart: with `Wait`, it does not start empty beside pods or volumes of that `StatefulSet`.
-pub const IF_STATEFULSET_EXISTS: &str = "etcd.coreos.com/if-statefulset-exists";
+/// On a `Cluster` that joins a running etcd, set by users to its UID: the old members may be removed.
+pub const CLIENTS_MOVED: &str = "etcd.coreos.com/clients-moved";
+
+/// On a new `Cluster` that copies a running etcd and omits `freeze`, set by users to its UID: like `freeze: true`.
+pub const FREEZE_SOURCE: &str = "etcd.coreos.com/freeze-source";
+
+/// Like [`FREEZE_SOURCE`], for `freeze: false`.
+pub const COPY_WITHOUT_FREEZE: &str = "etcd.coreos.com/copy-without-freeze";
 
 /// On a `Cluster`, set by `export`: the revision that it found as the latest. While `spec.restore` names that revision,
 /// the user has not asked for the past.

@@ -251,6 +251,10 @@ pub mod reason {
     pub const TOKEN_KEY_UNUSABLE: &str = "TokenKeyUnusable";
     /// A Service that the cluster does not own selects both its members and other pods.
     pub const SERVICE_CLASH: &str = "ServiceClash";
+    /// The Service for clients is reachable from outside Kubernetes, and etcd asks for no credentials.
+    pub const EXPOSED: &str = "Exposed";
+    /// The Service for clients does not get `spec.service.type`, because etcd asks for no credentials.
+    pub const NOT_EXPOSED: &str = "NotExposed";
     /// Another etcd accepts writes at `spec.adopt.endpoints`.
     pub const OLD_ETCD_SERVES: &str = "OldEtcdServes";
     /// etcd grants nothing to the user in the Secret for clients.

@@ -245,6 +245,11 @@ impl ClusterSpec {
         self.storage.as_ref().filter(|storage| storage.enabled != Some(false))
     }
 
+    /// Whether `auth.enabled` is true.
+    pub fn enables_auth(&self) -> bool {
+        self.auth.as_ref().is_some_and(|auth| auth.enabled == Some(true))
+    }
+
     /// The running etcd from which a new cluster starts with a copy.
     pub fn copied(&self) -> Option<&AdoptPolicy> {
         self.adopt.as_ref().filter(|policy| policy.mode == AdoptMode::Copy)

@@ -30,7 +30,14 @@ pub(crate) use self::tls::*;
 
 /// The rules at the root of the Cluster's CRD.
 pub(crate) fn cluster() -> impl Iterator<Item = Rule> {
-    let general = [NAME, VERSION_STAYS_UP, ONE_TOKEN_SETTING, JWT_STAYS, TOKEN_VARIABLE_STAYS];
+    let general = [
+        NAME,
+        VERSION_STAYS_UP,
+        ONE_TOKEN_SETTING,
+        JWT_STAYS,
+        TOKEN_VARIABLE_STAYS,
+        modes::EXPOSURE,
+    ];
     general.into_iter().chain(modes::TLS_CHANGES).chain(modes::STORAGE_CHANGES).chain(IF_NO_BACKUP)
 }
 

@@ -11,7 +11,7 @@ use serde_json::json;
 use crate::kubernetes::Kubernetes;
 
 /// Whoever can write a status must not get other annotations set with the user's rights.
-const ANSWERS: [&str; 9] = [
+const ANSWERS: [&str; 12] = [
     "etcd.coreos.com/recover",
     annotations::RECOVER_FROM,
     annotations::RESTORE_FROM,
@@ -21,6 +21,9 @@ const ANSWERS: [&str; 9] = [
     annotations::IGNORE_LATER_DATA,
     annotations::TAKE_OVER,
     annotations::ALLOW_PLAIN_CLIENTS,
+    annotations::CLIENTS_MOVED,
+    annotations::FREEZE_SOURCE,
+    annotations::COPY_WITHOUT_FREEZE,
 ];
 /// Flux removes the fields of every manager whose name begins with `kubectl`.
 const MANAGER: &str = "etcd-admin";

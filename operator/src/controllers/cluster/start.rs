@@ -1,6 +1,6 @@
 //! What is recorded and reported before a new cluster gets its first member.
 
-use planner::{PodData, RecordChange, Step};
+use planner::{RecordChange, Step};
 
 use crate::controllers::context::Context;
 use crate::controllers::decision::Decision;
@@ -8,7 +8,6 @@ use crate::error::Error;
 use crate::k8s::cluster_status;
 use crate::k8s::events::ClusterEvent;
 use crate::observe::history::History;
-use crate::observe::replaced_stateful_set;
 
 /// Records and reports what the search for a backup has found. Returns whether the status was written. The write fails
 /// if the Cluster has changed since the check.
@@ -36,13 +35,4 @@ pub async fn record(
     let written = Box::pin(cluster_status::write(&ctx.client, cluster, status)).await?;
     ctx.event_recorder.publish(written.as_ref(), history.start.event.as_slice()).await;
     Ok(true)
-}
-
-/// Warns of an empty start beside a replaced `StatefulSet`. This precedes the step, so that a crash cannot lose the Event.
-pub async fn warn(decided: &Decision, ctx: &Context) -> Result<(), Error> {
-    if matches!(decided.plan.step, Some(Step::CreatePod { data: PodData::Empty, .. })) {
-        let event = replaced_stateful_set::warning(&ctx.client, &decided.current).await?;
-        ctx.event_recorder.publish(decided.current.cluster.as_ref(), event.as_slice()).await;
-    }
-    Ok(())
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use kube::runtime::reflector::ObjectRef;
 use planner::{Phase, PodRefusal, Step};
 
+use crate::apply::authentication;
 use crate::apply::dry_run::DryRun;
 use crate::apply::quota::is_exceeded;
 use crate::apply::step::StepRunner;
@@ -44,6 +45,11 @@ pub async fn take(
         .is_some()
     {
         return Ok((decided, Ok(None)));
+    }
+    let last = &mut history.authentication;
+    let held = Box::pin(authentication::before_clients(&decided.current, &step, last)).await;
+    if !matches!(held, Ok(None)) {
+        return Ok((decided, held));
     }
     let sidecar = ctx.backup.watches.client(&decided.cluster.uid);
     let was_refused = decided.current.observed.pod_refusal.is_some();

@@ -82,7 +82,12 @@ pub(super) const TLS_CHANGES: [Rule; 7] = [
                   with spec.restore instead",
     },
     Rule {
-        rule: with_members!(tls_mode!("oldSelf"), " != 'Plain' || ", tls_mode!("self"), " != 'Secure'"),
+        rule: with_members!(
+            tls_mode!("oldSelf"),
+            " != 'Plain' || ",
+            tls_mode!("self"),
+            " != 'Secure'"
+        ),
         message: "TLS cannot be turned on in one step, because that would lock out the present clients: add it with \
                   TLS.plainClients: Allow, move the clients to TLS, and then set Refuse",
     },
@@ -134,6 +139,19 @@ pub(super) const TLS_CHANGES: [Rule; 7] = [
                   operator, and retry when the cluster is running, is not paused and has finished any adoption",
     },
 ];
+
+/// A new Cluster's TLS may follow its data, so only the operator can check that case (`observe/exposure.rs`).
+pub(super) const EXPOSURE: Rule = Rule {
+    rule: with_members!(
+        "self.spec.?service.type.orValue('ClusterIP') == 'ClusterIP' || \
+         oldSelf.spec.?service.type.orValue('ClusterIP') != 'ClusterIP' || \
+         self.spec.?auth.enabled.orValue(false) || !self.spec.?TLS.enabled.orValue(true) || ",
+        tls_mode!("self"),
+        " == 'Secure' && (!self.spec.?TLS.static.hasValue() || self.spec.?TLS.static.member.clientSecret.hasValue())"
+    ),
+    message: "service.type would let anyone outside Kubernetes read and write without credentials: first turn on TLS \
+              and refuse plain clients, or set auth.enabled: true; to accept that, set TLS: {enabled: false}",
+};
 
 pub(super) const STORAGE_CHANGES: [Rule; 4] = [
     Rule {
