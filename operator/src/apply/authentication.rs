@@ -4,12 +4,14 @@
 //! Secrets ──> users in etcd ──> the backup sidecar has root's Secret ──> authentication is on
 //! ```
 //!
+//! An etcd that no Service leads to yet gets it at once, without waiting for the sidecar: see [`before_clients`].
+//!
 //! The Secrets come first (`certificates/load.rs`), so the operator has every password that it sets. That the Secret for
 //! clients names a user is the record that the operator has switched authentication on. Every step can be repeated.
 
 mod backup;
 
-use api::names::condition::{self, reason, status};
+use api::names::condition::{self, reason};
 use api::names::objects;
 use api::resources::status::RestoreCause;
 use etcd::{ClusterId, Login, MemberClient};
@@ -17,7 +19,7 @@ use jiff::SignedDuration;
 use k8s_openapi::api::apps::v1::Deployment;
 use kube::Client;
 use kube::runtime::reflector::ObjectRef;
-use planner::{Phase, Plan};
+use planner::{Phase, Plan, Step};
 
 use crate::apply::sidecar::BackupContext;
 use crate::certificates::connection::{self, EtcdUsers};
@@ -25,10 +27,46 @@ use crate::certificates::secrets::SecretStore;
 use crate::clock::now;
 use crate::error::Error;
 use crate::k8s::watches::Caches;
-use crate::observe::last_authentication::{DesiredAuthentication, LastAuthentication};
+use crate::observe::last_authentication::{DesiredAuthentication, LastAuthentication, was_on};
 use crate::observe::state::ClusterState;
 use crate::sidecar::pins::cluster_in;
 use crate::spec::{SpecProblem, ValidatedCluster};
+use crate::status::outcome::StepOutcome;
+
+/// Turns authentication on before a step that lets clients reach a first member, whether that is empty or restored. The
+/// step may be taken only if the result is `None`.
+pub async fn before_clients(
+    current: &ClusterState,
+    step: &Step,
+    last: &mut LastAuthentication,
+) -> Result<Option<StepOutcome>, Error> {
+    if !admits_clients(current, step) || !current.cluster.spec.enables_auth() {
+        return Ok(None);
+    }
+    let wait = |why: &str| Ok(Some(StepOutcome::NotYet(why.to_owned())));
+    let Some((members, member)) = &current.etcd.list else { return wait("etcd does not answer") };
+    let what = "checking whether authentication is on";
+    if member.auth_state().await.map_err(|source| Error::Etcd { what, source })?.is_enabled {
+        return Ok(None);
+    }
+    let Some(users) = &current.certificates.users else {
+        return wait(
+            "authentication must be on first, and the Secrets with etcd's users are missing",
+        );
+    };
+    Box::pin(set_up(member, current, users, !was_on(current))).await?;
+    last.note_enabled(members.cluster_id.0);
+    wait("etcd's authentication was turned on first")
+}
+
+/// A restored member gets the labels of the Services after its restore. An empty one has them from the start, but no
+/// Service selects it before it is marked.
+fn admits_clients(current: &ClusterState, step: &Step) -> bool {
+    let observed = &current.observed;
+    let is_empty = !observed.has_served() && observed.record.restore.is_none();
+    matches!(step, Step::FinishRestore { .. })
+        || is_empty && matches!(step, Step::MarkHasData { .. })
+}
 
 /// Makes etcd's authentication as the spec says. The result is what keeps it from being so.
 pub async fn follow_spec(
@@ -47,7 +85,8 @@ pub async fn follow_spec(
         // The operator has not switched it on.
         return None;
     }
-    let is_on_already = is_on && was_on(current);
+    let etcd = current.etcd.list.as_ref().map(|(members, _)| members.cluster_id.0);
+    let is_on_already = is_on && (was_on(current) || etcd.is_some_and(|id| last.has_enabled(id)));
     let is_restoring = current.observed.record.restore.is_some();
     let may_change = may_change(plan.phase, is_on_already && !is_restoring);
     let member = current.etcd.list.as_ref().filter(|_| may_change);
@@ -74,8 +113,7 @@ pub async fn follow_spec(
                 }
                 Ok(true) => {
                     // A backup from before the operator enabled authentication needs no user: see `grant`.
-                    let was_found_on =
-                        is_on && !is_on_already && !last.has_enabled(wanted.cluster_id);
+                    let was_found_on = is_on && !is_on_already;
                     if was_found_on && may_get_roles(current) {
                         let pending = backup::pending(at, current, ClusterId(wanted.cluster_id));
                         if let Some(message) = Box::pin(pending).await {
@@ -107,16 +145,6 @@ fn problem(reason: &'static str, message: String) -> SpecProblem {
 
 fn is_refusal(error: &etcd::Error) -> bool {
     matches!(error, etcd::Error::AuthRequired(_))
-}
-
-/// Whether the status says that authentication is on.
-fn was_on(current: &ClusterState) -> bool {
-    let before = current.cluster.status.iter().flat_map(|status| &status.conditions);
-    before.into_iter().any(|it| {
-        it.type_ == condition::AUTH_READY
-            && it.status == status::TRUE
-            && it.reason == reason::AUTH_ENABLED
-    })
 }
 
 /// Whether every pod of the backup sidecar was created with the Secret that has root's password, if it needs one.
@@ -199,16 +227,20 @@ async fn switch_on(
 
 /// The clients' user of the cluster that the data was restored from; `None` if it was never restored.
 fn restored_user(current: &ClusterState) -> Option<String> {
-    let last = current.cluster.status.as_ref()?.last_restore.as_ref()?;
-    Some(objects::client_user(cluster_in(&last.backup.location).unwrap_or(&current.name.name)))
+    let status = current.cluster.status.as_ref()?;
+    let running = status.restore.as_ref().and_then(|it| it.backup.as_ref());
+    let backup = running.or(status.last_restore.as_ref().map(|last| &last.backup))?;
+    Some(objects::client_user(cluster_in(&backup.location).unwrap_or(&current.name.name)))
 }
 
 /// Whether the data began in this cluster, and was only ever restored by a recovery or after a hibernation.
 fn has_own_history(current: &ClusterState) -> bool {
     let Some(status) = &current.cluster.status else { return true };
-    status.last_restore.as_ref().is_none_or(|last| {
-        last.cause == RestoreCause::Recovery
-            && last.asked.is_none()
+    let last = status.last_restore.as_ref();
+    let cause = status.restore.as_ref().map(|it| it.cause).or(last.map(|it| it.cause));
+    cause.is_none_or(|cause| {
+        cause == RestoreCause::Recovery
+            && last.is_none_or(|it| it.asked.is_none())
             // Earlier releases did not record `asked`.
             && current.cluster.spec.restore.is_none()
             && status.in_place_restores.is_empty()
@@ -226,7 +258,9 @@ fn may_get_roles(current: &ClusterState) -> bool {
 /// Whether the roles are still those of the backup. Later an administrator may have granted more on purpose.
 fn is_just_restored(current: &ClusterState) -> bool {
     let last = current.cluster.status.as_ref().and_then(|status| status.last_restore.as_ref());
-    last.is_some_and(|last| now().duration_since(last.time.0) < SignedDuration::from_hours(1))
+    current.observed.record.restore.is_some()
+        || last
+            .is_some_and(|last| now().duration_since(last.time.0) < SignedDuration::from_hours(1))
 }
 
 /// Takes the roles away from `user` that `restored` lacks. The data already has such a user if it is restored under a
@@ -275,12 +309,15 @@ async fn switch_off(
 #[cfg(test)]
 #[allow(clippy::large_futures, reason = "a test has a stack of its own")]
 mod tests {
+    use std::sync::Arc;
+
     use etcd::{Endpoint, Timeouts, User};
     use serde_json::{Value, json};
     use testbed::cluster::Cluster;
     use testbed::programs::Version;
 
     use super::*;
+    use crate::certificates::cache::Certificates;
     use crate::observe::state::fixture::{pinned, state};
 
     /// The cluster `kv` after a restore from a backup of the cluster `source`.
@@ -353,6 +390,55 @@ mod tests {
         assert!(has_access(after_recovery(), true).await);
         member.revoke_role("kv-client", "kv-client").await.unwrap();
         assert!(!has_access(after_recovery(), true).await, "a revoked role is back");
+    }
+
+    #[tokio::test]
+    #[ignore = "needs etcd"]
+    async fn a_first_member_needs_a_login_before_clients_reach_it_on_real_etcd() {
+        let restoring = |cause: &str| json!({"cause": cause, "firstMember": 3, "stage": "Restoring", "backup": pinned("u-1", "b")});
+        let finish = Step::FinishRestore { cluster_id: 1, number: 3 };
+        // The backups have a clients' user that is limited to a prefix, and their authentication is off.
+        for (status, step, is_limited) in [
+            (json!({}), Step::MarkHasData { number: 0 }, false),
+            (json!({"restore": restoring("Manual")}), finish.clone(), true),
+            (json!({"served": true, "restore": restoring("Recovery")}), finish, true),
+        ] {
+            let etcd = Cluster::start(Version::V3_6, 1).await;
+            let url = etcd.members[0].place.client_url.clone();
+            let limits = [
+                "user add kv-client:old",
+                "role add app",
+                "role grant-permission app readwrite --prefix /app/",
+                "user grant-role kv-client app",
+            ];
+            for words in limits.iter().filter(|_| is_limited) {
+                Version::V3_6.etcdctl(&url, &words.split(' ').collect::<Vec<_>>());
+            }
+            let (anyone, mut last) = (etcd.client(0).await, LastAuthentication::default());
+            let members = anyone.member_list().await.unwrap();
+            let mut current = state(&json!({"size": 3, "auth": {"enabled": true}}), &status);
+            current.etcd.list = Some((members.clone(), anyone.clone()));
+            let without_secrets = before_clients(&current, &step, &mut last).await.unwrap();
+            assert!(without_secrets.is_some(), "{status}");
+
+            let users = EtcdUsers {
+                root: User::new(etcd::ROOT, "quince"),
+                clients: User::new("kv-client", "plum"),
+            };
+            current.certificates =
+                Arc::new(Certificates { users: Some(users.clone()), ..Certificates::default() });
+            before_clients(&current, &step, &mut last).await.unwrap();
+            assert!(anyone.put(b"/app/a", b"1").await.is_err(), "{status}");
+            let endpoint = Endpoint { url, server_name: None };
+            let connect = async |user: &User| {
+                MemberClient::connect_as(&endpoint, None, user, &Timeouts::default()).await.unwrap()
+            };
+            let client = connect(&users.clients).await;
+            client.put(b"/app/a", b"1").await.unwrap();
+            assert_eq!(client.put(b"/other", b"1").await.is_err(), is_limited, "{status}");
+            current.etcd.list = Some((members, connect(&users.root).await));
+            assert_eq!(before_clients(&current, &step, &mut last).await.unwrap(), None, "{status}");
+        }
     }
 
     /// Whether etcd 3.5 refuses root depends on which changes it commits together. Each limit groups them differently.

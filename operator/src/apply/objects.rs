@@ -38,7 +38,11 @@ pub async fn apply_all(
     current: &ClusterState,
 ) -> Result<(), Error> {
     let (services, budgets) = (&caches.services, &caches.budgets);
-    let named = apply_one(client, services, cluster, services::headless_service(cluster)).await;
+    let mut headless = services::headless_service(cluster);
+    if current.cluster.spec.enables_auth() && !current.observed.has_served() {
+        services::select_no_pod(&mut headless);
+    }
+    let named = apply_one(client, services, cluster, headless).await;
     let budget = disruption_budget::disruption_budget(cluster, current.voters());
     let kept = apply_one(client, budgets, cluster, budget).await;
     let reached = if current.observed.record.served {
@@ -258,7 +262,11 @@ mod tests {
             is_applied(&wanted, &released)
         };
         assert!(is_left_alone(services::client_service(&cluster)));
-        assert!(!is_left_alone(services::headless_service(&cluster)));
+        let headless = services::headless_service(&cluster);
+        let mut closed = headless.clone();
+        services::select_no_pod(&mut closed);
+        assert!(!is_applied(&headless, &closed) && !is_applied(&closed, &headless));
+        assert!(!is_left_alone(headless));
     }
 
     /// The body of the apply that is attempted, if the API server has this object.

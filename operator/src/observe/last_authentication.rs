@@ -2,9 +2,11 @@
 //!
 //! To ask etcd for it costs an entry in its log, so the operator asks only if something has changed, and every hour.
 
+use api::names::condition::{self, reason, status};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::certificates::connection::EtcdUsers;
+use crate::observe::state::ClusterState;
 
 const AGAIN: SignedDuration = SignedDuration::from_hours(1);
 
@@ -35,6 +37,7 @@ impl LastAuthentication {
 
     /// Remembers that it is so now.
     pub fn note(&mut self, wanted: DesiredAuthentication, now: Timestamp) {
+        self.enabled_in.take_if(|_| !wanted.is_on);
         self.seen = Some((now, wanted));
     }
 
@@ -47,4 +50,13 @@ impl LastAuthentication {
     pub fn note_enabled(&mut self, cluster_id: u64) {
         self.enabled_in = Some(cluster_id);
     }
+}
+
+/// Whether the status says that authentication is on.
+pub fn was_on(current: &ClusterState) -> bool {
+    current.cluster.status.iter().flat_map(|status| &status.conditions).any(|it| {
+        it.type_ == condition::AUTH_READY
+            && it.status == status::TRUE
+            && it.reason == reason::AUTH_ENABLED
+    })
 }

@@ -35,6 +35,12 @@ pub fn headless_service(cluster: &ValidatedCluster) -> Service {
     }
 }
 
+/// Keeps clients from a first member whose authentication is not on yet. That member needs no DNS name while it is alone.
+pub fn select_no_pod(service: &mut Service) {
+    let selector = service.spec.get_or_insert_default().selector.get_or_insert_default();
+    selector.insert(labels::COMPONENT.into(), "none".into());
+}
+
 /// The address for clients. It leads only to ready members, and a learner is never ready. Without a type in the spec
 /// the Service keeps one that the user has given to it by hand.
 pub fn client_service(cluster: &ValidatedCluster) -> Service {

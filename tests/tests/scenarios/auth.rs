@@ -17,6 +17,7 @@ use tests::scenario::{Sandbox, TIMEOUT, TestCluster, holds_for, request};
 
 use crate::data::{filled, keys, same_keys};
 use crate::idle::{settled, unchanged};
+use crate::installation::helm::refused;
 
 /// Longer than two intervals between reconciles of a cluster that has just failed, which are about 3 seconds.
 const QUIET: Duration = Duration::from_secs(8);
@@ -68,6 +69,19 @@ async fn a_cluster_with_authentication_is_left_alone_until_the_operator_has_acce
         etcdctl(sandbox, &source, &[ROOT, "auth", "disable"]).await?;
         source.ready(3).await?;
         same_keys(&source, &before).await
+    })
+    .await
+}
+
+/// A quota admits only the first of three members.
+#[tokio::test]
+async fn a_new_cluster_needs_a_login_from_its_first_member_on() -> Result<()> {
+    Sandbox::run("auth-first", async |sandbox| {
+        sandbox.kubectl(&["create", "quota", "one", "--hard=pods=1"], "").await?;
+        let cluster = sandbox.cluster("kv", json!({"size": 3, "auth": {"enabled": true}})).await?;
+        let status = cluster.until("it serves", TIMEOUT, |status| status.served).await?;
+        ensure!(condition_status(&status, condition::AUTH_READY) == Some("True"), "{status:?}");
+        refused(etcdctl(sandbox, &cluster, &["put", "a", "1"]).await, "user name is empty")
     })
     .await
 }

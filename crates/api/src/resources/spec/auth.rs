@@ -13,6 +13,9 @@ pub struct AuthPolicy {
     /// True: the operator turns authentication on. Clients then need the certificate, or the user and password, in the
     /// Secret CLUSTER-connection. A change from true to false turns it off. If unset, the operator does not change it.
     ///
+    /// In a new or restored cluster, authentication is on before any Service leads to a member. In a running or joined
+    /// one, it is turned on once all members are healthy.
+    ///
     /// The clients' user is CLUSTER-client. After a restore under another name, it gets the roles of OLDNAME-client.
     /// If the source had authentication but no such user, it gets no role. If the data already has a user of the new
     /// name, that user loses the roles that the old one lacks, provided that this field is set within an hour of the
