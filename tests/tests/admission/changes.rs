@@ -86,6 +86,27 @@ async fn tls_changes_only_through_members_that_serve_both() -> anyhow::Result<()
 }
 
 #[tokio::test]
+async fn a_service_is_newly_exposed_only_with_tls() -> anyhow::Result<()> {
+    let none = Value::Null;
+    let [port, balancer] = ["NodePort", "LoadBalancer"].map(|it| json!({"type": it}));
+    let [plain, both, secure] = ["Plain", "Both", "Secure"].map(|it| with_tls_modes(it, it));
+    let (unrecorded, refusal) = (without_record(), Some("without credentials"));
+    let cases = [
+        (&none, &none, &balancer, None),
+        (&secure, &none, &balancer, None),
+        (&plain, &none, &balancer, refusal),
+        (&both, &none, &port, refusal),
+        (&unrecorded, &none, &port, refusal),
+        (&plain, &port, &balancer, None),
+        (&plain, &port, &none, None),
+    ];
+    in_a_namespace("exposed-", async |client, namespace| {
+        Box::pin(check(client, namespace, "service", &cases)).await
+    })
+    .await
+}
+
+#[tokio::test]
 async fn storage_can_be_added_or_changed_but_not_removed() -> anyhow::Result<()> {
     let [default, slow, fast, shared] = [
         json!({}),

@@ -13,6 +13,9 @@ use crate::resources::rules;
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct ServicePolicy {
     /// Type of the Service. Default: ClusterIP, which is only reachable inside Kubernetes.
+    ///
+    /// A change to NodePort or LoadBalancer needs TLS that refuses plain clients, auth.enabled, or TLS.enabled: false.
+    /// The Service gets the type once that is in force. A Service that is already exposed stays so.
     #[serde(rename = "type", default, skip_serializing_if = "Option::is_none")]
     pub type_: Option<ServiceType>,
 
