@@ -20,6 +20,7 @@ use crate::observe::adoption_obstacle::Obstacle;
 use crate::observe::member_answer::{MemberAnswer, OldMemberAnswer};
 use crate::observe::old_members::{ask_all, read_list, without_slash};
 use crate::spec::ValidatedCluster;
+use crate::spec::migration::freezes;
 use crate::spec::tls::{CertificateRole, TlsSecret, TlsSettings};
 
 /// What is known of the running etcd.
@@ -160,7 +161,7 @@ async fn ask(access: &CopyAccess) -> Result<Box<CopySource>, String> {
 impl CopySource {
     /// Checks that the Cluster can serve this data, before anything is frozen.
     pub fn fits(&self, object: &Cluster, cluster: &ValidatedCluster) -> Result<(), String> {
-        let (spec, (old, new)) = (&object.spec, (&self.version, &cluster.version));
+        let (old, new) = (&self.version, &cluster.version);
         // etcd reads the data of its own minor version and of the one before.
         let reads = |new: Version| matches!(new.minor.checked_sub(old.minor), Some(0 | 1));
         if !new.parse().is_ok_and(reads) {
@@ -170,7 +171,7 @@ impl CopySource {
             ));
         }
         // The deletion of this Cluster would end a freeze that another copy relies on.
-        if self.is_frozen && frozen(object).is_none() && spec.copied().is_some_and(|it| it.freeze) {
+        if self.is_frozen && frozen(object).is_none() && freezes(object) {
             return Err("it refuses writes, because it is frozen for another copy (spec.adopt of another Cluster): \
                         delete that Cluster if it has not served yet, or set spec.adopt.freeze to false in this one; \
                         if there is no such Cluster, run `etcdctl alarm disarm` on the running etcd"

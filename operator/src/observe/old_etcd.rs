@@ -16,6 +16,7 @@ use crate::observe::member_answer::OldMemberAnswer;
 use crate::observe::old_members::{ask_all, without_slash};
 use crate::observe::state::ClusterState;
 use crate::spec::SpecProblem;
+use crate::spec::migration::freezes;
 
 /// The endpoints are usually dead, and asking them can take seconds, so not every reconcile does.
 const INTERVAL: SignedDuration = SignedDuration::from_secs(10);
@@ -38,7 +39,9 @@ impl OldEtcd {
         now: Timestamp,
     ) -> Option<SpecProblem> {
         let policy = current.cluster.spec.adoption().filter(|_| current.observed.has_served());
-        let Some(policy) = policy.filter(|it| it.mode == AdoptMode::Join || it.freeze) else {
+        let Some(policy) =
+            policy.filter(|it| it.mode == AdoptMode::Join || freezes(&current.cluster))
+        else {
             *self = Self::default();
             return None;
         };

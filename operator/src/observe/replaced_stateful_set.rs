@@ -2,64 +2,50 @@
 //!
 //! A chart that is only rendered, as by Argo CD, cannot look for them. The `StatefulSet` itself may already be pruned.
 
-use api::names::condition::{self, reason};
-use api::names::{annotations, labels};
+use api::names::annotations::{REPLACES_STATEFULSET, START_EMPTY};
+use api::names::condition::reason;
+use api::names::labels;
+use api::resources::status::Question;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 
 use crate::error::Error;
-use crate::k8s::events::ClusterEvent;
 use crate::k8s::objects::Namespaced;
 use crate::k8s::with_timeout;
 use crate::observe::state::ClusterState;
+use crate::spec::confirmation::is_confirmed;
+use crate::spec::question::{blocking, choice};
 use crate::spec::{SpecProblem, ValidatedCluster};
 
 /// Objects in one answer of the API server.
 const PAGE: u32 = 200;
 
-/// Why no first member is created, if the user has asked to wait.
+/// Why no empty first member is created, and the question that lets it start.
 pub async fn problem(
     client: &Client,
     current: &ClusterState,
     cluster: &ValidatedCluster,
-) -> Result<Option<SpecProblem>, Error> {
-    let key = annotations::IF_STATEFULSET_EXISTS;
-    let waits = current.cluster.annotations().get(key).is_some_and(|value| value == "Wait");
+) -> Result<Option<(SpecProblem, Question)>, Error> {
     let has_source = cluster.desired.from_backup || cluster.desired.adopts.is_some();
-    if !waits || has_source || current.observed.has_served() || !current.pods.is_empty() {
+    let has_begun = current.observed.has_served() || !current.pods.is_empty();
+    if has_source || has_begun || is_confirmed(&current.cluster, START_EMPTY) {
         return Ok(None);
     }
-    Ok(find(client, current).await?.map(|found| SpecProblem {
-        condition: condition::DEGRADED,
-        reason: reason::NAME_CLASH,
-        message: format!(
-            "{found}, so this cluster does not start empty; to move that data, set spec.adopt (docs/move.md); to start \
-             without it, delete the StatefulSet and its PersistentVolumeClaims, or remove the annotation {key}"
-        ),
-        blocks: true,
-    }))
-}
-
-/// The warning for a cluster whose first member is about to start empty.
-pub async fn warning(
-    client: &Client,
-    current: &ClusterState,
-) -> Result<Option<ClusterEvent>, Error> {
-    Ok(find(client, current).await?.map(|found| ClusterEvent {
-        warning: true,
-        reason: condition::STARTED_EMPTY,
-        note: format!(
-            "this cluster starts empty, although {found}; if you need that data, keep its volumes, delete this Cluster, \
-             and follow docs/move.md"
-        ),
-        pod: None,
+    Ok(find(client, current).await?.map(|found| {
+        let problem = format!(
+            "{found}, so this cluster does not start empty: migrate that data with spec.adopt (docs/move.md), or start \
+             without it"
+        );
+        let gives_up = "the data of that StatefulSet, and any backups of an earlier cluster of this name";
+        let empty = choice(START_EMPTY, cluster.uid.clone(), "the cluster starts without data".into(), gives_up.into());
+        blocking(&current.cluster, reason::NAME_CLASH, problem, vec![empty])
     }))
 }
 
 /// Names the `StatefulSet` and one of its objects.
 async fn find(client: &Client, current: &ClusterState) -> Result<Option<String>, Error> {
-    let Some(set) = current.cluster.annotations().get(annotations::REPLACES_STATEFULSET) else {
+    let Some(set) = current.cluster.annotations().get(REPLACES_STATEFULSET) else {
         return Ok(None);
     };
     let namespace = &current.name.namespace;

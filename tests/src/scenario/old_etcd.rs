@@ -143,7 +143,7 @@ impl OldEtcd {
 
     /// A value for `spec.adopt` with the endpoints of `count` members.
     pub fn endpoints(&self, count: usize) -> Value {
-        json!({"endpoints": self.urls(count)})
+        json!({"endpoints": self.urls(count), "removeOldMembers": true})
     }
 
     /// The client URLs of the first `count` members.

@@ -88,7 +88,7 @@ async fn copied_with_its_last_write(
 ) -> Result<TestCluster> {
     let adopt = old.copy();
     let stuck = unschedulable_copy(sandbox, old, &adopt).await?;
-    let spec = json!({"size": 1, "adopt": adopt});
+    let mut spec = json!({"size": 1, "adopt": adopt});
     refused(sandbox, "second", spec.clone(), "frozen for another copy").await?;
     delete_and_wait(sandbox, &stuck).await?;
     let writer = writer::Writer::start(old.clone());
@@ -96,14 +96,18 @@ async fn copied_with_its_last_write(
     let watcher = Watcher::start(old.clone()).await?;
 
     let copying = async {
+        spec["adopt"]["freeze"] = Value::Null;
         let cluster = sandbox.cluster("kv-copy", spec).await?;
+        cluster.condition_that("the question", |it| it.reason == "ApprovalRequired").await?;
+        old.old_client().await?.put(b"undecided", b"write").await?;
+        sandbox.resolve(&cluster, "freeze-source").await?;
         cluster.until("the old etcd is frozen", TIMEOUT, is_frozen).await?;
         // The writer stops here, because it would otherwise continue on the members of the new cluster.
         let written = writer.stop().await?;
         let status = cluster.ready(1).await?.status;
-        Ok((cluster, written, status))
+        anyhow::Ok((cluster, written, status))
     };
-    let (cluster, written, status) = sandbox.never_stalled(copying).await?;
+    let (cluster, written, status) = Box::pin(copying).await?;
 
     let (source, copy) = (old.old_client().await?, cluster.client().await?);
     ensure!(source.put(b"late", b"write").await.is_err(), "the old etcd takes writes");
@@ -129,7 +133,12 @@ async fn joined(sandbox: &Sandbox, old: &OldEtcd, before: &[KeyValue]) -> Result
     let writer = writer::Writer::start_at(old.clone(), Box::pin(writer::read_back(old)).await?);
     let began = sandbox.age();
 
-    let cluster = sandbox.cluster("kv", json!({"size": 3, "adopt": old.endpoints(1)})).await?;
+    let adopt = json!({"endpoints": old.urls(1)});
+    let cluster = sandbox.cluster("kv", json!({"size": 3, "adopt": adopt})).await?;
+    cluster.until("all new members vote", TIMEOUT, awaits_clients).await?;
+    let members = old.client().await?.member_list().await?.members;
+    ensure!(members.len() == 6, "old members were removed unasked: {members:?}");
+    sandbox.resolve(&cluster, "clients-moved").await?;
     let ready = cluster.ready(3).await?;
     sandbox.say(&format!("adopted in {:?}", sandbox.age().saturating_sub(began)));
 
@@ -146,6 +155,10 @@ async fn joined(sandbox: &Sandbox, old: &OldEtcd, before: &[KeyValue]) -> Result
     leave_finalizer(sandbox).await?;
     loses_finalizers(&cluster).await?;
     Ok(cluster)
+}
+
+fn awaits_clients(status: &ClusterStatus) -> bool {
+    status.message.as_deref().is_some_and(|it| it.contains("to remove the old ones"))
 }
 
 /// All connections are encrypted, and etcd's authentication is on.
@@ -285,11 +298,7 @@ async fn an_adoption_that_keeps_old_members_can_be_cancelled() -> Result<()> {
         let mut adopt = old.endpoints(3);
         adopt["removeOldMembers"] = json!(false);
         let cluster = sandbox.cluster("kv", json!({"size": 3, "adopt": adopt})).await?;
-        let joined = |status: &ClusterStatus| {
-            let message = status.message.as_deref().unwrap_or_default();
-            message.contains("removeOldMembers to true")
-        };
-        cluster.until("all new members vote", TIMEOUT, joined).await?;
+        cluster.until("all new members vote", TIMEOUT, awaits_clients).await?;
         let members = old.client().await?.member_list().await?.members;
         ensure!(members.len() == 6, "{members:?}");
 

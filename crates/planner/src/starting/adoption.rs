@@ -12,6 +12,7 @@ use crate::members::revisions::has_caught_up;
 use crate::values::desired::OldMembers;
 use crate::values::observed::{Member, MemberPod, Observed, PodState, quorum};
 use crate::values::plan::{Decision, Phase, Plan, RecordChange, Requeue, Step};
+use crate::values::question::resolve_command;
 
 /// How long a learner may take to start before the status gives advice. That is enough for a small database, even if
 /// etcd first runs into its request timeout of seven seconds.
@@ -101,8 +102,8 @@ fn advice_while_old_members_stay(view: &ClusterView<'_>, old: &[&Member]) -> Str
     };
     let new = if size == 1 { "the new member is" } else { &format!("all {size} new members are") };
     let voting = format!("{new} voting alongside {names}");
-    let removal =
-        format!("set spec.adopt.removeOldMembers to true to remove the old ones{way_back}");
+    let resolve = resolve_command(&view.desired.cluster);
+    let removal = format!("run {resolve} to remove the old ones{way_back}");
     match quorum_warning(view, old) {
         // Raising the size helps, because more new voters than old ones would be a quorum by themselves.
         Some(warning) => {

@@ -56,7 +56,7 @@ impl Desired {
 /// What becomes of the members that an adopted etcd cluster had before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum OldMembers {
-    /// They stay beside the new members until the user sets `spec.adopt.removeOldMembers`.
+    /// They stay beside the new members until the user says that the clients have moved.
     Stay,
     /// They are removed when all new members vote.
     Leave,

@@ -137,7 +137,7 @@ fn the_old_members_stay_until_a_person_has_looked() {
     cluster.desired.adopts = Some(OldMembers::Stay);
     let message = cluster.waits();
     let way_back = "delete this Cluster while the old members still run";
-    for words in ["etcd-0", "etcd-2", "removeOldMembers to true", way_back] {
+    for words in ["etcd-0", "etcd-2", "kubectl etcd resolve", way_back] {
         assert!(message.contains(words), "{message}");
     }
 }
@@ -167,7 +167,7 @@ fn the_status_asks_to_stop_the_old_members_only_if_the_new_ones_have_a_quorum() 
     for (new, may_stop) in [(3, false), (4, true)] {
         let mut cluster = led_by(staying(new), id(FIRST));
         let message = cluster.waits();
-        assert_eq!(message.contains("stop the old members, and then set"), may_stop, "{message}");
+        assert_eq!(message.contains("stop the old members, and then run"), may_stop, "{message}");
 
         members(&mut cluster).members.last_mut().unwrap().healthy = false;
         let message = cluster.waits();
@@ -183,7 +183,7 @@ fn deleted_old_members_are_no_way_back_and_a_new_majority_removes_them() {
         member.healthy = member.number.is_some();
     }
     let message = cluster.waits();
-    assert!(message.contains("removeOldMembers to true"), "{message}");
+    assert!(message.contains("kubectl etcd resolve"), "{message}");
     assert!(!message.contains("delete this Cluster"), "{message}");
     cluster.desired.adopts = Some(OldMembers::Leave);
     assert_eq!(cluster.step(), Some(Step::RemoveOldMember { id: OLD }));

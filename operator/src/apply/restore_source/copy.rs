@@ -12,6 +12,7 @@ use planner::BackupRef;
 
 use crate::observe::copy_source::frozen;
 use crate::observe::state::ClusterState;
+use crate::spec::migration::{freezes, is_freeze_undecided};
 use crate::spec::restore::{BackupQuery, CopiedEtcd, copy};
 
 /// What must happen to the source before it is copied.
@@ -28,7 +29,7 @@ pub(super) fn freeze_change(current: &ClusterState) -> Option<FreezeChange> {
     if current.observed.has_served() {
         return None;
     }
-    let wanted = current.cluster.spec.copied().filter(|policy| policy.freeze);
+    let wanted = current.cluster.spec.copied().filter(|_| freezes(&current.cluster));
     // A change of `freezeTimeout` alone must not end the freeze, so the status records the policy without it.
     let wanted = wanted.map(AdoptPolicy::without_timeout);
     if frozen(&current.cluster).is_some_and(|recorded| wanted.as_ref() != Some(&recorded.policy)) {
@@ -56,7 +57,10 @@ pub(super) fn query(current: &ClusterState) -> Result<BackupQuery, String> {
         Some(Err(why)) => return Err(why.clone()),
         None => return Err("the running etcd has not been contacted yet".into()),
     };
-    if policy.freeze && !is_frozen(current) {
+    if is_freeze_undecided(&current.cluster) {
+        return Err("spec.adopt.freeze is not set".into());
+    }
+    if freezes(&current.cluster) && !is_frozen(current) {
         return Err("the running etcd is not frozen yet".into());
     }
     let source = CopiedEtcd {

@@ -34,6 +34,7 @@ impl StepRunner<'_> {
             old_members,
             endpoints: self.object.spec.adoption().map(|it| it.endpoints).unwrap_or_default(),
             raft_index: indexes.min().and_then(|it| i64::try_from(it).ok()).unwrap_or_default(),
+            asks_before_removal: true,
             ..AdoptionStatus::default()
         };
         self.update_status(|status| {

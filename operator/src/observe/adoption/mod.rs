@@ -24,6 +24,7 @@ use crate::observe::adoption_obstacle::Obstacle;
 use crate::observe::copy_source::{CopySource, frozen};
 use crate::observe::state::ClusterState;
 use crate::spec::ValidatedCluster;
+use crate::spec::migration::freezes;
 
 /// The running etcd cluster, or why it cannot be taken over. None if the spec names none, or the Cluster has served.
 pub async fn find(
@@ -65,7 +66,7 @@ async fn to_copy(
     if frozen(&current.cluster).is_none() && current.observed.record.restore.is_none() {
         has_client_service(client, cluster).await?;
         source.admits(&current.certificates).await?;
-        if current.cluster.spec.copied().is_some_and(|policy| policy.freeze) {
+        if freezes(&current.cluster) {
             has_no_other_operator(&source.list, caches).await?;
         }
     }

@@ -123,7 +123,7 @@ async fn three_machines_move_by_the_commands_of_the_manual() -> Result<()> {
 async fn three_machines_are_joined() -> Result<()> {
     Sandbox::run_unaided("join-machines", async |sandbox| {
         let (_etcd, url, before) = Box::pin(outside(Version::V3_7, 3)).await?;
-        let spec = json!({"size": 3, "adopt": {"endpoints": [url]}});
+        let spec = json!({"size": 3, "adopt": {"endpoints": [url], "removeOldMembers": true}});
         sandbox.cluster("kv", spec).await?.ready(3).await?;
         has_moved(sandbox, &before).await
     })
@@ -136,7 +136,9 @@ async fn the_boot_member_of_a_manifest_of_2017_becomes_a_cluster_of_three() -> R
     Sandbox::run_unaided("boot-member", async |sandbox| {
         let (_etcd, url, before) = Box::pin(outside(Version::V3_6, 1)).await?;
         let spec = json!({"size": 3, "selfHosted": {"bootMemberClientEndpoint": url}});
-        sandbox.cluster("kv", spec).await?.ready(3).await?;
+        let cluster = sandbox.cluster("kv", spec).await?;
+        sandbox.resolve(&cluster, "clients-moved").await?;
+        cluster.ready(3).await?;
         has_moved(sandbox, &before).await
     })
     .await

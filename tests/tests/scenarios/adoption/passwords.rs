@@ -41,7 +41,7 @@ async fn an_etcd_with_jwt_is_joined_only_with_its_key_and_its_empty_return_is_re
         };
         let old = with_password(sandbox, setup).await?;
         let mut spec = join(&old, "root");
-        spec["adopt"] = json!({"endpoints": ["http://etcd-0.etcd:2379"]});
+        spec["adopt"] = json!({"endpoints": ["http://etcd-0.etcd:2379"], "removeOldMembers": true});
         refused(
             sandbox,
             "without-key",

@@ -25,24 +25,26 @@ pub struct AdoptPolicy {
     )]
     pub endpoints: Vec<String>,
 
-    /// Join: new members join the running etcd while it serves clients, and the old members are removed once all new
-    /// ones are voting. Copy: the new cluster starts from a snapshot. Use Copy if old and new members cannot reach each
-    /// other in both directions.
+    /// Join: new members join the running etcd while it serves clients, and then the old members are removed. Copy:
+    /// the new cluster starts from a snapshot. Use Copy if old and new members cannot reach each other in both
+    /// directions.
     #[serde(default)]
     pub mode: AdoptMode,
 
-    /// With mode Join: remove the old members once all new ones are voting. False keeps them, so that you can check
-    /// first and still go back: deleting the Cluster removes the new members again.
-    #[serde(default = "yes")]
-    pub remove_old_members: bool,
+    /// With mode Join: true removes the old members as soon as all new ones are voting. Otherwise they stay until you
+    /// confirm with kubectl etcd resolve that the clients have moved. Until then you can go back: deleting the Cluster
+    /// removes the new members again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remove_old_members: Option<bool>,
 
     /// With mode Copy: make the running etcd refuse writes before the snapshot, so that the copy has every write. It
-    /// stays frozen once the new cluster is serving. Deleting the Cluster before then ends the freeze.
+    /// stays frozen once the new cluster is serving. Deleting the Cluster before then ends the freeze. If unset, the
+    /// Cluster waits until you choose with kubectl etcd resolve.
     ///
     /// A frozen etcd still accepts changes to users and roles, so do not make any. On etcd 3.5, do not raise or clear
     /// a NOSPACE alarm meanwhile: etcd would accept writes again, although it still lists the freeze.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub freeze: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub freeze: Option<bool>,
 
     /// With freeze: if the new cluster is not serving after this time, the copy fails and the running etcd accepts
     /// writes again. Default: 15m.
@@ -59,19 +61,22 @@ pub struct AdoptPolicy {
 }
 
 impl AdoptPolicy {
-    /// The fields on which a copy depends. A change of the timeout does not restart the copy.
+    /// The fields on which a copy depends. A change of the timeout does not restart the copy. The status has a
+    /// hash of the result, so omitted fields are written as release 0.1.2 wrote them.
     #[must_use]
     pub fn without_timeout(&self) -> Self {
-        Self { freeze_timeout: None, ..self.clone() }
+        let remove_old_members = self.remove_old_members.or(Some(true));
+        let freeze = self.freeze.filter(|freezes| *freezes);
+        Self { remove_old_members, freeze, freeze_timeout: None, ..self.clone() }
     }
 
-    /// New members join the etcd with these endpoints, and its old ones leave.
+    /// New members join the etcd with these endpoints.
     pub fn join(endpoints: Vec<String>) -> Self {
         Self {
             endpoints,
             mode: AdoptMode::Join,
-            remove_old_members: true,
-            freeze: false,
+            remove_old_members: None,
+            freeze: None,
             freeze_timeout: None,
             tls: None,
             auth: None,
@@ -114,8 +119,4 @@ pub struct AdoptAuth {
         schemars(length(max = 253), extend("x-kubernetes-validations" = rules::SECRET_NAME))
     )]
     pub root_secret: String,
-}
-
-fn yes() -> bool {
-    true
 }

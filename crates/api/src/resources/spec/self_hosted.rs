@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 pub struct SelfHostedPolicy {
-    /// Client URL of the one-member etcd to move from. Default: a new cluster.
+    /// Client URL of the one-member etcd to move from. That member stays until you confirm with kubectl etcd resolve
+    /// that its clients have moved. Default: a new cluster.
     #[serde(default)]
     #[cfg_attr(feature = "crd", schemars(length(max = 2048)))]
     pub boot_member_client_endpoint: String,

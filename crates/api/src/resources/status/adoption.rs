@@ -18,6 +18,9 @@ pub struct AdoptionStatus {
     /// The lowest Raft index of the members when the adoption began. A member below it has lost its data.
     #[serde(default)]
     pub raft_index: i64,
+    /// False if release 0.1.2 or older began the adoption. With selfHosted, the old member is then removed unasked.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub asks_before_removal: bool,
     /// With mode Copy and freeze: the running etcd that refuses writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub frozen: Option<FrozenSource>,
