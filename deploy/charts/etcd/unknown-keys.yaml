@@ -19,11 +19,11 @@ rules:
   - path: ^auth\.(tls\.|client\.(enableAuthentication|useAutoTLS)$)
     refuse: unlessFalse
     unless: client TLS
-    advice: the cluster would have no TLS; set auth.client.secureTransport=true
+    advice: the cluster might have no TLS; set auth.client.secureTransport=true
   - path: ^auth\.peer\.(secureTransport|enableAuthentication|useAutoTLS)$
     refuse: unlessFalse
     unless: peer TLS
-    advice: members would not use TLS; set auth.client.secureTransport=true, which covers them too
+    advice: members might not use TLS; set auth.client.secureTransport=true, which covers them too
   - path: ^auth\.(client|peer)\.
     refuse: unlessFalse
     advice: name your own certificates in spec.TLS.static
@@ -66,6 +66,7 @@ rules:
     refuse: unlessFalse
     advice: the cluster would not be protected this way; use the values under auth, or spec.TLS and spec.auth
 
+  - {path: ^ifStatefulSetExists$, note: a new cluster always waits beside the StatefulSet that it replaces}
   - {path: ^name$, note: 'nameOverride, fullnameOverride and clusterName name the cluster'}
   - {path: ^(replicas|size)$, note: set replicaCount}
   - {path: ^logLevel$, note: set ETCD_LOG_LEVEL in extraEnvVars}

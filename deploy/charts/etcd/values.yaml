@@ -10,9 +10,6 @@ fullnameOverride: ""
 # Gives the cluster a name of its own. The name above then becomes a Service that leads to ready members only, for a
 # parent chart that connects to it. Set it at the first install: a cluster with another name is a new, empty cluster.
 clusterName: ""
-# What a new, empty cluster does if pods or PVCs of a StatefulSet <release>-etcd exist, as after swapping a subchart.
-# Wait: it starts no member, which is recommended. Empty: it starts, with the warning StartedEmpty.
-ifStatefulSetExists: ""
 # True: Kubernetes refuses to delete the Cluster, even in a forced sync. Recommended. An administrator must apply the
 # operator's deploy/deletion-protection.yaml once.
 deletionProtection: false
@@ -36,10 +33,11 @@ image:
 
 auth:
   client:
-    # True: members, clients, operator and backups speak mutual TLS, with certificates that the operator makes and renews.
-    # Recommended. Clients find theirs in the Secret <cluster>-connection.
-    secureTransport: false
-    # Allow or Refuse clients without TLS. To turn TLS on later, set Allow together with secureTransport, move the
+    # Unset: a new cluster has mutual TLS, with certificates that the operator issues and renews, and an existing one
+    # keeps what it has. Clients find their certificate in the Secret <cluster>-connection.
+    # False: plain HTTP, for applications that cannot use certificates. True: TLS, also if the data came without it.
+    secureTransport: null
+    # Allow or Refuse clients without TLS. To turn TLS on later, set Allow and secureTransport: true, move the
     # clients, and then set Refuse. Empty: Refuse.
     plainClients: ""
   rbac:
@@ -72,9 +70,8 @@ persistence:
   # you have said what becomes of them; its message has the command.
   keep: true
 
-# Backups: spec.backup of a Cluster, such as {pv: {volumeSizeInMB: 10240}} or {storageType: S3, s3: {bucket: …}}.
-# These fields are off unless you set them:
-#   changeLog: {}                                          store every change
+# Backups: spec.backup of a Cluster, such as {pv: {volumeSizeInMB: 10240}} or {s3: {bucket: …}}.
+# Backups include a change log by default. These fields are off unless you set them:
 #   drill: {rto: 2m}                                       restore the newest backup on trial every day
 #   encryption: {escrow: [age1…]}                          or {keySecret: NAME}. Add includeSecrets: true to save the
 #                                                          client CA and the passwords, too

@@ -16,5 +16,6 @@ etcd:
   autoCompactionRetention: 1h
   containerSecurityContext: {enabled: false}
   auth:
+    client: {secureTransport: false}
     rbac: {create: false, rootPassword: ""}
     tls: {enabled: false, verify: true, sni: "", existingSecret: "", certFilename: "", certKeyFilename: ""}

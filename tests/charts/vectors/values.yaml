@@ -17,6 +17,7 @@ etcd:
     - {name: ETCD_HEARTBEAT_INTERVAL, value: "500"}
     - {name: ETCD_ELECTION_TIMEOUT, value: "2500"}
   auth:
+    client: {secureTransport: false}
     rbac: {enabled: false, create: false}
     token: {enabled: false}
   pdb: {create: false}

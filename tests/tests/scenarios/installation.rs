@@ -70,6 +70,10 @@ async fn install_upgrade_and_uninstall(sandbox: &Sandbox) -> Result<()> {
     let definition = definition(sandbox).await?;
     ensure!(definition.spec == present, "the definition was not upgraded");
     helm.run(&["upgrade", "kv", &etcd, "--reuse-values", "--wait"], &Value::Null).await?;
+    // Without `--reuse-values`, `secureTransport` is unset, as it is for Argo CD.
+    let same = json!({"persistence": {"size": "256Mi"}, "auth": {"rbac": {"create": true, "rootPassword": "plum"}}});
+    let notes = helm.run(&["upgrade", "kv", &etcd, "--wait"], &same).await?;
+    ensure!(notes.contains("http://kv-etcd-client."), "{notes}");
 
     // Otherwise uninstalling would delete the clusters of all scenarios.
     let policy = definition.annotations().get("helm.sh/resource-policy").map(String::as_str);
@@ -84,7 +88,7 @@ async fn install_upgrade_and_uninstall(sandbox: &Sandbox) -> Result<()> {
     // A new installation takes over what the uninstallation left, without further flags.
     helm.run(&["install", "operator", &now, "--wait"], &operator("dev")).await?;
     namespaced_operator::wait_ready(sandbox).await?;
-    let one = json!({"replicaCount": 1, "persistence": {"enabled": false}});
+    let one = json!({"replicaCount": 1, "persistence": {"enabled": false}, "spec": {"TLS": {"enabled": false}}});
     cluster_by_helm(sandbox, &helm, "new", &etcd, one).await?;
     helm.run(&["uninstall", "kv", "--wait"], &Value::Null).await?;
     sandbox.kubectl(&["get", "secret", "kv-etcd-root"], "").await?;

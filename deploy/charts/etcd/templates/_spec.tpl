@@ -15,6 +15,7 @@ An empty value leaves its field out, because the operator has defaults of its ow
 {{- include "etcd.storage" $state }}
 {{- include "etcd.overrides" $state }}
 {{- include "etcd.plainClients" $state }}
+{{- include "etcd.waysOut" $state }}
 {{- include "etcd.ifNoBackup" $state }}
 {{- include "etcd.certificateNames" $state }}
 {{- include "etcd.unknownKeys" $state }}
@@ -80,6 +81,10 @@ An empty value leaves its field out, because the operator has defaults of its ow
 {{- $_ := set $spec $field $value }}
 {{- end }}
 {{- end }}
+{{- /* What the other values have added would contradict `enabled: false`. */}}
+{{- range $field, $value := pick (.values.spec | default dict) "TLS" "storage" }}
+{{- if include "etcd.isOff" $value }}{{ $_ := set $spec $field $value }}{{ end }}
+{{- end }}
 {{- /* etcd spells the mode in lower case. */}}
 {{- with ($spec.etcd).autoCompactionMode }}
 {{- $_ := set $spec.etcd "autoCompactionMode" (toString . | lower | title) }}
@@ -89,11 +94,30 @@ An empty value leaves its field out, because the operator has defaults of its ow
 {{- /* Runs after the overrides, because TLS may come from `spec`. */}}
 {{- define "etcd.plainClients" -}}
 {{- $wanted := .values.auth.client.plainClients | default "" }}
-{{- if and $wanted .spec.TLS }}
+{{- if and $wanted .spec.TLS (not (include "etcd.isOff" .spec.TLS)) }}
 {{- $_ := merge .spec.TLS (dict "plainClients" $wanted) }}
 {{- else if eq $wanted "Refuse" }}
-{{- fail "auth.client.plainClients is Refuse, but the cluster would have no TLS; set auth.client.secureTransport=true" }}
+{{- fail "auth.client.plainClients is Refuse, but the cluster might have no TLS; set auth.client.secureTransport=true" }}
+{{- else if $wanted }}
+{{- $_ := set .ignored "auth.client.plainClients" "it needs auth.client.secureTransport=true" }}
 {{- end }}
+{{- end }}
+
+{{- /*
+Only false turns TLS or volumes off. If the field is omitted, a running cluster keeps what it has, so an upgrade needs no
+lookup. Runs after the overrides, because `spec` may turn either on.
+*/}}
+{{- define "etcd.waysOut" -}}
+{{- range $field, $value := dict "TLS" .values.auth.client.secureTransport "storage" (.values.persistence).enabled }}
+{{- if and (eq (toJson $value) "false") (not (hasKey $.spec $field)) }}
+{{- $_ := set $.spec $field (dict "enabled" false) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* Takes spec.TLS or spec.storage. Not empty if that is turned off. */}}
+{{- define "etcd.isOff" -}}
+{{- if eq (toJson (. | default dict).enabled) "false" }}true{{ end -}}
 {{- end }}
 
 {{- /* Points spec.restore to the cluster's own backups. Runs after the overrides, because these may come from `spec`. */}}
@@ -102,10 +126,7 @@ An empty value leaves its field out, because the operator has defaults of its ow
 {{- if not $.spec.backup }}
 {{- fail "ifNoBackup needs a store in which to look for backups; set backup" }}
 {{- end }}
-{{- $own := dict
-  "ifNoBackup" .
-  "backupClusterName" (include "etcd.fullname" $.root)
-  "storageType" ($.spec.backup.storageType | default "PersistentVolume") }}
+{{- $own := merge (dict "ifNoBackup" . "backupClusterName" (include "etcd.fullname" $.root)) (pick $.spec.backup "storageType") }}
 {{- $_ := set $.spec "restore" (merge ($.spec.restore | default dict) $own) }}
 {{- end }}
 {{- end }}
@@ -113,7 +134,7 @@ An empty value leaves its field out, because the operator has defaults of its ow
 {{- /* The members' certificate must be valid for the address that a parent chart connects to. */}}
 {{- define "etcd.certificateNames" -}}
 {{- $isCalled := or (include "etcd.hasAlias" .root) (include "etcd.parentConnects" .root) }}
-{{- if and $isCalled (hasKey (.spec.TLS | default dict) "auto") }}
+{{- if and $isCalled (not (include "etcd.isOff" .spec.TLS)) (not (.spec.TLS).static) }}
 {{- $name := include "etcd.publicName" .root }}
 {{- $local := printf "%s.%s" $name .root.Release.Namespace }}
 {{- $names := list $name $local (printf "%s.svc" $local) (printf "%s.%s" $name (include "etcd.domain" .root)) }}

@@ -1,9 +1,13 @@
 {{- $resolved := include "etcd.resolve" . | fromJson -}}
 {{- /* Helm would delete the StatefulSet of the subchart that this one replaces, and the parent would find an empty etcd. */}}
-{{- if and .Release.IsUpgrade (include "etcd.parentConnects" .) }}
+{{- $isNew := true }}
+{{- if and .Release.IsUpgrade (.Capabilities.APIVersions.Has "etcd.coreos.com/v1beta1/Cluster") }}
+{{- $isNew = not (lookup "etcd.coreos.com/v1beta1" "Cluster" .Release.Namespace (include "etcd.fullname" .)) }}
+{{- end }}
+{{- if and .Release.IsUpgrade (or $isNew (include "etcd.parentConnects" .)) }}
 {{- $old := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "etcd.publicName" .) }}
 {{- if eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" $old) .Release.Name }}
-{{- fail (printf "this upgrade would replace the StatefulSet %s with an empty cluster; move its data to a cluster outside this release (spec.adopt), or delete the StatefulSet to start empty" $old.metadata.name) }}
+{{- fail (printf "this upgrade would replace the StatefulSet %s with an empty cluster; migrate its data to a cluster outside this release (spec.adopt, docs/move.md), or delete the StatefulSet to start empty" $old.metadata.name) }}
 {{- end }}
 {{- end -}}
 apiVersion: etcd.coreos.com/v1beta1
@@ -20,9 +24,6 @@ metadata:
     {{- end }}
     # The operator looks for its pods and PVCs, because a chart that is only rendered cannot.
     etcd.coreos.com/replaces-statefulset: {{ include "etcd.publicName" . | toJson }}
-    {{- with .Values.ifStatefulSetExists }}
-    etcd.coreos.com/if-statefulset-exists: {{ . }}
-    {{- end }}
     {{- with $resolved.ignored }}
     # Helm does not print the notes of a subchart.
     etcd.coreos.com/ignored-values: |

@@ -4,7 +4,7 @@
 use anyhow::{Result, ensure};
 use api::resources::status::Phase;
 use serde_json::{Value, json};
-use tests::scenario::{OldEtcd, OldEtcdSetup, Sandbox};
+use tests::scenario::{OldEtcd, OldEtcdSetup, Sandbox, TIMEOUT};
 
 use super::argo_health::health;
 use super::helm::{Helm, chart, refused};
@@ -33,7 +33,7 @@ async fn sync(sandbox: &Sandbox, before: &[Value], after: &[Value]) -> Result<()
     Ok(())
 }
 
-/// No member runs here: a PVC stands for the old data.
+/// A PVC stands for the old data.
 #[tokio::test]
 async fn a_swapped_subchart_waits_beside_the_old_data_and_is_not_pruned() -> Result<()> {
     Sandbox::run("argo", async |sandbox| {
@@ -49,7 +49,7 @@ async fn a_swapped_subchart_waits_beside_the_old_data_and_is_not_pruned() -> Res
         sandbox.kubectl(&["create", "--filename=-"], &claim.to_string()).await?;
 
         let values = json!({"etcd": {
-            "fullnameOverride": "etcd", "clusterName": "kv", "ifStatefulSetExists": "Wait",
+            "fullnameOverride": "etcd", "clusterName": "kv",
             "auth": {"rbac": {"create": true, "rootPassword": "plum"}},
         }});
         let swapped = helm.render(&helm.parent("gateway").await?, &values).await?;
@@ -64,7 +64,11 @@ async fn a_swapped_subchart_waits_beside_the_old_data_and_is_not_pruned() -> Res
         sync(sandbox, &swapped, &original).await?;
         refused(sandbox.kubectl(&["get", "secret/etcd"], "").await, "not found")?;
         let kept = ["get", "etcd/kv", "secret/kv-root", "pvc/data-etcd-0", "statefulset/etcd"];
-        sandbox.kubectl(&kept, "").await.map(drop)
+        sandbox.kubectl(&kept, "").await?;
+
+        sandbox.say("the user does without the old data");
+        sandbox.resolve(&cluster, "start-empty").await?;
+        cluster.until("a member is created", TIMEOUT, |status| status.next_member > 0).await.map(drop)
     })
     .await
 }

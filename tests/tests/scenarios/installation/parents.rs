@@ -105,6 +105,8 @@ async fn an_upgrade_does_not_replace_the_statefulset_of_a_former_subchart() -> R
         let upgrade = ["upgrade", "gw", &gateway, "--dry-run=server"];
         let values = json!({"etcd": {"enabled": true}});
         refused(helm.run(&upgrade, &values).await, "replace the StatefulSet gw-etcd")?;
+        let without_port = json!({"etcd": {"enabled": true, "service": {"port": ""}}});
+        refused(helm.run(&upgrade, &without_port).await, "docs/move.md")?;
         sandbox.kubectl(&["delete", "statefulset", "gw-etcd"], "").await?;
         helm.run(&upgrade, &values).await.map(drop)
     })
@@ -126,6 +128,7 @@ async fn the_default_values_of_both_parents_are_used_or_listed() -> Result<()> {
     let cluster = object(&objects, "Cluster")?;
     let expected = json!({
         "size": 3, "repository": DEFAULT_REPOSITORY, "version": "3.5.25", "service": {"type": "ClusterIP"},
+        "TLS": {"enabled": false},
         "etcd": {"autoCompactionMode": "Revision", "autoCompactionRetention": "1000", "quotaBackendBytes": "4294967296"},
         "pod": {"etcdEnv": [{"name": "ETCD_HEARTBEAT_INTERVAL", "value": "500"},
                             {"name": "ETCD_ELECTION_TIMEOUT", "value": "2500"}]},

@@ -53,10 +53,33 @@ async fn values_of_a_released_chart_render_the_same_objects() -> Result<()> {
     let (helm, etcd) = (Helm::new("shop").await?, chart("etcd")?);
     let cases: Vec<Case> = serde_saphyr::from_str(include_str!("../../../charts/released.yaml"))?;
     ensure!(!cases.is_empty(), "no cases");
-    for Case { values, objects } in cases {
+    for Case { values, mut objects } in cases {
+        // Release 0.1.2 omitted the field for the same meaning.
+        if values["persistence"]["enabled"] == false {
+            objects[0]["spec"]["storage"] = json!({"enabled": false});
+        }
         assert_eq!(helm.render(&etcd, &values).await?, objects, "{values}");
     }
     Ok(())
+}
+
+/// `helm upgrade --reuse-values` passes the false that was the default of release 0.1.2, also beside `spec.TLS`.
+#[tokio::test]
+async fn only_false_turns_tls_or_volumes_off() -> Result<()> {
+    let (off, plain) = (json!({"enabled": false}), json!({"client": {"secureTransport": false}}));
+    let own = json!({"static": {"member": {"peerSecret": "peers"}}});
+    let tls = json!([
+        [{}, null, []],
+        [{"auth": plain, "ifStatefulSetExists": ""}, off, []],
+        [{"auth": plain, "spec": {"TLS": own}}, own, []],
+        [{"ifStatefulSetExists": "Wait"}, null, ["ifStatefulSetExists"]],
+    ]);
+    renders("/TLS", tls).await?;
+    let storage = json!([
+        [{"persistence": off}, off, []],
+        [{"persistence": off, "spec": {"storage": {"keep": true}}}, {"keep": true}, []],
+    ]);
+    renders("/storage", storage).await
 }
 
 #[tokio::test]
@@ -89,8 +112,8 @@ async fn unknown_values_are_listed_at_any_depth() -> Result<()> {
 #[tokio::test]
 async fn unknown_values_that_would_protect_access_are_refused() -> Result<()> {
     refuses(json!([
-        [{"auth": {"tls": {"enabled": true}}}, "auth.tls.enabled: the cluster would have no TLS"],
-        [{"auth": {"peer": {"secureTransport": true}}}, "members would not use TLS"],
+        [{"auth": {"tls": {"enabled": true}}}, "auth.tls.enabled: the cluster might have no TLS"],
+        [{"auth": {"peer": {"secureTransport": true}}}, "members might not use TLS"],
         [{"auth": {"client": {"secureTransport": true, "existingSecret": "own"}}}, "spec.TLS.static"],
         [{"auth": {"rbac": {"enabled": true}}}, "set auth.rbac.create=true"],
         [{"auth": {"rbac": {"allowNoneAuthentication": false}}}, "set auth.rbac.create=true"],
@@ -229,8 +252,8 @@ async fn service_values_reach_the_service_for_clients() -> Result<()> {
     ];
     let cases = json!([
         [{"service": service}, service, []],
-        [{"service": {"ports": {"client": "2379"}}}, null, []],
-        [{"service": {"port": 2379}, "auth": {"client": {"secureTransport": true}}, "clusterDomain": "corp.example",
+        [{"service": {"ports": {"client": "2379"}}, "auth": {"client": {"secureTransport": false}}}, null, []],
+        [{"service": {"port": 2379}, "clusterDomain": "corp.example",
           "spec": {"service": {"names": ["own.example"]}}}, {"names": names}, []],
     ]);
     renders("/service", cases).await?;
@@ -249,7 +272,7 @@ async fn if_no_backup_restores_from_the_name_and_store_of_the_cluster() -> Resul
         [{"backup": bucket, "ifNoBackup": "StartEmpty"},
          {"backupClusterName": "kv-etcd", "storageType": "S3", "ifNoBackup": "StartEmpty"}, []],
         [{"clusterName": "own", "spec": {"backup": {"pv": {"volumeSizeInMB": 64}}, "restore": {"ifNoBackup": "Wait"}}},
-         {"backupClusterName": "own", "storageType": "PersistentVolume", "ifNoBackup": "Wait"}, []],
+         {"backupClusterName": "own", "ifNoBackup": "Wait"}, []],
     ]);
     renders("/restore", cases).await?;
     refuses(json!([[{"ifNoBackup": "Wait"}, "ifNoBackup needs a store"]])).await
@@ -263,10 +286,10 @@ async fn plain_clients_apply_to_any_tls_and_the_operator_keeps_its_login() -> Re
     let cases = json!([
         [{"auth": {"client": both}}, {"auto": {}, "plainClients": "Allow"}, []],
         [{"auth": allow, "spec": {"TLS": {"static": own}}}, {"static": own, "plainClients": "Allow"}, []],
-        [{"auth": allow}, null, []],
+        [{"auth": allow}, null, ["auth.client.plainClients"]],
     ]);
     renders("/TLS", cases).await?;
     let auth = json!({"client": both, "rbac": {"create": true, "rootPassword": "plum"}});
     renders("/auth/rootSecret", json!([[{"auth": auth}, "kv-etcd-root", []]])).await?;
-    refuses(json!([[{"auth": {"client": {"plainClients": "Refuse"}}}, "would have no TLS"]])).await
+    refuses(json!([[{"auth": {"client": {"plainClients": "Refuse"}}}, "might have no TLS"]])).await
 }
