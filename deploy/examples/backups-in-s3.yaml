@@ -17,13 +17,7 @@ metadata:
   name: example-with-backups-in-s3
 spec:
   size: 3
-  # Recommended: TLS, with certificates that the operator issues and renews.
-  TLS:
-    auto: {}
-  # Without storage, a member's data is lost with its pod. For real data, uncomment this.
-  # storage: {volumeClaimTemplate: {spec: {resources: {requests: {storage: 10Gi}}}}}
   backup:
-    storageType: S3
     s3:
       bucket: etcd-backups
       prefix: production

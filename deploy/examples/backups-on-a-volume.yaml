@@ -6,17 +6,9 @@ metadata:
   name: example-with-backups
 spec:
   size: 3
-  # Recommended: TLS, with certificates that the operator issues and renews.
-  TLS:
-    auto: {}
-  # Without storage, a member's data is lost with its pod. For real data, uncomment this.
-  # storage: {volumeClaimTemplate: {spec: {resources: {requests: {storage: 10Gi}}}}}
   backup:
     pv:
       volumeSizeInMB: 10240
       # Use a class with the reclaimPolicy Retain. With Delete, the backups are deleted together with the namespace or
       # the PersistentVolumeClaim.
       # storageClassName: retained
-    maxBackups: 10
-    retention:
-      keepDaily: 7

@@ -7,11 +7,6 @@ metadata:
   name: example-placement
 spec:
   size: 3
-  # Recommended: TLS, with certificates that the operator issues and renews.
-  TLS:
-    auto: {}
-  # Without storage, a member's data is lost with its pod. For real data, uncomment this.
-  # storage: {volumeClaimTemplate: {spec: {resources: {requests: {storage: 10Gi}}}}}
   version: 3.6.16
   pod:
     antiAffinity: true

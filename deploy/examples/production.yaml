@@ -30,8 +30,6 @@ metadata:
     kustomize.toolkit.fluxcd.io/ssa: merge
 spec:
   size: 3
-  TLS:
-    auto: {}
   # Users and passwords in addition to certificates. Clients find theirs in the Secret NAME-connection.
   # auth: {enabled: true}
   pod:
@@ -44,17 +42,12 @@ spec:
     topologySpreadConstraints:
       - {topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway}
   storage:
-    # The members' volumes stay if the Cluster is deleted.
+    # The members' volumes stay if the Cluster is deleted, even after a final backup.
     keep: true
-    volumeClaimTemplate:
-      spec:
-        resources: {requests: {storage: 10Gi}}
   backup:
     # Unlike a volume, a bucket lets the sidecar leave a dead node or zone.
-    storageType: S3
     s3: {bucket: etcd-backups, credentialsSecret: far-credentials}
     retention: {keepLast: 10, keepDaily: 30}
-    changeLog: {}
     encryption:
       # Not a valid key: no backup is taken until you replace it.
       escrow: [age1REPLACE-WITH-THE-PUBLIC-KEY-THAT-AGE-KEYGEN-HAS-PRINTED---]

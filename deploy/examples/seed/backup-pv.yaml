@@ -6,6 +6,8 @@ metadata:
   name: "example-etcd-cluster-with-backup"
 spec:
   size: 3
+  # Added, because the clients of 2017 have no certificates.
+  TLS: {enabled: false}
   backup:
     backupIntervalInSecond: 300
     maxBackups: 5

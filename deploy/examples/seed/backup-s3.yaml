@@ -6,6 +6,8 @@ metadata:
   name: "example-etcd-cluster-with-s3-backup"
 spec:
   size: 3
+  # Added, because the clients of 2017 have no certificates.
+  TLS: {enabled: false}
   backup:
     backupIntervalInSecond: 1800
     maxBackups: 5

@@ -6,6 +6,8 @@ metadata:
   name: "example-etcd-cluster-with-pod-policy"
 spec:
   size: 3
+  # Added, because the clients of 2017 have no certificates.
+  TLS: {enabled: false}
   paused: false
   pod:
     antiAffinity: true

@@ -6,6 +6,8 @@ metadata:
   name: "example-etcd-cluster-restored"
 spec:
   size: 3
+  # Added, because the clients of 2017 have no certificates.
+  TLS: {enabled: false}
   backup:
     maxBackups: 5
     storageType: "PersistentVolume"

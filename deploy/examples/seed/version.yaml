@@ -7,4 +7,6 @@ metadata:
   name: "example-etcd-cluster-with-version"
 spec:
   size: 3
+  # Added, because the clients of 2017 have no certificates.
+  TLS: {enabled: false}
   version: "3.1.4"

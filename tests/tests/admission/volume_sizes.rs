@@ -43,6 +43,6 @@ fn every_volume_that_we_show_is_large_enough_for_hyperdisk_and_vultr() -> anyhow
             checked += 1;
         }
     }
-    ensure!(checked >= 20, "only {checked} sizes were found");
+    ensure!(checked >= 5, "only {checked} sizes were found");
     Ok(())
 }

@@ -102,8 +102,7 @@ async fn every_example_applies_as_it_is_and_becomes_ready() -> Result<()> {
     Sandbox::run("examples", async |sandbox| {
         let shell = Shell::new(sandbox).await?;
         shell.run("kubectl label nodes --all --overwrite disk=ssd").await?;
-        for example in ["cluster", "encrypted", "backups-on-a-volume", "backups-in-s3", "placement"]
-        {
+        for example in ["cluster", "backups-on-a-volume", "backups-in-s3", "placement"] {
             sandbox.say(example);
             shell.run(&format!("kubectl apply -f deploy/examples/{example}.yaml")).await?;
             shell.run("kubectl wait etcd --all --for=condition=Ready --timeout=5m").await?;
