@@ -20,7 +20,10 @@ pub fn spec(bucket: &mut Bucket, escrow: &str) -> Result<Value> {
     let filled_in = json!({
         // All scenarios share a few small nodes.
         "pod": {"resources": null},
+        // The harness turns off the defaults that a spec omits.
+        "TLS": {"auto": {}},
         "backup": {
+            "changeLog": {},
             "encryption": {"escrow": [public.context("age-keygen printed no public key")?]},
             "s3": {"endpoint": bucket.server().endpoint(), "region": "us-east-1", "forcePathStyle": true},
         },

@@ -131,6 +131,7 @@ async fn create(sandbox: &Sandbox, example: Example, patch: &Value) -> Result<Op
             // So small that the runbook has to expand them for a larger quota.
             let claim = json!({"spec": {"resources": {"requests": {"storage": "2Gi"}}}});
             production::merge(&mut spec, &json!({"storage": {"volumeClaimTemplate": claim}}));
+            production::merge(&mut spec, &json!({"backup": {"changeLog": {}}}));
             (spec, None)
         }
         Example::Checklist => {

@@ -37,6 +37,12 @@ fn production(has_bucket: bool) -> Result<Value> {
     let mut spec = cluster.context("production.yaml has no Cluster")?["spec"].clone();
     // The example's requests would not fit on one node.
     set(&mut spec["pod"], "resources", Value::Null);
+    // The model and the harness read these defaults from the spec.
+    spec["TLS"] = json!({"auto": {}});
+    spec["storage"]["volumeClaimTemplate"] =
+        json!({"spec": {"resources": {"requests": {"storage": "10Gi"}}}});
+    spec["backup"]["storageType"] = json!("S3");
+    spec["backup"]["changeLog"] = json!({});
     if !has_bucket {
         revert_to_volume_and_copy(&mut spec);
     }
