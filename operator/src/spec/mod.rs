@@ -13,6 +13,7 @@ pub mod confirmation;
 pub mod drill;
 pub mod held_encryption;
 pub mod in_place;
+pub mod migration;
 pub mod modes;
 pub mod origin;
 pub mod pitfalls;
@@ -40,7 +41,7 @@ use api::resources::{Cluster, ClusterSpec};
 use kube::ResourceExt;
 use planner::names::{ClusterName, UrlScheme};
 use planner::version::Version;
-use planner::{AutoCompaction, Desired, Image, Modes, Observed, OldMembers, Storage, TlsMode};
+use planner::{AutoCompaction, Desired, Image, Modes, Observed, Storage, TlsMode};
 
 use crate::spec::held_encryption::HeldEncryption;
 use crate::spec::modes::TlsProgress;
@@ -149,11 +150,9 @@ pub fn validate(cluster: &Cluster) -> ValidatedCluster {
             from_backup: source::is_store(cluster)
                 || source::copied(cluster).is_some()
                 || in_place::last_succeeded(cluster).is_some(),
-            adopts: source::adoption(cluster).filter(|it| it.mode == AdoptMode::Join).map(
-                |policy| {
-                    if policy.remove_old_members { OldMembers::Leave } else { OldMembers::Stay }
-                },
-            ),
+            adopts: source::adoption(cluster)
+                .filter(|it| it.mode == AdoptMode::Join)
+                .map(|policy| migration::old_members(cluster, &policy)),
             quorum_loss: match spec.recovery.quorum_loss {
                 QuorumLossPolicy::Automatic => planner::QuorumLossPolicy::Automatic,
                 QuorumLossPolicy::Manual => planner::QuorumLossPolicy::Manual,
@@ -172,12 +171,8 @@ pub fn validate(cluster: &Cluster) -> ValidatedCluster {
         storage: spec.enabled_storage().map(storage),
         service: spec.service.clone().unwrap_or_default(),
         // A frozen etcd has nothing newer than its copy, so that clients may go on from the revision that they know.
-        keep_revisions: source::with_source(cluster)
-            .spec
-            .restore
-            .as_ref()
-            .is_some_and(|it| it.keep_revisions)
-            || source::copied(cluster).is_some_and(|policy| policy.freeze),
+        keep_revisions: source::with_source(cluster).spec.restore.as_ref().is_some_and(|it| it.keep_revisions)
+            || migration::freezes(cluster),
         keeps_backups: keeps_backups(spec),
         held_encryption: HeldEncryption::No,
         tls: TlsSettings::default(),

@@ -140,6 +140,19 @@ pub(super) const TLS_CHANGES: [Rule; 7] = [
     },
 ];
 
+/// A new Cluster's TLS may follow its data, so only the operator can check that case (`observe/exposure.rs`).
+pub(super) const EXPOSURE: Rule = Rule {
+    rule: with_members!(
+        "self.spec.?service.type.orValue('ClusterIP') == 'ClusterIP' || \
+         oldSelf.spec.?service.type.orValue('ClusterIP') != 'ClusterIP' || \
+         self.spec.?auth.enabled.orValue(false) || !self.spec.?TLS.enabled.orValue(true) || ",
+        tls_mode!("self"),
+        " == 'Secure' && (!self.spec.?TLS.static.hasValue() || self.spec.?TLS.static.member.clientSecret.hasValue())"
+    ),
+    message: "service.type would let anyone outside Kubernetes read and write without credentials: first turn on TLS \
+              and refuse plain clients, or set auth.enabled: true; to accept that, set TLS: {enabled: false}",
+};
+
 pub(super) const STORAGE_CHANGES: [Rule; 4] = [
     Rule {
         rule: with_members!(
