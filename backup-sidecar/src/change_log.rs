@@ -117,6 +117,20 @@ impl ChangeLog {
         (log.clone(), Work { log, events: received, owner: None })
     }
 
+    /// Withdraws what a writer that has paused reports. Returns a function that creates its successor.
+    pub(crate) fn retire(self) -> impl FnOnce() -> (Self, Work) {
+        let State { metrics, checks, .. } = self.state;
+        for subject in
+            [Subject::Log, Subject::Writers, Subject::Users, Subject::History, Subject::Backlog]
+        {
+            checks.holds(subject);
+        }
+        metrics.set_failing(false);
+        metrics.set_since(None);
+        metrics.set_waiting(0);
+        || Self::checked_by(metrics, checks)
+    }
+
     /// Stores the changes received so far. Returns the last stored revision, or `None` after `limit`.
     pub(crate) async fn flush(&self, limit: Duration) -> Option<u64> {
         let (reply, answer) = oneshot::channel();

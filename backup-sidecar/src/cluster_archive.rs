@@ -69,6 +69,7 @@ pub(crate) struct ClusterArchive {
     /// Reads the archives of all clusters that have had this name, and caches their manifests.
     reader: Reader,
     pins: Pins,
+    clock: Clock,
     pages: Pages,
 }
 
@@ -112,7 +113,8 @@ impl ClusterArchive {
             url: url.to_owned(),
             identity: store_identity(url),
             reader,
-            pins: Pins::new(clock),
+            pins: Pins::new(clock.clone()),
+            clock,
             pages: Pages::default(),
         }
     }
@@ -303,7 +305,7 @@ impl ClusterArchive {
         Ok(())
     }
 
-    /// Keeps a backup permanently, or leaves it to retention again.
+    /// Keeps a backup permanently, or leaves it to the policy's rules, without any hold.
     pub(crate) async fn set_kept(
         &self,
         id: BackupId,
@@ -314,7 +316,8 @@ impl ClusterArchive {
         if is_kept {
             keep::begin(&*self.store, &archive, id).await
         } else {
-            keep::end(&*self.store, &archive, id).await
+            keep::end(&*self.store, &archive, id).await?;
+            keep::release(&*self.store, &archive, id, self.clock.now()).await
         }
     }
 

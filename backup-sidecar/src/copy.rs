@@ -246,6 +246,11 @@ impl Copier {
         if first.stored.is_kept && copy.is_none_or(|copy| !copy.stored.is_kept) {
             keep::begin(&to.store, archive, id).await?;
         }
+        let dropped = |backup: &Backup| backup.listed.as_ref()?.dropped;
+        if let Some(since) = dropped(first).filter(|_| copy.is_none_or(|it| dropped(it).is_none()))
+        {
+            keep::hold(&to.store, archive, id, since).await?;
+        }
         Ok(())
     }
 }

@@ -40,6 +40,7 @@ pub struct Metrics {
     backups: Gauge,
     archive: Gauge,
     earlier: Gauge,
+    held: Gauge,
     deleted: Counter,
     deletion_failures: Counter,
     abandoned: Counter,
@@ -95,6 +96,7 @@ impl Metrics {
             backups: Gauge::default(),
             archive: Gauge::default(),
             earlier: Gauge::default(),
+            held: Gauge::default(),
             deleted: Counter::default(),
             deletion_failures: Counter::default(),
             abandoned: Counter::default(),
@@ -141,6 +143,8 @@ impl Metrics {
         registry.register_with_unit("archive", help, Unit::Bytes, self.archive.clone());
         let help = "Backups of earlier clusters of this name in the store";
         registry.register("earlier_backups", help, self.earlier.clone());
+        let help = "Backups that are held because most of their keys have vanished";
+        registry.register("held_backups", help, self.held.clone());
         let help = "Backups that retention has deleted";
         registry.register("retention_deleted", help, self.deleted.clone());
         let help = "Backups that retention could not delete";
@@ -202,6 +206,10 @@ impl Metrics {
         self.backups.set(whole(backups));
         self.archive.set(whole(bytes));
         self.earlier.set(whole(earlier));
+    }
+
+    pub fn set_held(&self, backups: usize) {
+        self.held.set(i64::try_from(backups).unwrap_or(i64::MAX));
     }
 
     /// Counts the backups that retention has deleted or failed to delete.

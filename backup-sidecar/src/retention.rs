@@ -3,16 +3,18 @@
 //! Deleting must work in a full store, so nothing here depends on a write.
 
 pub(crate) mod key_drop;
+pub(crate) mod room;
 
 use std::collections::BTreeSet;
 
+use archive::deleting::keep;
 use archive::deleting::prune::{self, Pruned};
 use archive::deleting::retention::Fate;
 use archive::formats::{keyed::Keyed, layout::ArchivePath, log};
 use archive::listing::inventory::Usability;
 use archive::stores::Store;
 use archive::{Error, Result};
-use archive_reader::{Backup, Decision, Inventory, LogRule, Rules, awaits_choice};
+use archive_reader::{Backup, Decision, Hold, Inventory, LogRule, Rules, awaits_choice};
 use bytes::Bytes;
 use jiff::Timestamp;
 
@@ -58,9 +60,14 @@ pub(crate) async fn carry_out(
     Ok(pruned)
 }
 
-/// Deletes the unwanted backups, and logs each with its reason. Warns of one from before most keys vanished.
+/// Deletes the unwanted backups, and logs each with its reason.
 pub(crate) async fn delete_unwanted(store: &dyn Store, decision: &Decision) -> Pruned {
-    let pruned = prune::delete_all(store, &decision.unwanted()).await;
+    let unwanted = decision.unwanted();
+    let is_marked = unwanted.is_empty() || mark_holds(store, decision).await.is_ok();
+    let pruned = prune::delete_all(store, &unwanted).await;
+    if !is_marked && let Err(error) = mark_holds(store, decision).await {
+        tracing::warn!("cannot record the hold of a backup, so it may end early: {error}");
+    }
     let deleted: BTreeSet<_> = pruned.deleted.iter().collect();
     for (backup, verdict) in &decision.verdicts {
         if verdict.fate == Fate::Delete && deleted.contains(&backup.id) {
@@ -68,12 +75,17 @@ pub(crate) async fn delete_unwanted(store: &dyn Store, decision: &Decision) -> P
             tracing::info!(store = %store.name(), archive = %backup.archive, "retention has deleted backup {id}: {why}");
         }
     }
-    let action = format!("in {}, retention has deleted", store.name());
-    let is_deleted = |backup: &Backup| deleted.contains(&backup.id);
-    for warning in key_drop::deletion_warnings(decision, &action, is_deleted) {
-        tracing::warn!("{warning}");
+    Pruned { held: decision.holds.len(), ..pruned }
+}
+
+/// Records the holds, because the backups left after a prune may no longer show that keys have vanished.
+async fn mark_holds(store: &dyn Store, decision: &Decision) -> Result<()> {
+    for Hold { backup, since } in &decision.holds {
+        if backup.listed.as_ref().is_some_and(|it| it.dropped.is_none()) {
+            keep::hold(store, &backup.archive, backup.id, *since).await?;
+        }
     }
-    pruned
+    Ok(())
 }
 
 /// Records concurrent clusters, because the backups left after a prune may no longer show them.

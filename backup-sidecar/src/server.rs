@@ -129,7 +129,7 @@ pub(crate) async fn run(args: Options) -> anyhow::Result<()> {
     if !args.read_only {
         settings.log_policy();
     }
-    let log = settings.log(&backup);
+    let log = settings.log(&backup).map(|log| (log, settings.config.policy.change_log.is_none()));
     let live = (!args.read_only).then(|| LiveEtcd::from(&backup));
     let copy_runner = Arc::new(EtcdBackup { lock: protection.copy_lock(), ..backup.clone() });
     let runner: Option<Arc<dyn BackupRunner>> =
@@ -168,7 +168,8 @@ fn secret_watch(
 
 /// What runs beside the scheduler, or is served.
 struct Parts {
-    log: Option<change_log::Settings>,
+    /// With whether it is only the default.
+    log: Option<(change_log::Settings, bool)>,
     protection: Protection,
     secrets: Option<SecretWatch>,
     /// Where the spec is watched, if its changes may cause backups.
@@ -203,10 +204,11 @@ async fn serve(
     });
     let watching_spec =
         spec.map(|source| Box::pin(changed_spec::watch(source, shared.clone(), send.clone())));
-    let writing = log.map(|settings| {
+    let writing = log.map(|(settings, is_default)| {
         metrics.log.register(registry.registry());
         let (log, work) = ChangeLog::checked_by(metrics.log.clone(), shared.checks.clone());
         shared.log = SharedLog::new(log, settings.keep);
+        shared.log.is_default = is_default;
         log_task::run(work, settings, shared.clone(), send.clone())
     });
     let protecting = protection.start(&shared, send.clone(), registry.registry());
@@ -233,7 +235,7 @@ async fn serve(
     };
     let [api, probes] = addresses;
     tracing::info!(%api, health = %probes, "serving");
-    let log = shared.log.writer().cloned();
+    let log = shared.log.clone();
     let work = async {
         match writing {
             Some(writing) => writing.await,
@@ -242,9 +244,8 @@ async fn serve(
     };
     // The operator reads the Secret only every five minutes.
     let watched_file = args.key_file.as_deref().filter(|_| !args.read_only);
-    let scheduler = Scheduler::new(context, shared.clone(), commands, stop)
-        .with_copy_runner(copy_runner)
-        .with_key_file(args.key_file.clone());
+    let scheduler =
+        Scheduler::new(context, shared.clone(), commands, stop).with_copy_runner(copy_runner);
     let all = run_all(scheduler, log, protecting, server, health);
     tokio::select! {
         ended = all => ended,
@@ -258,7 +259,7 @@ async fn serve(
 /// The API serves until the scheduler has ended, so that the operator sees the result of the last backup.
 async fn run_all(
     scheduler: Scheduler,
-    log: Option<ChangeLog>,
+    log: SharedLog,
     mut protecting: protection::Running,
     server: Server,
     health: Server,
@@ -273,7 +274,7 @@ async fn run_all(
         ended = &mut health => bail!("the health server ended unexpectedly: {ended:?}"),
         () = protecting.crashed() => bail!("the task for keys and the copy ended unexpectedly"),
     }
-    if let Some(log) = log {
+    if let Some(log) = log.writer() {
         log.stop().await;
     }
     protecting.finish().await;

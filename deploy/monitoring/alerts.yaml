@@ -146,6 +146,15 @@ spec:
             summary: "The change log of {{ $labels.namespace }}/{{ $labels.name }} is failing, or its sidecar does not answer."
             description: "New changes may be lost with all members. The condition BackupHealthy says why, and so does the log of the pod {{ $labels.name }}-backup-sidecar-…."
             runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdchangelogbehind{{ end }}"
+        - alert: EtcdKeysVanished
+          expr: max by (namespace, name) (label_replace(etcd_backup_held_backups, "name", "$1", "etcd_cluster", "(.*)")) > 0
+          for: 1m
+          labels:
+            severity: warning
+          annotations:
+            summary: "Most keys of {{ $labels.namespace }}/{{ $labels.name }} have vanished between two backups."
+            description: "The backup that has them is held for 14 days. The Event KeysVanished and the sidecar's log name it. Put the keys back if you need them, then set keep: false in its Backup object. If etcd is emptied routinely, set spec.backup.holdBeforeKeyDrop to false."
+            runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdkeysvanished{{ end }}"
         - alert: EtcdCertificateUnusable
           expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="TLSReady",status="False"}) == 1
           for: 5m

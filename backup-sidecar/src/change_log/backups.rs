@@ -32,7 +32,7 @@ use crate::clock::now;
 use crate::error::BackupError;
 use crate::lineage::compare;
 use crate::lineage::succession::{Review, needs_review};
-use crate::retention::{delete_unwanted, key_drop::StoreFlags, with_store_time};
+use crate::retention::{delete_unwanted, key_drop::warning, with_store_time};
 
 /// The pause after a backup that failed doubles from the first to the longest.
 const FIRST_PAUSE: Duration = Duration::from_secs(10);
@@ -53,7 +53,6 @@ pub(crate) struct Backups {
     /// Set if the archive is only for this etcd cluster, and the log moves to another archive after a restore.
     pub(crate) cluster: Option<ClusterId>,
     pub(crate) store: Arc<dyn Store>,
-    pub(crate) store_flags: StoreFlags,
     pub(crate) archive: ArchivePath,
     /// How far back every revision stays restorable.
     pub(crate) keep: SignedDuration,
@@ -173,7 +172,7 @@ impl Backups {
         let job = BackupJob { reason, request, member: None, cluster: self.cluster };
         let outcome = self.runner.run(self.store.clone(), job, Arc::default()).await?;
         if let BackupOutcome::Stored { key_drop: Some(key_drop), .. } = &outcome {
-            tracing::warn!("{}", self.store_flags.warning(key_drop));
+            tracing::warn!("{}", warning(key_drop));
         }
         if matches!(outcome, BackupOutcome::Stored { manifest, .. } if needs_review(&manifest)) {
             self.review_due.notify_one();

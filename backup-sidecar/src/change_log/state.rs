@@ -135,7 +135,7 @@ pub(crate) struct State {
     /// A run without changes by which a backup has ended the history of this writer's run.
     pub(super) boundary: watch::Sender<Option<RunId>>,
     pub(super) checks: Checks,
-    metrics: LogMetrics,
+    pub(super) metrics: LogMetrics,
 }
 
 impl State {

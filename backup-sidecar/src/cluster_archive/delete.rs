@@ -8,10 +8,11 @@ use archive::deleting::prune::{self, Pruned};
 use archive::deleting::retention::Policy;
 use archive::formats::layout::{ArchivePath, BackupId};
 use archive::listing::catalogue;
-use archive_reader::{LogRule, Rules};
+use archive_reader::{Inventory, LogRule, Rules};
 use jiff::{SignedDuration, Timestamp};
 
 use super::{ClusterArchive, with_timeout};
+use crate::retention::room::{self, Room, Yields};
 use crate::retention::{carry_out, delete_discontinued_logs, with_store_time};
 
 /// Thousands of deletions take minutes.
@@ -56,14 +57,7 @@ impl ClusterArchive {
         with_timeout(DELETE_TIMEOUT, "deleting old backups", async {
             // This lists only the archive of this cluster's UID, so the backups of earlier clusters stay.
             let inventory = self.inventory().await?;
-            let mut rules = Rules::new(*policy, now);
-            // Both rules keep the backups from which the stored changes are replayed. `StoredAnd` also keeps those that
-            // the log needs to reach back for `log_retention`.
-            rules.log = log_retention.map_or(LogRule::Stored, LogRule::StoredAnd);
-            // Backups that clients have read recently stay, because a restore may be running.
-            rules.pinned = self.pins.of(&self.path);
-            // The store dates its objects, so their ages need the store's clock.
-            let rules = with_store_time(&*self.store, &inventory, rules).await?;
+            let rules = self.rules(&inventory, policy, log_retention, now).await?;
             let decision = inventory.decide(&rules);
             // Deletes the backups that the decision does not keep.
             let pruned = carry_out(&*self.store, &inventory, &decision).await?;
@@ -75,6 +69,38 @@ impl ClusterArchive {
             Ok(pruned)
         })
         .await
+    }
+
+    /// Like [`Self::prune`], but deletes only to end the shortage of `room`, and also what only the defaults keep.
+    pub(crate) async fn make_room(
+        &self,
+        policy: &Policy,
+        (log_retention, yields): (Option<SignedDuration>, Yields),
+        room: &mut Room,
+        now: Timestamp,
+    ) -> Result<Pruned> {
+        with_timeout(DELETE_TIMEOUT, "making room on the volume", async {
+            let rules = self.rules(&self.inventory().await?, policy, log_retention, now).await?;
+            room::make((&*self.store, &self.path), || self.inventory(), &rules, yields, room).await
+        })
+        .await
+    }
+
+    async fn rules(
+        &self,
+        inventory: &Inventory,
+        policy: &Policy,
+        log_retention: Option<SignedDuration>,
+        now: Timestamp,
+    ) -> Result<Rules> {
+        let mut rules = Rules::new(*policy, now);
+        // Both rules keep the backups from which the stored changes are replayed. `StoredAnd` also keeps those that
+        // the log needs to reach back for `log_retention`.
+        rules.log = log_retention.map_or(LogRule::Stored, LogRule::StoredAnd);
+        // Backups that clients have read recently stay, because a restore may be running.
+        rules.pinned = self.pins.of(&self.path);
+        // The store dates its objects, so their ages need the store's clock.
+        with_store_time(&*self.store, inventory, rules).await
     }
 
     /// Removes abandoned uploads, also those of earlier clusters with the same name: their own sidecars are gone.

@@ -32,9 +32,11 @@ impl Copier {
         let mut all = first.clone();
         all.catalog.backups = good.values().rev().cloned().collect();
         let kept = first.catalog.backups.iter().filter(|one| one.stored.is_kept);
-        let Some(rules) = self.rules(&all, kept.map(|one| one.id).collect()) else {
+        let Some(mut rules) = self.rules(&all, kept.map(|one| one.id).collect()) else {
             return good.into_keys().collect();
         };
+        // The copy may not have the marker of a hold yet.
+        rules.pinned.extend(first.decide(&rules).holds.iter().map(|hold| hold.backup.id));
         let verdicts = all.decide(&rules).verdicts.into_iter().map(|(_, verdict)| verdict);
         verdicts.filter(|one| one.fate == Fate::Keep).map(|one| one.id).collect()
     }

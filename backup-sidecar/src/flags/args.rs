@@ -108,6 +108,7 @@ impl From<KeepArgs> for archive::deleting::retention::Policy {
             keep_daily: keep.keep_daily,
             keep_weekly: keep.keep_weekly,
             keep_monthly: keep.keep_monthly,
+            ..Self::default()
         }
     }
 }

@@ -15,7 +15,9 @@ use crate::clock::Clock;
 use crate::cluster_archive::ClusterArchive;
 use story::{Story, keys};
 
+mod holds;
 mod missing_keys;
+mod small_volume;
 mod story;
 
 const HOUR: SignedDuration = SignedDuration::from_hours(1);

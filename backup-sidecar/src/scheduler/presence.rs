@@ -20,14 +20,16 @@ pub(super) struct Presence {
     pub(super) is_in_doubt: bool,
     /// The free bytes, if the store is a folder whose file system reports them.
     pub(super) free: Option<u64>,
+    /// The size of that file system.
+    pub(super) capacity: u64,
 }
 
 /// Waits for the time of the next check, and makes it. `url` is the store's.
 pub(super) async fn next(shared: SharedState, url: String) -> Presence {
     sleep(INTERVAL).await;
-    let (is_confirmed, free) =
-        tokio::join!(timeout(TIMEOUT, has_newest(&shared)), timeout(TIMEOUT, free_bytes(&url)));
-    Presence { is_in_doubt: is_confirmed != Ok(true), free: free.ok().flatten() }
+    let (is_confirmed, space) = tokio::join!(timeout(TIMEOUT, has_newest(&shared)), space(&url));
+    let (free, capacity) = space.unzip();
+    Presence { is_in_doubt: is_confirmed != Ok(true), free, capacity: capacity.unwrap_or_default() }
 }
 
 /// True if there is no backup to look for.
@@ -38,12 +40,14 @@ async fn has_newest(shared: &SharedState) -> bool {
     archive.has_objects(&newest).await
 }
 
-async fn free_bytes(url: &str) -> Option<u64> {
+/// The free bytes and all bytes of the store's file system.
+pub(super) async fn space(url: &str) -> Option<(u64, u64)> {
     let folder = folder(url)?;
     let asking = tokio::task::spawn_blocking(move || rustix::fs::statvfs(folder));
-    let space = asking.await.ok()?.ok()?;
+    let space = timeout(TIMEOUT, asking).await.ok()?.ok()?.ok()?;
+    let bytes = |blocks: u64| blocks.saturating_mul(space.f_frsize);
     // Some network file systems report no size at all.
-    (space.f_blocks > 0).then(|| space.f_bavail.saturating_mul(space.f_frsize))
+    (space.f_blocks > 0).then(|| (bytes(space.f_bavail), bytes(space.f_blocks)))
 }
 
 fn folder(url: &str) -> Option<PathBuf> {
@@ -62,8 +66,8 @@ mod tests {
     async fn only_a_folder_has_free_bytes() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().display();
-        assert!(free_bytes(&format!("file://{path}")).await.is_some());
-        assert!(free_bytes(&path.to_string()).await.is_some());
-        assert_eq!(free_bytes("s3://localhost/tmp").await, None);
+        assert!(space(&format!("file://{path}")).await.is_some());
+        assert!(space(&path.to_string()).await.is_some());
+        assert_eq!(space("s3://localhost/tmp").await, None);
     }
 }

@@ -2,7 +2,6 @@
 
 use std::collections::VecDeque;
 use std::fmt;
-use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -160,8 +159,8 @@ pub(crate) struct Scheduler {
     pub(super) copy_runner: Option<Arc<dyn BackupRunner>>,
     /// The last backup in which most keys have vanished.
     pub(super) key_drop: Option<KeyDrop>,
-    /// For the commands in warnings.
-    pub(super) key_file: Option<PathBuf>,
+    /// The size that the next backup is assumed to have, while the store refuses it for lack of room.
+    pub(super) refused_size: Option<u64>,
     pub(super) last: Option<Last>,
     pub(super) timer: Option<Timer>,
     pub(super) failures: Failures,
@@ -216,7 +215,7 @@ impl Scheduler {
             no_room: None,
             copy_runner: None,
             key_drop: None,
-            key_file: None,
+            refused_size: None,
             last: None,
             timer: None,
             failures: Failures::default(),
@@ -229,11 +228,6 @@ impl Scheduler {
     /// Lets a recovery store its backup in the copy if the first store is full or gone.
     pub(crate) fn with_copy_runner(self, runner: Arc<dyn BackupRunner>) -> Self {
         Self { copy_runner: Some(runner), ..self }
-    }
-
-    /// Names the file of the encryption keys, so that the commands in warnings can pass it.
-    pub(crate) fn with_key_file(self, key_file: Option<PathBuf>) -> Self {
-        Self { key_file, ..self }
     }
 
     /// When the scheduled backup is started or retried.

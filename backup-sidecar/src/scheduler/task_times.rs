@@ -11,7 +11,7 @@ use super::backoff::backoff;
 use super::failures::Work;
 use super::running::{Running, WorkResult};
 use super::state::{READ_ONLY_INTERVAL, Scheduler};
-use super::tasks::{Task, TaskInput, TaskResult};
+use super::tasks::{Task, TaskInput, TaskResult, Volume};
 use crate::checks::Subject;
 use crate::cluster_archive::ClusterArchive;
 use crate::error::BackupError;
@@ -46,7 +46,12 @@ impl Scheduler {
         let work = run(TaskInput {
             archive,
             retention: self.context.retention,
-            log: self.shared.log.keep(),
+            log: self.shared.log.clone(),
+            volume: self.has_defaults().then(|| Volume {
+                url: self.context.url.clone(),
+                backup: self.expected_size(),
+                has_refused: self.refused_size.is_some(),
+            }),
             now: self.context.clock.now(),
             metrics: self.context.metrics.clone(),
         });
@@ -64,9 +69,6 @@ impl Scheduler {
                 }
                 self.report(name, problem.as_ref());
             }
-        }
-        if name == Work::Retention {
-            self.report_drop();
         }
         let wait = if has_failed {
             backoff(self.failures.attempts(name))

@@ -2,16 +2,17 @@
 
 use std::sync::Arc;
 
-use archive::deleting::retention;
+use archive::deleting::{prune::Pruned, retention};
 use archive::formats::layout::BackupId;
 use futures::{FutureExt, future::BoxFuture};
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use tokio::time::Instant;
 
-use super::failures::Work;
+use super::{failures::Work, presence, shared_log::SharedLog};
 use crate::cluster_archive::{ClusterArchive, Listing};
 use crate::error::BackupError;
 use crate::metrics::Metrics;
+use crate::retention::room::{Room, Yields};
 
 const RETENTION_FAILS: &str = "old backups cannot be deleted";
 const CLEANUP_FAILS: &str = "abandoned uploads cannot be removed";
@@ -26,10 +27,20 @@ pub(super) struct Task {
 pub(super) struct TaskInput {
     pub(super) archive: Arc<ClusterArchive>,
     pub(super) retention: retention::Policy,
-    /// How far back the change log reaches, if one is written.
-    pub(super) log: Option<SignedDuration>,
+    pub(super) log: SharedLog,
+    /// Unset if nothing would give way.
+    pub(super) volume: Option<Volume>,
     pub(super) now: Timestamp,
     pub(super) metrics: Metrics,
+}
+
+/// The first store, which may be a volume.
+pub(super) struct Volume {
+    pub(super) url: String,
+    /// The expected size of the next backup.
+    pub(super) backup: u64,
+    /// Whether the last backup failed for lack of room.
+    pub(super) has_refused: bool,
 }
 
 pub(super) enum TaskResult {
@@ -61,8 +72,39 @@ async fn write(TaskInput { archive, now, .. }: TaskInput) -> TaskResult {
     }
 }
 
-async fn prune(TaskInput { archive, retention, log, now, metrics }: TaskInput) -> TaskResult {
-    let pruned = match archive.prune(&retention, log, now).await {
+/// Keeps a volume's room for the next backup, and pauses or resumes the default log.
+async fn make_room(input: &TaskInput) -> archive::Result<Pruned> {
+    let TaskInput { archive, retention, log, volume, now, .. } = input;
+    let Some(volume) = volume else { return Ok(Pruned::default()) };
+    let Some((free, capacity)) = presence::space(&volume.url).await else {
+        return Ok(Pruned::default());
+    };
+    let mut room = Room { free, capacity, backup: volume.backup };
+    let yields = match log.writer() {
+        _ if !log.is_default => Yields::Nothing,
+        None if log.is_paused() && volume.has_refused => Yields::All,
+        None if log.is_paused() => Yields::AllIfBackedUp,
+        _ => Yields::OlderParts,
+    };
+    let mut pruned = Ok(Pruned::default());
+    if room.shortage() > 0 {
+        pruned =
+            Box::pin(archive.make_room(retention, (log.keep(), yields), &mut room, *now)).await;
+        log.backups_changed();
+    }
+    log.set_paused(room.pauses_log(log.is_paused()));
+    pruned
+}
+
+async fn prune(input: TaskInput) -> TaskResult {
+    let TaskInput { archive, retention, log, now, metrics, .. } = &input;
+    let pruning = async {
+        let for_room = make_room(&input).await?;
+        let mut pruned = archive.prune(retention, log.keep(), *now).await?;
+        pruned.deleted.extend(for_room.deleted);
+        Ok(pruned)
+    };
+    let pruned: Pruned = match pruning.await {
         Ok(pruned) => pruned,
         Err(error) => {
             metrics.pruned(0, 1);
@@ -70,6 +112,7 @@ async fn prune(TaskInput { archive, retention, log, now, metrics }: TaskInput) -
         }
     };
     metrics.pruned(pruned.deleted.len(), pruned.failed.len());
+    metrics.set_held(pruned.held);
     for (id, error) in &pruned.failed {
         tracing::warn!(backup = %id, "retention cannot delete the backup: {error}");
     }

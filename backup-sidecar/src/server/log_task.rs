@@ -9,8 +9,9 @@ use std::time::Duration;
 use api::sidecar_protocol::{BackupOrder, RequestState};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
 
-use crate::change_log::{BackupRequests, Ending, Settings, Stage, Work};
+use crate::change_log::{BackupRequests, ChangeLog, Ending, Settings, Stage, Work};
 use crate::members::cluster_info::ClusterInfoSource;
 use crate::scheduler::{Command, SharedState};
 
@@ -19,14 +20,50 @@ const STORE_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// How often to check the backup that the log has ordered.
 const ORDER_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Waits until the store is open, then writes the log. Returns only if the log ends by itself.
+/// Writes the log, except while it must pause. It resumes as a new process would. Returns only if it ends by itself.
 pub(super) async fn run(
-    work: Work,
+    mut work: Work,
     settings: Settings,
     shared: SharedState,
     commands: mpsc::Sender<Command>,
 ) -> Ending {
-    let (stop, ended) = (shared.log.stop.clone(), shared.log.ended.clone());
+    let log = &shared.log;
+    let ending = loop {
+        let pause = log.stop.child_token();
+        let ending =
+            Box::pin(write(work, settings.clone(), &shared, commands.clone(), &pause)).await;
+        if log.stop.is_cancelled() || !pause.is_cancelled() {
+            break ending;
+        }
+        let Some(successor) = log.replace_writer(None).map(ChangeLog::retire) else { break ending };
+        tracing::warn!(
+            "the change log pauses, because the next backup needs all the room; enlarge the volume"
+        );
+        shared.status.update_evidence(|it| (it.is_log_paused, it.users_changed) = (true, None));
+        if log.stop.run_until_cancelled(log.wait_for_pause(false)).await.is_none() {
+            break ending;
+        }
+        tracing::info!("the change log resumes");
+        let (writer, next) = successor();
+        work = next;
+        log.replace_writer(Some(writer));
+        shared.status.update_evidence(|it| it.is_log_paused = false);
+    };
+    log.ended.mark_done();
+    if log.stop.is_cancelled() {
+        pending::<()>().await;
+    }
+    ending
+}
+
+/// Waits until the store is open, then writes the log. Cancels `stop` when the log must pause.
+async fn write(
+    work: Work,
+    settings: Settings,
+    shared: &SharedState,
+    commands: mpsc::Sender<Command>,
+    stop: &CancellationToken,
+) -> Ending {
     let writing = async {
         let store = loop {
             if let Some(archive) = shared.archive.get() {
@@ -45,17 +82,18 @@ pub(super) async fn run(
         let (snapshots, orders) = BackupRequests::new();
         let cluster_info = settings.cluster_info.clone();
         let writing = work.run(settings, store, snapshots, stop.clone());
-        tokio::join!(writing, order(orders, commands, &cluster_info, &shared)).0
+        tokio::join!(writing, order(orders, commands, &cluster_info, shared)).0
     };
-    let ending = tokio::select! {
-        ending = writing => ending,
-        () = announce(&shared) => Ending::Crashed,
-    };
-    ended.mark_done();
-    if stop.is_cancelled() {
+    let pausing = async {
+        shared.log.wait_for_pause(true).await;
+        stop.cancel();
         pending::<()>().await;
+    };
+    tokio::select! {
+        ending = writing => ending,
+        () = announce(shared) => Ending::Crashed,
+        () = pausing => Ending::Crashed,
     }
-    ending
 }
 
 /// Tells a waiting operator of the log's news and of users that no backup has, and the log of the newest backup. Never

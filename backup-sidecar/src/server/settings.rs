@@ -64,8 +64,9 @@ fn kept_by(policy: &retention::Policy) -> String {
     if policy.max_backups == Some(0) {
         return "all backups".to_owned();
     }
-    let default =
-        (*policy == retention::Policy::default()).then_some(retention::DEFAULT_MAX_BACKUPS);
+    let is_empty =
+        retention::Policy { skips_hold: false, ..*policy } == retention::Policy::default();
+    let default = is_empty.then_some(retention::DEFAULT_MAX_BACKUPS);
     let newest = policy.max_backups.max(policy.keep_last).or(default);
     let newest = newest.map(|count| format!("the newest backups (up to {count})"));
     let periods = [
@@ -160,8 +161,13 @@ impl Settings {
                 &mut problems,
             )
         });
-        let retention = retention(&config.policy, &mut problems);
-        let copy_retention = of_copy.unwrap_or(retention);
+        let mut retention = retention(&config.policy, &mut problems);
+        if config.has_defaults && retention == retention::Policy::default() {
+            retention = retention::Policy::of_cluster();
+        }
+        let skips_hold = config.policy.hold_before_key_drop == Some(false);
+        let [retention, copy_retention] = [retention, of_copy.unwrap_or(retention)]
+            .map(|it| retention::Policy { skips_hold, ..it });
         if let Some(Err(error)) =
             config.etcd_cluster_id.as_deref().map(cluster_info::parse_cluster_id)
         {
@@ -175,7 +181,8 @@ impl Settings {
         }
         match (archive, schedule, client, open) {
             (Ok(archive), Ok(schedule), Ok(client), Ok(open)) if problems.is_empty() => {
-                let change_log = config.policy.change_log.filter(|_| !is_read_only);
+                let is_wanted = config.has_defaults || config.policy.change_log.is_some();
+                let change_log = config.policy.change_log().filter(|_| is_wanted && !is_read_only);
                 let change_log = change_log.map(ChangeLogPolicy::from);
                 Ok(Self {
                     config,
@@ -247,6 +254,7 @@ fn retention(policy: &BackupPolicy, problems: &mut Vec<String>) -> retention::Po
         keep_daily: keep("keepDaily", rules.keep_daily),
         keep_weekly: keep("keepWeekly", rules.keep_weekly),
         keep_monthly: keep("keepMonthly", rules.keep_monthly),
+        ..retention::Policy::default()
     }
 }
 
@@ -293,6 +301,33 @@ mod tests {
         let (_folder, path) = file(&value);
         let log = Settings::load(&path, false).unwrap().change_log.unwrap();
         assert_eq!((log.max_loss, log.keep), (MAX_LOSS * 5, KEEP * 2));
+    }
+
+    #[test]
+    fn what_a_cluster_omits_is_a_log_and_two_weeks_of_backups_in_both_stores() {
+        let load = |policy| {
+            let mut value = good();
+            (value["policy"], value["hasDefaults"]) = (policy, json!(true));
+            Settings::load(&file(&value).1, false).unwrap()
+        };
+        let none = retention::Policy::default();
+        let two_weeks = retention::Policy {
+            keep_last: Some(5),
+            keep_daily: Some(14),
+            is_default: true,
+            ..none
+        };
+        let short = load(json!({"copy": {}}));
+        assert_eq!((short.retention, short.copy_retention), (two_weeks, two_weeks));
+        assert_eq!(short.change_log, Some(ChangeLogPolicy { max_loss: MAX_LOSS, keep: KEEP }));
+        assert_eq!(load(json!({"changeLog": {"enabled": false}})).change_log, None);
+        let five = load(json!({"maxBackups": 5})).retention;
+        assert_eq!(five, retention::Policy { max_backups: Some(5), ..none });
+        let weekly = load(json!({"retention": {"keepWeekly": 2}})).retention;
+        assert_eq!(weekly, retention::Policy { keep_weekly: Some(2), ..none });
+        let queue =
+            load(json!({"holdBeforeKeyDrop": false, "copy": {"retention": {"keepLast": 1}}}));
+        assert!(queue.retention.skips_hold && queue.copy_retention.skips_hold);
     }
 
     #[test]

@@ -1,13 +1,10 @@
 //! Backups in which most keys have vanished, and imports that `prune` leaves.
 
-use std::path::Path;
-
 use testbed::{cluster::Cluster, eventually, programs::Version};
 
 use crate::harness::{Archive, Run, add_key};
 
 const VANISHED: &str = "warning: most keys have vanished";
-const LAST_BEFORE: &str = "the last one before most keys vanished";
 
 /// An etcd with 200 keys below /shop/ and 5 others.
 async fn filled(flags: &[&str]) -> Cluster {
@@ -27,22 +24,6 @@ async fn once(archive: &Archive, cluster: &Cluster) -> Run {
     run
 }
 
-/// Runs the warning's commands in a shell without our variables, and returns the output of the last.
-async fn paste(archive: &Archive, stderr: &str) -> String {
-    let warning = stderr.lines().find(|line| line.starts_with(VANISHED)).expect(stderr);
-    let commands: Vec<_> = warning.split('`').skip(1).step_by(2).collect();
-    assert_eq!(commands.len(), 2, "{warning}");
-    let mut shell = archive.command_of(Path::new("/bin/sh"), &["-c", &commands.join(" >&2 && ")]);
-    let folder = Path::new(env!("CARGO_BIN_EXE_etcd-backup-sidecar")).parent().unwrap();
-    let run = Run::of(shell.env_clear().env("PATH", folder).spawn().unwrap()).await;
-    assert_eq!(run.code, Some(0), "{run:?}");
-    run.stdout
-}
-
-fn count(diff: &str, change: &str) -> usize {
-    diff.lines().filter(|line| line.contains(change) && line.contains("/shop/")).count()
-}
-
 fn save(archive: &Archive, cluster: &Cluster, name: &str) -> String {
     let file = archive.scratch(name).display().to_string();
     cluster.etcdctl(&format!("snapshot save {file}"));
@@ -51,7 +32,7 @@ fn save(archive: &Archive, cluster: &Cluster, name: &str) -> String {
 
 #[tokio::test]
 #[ignore = "needs etcd"]
-async fn a_bulk_deletion_is_reported_once_and_again_when_prune_deletes_the_full_backup() {
+async fn a_bulk_deletion_is_reported_once_and_prune_holds_the_full_backup_until_it_is_released() {
     let (cluster, archive) = (filled(&[]).await, Archive::in_a_folder());
     let full = archive.take(&cluster, &[]).await.id.to_string();
     cluster.etcdctl("del --prefix /shop/");
@@ -69,18 +50,18 @@ async fn a_bulk_deletion_is_reported_once_and_again_when_prune_deletes_the_full_
     let marked: Vec<_> = table.lines().filter(|it| it.contains("5 of 205 keys")).collect();
     assert!(matches!(marked[..], [row] if row.starts_with(first.stdout.trim())), "{table}");
 
-    for words in [&[&prune[..], &["--dry-run"]].concat()[..], &prune[..]] {
-        let run = archive.run(words).await;
-        assert_eq!(run.code, Some(0), "{run:?}");
-        assert!(run.stderr.contains(LAST_BEFORE) && run.stderr.contains(&full), "{run:?}");
-    }
+    let run = archive.run(&["prune", "--keep-last", "1"]).await;
+    assert!(run.stdout.contains("held for 14 days"), "{run:?}");
+    assert_eq!(archive.run(&["prune", "--keep-last", "1"]).await.code, Some(0));
+    assert_eq!(archive.ids().await[1..], [full.as_str()]);
+    assert_eq!(archive.run(&["prune", "--keep-last", "1", "--unkeep", &full]).await.code, Some(0));
     assert!(!archive.ids().await.contains(&full));
     assert_eq!(archive.run(&["prune", "--keep-last", "1"]).await.stderr, "");
 }
 
 #[tokio::test]
 #[ignore = "needs etcd"]
-async fn the_commands_work_as_pasted_although_the_backup_before_has_no_count() {
+async fn the_last_counted_backup_is_held_if_the_one_before_the_drop_has_no_count() {
     let (cluster, archive) = (filled(&[]).await, Archive::in_a_folder());
     let full = archive.take(&cluster, &[]).await.id.to_string();
     cluster.etcdctl("put /other/0 fig");
@@ -91,11 +72,11 @@ async fn the_commands_work_as_pasted_although_the_backup_before_has_no_count() {
     std::fs::write(file, uncounted.to_bytes().unwrap()).unwrap();
     cluster.etcdctl("del --prefix /shop/");
 
-    let diff = paste(&archive, &once(&archive, &cluster).await.stderr).await;
+    let warning = once(&archive, &cluster).await.stderr;
 
-    assert_eq!(count(&diff, "deleted"), 200, "{diff}");
-    let listed = archive.json(&["list"]).await;
-    assert!(listed[2]["id"] == *full && listed[2]["isKept"] == true, "{listed}");
+    assert!(warning.starts_with(VANISHED) && warning.contains(&full), "{warning}");
+    assert_eq!(archive.run(&["prune", "--keep-last", "1"]).await.code, Some(0));
+    assert_eq!(archive.ids().await[1..], [full]);
 }
 
 #[tokio::test]
@@ -108,9 +89,7 @@ async fn an_emptied_etcd_is_compared_with_the_encrypted_archive_before_it() {
     archive.take(&cluster, &[]).await;
     let emptied = Cluster::start(Version::V3_6, 1).await;
 
-    let diff = paste(&archive, &once(&archive, &emptied).await.stderr).await;
-
-    assert_eq!(count(&diff, "created"), 200, "{diff}");
+    assert!(once(&archive, &emptied).await.stderr.contains(VANISHED));
     assert!(!once(&archive, &emptied).await.stderr.contains(VANISHED));
 }
 

@@ -96,6 +96,54 @@ async fn only_the_backup_of_a_recovery_goes_to_the_copy_when_the_first_store_is_
 
 #[tokio::test]
 #[ignore = "needs etcd"]
+async fn the_default_log_gives_way_on_a_volume_that_just_fits_five_backups() {
+    let (cluster, archive) = (Cluster::start(Version::V3_6, 1).await, Archive::in_a_folder());
+    let _disk = SmallDisk::mount(archive.scratch(""));
+    let resize = |bytes: u64| {
+        let options = format!("remount,size={bytes}");
+        output("mount", &["-o", &options, archive.scratch("").to_str().unwrap()]);
+    };
+    resize(64 << 20);
+    let client = cluster.client(0).await;
+    let noise: Vec<_> = std::iter::repeat_with(|| fastrand::u8(..)).take(1 << 20).collect();
+    client.put(b"/noise", &noise).await.unwrap();
+    let site = Site::of(&cluster, &archive, 3600, 5);
+    site.change("policy", json!({"backupIntervalInSecond": 3600}));
+    site.change("hasDefaults", json!(true));
+    let running = site.start(&archive, &[]).await;
+    let is_logging = |it: &SidecarStatus| it.log.as_ref().is_some_and(|log| log.since.is_some());
+    site.wait("the log is restorable", is_logging).await;
+    let back_up = async || {
+        client.put(b"/fig", b"leaf").await.unwrap();
+        site.ask(Method::POST, "/v1/log/flush", "").await;
+        assert_eq!(site.get("/v1/backupnow").await.status, 200);
+        site.wait("retention has run", |it| it.backups <= 5).await
+    };
+
+    let size = site.backups().await[0].stored_size;
+    resize(6 * size + size / 5);
+    for _ in 0..8 {
+        back_up().await;
+    }
+
+    let status = back_up().await;
+    assert_eq!((status.backups, &status.log, &status.failing), (5, &None, &None));
+    assert!(status.protection.unwrap().evidence.unwrap().is_log_paused);
+    resize(64 << 20);
+    assert_eq!(site.get("/v1/backupnow").await.status, 200);
+    site.wait("the log has resumed", is_logging).await;
+    let revision = client.put(b"/fig", b"ripe").await.unwrap();
+    until("the latest change can be restored", async || {
+        site.ask(Method::POST, "/v1/log/flush", "").await;
+        let latest: Value = site.get("/v1/moments/latest").await.json();
+        (latest["revision"] == revision && latest["inexact"].is_null()).then_some(())
+    })
+    .await;
+    running.stop().await;
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
 async fn commands_in_the_pod_and_the_count_of_earlier_backups_include_the_copy() {
     let cluster = Cluster::start(Version::V3_6, 1).await;
     let (first, far) = (Archive::in_a_folder(), Archive::in_a_folder());

@@ -297,6 +297,9 @@
 - case: a change log that is hardly faster than backups
   spec: {size: 3, backup: {storageType: S3, changeLog: {maxLoss: 1h}}}
   refused: "changeLog.maxLoss must be 10m or less, such as 2s"
+- case: settings for a change log that is off
+  spec: {size: 3, backup: {storageType: S3, changeLog: {enabled: false, keep: 1h}}}
+  refused: "changeLog with enabled: false takes no other fields"
 - case: a key that would exist only in Kubernetes
   spec: {size: 3, backup: {storageType: S3, encryption: {}}}
   refused: "encryption needs a key that also exists outside Kubernetes"

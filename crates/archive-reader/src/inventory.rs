@@ -19,6 +19,7 @@ pub(crate) mod backup_order;
 pub(crate) mod catalog;
 mod damage;
 mod histories;
+mod holds;
 mod items;
 pub(crate) mod key_drops;
 pub(crate) mod later_data;
@@ -32,6 +33,7 @@ pub(crate) mod succession;
 mod superseded;
 pub(crate) mod unsettled;
 
+pub use holds::Hold;
 pub use items::Inventory;
 pub(crate) use items::{is_of_log, last_unsigned_piece};
 pub use log_needs::LogRule;

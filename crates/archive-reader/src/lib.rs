@@ -89,7 +89,7 @@ pub use inventory::succession::{Likeness, Thresholds};
 pub use inventory::succession::{Sample, succession};
 pub use inventory::unsettled::{awaits_choice, diverged_backups};
 pub use inventory::{
-    Decision, Inventory, LockRule, LogRule, Rules, Unsettled, divergence, last_taken,
+    Decision, Hold, Inventory, LockRule, LogRule, Rules, Unsettled, divergence, last_taken,
 };
 pub use listing::reader::Reader;
 pub use planning::operator_selection::Winner;

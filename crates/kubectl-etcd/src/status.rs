@@ -172,12 +172,15 @@ fn source(status: &ClusterStatus) -> Vec<text::Fact> {
 fn facts(cluster: &Cluster, status: &ClusterStatus, now: Timestamp) -> Vec<text::Fact> {
     let Some(policy) = &cluster.spec.backup else { return vec![("Backups", "none".into())] };
     let service = status.backup_service_status.clone().unwrap_or_default();
-    let restorable = match policy.change_log {
+    let restorable = match policy.change_log() {
         _ if status.conditions.iter().any(|it| text::refutes_range(&it.reason)) => {
             text::NOT_PROVEN.into()
         }
+        Some(_) if service.change_log.is_none() && service.recent_backup.is_some() => {
+            "only the backups; the change log is paused or has not started".into()
+        }
         Some(_) => restorable(&service, end_of_log(status), now),
-        None => "only the backups; set spec.backup.changeLog".into(),
+        None => "only the backups; spec.backup.changeLog.enabled is false".into(),
     };
     let mut facts = vec![("Backups", backups(&service, now)), ("Restorable", restorable)];
     if policy.suspend {

@@ -86,6 +86,8 @@ pub fn with_backups(
                 let is_healthy = health.status == status::TRUE;
                 with_note(health, if is_healthy { pending.as_deref() } else { queued })
             });
+            let paused = report.is_some_and(|it| it.is_log_paused).then_some(change_log::PAUSED);
+            let health = health.map(|health| with_note(health, paused));
             let health = health.map(|health| with_note(health, loss.map(lost::note).as_deref()));
             health.map(|health| with_note(health, seen.shortage.as_deref()))
         }

@@ -71,7 +71,9 @@ fn no_panel_looks_healthy_without_metrics() {
 fn every_alert_uses_existing_metrics_and_conditions() {
     for rule in rules() {
         let expression = rule["expr"].as_str().unwrap();
-        assert!(metrics(expression) > 0 || expression.contains("etcd_mvcc_"), "{expression}");
+        let is_of_others =
+            ["etcd_mvcc_", "etcd_backup_held_backups"].map(|it| expression.contains(it));
+        assert!(metrics(expression) > 0 || is_of_others.contains(&true), "{expression}");
         if let Some((_, after)) = expression.split_once("condition=\"") {
             let condition = after.split('"').next().unwrap();
             let known = CONDITIONS.contains(&format!("&str = \"{condition}\";"));

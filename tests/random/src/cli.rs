@@ -28,7 +28,7 @@
 //! | `Listed` | After `put-back`, a real API server lists every object |
 //! | `Leaders` | No lock or leader moves without the warning `LeasedKeys` |
 //! | `ClusterId`, `Readable`, `Undone` | Three more warnings appear where they are due, and not where they are needless |
-//! | `Vanished` | `once` warns if and only if its backup has under half the keys of the one before, and at least 100 fewer. So does `prune` when it deletes that earlier backup |
+//! | `Vanished` | `once` warns if and only if its backup has under half the keys of the one before, and at least 100 fewer. For 14 days, `prune` deletes neither the newest such earlier backup nor the one with the most keys |
 //! | `Direct` | Every command has a proxy in its variables, and reaches etcd and the sidecar without it |
 //! | `Explained` | A command that fails has a documented exit code and a message. If a restored etcd has an alarm, the restore has said how to disarm it. A `run` that finds its directory restored warns that it did nothing |
 //!

@@ -29,7 +29,6 @@ use crate::members::EtcdConnection;
 use crate::members::cluster_info::ClusterInfoSource;
 use crate::metrics::LogMetrics;
 use crate::reading::opened::open_store;
-use crate::retention::key_drop::StoreFlags;
 use crate::terminal::output;
 
 /// How long the exit waits for a backup that the log needs.
@@ -70,7 +69,6 @@ struct BackupFlags {
     rate: Option<Rate>,
     attachments: Attachments,
     accepted: Option<String>,
-    store: StoreFlags,
 }
 
 /// Runs until a stop signal, then stores the changes received so far.
@@ -111,12 +109,7 @@ pub(crate) async fn run(args: FollowArgs) -> anyhow::Result<()> {
         lock: location.lock(),
         limits: Limits::default(),
     };
-    let flags = BackupFlags {
-        rate: Rate::from_megabytes(args.rate),
-        attachments,
-        accepted,
-        store: StoreFlags::new(&location.to_string(), args.store.key.key_file.as_deref()),
-    };
+    let flags = BackupFlags { rate: Rate::from_megabytes(args.rate), attachments, accepted };
     loop {
         let archive = &settings.archive;
         output::hint(format!(
@@ -210,7 +203,6 @@ async fn write(
         },
         cluster,
         store: store.clone(),
-        store_flags: flags.store.clone(),
         archive: settings.archive.clone(),
         keep: settings.keep,
         state: log.state.clone(),

@@ -83,7 +83,7 @@ pub(super) async fn run(args: ImportArgs) -> anyhow::Result<()> {
         output::note(format!("using the entry {entry:?}"));
     }
     imported.and_then(ImportedFile::caveat).iter().for_each(output::warn);
-    super::once::warn_of_drop(&opened, &args.store, key_drop.as_deref());
+    super::once::warn_of_drop(key_drop.as_deref());
     super::once::print_result(&opened, &manifest, args.store.json)?;
     super::once::print_next_step(&opened, &args.store, &manifest);
     Ok(())

@@ -25,7 +25,8 @@ use crate::lineage::succession::{Review, needs_review};
 use crate::members::EtcdConnection;
 use crate::members::cluster_info::ClusterInfoSource;
 use crate::reading::opened::OpenStore;
-use crate::retention::key_drop::StoreFlags;
+use crate::retention::key_drop;
+use crate::shell::quoted;
 use crate::terminal::output;
 use crate::terminal::progress::Bar;
 use crate::terminal::signals::interrupted;
@@ -136,7 +137,7 @@ pub(super) async fn run(args: OnceArgs) -> anyhow::Result<()> {
             backup.attachments.read().await.problem()
         }
         BackupOutcome::Stored { manifest, key_drop, .. } => {
-            warn_of_drop(&opened, &args.store, key_drop.as_deref());
+            warn_of_drop(key_drop.as_deref());
             print_result(&opened, manifest, args.store.json)?;
             if args.reason == ReasonArg::Scheduled {
                 warn_if_first(&opened, manifest);
@@ -163,15 +164,24 @@ pub(super) async fn run(args: OnceArgs) -> anyhow::Result<()> {
 }
 
 pub(super) fn print_next_step(opened: &OpenStore, args: &StoreArgs, manifest: &Manifest) {
-    let flags = StoreFlags::new(&opened.location.to_string(), args.key.key_file.as_deref());
-    let command = flags.verify_command(manifest);
-    output::hint(format!("the backup is stored; to check it, run `{command}`"));
+    // A pipe cannot be read again.
+    let key_file = args.key.key_file.as_deref().filter(|file| file.is_file());
+    let key_file = key_file.and_then(|file| std::path::absolute(file).ok());
+    let key_flag = key_file.map(|file| format!(" --key-file {}", quoted(&file.to_string_lossy())));
+    let (cluster, url) = (&manifest.cluster, opened.location.to_string());
+    let [store, namespace, name, uid] =
+        [&url, &cluster.namespace, &cluster.name, &cluster.uid].map(|word| quoted(word));
+    output::hint(format!(
+        "the backup is stored; to check it, run `etcd-backup-sidecar verify {} --store {store}{} --namespace \
+         {namespace} --cluster {name} --uid {uid}`",
+        manifest.id,
+        key_flag.unwrap_or_default()
+    ));
 }
 
-pub(super) fn warn_of_drop(opened: &OpenStore, args: &StoreArgs, key_drop: Option<&KeyDrop>) {
-    if let Some(key_drop) = key_drop {
-        let flags = StoreFlags::new(&opened.location.to_string(), args.key.key_file.as_deref());
-        output::warn(flags.warning(key_drop));
+pub(super) fn warn_of_drop(found: Option<&KeyDrop>) {
+    if let Some(found) = found {
+        output::warn(key_drop::warning(found));
     }
 }
 

@@ -1,6 +1,5 @@
 //! `prune`: deletes the backups that no rule keeps.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use anyhow::{bail, ensure};
@@ -8,12 +7,12 @@ use archive::Error;
 use archive::deleting::prune::Pruned;
 use archive::deleting::retention::{Fate, Verdict};
 use archive::deleting::{abandoned, keep};
-use archive_reader::{Backup, Decision, FileSource, Inventory, Rules, object_url};
+use archive_reader::{Backup, FileSource, Inventory, Rules, object_url};
 
 use crate::clock::now;
 use crate::flags::args::{KeepArgs, ScopeArgs, StoreArgs};
 use crate::reading::opened::OpenStore;
-use crate::retention::{self, key_drop::deletion_warnings};
+use crate::retention;
 use crate::terminal::output;
 use crate::terminal::progress::Bar;
 
@@ -31,7 +30,7 @@ pub(crate) struct PruneArgs {
     #[arg(long = "keep", value_name = "ID")]
     pub keep_ids: Vec<String>,
 
-    /// Undo --keep for this backup. Can be repeated
+    /// Undo --keep for this backup, or release it if it is held because most keys vanished. Can be repeated
     #[arg(long = "unkeep", value_name = "ID")]
     pub unkeep_ids: Vec<String>,
 
@@ -52,7 +51,8 @@ pub(super) async fn run(args: PruneArgs) -> anyhow::Result<()> {
     };
     let store = &*opened.store;
     let mut inventory = opened.reader.inventory().await?;
-    let unmarked = set_kept(&opened, &mut inventory, &args).await?;
+    let mut released = Vec::new();
+    let unmarked = set_kept(&opened, &mut inventory, &args, &mut released).await?;
     let mut rules = Rules::new(args.keep.into(), now());
     // Reading the store's clock writes an object, so a dry run uses the local clock.
     if !args.dry_run {
@@ -70,7 +70,6 @@ pub(super) async fn run(args: PruneArgs) -> anyhow::Result<()> {
     print_verdicts(&decision.verdicts, left.len(), args.store.json)?;
     explain_imports(&opened, &inventory)?;
     if args.dry_run {
-        warn_of_planned_deletions(&decision);
         output::hint("nothing was deleted; to apply this plan, run it again without --dry-run");
         return Ok(());
     }
@@ -79,6 +78,9 @@ pub(super) async fn run(args: PruneArgs) -> anyhow::Result<()> {
     let removed = abandoned::remove(store, &left).await;
     for backup in unmarked {
         keep::begin(store, &backup.archive, backup.id).await?;
+    }
+    for backup in released {
+        keep::release(store, &backup.archive, backup.id, now()).await?;
     }
     drop(bar);
     print_summary(&pruned, removed?)
@@ -106,18 +108,13 @@ fn explain_imports(opened: &OpenStore, inventory: &Inventory) -> anyhow::Result<
     Ok(())
 }
 
-fn warn_of_planned_deletions(decision: &Decision) {
-    let unwanted: BTreeSet<_> = decision.unwanted().iter().map(|listed| listed.id).collect();
-    let is_unwanted = |backup: &Backup| unwanted.contains(&backup.id);
-    deletion_warnings(decision, "this would delete", is_unwanted).iter().for_each(output::warn);
-}
-
 /// Sets or clears the keep marks, in the inventory and, unless this is a dry run, in the store. Returns the backups whose
-/// mark must wait until the deletions have made room.
+/// mark must wait until the deletions have made room, as the marks of those in `released` always do.
 async fn set_kept(
     opened: &OpenStore,
     inventory: &mut Inventory,
     args: &PruneArgs,
+    released: &mut Vec<Arc<Backup>>,
 ) -> anyhow::Result<Vec<Arc<Backup>>> {
     let mut unmarked = Vec::new();
     let keep = args.keep_ids.iter().map(|id| (id, true));
@@ -133,11 +130,13 @@ async fn set_kept(
             }
         } else {
             unmarked.retain(|one| !is_same(one));
+            released.push(backup.clone());
             keep::end(&*opened.store, &backup.archive, backup.id).await?;
         }
         for one in inventory.catalog.backups.iter_mut().filter(|one| is_same(one)) {
             if let Some(listed) = &mut Arc::make_mut(one).listed {
                 listed.is_kept = is_kept;
+                listed.released = if is_kept { listed.released } else { Some(now()) };
             }
         }
     }
@@ -178,7 +177,7 @@ fn print_verdicts(
 }
 
 fn print_summary(pruned: &Pruned, removed: usize) -> anyhow::Result<()> {
-    let Pruned { deleted, later, failed } = pruned;
+    let Pruned { deleted, later, failed, .. } = pruned;
     let leftovers = (removed > 0)
         .then(|| format!(" and {} from abandoned uploads", output::counted(removed, "object")));
     let locked = (!later.is_empty()).then(|| {

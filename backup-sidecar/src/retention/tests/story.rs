@@ -5,7 +5,7 @@ use std::sync::Arc;
 use archive::formats::keyed::Keyed;
 use archive::formats::layout::{ArchivePath, BackupId};
 use archive::formats::log::{PieceName, Place, Position, RunId, RunInfo, Step};
-use archive::formats::manifest::EtcdId;
+use archive::formats::manifest::{EtcdId, Manifest};
 use archive::stores::{Store, objects::Objects};
 use archive::writing::attempt::Attempt;
 use archive_reader::{Inventory, Reader, Scope, StoreSource};
@@ -70,10 +70,15 @@ impl Story {
 
     /// etcd has compacted all earlier revisions.
     pub(super) async fn back_up(&mut self) -> BackupId {
+        self.back_up_with(|_| ()).await
+    }
+
+    pub(super) async fn back_up_with(&mut self, edit: impl FnOnce(&mut Manifest)) -> BackupId {
         let store = Arc::new(self.step());
         let mut manifest = manifest(&self.archive, self.revision, self.now, self.now);
         manifest.cluster.etcd_cluster_id = CLUSTER;
         manifest.compact_revision = self.revision;
+        edit(&mut manifest);
         let attempt = Attempt::begin(store, self.archive.clone(), self.now).await.unwrap();
         let mut upload = attempt.upload(None).await.unwrap();
         upload.write(GZIPPED.into()).await.unwrap();

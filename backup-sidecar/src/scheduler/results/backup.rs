@@ -1,6 +1,7 @@
 //! Handles the result of an attempt to take a backup.
 
 use api::sidecar_protocol::{BackupRequest, RequestState};
+use archive::formats::manifest::Reason;
 use archive_reader::Backup;
 use schedule::Last;
 use std::time::Duration;
@@ -28,6 +29,17 @@ impl Scheduler {
             self.change_check(|check| check.is_outdated = true);
         }
         self.publish_no_backup_runs();
+        // The log may have more than the survivor of a recovery, so it does not give way to that backup.
+        if outcome.as_ref().is_err_and(|problem| problem.reason == "Full")
+            && backup.queued.job.reason != Reason::BeforeRecovery
+            && self.has_defaults()
+        {
+            let size = self.expected_size().max(backup.progress.sent());
+            self.refused_size = Some(size.saturating_add(size / 2));
+            self.run_after(Work::Retention, Duration::ZERO);
+        } else {
+            self.refused_size = None;
+        }
         match outcome {
             Ok(outcome) => self.backup_succeeded(backup, outcome),
             Err(problem) => self.backup_failed(backup.queued, &problem),

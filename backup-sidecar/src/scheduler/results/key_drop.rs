@@ -1,10 +1,10 @@
 //! Warns when most keys have vanished, and reports that to the operator.
 
-use api::sidecar_protocol::{CountedBackup, KeyDropReport};
+use api::sidecar_protocol::KeyDropReport;
 use archive_reader::{Backup, KeyDrop, last_taken};
 
 use super::super::state::Scheduler;
-use crate::retention::key_drop::{self, StoreFlags};
+use crate::retention::key_drop;
 
 impl Scheduler {
     pub(super) fn look_for_drop(&mut self, stored: &Backup) {
@@ -22,31 +22,20 @@ impl Scheduler {
         };
         let Some(found) = last.and_then(|last| self.drop_in(last)).filter(is_new) else { return };
         if is_first_listing {
-            self.key_drop = Some(found);
+            self.report_drop(found);
         } else if self.takes_backups() {
             self.warn_of_drop(found);
         }
     }
 
-    /// To be called after retention, which follows each backup. So the operator's Event does not advise keeping a
-    /// backup that is deleted in the same second.
-    pub(in crate::scheduler) fn report_drop(&self) {
-        let Some((found, listing)) = self.key_drop.as_ref().zip(self.listing.as_ref()) else {
-            return;
-        };
-        let mut stored = listing.own.iter().chain(&listing.earlier);
-        let remaining = if stored.any(|it| found.earlier.is(it)) {
-            Some(found.earlier.clone())
-        } else {
-            let later = listing.own.iter().find(|it| found.later.is(it));
-            later.and_then(|later| self.drop_in(later)).map(|it| it.earlier)
-        };
+    fn report_drop(&mut self, found: KeyDrop) {
         let report = KeyDropReport {
             later: (&found.later).into(),
             earlier: (&found.earlier).into(),
-            remaining: remaining.as_ref().map(CountedBackup::from),
+            is_held: !self.context.retention.skips_hold,
         };
         self.shared.status.update_evidence(|evidence| evidence.key_drop = Some(Box::new(report)));
+        self.key_drop = Some(found);
     }
 
     fn drop_in(&self, backup: &Backup) -> Option<KeyDrop> {
@@ -55,8 +44,7 @@ impl Scheduler {
     }
 
     fn warn_of_drop(&mut self, found: KeyDrop) {
-        let flags = StoreFlags::new(&self.context.url, self.key_file.as_deref());
-        tracing::warn!("{}", flags.warning(&found));
-        self.key_drop = Some(found);
+        tracing::warn!("{}", key_drop::warning(&found));
+        self.report_drop(found);
     }
 }

@@ -12,6 +12,7 @@ use super::super::queue::QueuedBackup;
 use super::super::running::Running;
 use super::super::state::Scheduler;
 use crate::cluster_archive::Listing;
+use crate::retention::room::Room;
 
 impl Scheduler {
     pub(in crate::scheduler) fn presence_checked(&mut self, presence: Presence) {
@@ -23,9 +24,25 @@ impl Scheduler {
         // An upload takes room that retention gives back.
         if !self.running.as_ref().is_some_and(Running::is_backup) {
             self.check_room(presence.free);
+            let (capacity, backup) = (presence.capacity, self.expected_size());
+            let is_short =
+                presence.free.is_some_and(|free| Room { free, capacity, backup }.shortage() > 0);
+            if self.has_defaults() && (is_short || self.shared.log.is_paused()) {
+                self.run_after(Work::Retention, Duration::ZERO);
+            }
         }
         // This also shows the checks that have expired.
         self.publish();
+    }
+
+    /// Whether anything gives way on a volume that is short of room.
+    pub(in crate::scheduler) fn has_defaults(&self) -> bool {
+        self.context.retention.is_default || self.shared.log.is_default
+    }
+
+    pub(in crate::scheduler) fn expected_size(&self) -> u64 {
+        let newest = self.listing.as_ref().and_then(Listing::newest_good);
+        self.refused_size.or(newest.map(|it| it.stored.stored_size)).unwrap_or_default()
     }
 
     /// The newest backup shows how large the next one will be.

@@ -10,35 +10,22 @@ async fn back_up(world: &World, keys: u64) {
     world.minutes(1).await;
 }
 
-/// The number of keys before the drop, after it, and in the backup that remains.
-fn reported(world: &World) -> Option<(u64, u64, Option<u64>)> {
+/// The number of keys before the drop and after it.
+fn reported(world: &World) -> Option<(u64, u64)> {
     let report = world.status().protection?.evidence?.key_drop?;
-    Some((report.earlier.keys, report.later.keys, report.remaining.map(|it| it.keys)))
-}
-
-fn suspended(max_backups: u32) -> World {
-    let mut world = World::new();
-    (world.is_suspended, world.max_backups) = (true, max_backups);
-    world.start();
-    world
+    Some((report.earlier.keys, report.later.keys))
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_drop_is_reported_until_the_next_one_and_says_whether_the_earlier_backup_remains() {
-    let world = suspended(2);
-    for (keys, expected) in
-        [(300, None), (205, None), (5, Some((205, 5, Some(205)))), (6, Some((205, 5, None)))]
+async fn a_drop_is_reported_until_the_next_one_and_the_earlier_backup_stays() {
+    let mut world = World::new();
+    (world.is_suspended, world.max_backups) = (true, 1);
+    world.start();
+    let drop = Some((205, 5));
+    for (keys, expected, backups) in [(300, None, 1), (205, None, 1), (5, drop, 2), (400, drop, 2)]
     {
         back_up(&world, keys).await;
-        assert_eq!(reported(&world), expected, "{keys}");
+        assert_eq!((reported(&world), world.status().backups), (expected, backups), "{keys}");
     }
     assert_eq!(world.status().failing, None);
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_drop_is_reported_although_retention_deletes_the_earlier_backup_at_once() {
-    let world = suspended(1);
-    back_up(&world, 205).await;
-    back_up(&world, 5).await;
-    assert_eq!(reported(&world), Some((205, 5, None)));
 }

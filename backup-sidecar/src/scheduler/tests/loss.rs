@@ -151,7 +151,7 @@ async fn a_volume_without_room_for_another_backup_is_reported_although_none_is_d
     scheduler.listing = Some(archive.list().await.unwrap());
 
     let failures = [24, 0, 25].map(|free| {
-        scheduler.presence_checked(Presence { is_in_doubt: false, free: Some(free) });
+        scheduler.presence_checked(Presence { is_in_doubt: false, free: Some(free), capacity: 0 });
         world.status().failing.map(|failing| format!("{} {}", failing.reason, failing.attempts))
     });
 

@@ -79,7 +79,7 @@ pub(super) async fn piece(
 pub(super) async fn flush(State(api): State<Api>) -> Result<Response, Failure> {
     api.check_may_write()?;
     let log = api.shared.log.writer().ok_or_else(|| {
-        let sentence = "the change log is not enabled; add changeLog to the backup policy";
+        let sentence = "the change log is off or paused; check changeLog in the backup policy, and the free space";
         Failure::new(StatusCode::CONFLICT, "NoLog", sentence)
     })?;
     let revision = log.flush(FLUSH_TIMEOUT).await.ok_or_else(|| {

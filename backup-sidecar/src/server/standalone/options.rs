@@ -67,6 +67,7 @@ impl Options {
                 uid: uid.to_owned(),
             },
             policy: self.policy.clone(),
+            has_defaults: false,
             store: self.store.clone(),
             endpoints: self.members.endpoints.clone(),
             // The remaining fields come from an operator, and there is none.

@@ -33,6 +33,7 @@ struct Policy {
     backup_interval_in_second: Option<i64>,
     max_backups: Option<i64>,
     retention: Option<Retention>,
+    hold_before_key_drop: Option<bool>,
     change_log: Option<ChangeLogFields>,
     copy: Option<CopyFields>,
 }
@@ -41,18 +42,24 @@ struct Policy {
 #[derive(Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct ChangeLogFields {
+    enabled: Option<bool>,
     max_loss: Option<String>,
     keep: Option<String>,
 }
 
 impl ChangeLogFields {
-    fn checked(self) -> Result<ChangeLog, String> {
+    fn checked(self) -> Result<Option<ChangeLog>, String> {
+        if self.enabled == Some(false) {
+            let problem =
+                "changeLog with enabled: false takes no other fields; remove maxLoss and keep";
+            return self.max_loss.or(self.keep).map_or(Ok(None), |_| Err(problem.to_owned()));
+        }
         let max_loss = self.max_loss.map(|text| duration("maxLoss", &text)).transpose()?;
         if max_loss.is_some_and(|it| it.get() > LONGEST_LOSS) {
             return Err("changeLog.maxLoss must be 10m or less, such as 10s".to_owned());
         }
         let keep = self.keep.map(|text| duration("keep", &text)).transpose()?;
-        Ok(ChangeLog { max_loss, keep })
+        Ok(Some(ChangeLog { enabled: self.enabled, max_loss, keep }))
     }
 }
 
@@ -101,7 +108,8 @@ fn parse(text: &str) -> Result<BackupPolicy, String> {
         backup_interval_in_second: policy.backup_interval_in_second,
         max_backups: policy.max_backups,
         retention: policy.retention,
-        change_log: policy.change_log.map(ChangeLogFields::checked).transpose()?,
+        hold_before_key_drop: policy.hold_before_key_drop,
+        change_log: policy.change_log.map_or(Ok(None), ChangeLogFields::checked)?,
         copy,
         ..BackupPolicy::default()
     })
@@ -159,9 +167,11 @@ mod tests {
     #[test]
     fn fields_mean_the_same_as_in_a_cluster() {
         let text = r#"{"schedule": "@daily", "timeZone": "UTC", "maxBackups": 3, "changeLog": {},
+            "holdBeforeKeyDrop": false,
             "retention": {"keepDaily": 7, "keepLast": null}, "copy": {"retention": {"keepWeekly": 4}}}"#;
         assert_eq!(parse(text).unwrap(), serde_json::from_str::<BackupPolicy>(text).unwrap());
         assert_eq!(read(None).unwrap(), serde_json::from_str::<BackupPolicy>(DEFAULT).unwrap());
+        assert_eq!(parse("changeLog: {enabled: false}").unwrap().change_log, None);
     }
 
     #[test]
@@ -187,6 +197,7 @@ mod tests {
             (r#"{"copy": {"retention": {"keep": 7}}}"#, "unknown field copy.retention.keep;"),
             (r#"{"changeLog": {"maxLoss": "1h"}}"#, "10m or less"),
             (r#"{"changeLog": {"keep": "soon"}}"#, "changeLog.keep: invalid duration"),
+            ("changeLog: {enabled: false, keep: 1h}", "takes no other fields"),
             ("[]", "expected fields"),
             (r#"{"maxBackups": 9, "maxBackups": 1}"#, "duplicate"),
             (r#"{"maxBackups": 9"#, "invalid policy"),

@@ -145,8 +145,7 @@ impl<'a> Session<'a> {
         let keys = options.keys.clone();
         let no_delay = Spread::default();
         let context = settings.into_context(keys, no_delay, Some(runner.clone()), metrics);
-        let scheduler = Scheduler::new(context, shared.clone(), inbox, stop.clone())
-            .with_key_file(options.key_file.clone());
+        let scheduler = Scheduler::new(context, shared.clone(), inbox, stop.clone());
         // Request a backup at once, because only an attempt shows that the settings work. It stores nothing if etcd is
         // unchanged. The request is dropped if a backup that the log has ordered is stored first.
         drop(commands.try_send(Command::BackupDue));

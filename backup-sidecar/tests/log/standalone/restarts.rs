@@ -34,7 +34,7 @@ async fn an_idle_etcd_gets_no_second_backup_of_a_revision() {
 
 #[tokio::test]
 #[ignore = "needs etcd"]
-async fn vanished_keys_are_logged_once_with_the_commands() {
+async fn vanished_keys_are_logged_once() {
     let scene = Scene::new().await;
     let mut transaction = scene.client.transaction();
     (0..120).for_each(|it| transaction.put(format!("/shop/{it}").as_bytes(), b"plum", 0));
@@ -46,9 +46,7 @@ async fn vanished_keys_are_logged_once_with_the_commands() {
         let running = start(&scene).await;
         let said = running.process.said();
         running.stop().await;
-        for words in
-            ["most keys have vanished", &format!("--keep {full}`"), &format!("--from {full} --to")]
-        {
+        for words in ["most keys have vanished", &format!("backup {full} before it")] {
             assert_eq!(said.matches(words).count(), expected, "{words}: {said}");
         }
     }

@@ -102,6 +102,6 @@ fn order_taken(backup: &Backup) -> (BackupId, bool, Timestamp) {
     (higher.unwrap_or(backup.id), higher.is_some(), backup.id.start())
 }
 
-fn highest_seen(backup: &Backup, archive: &ArchivePath) -> Option<BackupId> {
+pub(super) fn highest_seen(backup: &Backup, archive: &ArchivePath) -> Option<BackupId> {
     backup.follows.as_ref()?.seen(archive.uid())?.backup
 }

@@ -13,6 +13,7 @@ use archive::listing::catalogue::Listed;
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
+    holds::{self, Hold},
     items::{Inventory, is_of_log},
     log_needs::{LogRule, Need, is_unread_but_may_be_intact},
 };
@@ -90,6 +91,8 @@ pub struct Decision {
     pub concurrent: BTreeSet<ArchivePath>,
     /// What could not be judged because it cannot be read, for users.
     pub warnings: Vec<String>,
+    /// The backups that stay because most of their keys have vanished since.
+    pub holds: Vec<Hold>,
 }
 
 impl Decision {
@@ -103,7 +106,7 @@ impl Decision {
 
 impl Inventory {
     /// Judges all backups, which must belong to one cluster name. Besides those that the policy keeps, these stay:
-    /// pinned ones, those that a change log may need, unreadable ones that no usable backup supersedes, the last of
+    /// pinned and held ones, those that a change log may need, unreadable ones that no usable backup supersedes, the last of
     /// each history that the user has yet to choose between, and those that `own_requests` excludes.
     pub fn decide(&self, rules: &Rules) -> Decision {
         let concurrent = self.concurrent();
@@ -113,6 +116,16 @@ impl Inventory {
             self.archives.values().all(|contents| contents.unreadable_folders.is_empty());
         let separate = if is_complete { concurrent.clone() } else { self.catalog.archives() };
         let mut verdicts = self.by_policy(rules, &separate);
+        let now = rules.now.min(rules.store_time);
+        let mut holds = holds::before_key_drops(&self.catalog.backups, now);
+        holds.retain(|_| !rules.policy.skips_hold);
+        for (backup, verdict) in &mut verdicts {
+            if holds.iter().any(|hold| Arc::ptr_eq(&hold.backup, backup)) {
+                keep(verdict, "held for 14 days because most of its keys have vanished");
+            } else if rules.policy.is_default && holds::is_requested(backup, now) {
+                keep(verdict, "requested in the last 14 days");
+            }
+        }
         // There is at most one warning about backups, and one about the change log. Users must learn if the newest
         // undamaged backup (`latest`) cannot be read, even if the policy keeps it anyway.
         let newest = self.catalog.latest().filter(|backup| is_unread_but_may_be_intact(backup));
@@ -163,7 +176,7 @@ impl Inventory {
             }
         }
         let warnings = backup_warning.into_iter().chain(log_warning).collect();
-        Decision { verdicts, concurrent, warnings }
+        Decision { verdicts, concurrent, warnings, holds }
     }
 
     /// Judges all backups by the policy, the pins and the locks alone.

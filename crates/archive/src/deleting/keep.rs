@@ -1,11 +1,14 @@
 //! Keeps a backup indefinitely: retention does not delete the backup until a person releases it.
 //!
 //! The marker object `wanted-99990101T000000Z.json` records this. Readers leave markers of the same kind.
+//! `dropped-<UTC>.json` and `released-<UTC>.json` record the start and the end of a hold, which lasts for a limited time.
 
 use bytes::Bytes;
+use jiff::Timestamp;
 
 use crate::{
-    error::Result,
+    base::time,
+    error::{Error, Result},
     formats::layout::{ArchivePath, BackupId, FOR_GOOD},
     listing::catalogue::WANTED,
     stores::Store,
@@ -26,10 +29,39 @@ pub async fn end(store: &dyn Store, archive: &ArchivePath, id: BackupId) -> Resu
     store.delete(&archive.wanted(id, FOR_GOOD)?).await
 }
 
+/// Records that most keys of the backup had vanished at `time`. The backup that shows this may be deleted afterwards.
+pub async fn hold(
+    store: &dyn Store,
+    archive: &ArchivePath,
+    id: BackupId,
+    time: Timestamp,
+) -> Result<()> {
+    mark(store, archive, id, &format!("dropped-{}.json", time::print(time))).await
+}
+
+/// Ends the holds that began before `now`.
+pub async fn release(
+    store: &dyn Store,
+    archive: &ArchivePath,
+    id: BackupId,
+    now: Timestamp,
+) -> Result<()> {
+    mark(store, archive, id, &format!("released-{}.json", time::print(now))).await
+}
+
+/// Does nothing if the store lacks the backup.
+async fn mark(store: &dyn Store, archive: &ArchivePath, id: BackupId, name: &str) -> Result<()> {
+    match store.head(&archive.manifest(id)?).await {
+        Ok(_) => {
+            store.put_if_absent(&archive.object(id, name)?, WANTED.into(), None).await.map(drop)
+        }
+        Err(Error::NotFound(_)) => Ok(()),
+        Err(error) => Err(error),
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use jiff::Timestamp;
-
     use super::*;
     use crate::deleting::abandoned;
     use crate::deleting::retention::{self, Fate, Policy};

@@ -46,6 +46,8 @@ fn time_in_name(kind: Kind) -> Option<Timestamp> {
         | Kind::Damaged(time)
         | Kind::Proven(time)
         | Kind::Disproven(time)
+        | Kind::Dropped(time)
+        | Kind::Released(time)
         | Kind::Removing(time) => Some(time),
         Kind::Wanted(time) => (time != FOR_GOOD).then_some(time),
         Kind::Attempt

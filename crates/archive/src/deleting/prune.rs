@@ -37,6 +37,8 @@ pub struct Pruned {
     pub later: Vec<BackupId>,
     /// Not deleted, or not completely. The next run tries again.
     pub failed: Vec<(BackupId, Error)>,
+    /// The number of backups that stay because most of their keys have vanished since.
+    pub held: usize,
 }
 
 /// Whether two stores are one under two names. Writes a probe into `written`, and deletes it again.

@@ -41,6 +41,10 @@ pub struct Policy {
     pub keep_weekly: Option<u32>,
     /// The newest of each month (UTC), for the last this many months that have one.
     pub keep_monthly: Option<u32>,
+    /// Whether the backup from before most keys vanished is left to the other rules.
+    pub skips_hold: bool,
+    /// Whether the user has written no rule. Requested backups are then held, and older ones give way on a volume.
+    pub is_default: bool,
 }
 
 /// The facts about a backup that retention needs.
@@ -204,6 +208,12 @@ fn sort_key(id: BackupId) -> (Timestamp, u64) {
 }
 
 impl Policy {
+    /// The policy of a Cluster that has none.
+    pub fn of_cluster() -> Self {
+        let (keep_last, keep_daily) = (Some(DEFAULT_MAX_BACKUPS), Some(14));
+        Self { keep_last, keep_daily, is_default: true, ..Self::default() }
+    }
+
     fn rules(&self) -> Vec<Rule> {
         let spans = [
             ("hour", self.keep_hourly, hour as fn(Timestamp) -> Period),

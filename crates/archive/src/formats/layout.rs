@@ -261,6 +261,10 @@ pub(crate) enum Kind {
     Wanted(Timestamp),
     /// A marker that releases up to 0.1.2 have stored. It is named like [`Self::Wanted`], but is not a pin.
     Held,
+    /// Most keys of the backup had vanished at this time, so retention holds it.
+    Dropped(Timestamp),
+    /// A user has ended the holds that began before this time.
+    Released(Timestamp),
     Removing(Timestamp),
     /// Written by a later version, or by hand.
     Unknown,
@@ -305,6 +309,8 @@ impl Kind {
                 time if (HELD..FOR_GOOD).contains(&time) => Some(Self::Held),
                 time => Some(Self::Wanted(time)),
             },
+            "dropped" => time::parse(number).map(Self::Dropped),
+            "released" => time::parse(number).map(Self::Released),
             "removing" => time::parse(number).map(Self::Removing),
             _ => None,
         }

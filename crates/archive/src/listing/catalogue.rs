@@ -53,6 +53,10 @@ pub struct Listed {
     pub wanted: Option<Timestamp>,
     /// Whether retention keeps the backup indefinitely, see [`crate::deleting::keep`].
     pub is_kept: bool,
+    /// When most of its keys had vanished, if retention has recorded that.
+    pub dropped: Option<Timestamp>,
+    /// When a user last released it from its holds.
+    pub released: Option<Timestamp>,
     /// Whether it has failed a restore drill, and passed none since. [`Self::damaged`] is then the time of that drill,
     /// or of a later failed verification.
     pub(crate) is_disproven: bool,
@@ -262,6 +266,8 @@ impl Folder {
                 is_disproven: disproven.is_some(),
                 wanted,
                 is_kept,
+                dropped: checks.dropped.map(|it| it.time_in_name),
+                released: checks.released.map(|it| it.time_in_name),
                 others: others().map(|(_, entry)| entry.key.clone()).collect(),
                 shares_its_folder: manifests > 1,
             })
@@ -277,6 +283,8 @@ impl Folder {
                 Kind::Damaged(time) => (&mut checks.damaged, time),
                 Kind::Proven(time) => (&mut checks.proven, time),
                 Kind::Disproven(time) => (&mut checks.disproven, time),
+                Kind::Dropped(time) => (&mut checks.dropped, time),
+                Kind::Released(time) => (&mut checks.released, time),
                 _ => continue,
             };
             let check = CheckTime { stored_second: entry.modified.as_second(), time_in_name };
@@ -286,13 +294,16 @@ impl Folder {
     }
 }
 
-/// When a backup last got each result of a verification or a restore drill. `None` means never, and sorts first.
+/// When a backup last got each result of a verification or a restore drill, and each marker of a hold. `None` means
+/// never, and sorts first.
 #[derive(Default)]
 struct LastChecks {
     verified: Option<CheckTime>,
     damaged: Option<CheckTime>,
     proven: Option<CheckTime>,
     disproven: Option<CheckTime>,
+    dropped: Option<CheckTime>,
+    released: Option<CheckTime>,
 }
 
 /// When a result was recorded. Sorts by the store's clock first, because the checker's clock may have been ahead.

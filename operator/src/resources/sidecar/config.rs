@@ -37,6 +37,7 @@ pub fn config_map(
         },
         // Drills are the operator's business, so a change of them must not restart the sidecar.
         policy: BackupPolicy { drill: None, ..backup.policy.clone() },
+        has_defaults: true,
         store: backup.store.clone(),
         endpoints: endpoints(cluster, false),
         // The Service leads to any member.
@@ -82,6 +83,7 @@ pub fn restore_config_map(
         cluster: source,
         // The restore server takes no backups: an invalid schedule must not keep it from starting.
         policy: BackupPolicy { schedule: None, time_zone: None, ..place.policy.clone() },
+        has_defaults: false,
         store: place.store.clone(),
         endpoints: Vec::new(),
         etcd_server_name: None,

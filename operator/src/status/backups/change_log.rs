@@ -8,6 +8,9 @@ use jiff::Timestamp;
 
 use crate::k8s::seconds;
 
+pub(super) const PAUSED: &str = "the change log is paused, because the next backup needs all the room on the volume; \
+                                 to resume it, raise spec.backup.pv.volumeSizeInMB";
+
 /// The report in the form of the status. A restarted sidecar does not know where the log ends until it stores a piece.
 pub(super) fn status(
     report: &ChangeLogReport,

@@ -117,7 +117,7 @@ fn with_way_to_room(why: BackupCondition, backup: &ValidatedBackup) -> BackupCon
         None => "raise the bucket's quota",
     };
     let policy = &backup.policy;
-    let log = if policy.change_log.is_some() { " and changeLog.keep" } else { "" };
+    let log = if policy.change_log().is_some() { " and changeLog.keep" } else { "" };
     let copy = match &policy.copy {
         Some(copy) if copy.retention.is_none() => {
             " (set copy.retention first, or the copy loses the same backups)"
@@ -125,7 +125,7 @@ fn with_way_to_room(why: BackupCondition, backup: &ValidatedBackup) -> BackupCon
         _ => "",
     };
     let advice = format!(
-        "to make room, {more}, or lower maxBackups, retention{log}{copy} and unset keep on Backups that you no \
+        "to make room, {more}, or lower maxBackups, retention{log}{copy} and set keep: false on Backups that you no \
          longer need"
     );
     with_note(why, Some(&advice))

@@ -2,7 +2,7 @@
 
 use api::names::objects;
 use api::resources::{Backup, status::ClusterStatus};
-use api::sidecar_protocol::{CountedBackup, KeyDropReport};
+use api::sidecar_protocol::KeyDropReport;
 use kube::ResourceExt;
 use planner::names::ClusterName;
 
@@ -16,68 +16,42 @@ pub fn is_unreported(before: &ClusterStatus, after: &ClusterStatus) -> bool {
 
 /// `records` are the cluster's `Backup` objects.
 pub fn event(report: &KeyDropReport, cluster: &ClusterName, records: &[Backup]) -> ClusterEvent {
-    let KeyDropReport { later, earlier, remaining } = report;
-    let finding = format!(
-        "most keys have vanished: backup {} has {}, but backup {} before it has {}",
-        later.id, later.keys, earlier.id, earlier.keys
-    );
-    let note = match remaining {
-        Some(kept) if kept == earlier => {
-            format!("{finding}. {}", advice(kept, later, cluster, records))
-        }
-        Some(kept) => format!(
-            "{finding}. Retention has already deleted that one, but backup {} has {}. {}",
-            kept.id,
-            kept.keys,
-            advice(kept, later, cluster, records)
-        ),
-        None => format!(
-            "{finding}. Retention has already deleted that one. If you need the keys, restore revision {} from the \
-             change log if you have one, or look in the copy and in the bucket's earlier versions",
-            earlier.revision
-        ),
-    };
-    ClusterEvent { warning: true, reason: "KeysVanished", note, pod: None }
-}
-
-fn advice(
-    kept: &CountedBackup,
-    later: &CountedBackup,
-    ClusterName { namespace, name }: &ClusterName,
-    records: &[Backup],
-) -> String {
-    let (keep, scope) = if kept.cluster_uid == later.cluster_uid {
+    let KeyDropReport { later, earlier, is_held } = report;
+    let ClusterName { namespace, name } = cluster;
+    let is_own = earlier.cluster_uid == later.cluster_uid;
+    let hold = if is_own && *is_held {
         let has_id = |record: &&Backup| {
-            record.status.as_ref().is_some_and(|status| status.id.as_ref() == Some(&kept.id))
+            record.status.as_ref().is_some_and(|status| status.id.as_ref() == Some(&earlier.id))
         };
         // A requested backup has the name that the user chose. The record of another may not exist yet.
         let record = records.iter().find(has_id).map(ResourceExt::name_any);
-        let record = record.unwrap_or_else(|| objects::backup_record(name, &kept.id));
-        let patch = r#"--type=merge -p '{"spec":{"keep":true}}'"#;
-        let keep = format!(
-            "To keep retention from deleting the backup with the keys, mark its Backup object: `kubectl patch -n \
-             {namespace} etcdbackup {record} {patch}`"
-        );
-        (keep, String::new())
+        let record = record.unwrap_or_else(|| objects::backup_record(name, &earlier.id));
+        format!(
+            ". That one is held for 14 days; to release it, set spec.keep: false in the Backup {record}"
+        )
     } else {
-        // With --cluster, the plugin reads all UIDs of the name.
-        let keep = "It is of an earlier cluster, so this one's retention does not delete it";
-        (keep.to_owned(), format!(" --cluster {name}"))
+        String::new()
     };
+    // With --cluster, the plugin reads all UIDs of the name.
+    let scope = if is_own { String::new() } else { format!(" --cluster {name}") };
     // `diff` refuses to go back to a lower revision.
-    let (from, to, change) = if kept.revision <= later.revision {
-        (&kept.id, &later.id, "deleted")
+    let (from, to, change) = if earlier.revision <= later.revision {
+        (&earlier.id, &later.id, "deleted")
     } else {
-        (&later.id, &kept.id, "created")
+        (&later.id, &earlier.id, "created")
     };
-    format!(
-        "{keep}. To see what is missing, run `kubectl etcd diff -n {namespace} {name}{scope} --from {from} --to {to}`, \
-         which lists those keys as {change}"
-    )
+    let note = format!(
+        "most keys have vanished: backup {} has {}, but backup {} before it has {}{hold}. To see what is missing, run \
+         `kubectl etcd diff -n {namespace} {name}{scope} --from {from} --to {to}`, which lists those keys as {change}",
+        later.id, later.keys, earlier.id, earlier.keys
+    );
+    ClusterEvent { warning: true, reason: "KeysVanished", note, pod: None }
 }
 
 #[cfg(test)]
 mod tests {
+    use api::sidecar_protocol::CountedBackup;
+
     use super::*;
 
     fn backup(uid: &str, revision: u64, keys: u64) -> CountedBackup {
@@ -85,22 +59,17 @@ mod tests {
     }
 
     #[test]
-    fn the_commands_name_a_backup_that_is_still_stored() {
+    fn the_event_says_how_to_release_a_held_backup_and_how_to_see_the_keys() {
         let cluster = ClusterName { namespace: "shop".into(), name: "kv".into() };
-        let note = |earlier, remaining| {
-            let report = KeyDropReport { later: backup("new", 9, 5), earlier, remaining };
+        let note = |earlier, is_held| {
+            let report = KeyDropReport { later: backup("new", 9, 5), earlier, is_held };
             event(&report, &cluster, &[]).note
         };
-        let (last, older, of_other) =
-            (backup("new", 8, 205), backup("new", 7, 190), backup("old", 70, 205));
-        let stored = note(last.clone(), Some(last.clone()));
-        assert!(stored.contains("etcdbackup kv-b8 ") && stored.contains("kv --from B8 --to B9`"));
-        let replaced = note(last.clone(), Some(older));
-        assert!(replaced.contains("already deleted") && replaced.contains("etcdbackup kv-b7 "));
-        let gone = note(last, None);
-        assert!(gone.contains("restore revision 8 ") && !gone.contains("kubectl"), "{gone}");
-        let recreated = note(of_other.clone(), Some(of_other));
+        let held = note(backup("new", 8, 205), true);
+        assert!(held.contains("the Backup kv-b8.") && held.contains("kv --from B8 --to B9`"));
+        assert!(!note(backup("new", 8, 205), false).contains("held"));
+        let recreated = note(backup("old", 70, 205), true);
         assert!(recreated.contains("kv --cluster kv --from B9 --to B70`"), "{recreated}");
-        assert!(!recreated.contains("patch"), "{recreated}");
+        assert!(!recreated.contains("held"), "{recreated}");
     }
 }

@@ -1,4 +1,4 @@
-//! Many keys come and go, and `once` and `prune` must say when most have vanished.
+//! Many keys come and go, `once` must say when most have vanished, and `prune` must hold the backup that has them.
 
 use anyhow::Result;
 use etcd_client::{DeleteOptions, TxnOp};
@@ -15,6 +15,7 @@ use super::{
 use crate::{plan::Which, rules::Rule};
 
 const PREFIX: &str = "/bulk/";
+const HOLD_HOURS: i64 = 14 * 24;
 
 impl World {
     pub async fn add_keys(&mut self, count: u8) -> Result<bool> {
@@ -41,25 +42,32 @@ impl World {
         let is_possible = backups.iter().any(|it| self.is_drop(it, new)) || self.follower.is_some();
         let is_needless = if is_certain { !is_drop } else { !is_possible };
         let is_due = is_certain && is_drop;
+        if let Some(earlier) = previous.filter(|_| is_due) {
+            let place = (self.store(Which::First).path.clone(), earlier.path.clone());
+            self.dropped.insert(place, self.ledger[new.state].earliest.right);
+        }
         self.judge_warning(Rule::Vanished, Concern::VanishedKeys, output, is_due, is_needless);
     }
 
     /// After `prune`.
-    pub fn judge_pruned_drop(
-        &mut self,
-        output: &Output,
-        keys: &Held,
-        before: &Contents,
-        which: Which,
-    ) {
-        let backups = before.backups();
-        let is_deleted = |it: &Object| !self.store(which).contents.files.contains(&it.path);
-        let is_due = backups.iter().enumerate().any(|(index, earlier)| {
-            let next = backups[index + 1..].iter().find(|it| it.uid == earlier.uid);
-            is_deleted(earlier) && next.is_some_and(|next| self.is_drop(earlier, next))
-        });
-        if self.is_order_certain(which, keys, before) {
-            self.judge_warning(Rule::Vanished, Concern::VanishedKeys, output, is_due, !is_due);
+    pub fn judge_pruned_drop(&mut self, keys: &Held, before: &Contents, which: Which) {
+        if !self.is_order_certain(which, keys, before) || !self.clock.can_tell_age() {
+            return;
+        }
+        let (store, backups) = (self.store(which), before.backups());
+        let border = self.clock.now().right - HOLD_HOURS * 3_600_000;
+        let remains = |it: &Object| store.contents.files.contains(&it.path);
+        let size = |it: &Object| self.ledger[it.state].data.len();
+        let is_lost = |(index, backup): &(usize, &&Object)| {
+            let since = self.dropped.get(&(store.path.clone(), backup.path.clone()));
+            // The tester does not see the drops of imports and followers, so any backup may hold their place.
+            let has_newer = backups[index + 1..].iter().any(|it| remains(it) && size(it) >= 100);
+            let has_larger = backups.iter().any(|it| remains(it) && size(it) >= size(backup));
+            let is_displaced = has_newer && has_larger;
+            since.is_some_and(|since| *since > border) && !remains(backup) && !is_displaced
+        };
+        if let Some((_, lost)) = backups.iter().enumerate().find(is_lost) {
+            self.violate(Rule::Vanished, "prune", format!("the held {} was deleted", lost.path));
         }
     }
 

@@ -70,7 +70,7 @@ impl World {
         if let Some(gone) = gone {
             self.violate(Rule::Retained, "keep-last", format!("{} was deleted", gone.path));
         }
-        self.judge_pruned_drop(&output, &keys, &before, which);
+        self.judge_pruned_drop(&keys, &before, which);
         Ok(true)
     }
 

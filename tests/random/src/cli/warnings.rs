@@ -92,7 +92,7 @@ impl Concern {
             Self::ClientsMustRestart => &["must be restarted"],
             Self::IgnoredUid => &["ETCD_BACKUP_UID"],
             Self::OtherDeletion => &["older version", "history that was undone", "are not stored"],
-            Self::VanishedKeys => &["most keys have vanished", "most keys vanished"],
+            Self::VanishedKeys => &["most keys have vanished"],
             Self::UnknownOwners => &["cannot read the owners"],
             Self::LeasedKeys
             | Self::SameClusterId

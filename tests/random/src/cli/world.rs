@@ -117,6 +117,8 @@ pub struct World {
     pub taken: BTreeMap<String, Extras>,
     /// The folders of the stores and the paths of the backups that a user keeps there.
     pub kept: BTreeSet<(PathBuf, String)>,
+    /// The same for the backups from before most keys vanished, each with the earliest time of that.
+    pub dropped: BTreeMap<(PathBuf, String), i64>,
     /// The folder of the last restore that was only looked at, and the flags that chose its data.
     pub used: Option<(PathBuf, Vec<String>)>,
     pub has_added_user: bool,
@@ -165,6 +167,7 @@ impl World {
             snapshots: Vec::new(),
             taken: BTreeMap::new(),
             kept: BTreeSet::new(),
+            dropped: BTreeMap::new(),
             used: None,
             has_added_user: false,
             registry: Registry::default(),

@@ -30,9 +30,16 @@ pub(super) async fn has_one_event(sandbox: &Sandbox, cluster: &TestCluster) -> R
     let namespace = sandbox.namespace();
     let diff = ["diff", "-n", namespace, "kv", "--from", &full, "--to", &emptied];
     wait_for_event(sandbox, REASON, &format!("`kubectl etcd {}`", diff.join(" "))).await?;
-    wait_for_event(sandbox, REASON, "etcdbackup full --type=merge").await?;
+    wait_for_event(sandbox, REASON, "keep: false in the Backup full.").await?;
     let missing = sandbox.plugin(&diff).await?;
     ensure!(missing.matches("deleted").count() == KEYS, "{missing}");
+
+    let release = ["patch", "-n", namespace, "etcdbackup", "full", "--type=merge", "-p"];
+    sandbox.kubectl(&[&release[..], &[r#"{"spec":{"keep":false}}"#]].concat(), "").await?;
+    let is_released = "--for=jsonpath={.status.released}=true";
+    sandbox
+        .kubectl(&["wait", "-n", namespace, "etcdbackup/full", is_released, "--timeout=20s"], "")
+        .await?;
 
     let next = id_of(&backup_now(sandbox, "next", &json!({})).await?)?;
     backups(cluster, "the next backup", |status| {

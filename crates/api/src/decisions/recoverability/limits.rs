@@ -68,7 +68,7 @@ pub(super) fn too_old(case: &Case<'_>, now: Timestamp) -> Option<Gap> {
 }
 
 pub(super) fn log_behind(case: &Case<'_>, now: Timestamp) -> Option<Gap> {
-    let policy = case.policy.change_log.as_ref()?;
+    let policy = case.policy.change_log()?;
     let log = case.report.log.as_ref()?;
     let allowed = allowed_lag(policy.max_loss.map(Duration::get).unwrap_or_default());
     let (problem, delay) = match &log.problem {

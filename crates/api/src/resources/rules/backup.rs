@@ -89,10 +89,16 @@ pub(crate) const RETENTION: [Rule; 2] = [
     },
 ];
 
-pub(crate) const CHANGE_LOG: [Rule; 1] = [Rule {
-    rule: "!has(self.maxLoss) || duration(self.maxLoss) <= duration('10m')",
-    message: "changeLog.maxLoss must be 10m or less, such as 2s; if you can lose more, use backups without changeLog",
-}];
+pub(crate) const CHANGE_LOG: [Rule; 2] = [
+    Rule {
+        rule: "!has(self.maxLoss) || duration(self.maxLoss) <= duration('10m')",
+        message: "changeLog.maxLoss must be 10m or less, such as 2s; if you can lose more, set changeLog: {enabled: false}",
+    },
+    Rule {
+        rule: "self.?enabled.orValue(true) || !has(self.maxLoss) && !has(self.keep)",
+        message: "changeLog with enabled: false takes no other fields: remove maxLoss and keep",
+    },
+];
 
 pub(crate) const S3: [Rule; 4] = [
     Rule {

@@ -74,7 +74,10 @@ pub struct BackupPolicy {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub suspend: bool,
 
-    /// Number of backups to keep; older ones are deleted. 0 keeps all. Default: 5, unless retention is set.
+    /// Number of backups to keep; older ones are deleted. 0 keeps all.
+    ///
+    /// Default, unless retention is set: the last 5, the last one of each of 14 days, and for 14 days each one that a
+    /// Backup object has requested. If a backup volume is short of room, all but the last 5 give way, oldest first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::MAX_BACKUPS)))]
     pub max_backups: Option<i64>,
@@ -88,8 +91,19 @@ pub struct BackupPolicy {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<Retention>,
 
+    /// If a backup has under half the keys of the one before, and at least 100 fewer, hold that earlier backup for 14
+    /// days in both stores, regardless of retention. Default: true. Set it to false if etcd is emptied routinely.
+    ///
+    /// At most two backups are held: the newest, and the one with the most keys. To release one, set keep: false in its
+    /// Backup object.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hold_before_key_drop: Option<bool>,
+
     /// Stores every change in etcd within seconds, in addition to the backups, so that any point in time can be
-    /// restored. If unset, only backups are stored.
+    /// restored. Default: {}. To store only backups, set enabled: false.
+    ///
+    /// If this field is unset and a backup volume is short of room, the oldest part of the log is deleted early, and
+    /// the log pauses while the next backup needs all the room.
     ///
     /// The log takes a new cluster's first backup; if it has not started after five seconds, the schedule does. It
     /// also takes one after a recovery or a restore, with the reason on-demand, and new writes can be restored once
@@ -159,11 +173,18 @@ pub struct BackupPolicy {
     /// CPU and memory of the backup sidecar and the pod that reads backups. Default: requests of 10m CPU (100m with a
     /// change log) and 64Mi, limits of 1 CPU and 256Mi. If the namespace's LimitRange refuses these, its defaults
     /// apply. {}: no requests or limits.
+    ///
+    /// If changeLog is unset, a sidecar that already requests 10m keeps that, and so does one whose pod is refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<ResourceRequirements>,
 }
 
 impl BackupPolicy {
+    /// The change log of a Cluster with this policy, or `None` if it is off.
+    pub fn change_log(&self) -> Option<ChangeLog> {
+        Some(self.change_log.unwrap_or_default()).filter(|log| log.enabled != Some(false))
+    }
+
     /// The type of the first store.
     pub fn storage_type(&self) -> StorageType {
         let named = [
@@ -183,6 +204,9 @@ impl BackupPolicy {
 #[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
 #[cfg_attr(feature = "crd", schemars(extend("x-kubernetes-validations" = rules::CHANGE_LOG)))]
 pub struct ChangeLog {
+    /// False turns the change log off. Default: true.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub enabled: Option<bool>,
     /// The time within which a change is stored, while the sidecar and the store work. While clients write, the sidecar
     /// stores one object every maxLoss/2. Default: 2s.
     ///
@@ -198,7 +222,7 @@ pub struct ChangeLog {
     /// How far back any point in time can be restored. Data deleted in etcd, including Secrets, stays in the store for
     /// that long. Default: 24h.
     ///
-    /// Lowering it frees only the changes before a backup that is at least that old. If you remove changeLog, the log
+    /// Lowering it frees only the changes before a backup that is at least that old. If you turn the log off, it
     /// is deleted a day later, provided that a backup has its last change.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keep: Option<Duration>,

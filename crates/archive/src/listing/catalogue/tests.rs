@@ -24,6 +24,8 @@ fn listed(uid: &str, revision: u64, start: &str, committed: &str) -> Listed {
         others: Vec::new(),
         wanted: None,
         is_kept: false,
+        dropped: None,
+        released: None,
         shares_its_folder: false,
         is_disproven: false,
     }

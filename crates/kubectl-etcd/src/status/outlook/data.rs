@@ -50,7 +50,10 @@ impl Backups<'_> {
                 matches!(placement.first_bucket, None | Some(Site::Inside)),
                 "the first store is in this Kubernetes, and must not be lost with the members' nodes",
             ),
-            (self.cluster.storage().is_none(), "if their nodes are dead, you must confirm that first"),
+            (
+                self.cluster.storage().is_none(),
+                "if their nodes are dead, you must confirm that first",
+            ),
             (
                 reads_nodes.is_none() && !is_manual,
                 "if the operator may not read nodes, you must approve it",
@@ -117,7 +120,7 @@ impl Backups<'_> {
         let service = self.status.backup_service_status.clone().unwrap_or_default();
         let is_logging = !service.suspended
             && service.change_log.is_some_and(|log| log.since.is_some() && log.until.is_none());
-        if let Some(log) = policy.change_log.as_ref().filter(|_| is_logging) {
+        if let Some(log) = policy.change_log().filter(|_| is_logging) {
             let max_loss = log.max_loss.map_or(MAX_LOSS_SECONDS, |it| it.get().as_secs_f64());
             return format!("about {} s", max_loss + delay);
         }
