@@ -245,7 +245,7 @@ impl DrillRunner<'_> {
 
     /// The stored bytes of the change log that a drill from this store would read.
     async fn log_size(&self, backup: &ValidatedBackup, store: &str) -> Option<u64> {
-        backup.policy.change_log.as_ref()?;
+        backup.policy.change_log()?;
         let sidecar = self.at.sidecar().await.ok()??;
         log_size::after(&sidecar.as_ref().clone().in_store(store), self.newest(store)?).await
     }

@@ -39,6 +39,12 @@ pub const LOGGING_SIDECAR: ComputeResources =
     ComputeResources { requests: ["100m", "64Mi"], limits: Some(["1", "256Mi"]) };
 
 impl ComputeResources {
+    /// The request for CPU.
+    pub const fn cpu(self) -> &'static str {
+        let [cpu, _] = self.requests;
+        cpu
+    }
+
     /// Adds these resources to the containers of a pod that have none.
     pub fn add_to(self, pod: &Pod) -> Pod {
         let spec = pod.spec.clone().map(|spec| self.add_to_spec(spec));

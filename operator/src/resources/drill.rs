@@ -80,7 +80,7 @@ pub fn pod(cluster: &ValidatedCluster, backup: &ValidatedBackup, run: &DrillRun<
 /// The request must be enough by itself, because some platforms lower the limit to it.
 pub fn with_disk_space(mut pod: Pod, backup: &ValidatedBackup, database: u64, log: u64) -> Pod {
     // The log is stored once and is in both databases.
-    let most_log = if backup.policy.change_log.is_some() { LOG_BYTES * 3 } else { 0 };
+    let most_log = if backup.policy.change_log().is_some() { LOG_BYTES * 3 } else { 0 };
     let log = log.saturating_mul(1 + 2 * COMPRESSION).min(most_log);
     let without_log = database.saturating_mul(2).saturating_add(BASE_BYTES);
     let request = without_log.saturating_add(log);

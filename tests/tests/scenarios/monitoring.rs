@@ -78,6 +78,12 @@ async fn dashboard_and_alerts(
     prometheus
         .gives(&format!(r#"({behind}) and on (name) etcd_operator_cluster_condition{{name="kv"}}"#))
         .await?;
+    let vanished = prometheus::alert("EtcdKeysVanished")?.replace("> 0", ">= 0");
+    prometheus
+        .gives(&format!(
+            r#"({vanished}) and on (name) etcd_operator_cluster_condition{{name="kv"}}"#
+        ))
+        .await?;
     Box::pin(only_a_recovery_raises_its_alert(sandbox, prometheus, copy)).await?;
     let broken = prometheus.broken_rules().await?;
     ensure!(broken.is_empty(), "{broken:#?}");

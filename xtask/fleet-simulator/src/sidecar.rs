@@ -69,7 +69,7 @@ async fn config(world: &World, uid: &str) -> Result<Config> {
     let maps = world.api::<ConfigMap>(&namespace);
     let text = call(|| maps.get(&name)).await?.and_then(|map| map.data?.remove("config.json"));
     let file: SidecarConfig = serde_json::from_str(&text.context("no configuration")?)?;
-    let has_log = file.policy.change_log.is_some();
+    let has_log = file.policy.change_log().is_some();
     let config =
         Config { uid: uid.to_owned(), store: store_identity(&file.store), version, has_log };
     world.state().clusters.entry(uid.to_owned()).and_modify(|it| it.sidecar = Some(config.clone()));

@@ -24,6 +24,7 @@ const MOUNTS: &[&str] = &[
     "binary(/^(conformance|faults)$/) and test(/^(disk|hung)::/)",
     "binary(restore) and test(/^(space::|logged::a_log_that_does_not_fit)/)",
     "test(/^lost::only_the_backup_of_a_recovery_goes_to_the_copy/)",
+    "test(/^lost::the_default_log_gives_way/)",
     "test(/^verifying::a_read_only_store/)",
 ];
 

@@ -91,7 +91,8 @@ pub struct BackupSpec {
     pub deletion_policy: DeletionPolicy,
 
     /// True: retention never deletes the stored snapshot, even after this object is deleted. False removes that
-    /// protection. If unset, the protection does not change.
+    /// protection, and ends the 14 days for which a requested backup or one from before most keys vanished is held. If
+    /// unset, the protection does not change.
     ///
     /// The backup is protected once status.kept is true, and returns to retention within a day of being set to false.
     /// deletionPolicy Delete still deletes a kept backup.
@@ -181,6 +182,10 @@ pub struct BackupStatus {
     /// True if retention never deletes the backup.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub kept: bool,
+
+    /// True once keep: false has taken effect.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub released: bool,
 
     /// When the backup started.
     #[serde(skip_serializing_if = "Option::is_none")]

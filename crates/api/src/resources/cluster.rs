@@ -72,7 +72,7 @@ use super::{rules, status::ClusterStatus};
             name = "Restorable",
             type_ = "date",
             json_path = ".status.backupServiceStatus.changeLog.since",
-            description = "How far back any revision can be restored, with spec.backup.changeLog."
+            description = "How far back any revision can be restored with the change log."
         ),
         printcolumn(
             name = "Proven",

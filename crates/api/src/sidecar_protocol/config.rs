@@ -14,6 +14,9 @@ pub struct SidecarConfig {
     pub cluster: ClusterIdentity,
     /// The store, the schedule and the retention.
     pub policy: BackupPolicy,
+    /// Whether the policy is a Cluster's, in which an omitted change log and retention have defaults.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_defaults: bool,
     /// The store's URL, as `--store` takes it.
     pub store: String,
     /// Client URLs to find a first member, such as `http://kv.shop.svc:2379`.

@@ -31,6 +31,9 @@ pub struct Evidence {
     /// While the change log has a problem, the time of the oldest change that it may not have stored.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub log_behind_since: Option<Timestamp>,
+    /// The default change log has paused, because the next backup needs all the room on the volume.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_log_paused: bool,
     /// The Secrets that the spec needs, that do not exist, and that the newest backup lacks.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing_secrets: Vec<MissingSecret>,

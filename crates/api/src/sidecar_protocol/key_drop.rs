@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The last drop that the sidecar has noticed. It is sent once the retention after that backup has ended.
+/// The last drop that the sidecar has noticed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct KeyDropReport {
@@ -12,9 +12,8 @@ pub struct KeyDropReport {
     pub later: CountedBackup,
     /// The one before it.
     pub earlier: CountedBackup,
-    /// The last stored backup from before the drop. That is `earlier`, unless it was deleted.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub remaining: Option<CountedBackup>,
+    /// Whether the policy holds `earlier`.
+    pub is_held: bool,
 }
 
 /// A backup with its number of keys.

@@ -23,6 +23,7 @@ use crate::resources::status::protection::KeyStatus;
 /// A field without a comment means the same as in the wire format.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(from = "SidecarStatus")]
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct Report {
     pub release: Option<String>,
     pub sequence: u64,
@@ -44,6 +45,7 @@ pub struct Report {
     pub earlier_backups: u64,
     pub log: Option<ChangeLogReport>,
     pub log_behind_since: Option<Timestamp>,
+    pub is_log_paused: bool,
     pub store: StoreState,
     pub lost: Option<LostBackups>,
     pub diverged: Option<ApiError>,
@@ -160,6 +162,7 @@ impl From<SidecarStatus> for Report {
             earlier_backups: status.earlier_backups,
             log: status.log,
             log_behind_since: evidence.log_behind_since,
+            is_log_paused: evidence.is_log_paused,
             store,
             lost: protection.lost,
             diverged: protection.diverged,

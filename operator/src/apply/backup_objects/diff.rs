@@ -66,7 +66,8 @@ pub fn diff<'a>(
             Some(records) => {
                 for &record in records {
                     let status = with_proven_phase(record, place.proven, status_in(store, one));
-                    let status = place.with_stores(status);
+                    let released = record.status.as_ref().is_some_and(|it| it.released);
+                    let status = BackupStatus { released, ..place.with_stores(status) };
                     if !ready::has_status(record, &status) {
                         diff.refresh.push((record, status));
                     }

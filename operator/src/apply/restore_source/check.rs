@@ -206,7 +206,7 @@ fn refuse_future(request: &EtcdRestore, target: BackupTarget) -> Result<(), Chec
 /// Whether the target is so recent a time that the change log may not have stored it yet. This goes by the spec of
 /// `cluster`, so it says nothing about external data.
 fn may_be_logged_soon(cluster: &Cluster, query: &BackupQuery, now: Timestamp) -> bool {
-    let has_log = cluster.spec.backup.as_ref().is_some_and(|policy| policy.change_log.is_some());
+    let has_log = cluster.spec.backup.as_ref().is_some_and(|policy| policy.change_log().is_some());
     has_log
         && matches!(query.target, BackupTarget::Time(time) if now.duration_since(time) < GRACE_PERIOD)
 }

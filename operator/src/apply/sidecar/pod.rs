@@ -3,6 +3,7 @@
 
 use api::names::annotations::{AMOUNTS_REFUSED, PRIORITY_CLASS_REFUSED};
 use api::names::objects;
+use api::resources::spec::BackupPolicy;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
@@ -26,13 +27,13 @@ impl BackupContext<'_> {
         backup: &ValidatedBackup,
         build: impl Fn(Option<ComputeResources>) -> Deployment + Send + Sync,
     ) -> Deployment {
-        let amounts = if backup.policy.change_log.is_some() { LOGGING_SIDECAR } else { SIDECAR };
+        let existing = self.cached(&self.caches.deployments, &build(None).name_any());
+        let existing = existing.as_deref();
+        let amounts = amounts(&backup.policy, existing);
         let variant = |has_amounts: bool, has_class: bool| {
             let deployment = build(has_amounts.then_some(amounts));
             Box::new(if has_class { deployment } else { without_priority_class(deployment) })
         };
-        let existing = self.cached(&self.caches.deployments, &variant(true, true).name_any());
-        let existing = existing.as_deref();
         let annotation = |key: &str| existing.and_then(|it| it.annotations().get(key));
         let class = self.cluster.pod.priority_class_name.as_ref();
         let are_amounts_ours = backup.policy.resources.is_none();
@@ -103,6 +104,19 @@ impl BackupContext<'_> {
     }
 }
 
+/// A log that is only the default must not cost the sidecar its pod, and a quota or a node may have no room for more CPU.
+fn amounts(policy: &BackupPolicy, existing: Option<&Deployment>) -> ComputeResources {
+    let stays_small =
+        |it: &Deployment| refusal(it).is_some() || cpu_request(it) == Some(SIDECAR.cpu());
+    let gives_way = policy.change_log.is_none() && existing.is_some_and(stays_small);
+    if policy.change_log().is_none() || gives_way { SIDECAR } else { LOGGING_SIDECAR }
+}
+
+fn cpu_request(deployment: &Deployment) -> Option<&str> {
+    let container = deployment.spec.as_ref()?.template.spec.as_ref()?.containers.first()?;
+    Some(&container.resources.as_ref()?.requests.as_ref()?.get("cpu")?.0)
+}
+
 async fn lacks_only_quota_of_class(member: DryRun<'_>) -> bool {
     let start = member.joining();
     if !member.pod(&start, &[], 1).await.is_err_and(|error| is_exceeded(&error)) {
@@ -125,6 +139,29 @@ fn refusal(deployment: &Deployment) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_default_log_raises_the_request_only_of_a_new_sidecar_whose_pod_is_accepted() {
+        let existing = |cpu: &str, is_refused: &str| -> Option<Deployment> {
+            let container = json!({"name": "sidecar", "resources": {"requests": {"cpu": cpu}}});
+            serde_json::from_value(json!({
+                "spec": {"selector": {}, "template": {"spec": {"containers": [container]}}},
+                "status": {"conditions": [{"type": "ReplicaFailure", "status": is_refused}]},
+            }))
+            .unwrap()
+        };
+        for (log, existing, cpu) in [
+            (json!(null), None, "100m"),
+            (json!(null), existing("100m", "False"), "100m"),
+            (json!(null), existing("100m", "True"), "10m"),
+            (json!(null), existing("10m", "False"), "10m"),
+            (json!({}), existing("10m", "False"), "100m"),
+            (json!({"enabled": false}), None, "10m"),
+        ] {
+            let policy = serde_json::from_value(json!({"changeLog": log})).unwrap();
+            assert_eq!(amounts(&policy, existing.as_ref()).cpu(), cpu, "{log} {existing:?}");
+        }
+    }
 
     #[test]
     fn a_refusal_is_reported_without_the_name_of_the_pod() {

@@ -126,7 +126,7 @@ impl StepRunner<'_> {
         let kind = RestoreKind::of(self.current);
         let requested = spec::restore::requested(&self.current.cluster);
         let policy = self.current.cluster.spec.backup.as_ref();
-        let has_change_log = policy.is_some_and(|policy| policy.change_log.is_some());
+        let has_change_log = policy.is_some_and(|policy| policy.change_log().is_some());
         let name = self.cluster.name.member(number);
         let pod = self.current.pods.get(&number);
         let runs = pod.and_then(|pod| pod.annotations().get(annotations::ETCD_VERSION).cloned());

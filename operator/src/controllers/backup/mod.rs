@@ -263,7 +263,9 @@ async fn set_kept(
     let status = backup.status.clone().unwrap_or_default();
     let id = status.id.as_deref().unwrap_or_default();
     match sidecar.set_kept(id, status.cluster_uid.as_deref(), is_kept).await {
-        Ok(()) => report(backup, BackupStatus { kept: is_kept, ..status }, ctx).await,
+        Ok(()) => {
+            report(backup, BackupStatus { kept: is_kept, released: !is_kept, ..status }, ctx).await
+        }
         Err(error) => {
             tracing::warn!(
                 backup = id,

@@ -102,7 +102,8 @@ fn wants_kept(backup: &Backup) -> Option<bool> {
         status.phase,
         Some(BackupPhase::Stored | BackupPhase::Verified | BackupPhase::Proven)
     );
-    backup.spec.keep.filter(|keep| is_stored && status.id.is_some() && *keep != status.kept)
+    let is_applied = |keep: bool| keep == status.kept && (keep || status.released);
+    backup.spec.keep.filter(|keep| is_stored && status.id.is_some() && !is_applied(*keep))
 }
 
 /// Whether the spec, such as the deletion policy, was changed after the end, and the status does not show its
@@ -388,14 +389,16 @@ mod tests {
 
     #[test]
     fn a_stored_backup_is_kept_and_released_as_the_spec_says_and_otherwise_stays_as_it_is() {
-        for (keep, kept, wanted) in [
-            (Some(true), false, Some(true)),
-            (Some(true), true, None),
-            (Some(false), true, Some(false)),
-            (None, true, None),
+        for (keep, kept, released, wanted) in [
+            (Some(true), false, true, Some(true)),
+            (Some(true), true, false, None),
+            (Some(false), true, false, Some(false)),
+            (Some(false), false, false, Some(false)),
+            (Some(false), false, true, None),
+            (None, true, false, None),
         ] {
             let mut status = stored();
-            status["kept"] = kept.into();
+            (status["kept"], status["released"]) = (kept.into(), released.into());
             let mut one = backup(json!({}), "Retain", status);
             one.spec.keep = keep;
             let expected = wanted.map_or(BackupStep::None, BackupStep::SetKept);

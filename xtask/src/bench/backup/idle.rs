@@ -39,6 +39,7 @@ pub(super) async fn memory(
             uid: "idle".to_owned(),
         },
         policy: BackupPolicy { backup_interval_in_second: Some(3600), ..BackupPolicy::default() },
+        has_defaults: false,
         store,
         endpoints: vec![etcd.to_owned()],
         etcd_server_name: None,

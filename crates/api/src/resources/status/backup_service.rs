@@ -35,7 +35,7 @@ pub struct BackupServiceStatus {
     /// Number of backups in the same location from earlier clusters of this name. They stay until you prune them.
     pub earlier_backups: i64,
 
-    /// The change log, with spec.backup.changeLog.
+    /// The change log, unless it is off or paused.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub change_log: Option<ChangeLogStatus>,
 
