@@ -63,7 +63,7 @@ fn needs_certificates(cluster: &Cluster) -> bool {
         tls.plain_clients != Some(PlainClients::Allow)
             && tls
                 .static_tls
-                .is_none_or(|own| own.member.is_some_and(|it| it.client_secret.is_some()))
+                .is_none_or(|own| own.member.is_some_and(|it| it.server().is_some()))
     })
 }
 

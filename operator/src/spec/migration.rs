@@ -6,6 +6,7 @@ use api::resources::spec::AdoptPolicy;
 use planner::OldMembers;
 
 use crate::spec::confirmation::is_confirmed;
+use crate::spec::source;
 
 /// What becomes of the members that the Cluster joins with this policy.
 pub fn old_members(cluster: &Cluster, policy: &AdoptPolicy) -> OldMembers {
@@ -22,17 +23,14 @@ pub fn old_members(cluster: &Cluster, policy: &AdoptPolicy) -> OldMembers {
 
 /// Whether the Cluster copies a running etcd, and freezes it for that.
 pub fn freezes(cluster: &Cluster) -> bool {
-    cluster
-        .spec
-        .copied()
+    source::copied(cluster)
         .is_some_and(|it| it.freeze.unwrap_or(is_confirmed(cluster, FREEZE_SOURCE)))
 }
 
 /// Whether a copy has yet to begin, and the user has not said whether to freeze its source.
 pub fn is_freeze_undecided(cluster: &Cluster) -> bool {
-    let mut status = cluster.status.iter();
-    cluster.spec.copied().is_some_and(|policy| policy.freeze.is_none())
-        && !status.any(|it| it.served || it.restore.is_some() || it.adoption.is_some())
+    source::copied(cluster).is_some_and(|policy| policy.freeze.is_none())
+        && !source::has_begun(cluster)
         && ![FREEZE_SOURCE, COPY_WITHOUT_FREEZE].iter().any(|key| is_confirmed(cluster, key))
 }
 
@@ -44,7 +42,9 @@ mod tests {
 
     fn cluster(mut spec: Value, status: &Value, annotations: &Value) -> Cluster {
         spec["size"] = json!(3);
-        let metadata = json!({"name": "kv", "uid": "u-1", "annotations": annotations});
+        let metadata = json!({"name": "kv", "uid": "u-1", "generation": 1, "annotations": annotations});
+        let mut status = status.clone();
+        status["records"] = json!({"start": {"emptyGeneration": 1}});
         from_value(json!({"metadata": metadata, "spec": spec, "status": status})).unwrap()
     }
 
