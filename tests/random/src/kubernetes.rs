@@ -22,7 +22,7 @@
 //! | `Available` | In a run without faults, a backup and its restore succeed |
 //! | `Recovers` | Once the faults are repaired, all work ends and the status becomes healthy. The tester may request a drill, or revert `spec.backup` |
 //!
-//! `kubernetes/questions.rs` has the rule for the operator's questions.
+//! `kubernetes/defaults.rs` has the steps and the rules of `--defaults`. `kubernetes/questions.rs` has the rule for the operator's questions.
 //!
 //! `modes.rs`, `edits.rs` and `from_git.rs` in `kubernetes/` have the rules for changes of storage and TLS, and for the
 //! rebuild from Git. Two fixed plans reach all of those operations:
@@ -66,6 +66,7 @@ mod breakage;
 mod check;
 mod client;
 mod client_service;
+pub mod defaults;
 mod edits;
 mod faults;
 mod forecast;
@@ -115,12 +116,12 @@ use tests::{
 
 use self::{
     objects::Objects,
-    plan::Plan,
     site::{Site, tag},
     world::World,
 };
 use crate::{
     cli::{PLAN, remove},
+    plan::{Item, Plan},
     rules::Outcome,
 };
 
@@ -149,13 +150,18 @@ pub fn prepare(binaries: Option<&Path>) -> Result<()> {
 }
 
 /// Runs a plan, and leaves what it did in `folder`. An error means that the run could not finish.
-pub fn run(plan: &Plan, binaries: Option<&Path>, folder: &Path) -> Result<Outcome> {
+pub fn run<F: Item + Ord, O: Item>(
+    plan: &Plan<F, O>,
+    flags: &[&str],
+    binaries: Option<&Path>,
+    folder: &Path,
+) -> Result<Outcome> {
     remove(folder)?;
     fs::create_dir_all(folder)?;
     fs::write(folder.join(PLAN), plan.to_json()?)?;
     let log = folder.join("log.txt");
     let mut tester = LocalKube::attach()?.inside(std::env::current_exe()?, ["--kubernetes"]);
-    tester.args(["--inside", "--out"]).arg(folder);
+    tester.args(flags).args(["--inside", "--out"]).arg(folder);
     if let Some(binaries) = binaries {
         tester.arg("--binaries").arg(binaries);
     }
@@ -165,8 +171,8 @@ pub fn run(plan: &Plan, binaries: Option<&Path>, folder: &Path) -> Result<Outcom
 }
 
 /// The other half of [`run`], inside the network.
-pub fn run_inside(binaries: Option<&Path>, folder: &Path) -> Result<()> {
-    let plan = Plan::read(&folder.join(PLAN))?;
+pub fn run_inside(has_defaults: bool, binaries: Option<&Path>, folder: &Path) -> Result<()> {
+    let plan = folder.join(PLAN);
     let mut outcome = Outcome::default();
     let mut namespace = None;
     let in_sandbox = async |sandbox: &Sandbox| {
@@ -178,7 +184,11 @@ pub fn run_inside(binaries: Option<&Path>, folder: &Path) -> Result<()> {
         let escrow = folder.join("escrow.txt");
         fs::write(&escrow, age("age-keygen", &[]).await?)?;
         let mut world = World::new(&site, escrow, site.exporter()?);
-        let ran = steps::run(&mut world, &points, &plan, &mut outcome.ran).await;
+        let ran = if has_defaults {
+            defaults::run(&mut world, &Plan::read(&plan)?, &mut outcome).await
+        } else {
+            steps::run(&mut world, &points, &Plan::read(&plan)?, &mut outcome.ran).await
+        };
         outcome.violations.extend(world.violation.take());
         fs::write(folder.join("ledger.json"), serde_json::to_vec(&world.ledger)?)?;
         ran.and(world.close_all_nodes().await)

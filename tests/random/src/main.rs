@@ -58,6 +58,9 @@ struct Args {
     /// Give every seed a short plan that rehearses in a new namespace and under the same name, and then rebuilds
     #[arg(long, requires = "kubernetes", conflicts_with_all = ["replay", "rebuild"])]
     rehearse: bool,
+    /// Run Clusters with nothing but a size and a store, which are killed, deleted and restored under a writer
+    #[arg(long, requires = "kubernetes", conflicts_with_all = ["rebuild", "rehearse"])]
+    defaults: bool,
     /// Run this many seeds at a time
     #[arg(long, value_name = "N", default_value = "1")]
     jobs: NonZeroUsize,
@@ -102,9 +105,16 @@ fn main() -> Result<ExitCode> {
     if args.kubernetes {
         let binaries = binaries.as_deref();
         if args.inside {
-            return kubernetes::run_inside(binaries, &args.out).map(|()| ExitCode::SUCCESS);
+            return kubernetes::run_inside(args.defaults, binaries, &args.out)
+                .map(|()| ExitCode::SUCCESS);
         }
         kubernetes::prepare(binaries)?;
+        if args.defaults {
+            let plans = plans(&args, kubernetes::defaults::plan::generate)?;
+            return run_all(&args, plans, &|plan, folder| {
+                kubernetes::run(plan, &["--defaults"], binaries, folder)
+            });
+        }
         let generate = if args.rebuild {
             kubernetes::generate::rebuild_plan
         } else if args.rehearse {
@@ -113,7 +123,7 @@ fn main() -> Result<ExitCode> {
             kubernetes::generate::plan
         };
         let plans = plans(&args, generate)?;
-        return run_all(&args, plans, &|plan, folder| kubernetes::run(plan, binaries, folder));
+        return run_all(&args, plans, &|plan, folder| kubernetes::run(plan, &[], binaries, folder));
     }
     let binaries = binaries.unwrap_or(std::env::current_exe()?.with_file_name(""));
     let mut flags = vec!["--binaries".into(), binaries.clone().into_os_string()];

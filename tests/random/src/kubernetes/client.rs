@@ -14,7 +14,7 @@ use tokio::{
     net::TcpStream,
 };
 
-use super::objects::{ENDPOINTS, NAME, Objects, items};
+use super::objects::{ENDPOINTS, Objects, items};
 use crate::ledger::{Data, Entry};
 
 pub const CONNECTION: &str = "kv-connection";
@@ -23,7 +23,7 @@ const TIMEOUT: Duration = Duration::from_secs(8);
 const STAMP: &str = "/stamp";
 
 pub async fn connect(objects: &Objects, uid: &str) -> Result<Client> {
-    connect_with(objects, uid, &objects.secret(CONNECTION).await?).await
+    connect_with(objects, uid, &objects.connection().await?).await
 }
 
 /// Connects with the content that the connection Secret has had at some time.
@@ -32,7 +32,7 @@ pub async fn connect_with(
     uid: &str,
     secret: &BTreeMap<String, String>,
 ) -> Result<Client> {
-    let service = format!("kubernetes.io/service-name={NAME}-client");
+    let service = format!("kubernetes.io/service-name={}-client", objects.cluster);
     let slices = objects.list(ENDPOINTS, &service).await?;
     let endpoints = slices.iter().flat_map(|slice| items(&slice["endpoints"]));
     let ready: Vec<_> = endpoints.filter(|it| it["conditions"]["ready"] == true).collect();
@@ -74,6 +74,23 @@ pub async fn answers_plain_request(member: &Pod) -> Result<bool> {
         }
     };
     tokio::time::timeout(TIMEOUT, asking).await?
+}
+
+/// Whether a member lets a client read that has no certificate and no password. With a CA, that client uses TLS.
+pub async fn serves_stranger(member: &Pod, authority: Option<&str>) -> bool {
+    let reading = async {
+        let mut options = ConnectOptions::new();
+        if let Some(authority) = authority {
+            let tls = TlsOptions::new().domain_name("localhost");
+            options = options.with_tls(tls.ca_certificate(Certificate::from_pem(authority)));
+        }
+        let scheme = if authority.is_some() { "https" } else { "http" };
+        let url = format!("{scheme}://{}:2379", ip_of(member)?);
+        let mut client = Client::connect([url], Some(options)).await?;
+        // A member without a quorum answers this too.
+        anyhow::Ok(client.get(STAMP, Some(GetOptions::new().with_serializable())).await?)
+    };
+    matches!(tokio::time::timeout(TIMEOUT / 4, reading).await, Ok(Ok(_)))
 }
 
 /// The revision and all keys.

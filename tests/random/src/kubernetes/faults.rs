@@ -13,13 +13,13 @@ use serde_json::json;
 use testbed::s3::SECRET_KEY;
 use tests::{
     localkube::ProcessFault,
-    scenario::{Poll, SIDECARS, TIMEOUT, backup_volume, node_of, protected::age, until},
+    scenario::{Poll, SIDECARS, Sandbox, TIMEOUT, backup_volume, node_of, protected::age, until},
 };
 
 use super::{
     client,
     modes::claim_of,
-    objects::{CLAIM, NAME, POD, QUOTA, SECRET, SERVICE, text},
+    objects::{CLAIM, NAME, Objects, POD, QUOTA, SECRET, SERVICE, text},
     plan::{Resource, Secret, Share, Store},
     requests::{KEY_FILE, KEY_SECRET},
     settle::POLL,
@@ -96,7 +96,6 @@ impl World<'_> {
         self.destroy(&members, with_volumes).await.map(|()| true)
     }
 
-    /// Kills etcd first, because a deleted pod runs for another moment.
     pub async fn destroy(&mut self, members: &[Pod], with_volumes: bool) -> Result<()> {
         self.work.may_be_down = true;
         let names: Vec<_> = members.iter().map(ResourceExt::name_any).collect();
@@ -105,16 +104,7 @@ impl World<'_> {
             let claims: Vec<_> = names.iter().map(|name| format!("data-{name}")).collect();
             try_join_all(claims.iter().map(|name| self.objects.delete(CLAIM, name))).await?;
         }
-        let kill = async |pod: &Pod| {
-            let uid = pod.uid().unwrap_or_default();
-            let kube = &self.sandbox.kube;
-            anyhow::Ok(
-                kube.container_process(node_of(pod)?, &uid, "etcd", ProcessFault::Kill).await?,
-            )
-        };
-        // This fails for a member that has not started yet.
-        join_all(members.iter().map(kill)).await;
-        try_join_all(names.iter().map(|name| self.objects.delete(POD, name))).await.map(drop)
+        kill_members(self.sandbox, members).await
     }
 
     /// Kills the program in the pod with these labels, and checks the rule `Lasting`.
@@ -193,7 +183,7 @@ impl World<'_> {
             self.server().await.remove_bucket(&bucket).await;
             self.faults.push(Fault::NoBucket(bucket));
         } else if store == Store::First && !self.is_bucket(store) {
-            self.objects.delete(CLAIM, &format!("{NAME}-pvc")).await?;
+            self.objects.delete(CLAIM, &format!("{}-pvc", self.objects.cluster)).await?;
             self.sandbox.kill_process(SIDECARS).await?;
             for pod in self.objects.list(POD, SIDECARS).await? {
                 self.objects.delete(POD, text(&pod["metadata"]["name"])).await?;
@@ -336,4 +326,17 @@ impl World<'_> {
         }
         Ok(self.resume().await? || had_quota || had_faults)
     }
+}
+
+/// Kills etcd first, because a deleted pod runs for another moment.
+pub async fn kill_members(sandbox: &Sandbox, members: &[Pod]) -> Result<()> {
+    let kill = async |pod: &Pod| {
+        let (kube, uid) = (&sandbox.kube, pod.uid().unwrap_or_default());
+        anyhow::Ok(kube.container_process(node_of(pod)?, &uid, "etcd", ProcessFault::Kill).await?)
+    };
+    // This fails for a member that has not started yet.
+    join_all(members.iter().map(kill)).await;
+    let objects = Objects::of(sandbox);
+    let names: Vec<_> = members.iter().map(ResourceExt::name_any).collect();
+    try_join_all(names.iter().map(|name| objects.delete(POD, name))).await.map(drop)
 }

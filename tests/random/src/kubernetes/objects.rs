@@ -12,7 +12,7 @@ use kube::{
 use serde_json::{Value, json};
 use tests::scenario::{MANAGER, MEMBERS, Sandbox, request};
 
-/// The name of the cluster.
+/// The name of the first cluster.
 pub const NAME: &str = "kv";
 pub const PROTECTION: &str = "etcd.coreos.com/deletion-protection";
 
@@ -36,11 +36,17 @@ pub const ENDPOINTS: Kind = Kind("discovery.k8s.io/v1", "EndpointSlice", "endpoi
 pub struct Objects {
     client: Client,
     namespace: String,
+    /// The name of the Cluster that clients use. Only `--defaults` changes it.
+    pub cluster: String,
 }
 
 impl Objects {
     pub fn of(sandbox: &Sandbox) -> Self {
-        Self { client: sandbox.client.clone(), namespace: sandbox.namespace().to_owned() }
+        Self {
+            client: sandbox.client.clone(),
+            namespace: sandbox.namespace().to_owned(),
+            cluster: NAME.to_owned(),
+        }
     }
 
     fn path(&self, Kind(version, _, plural): Kind) -> Request {
@@ -83,9 +89,19 @@ impl Objects {
 
     /// The operator is deleted with its namespace, and may leave the Cluster's finalizer behind.
     pub async fn let_go(&self) -> Result<()> {
-        self.merge(CLUSTER, NAME, json!({"metadata": {"annotations": {PROTECTION: null}}})).await?;
-        self.delete(CLUSTER, NAME).await?;
-        self.merge(CLUSTER, NAME, json!({"metadata": {"finalizers": null}})).await
+        for cluster in self.list(CLUSTER, "").await? {
+            let name = text(&cluster["metadata"]["name"]);
+            self.merge(CLUSTER, name, json!({"metadata": {"annotations": {PROTECTION: null}}}))
+                .await?;
+            self.delete(CLUSTER, name).await?;
+            self.merge(CLUSTER, name, json!({"metadata": {"finalizers": null}})).await?;
+        }
+        Ok(())
+    }
+
+    /// The content of the connection Secret.
+    pub async fn connection(&self) -> Result<BTreeMap<String, String>> {
+        self.secret(&format!("{}-connection", self.cluster)).await
     }
 
     /// Empty if there is no such Secret.

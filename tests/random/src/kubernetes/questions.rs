@@ -12,7 +12,7 @@ use anyhow::Result;
 use serde_json::{Value, json};
 
 use super::{
-    objects::{CLUSTER, NAME, items, text},
+    objects::{CLUSTER, items, text},
     settle::NOTICE,
     view::View,
     world::World,
@@ -24,7 +24,13 @@ impl World<'_> {
     pub async fn answer(&self, choice: &Value) -> Result<()> {
         let annotations = &choice["annotations"];
         self.sandbox.say(&format!("    choosing {}: {annotations}", choice["name"]));
-        self.objects.merge(CLUSTER, NAME, json!({"metadata": {"annotations": annotations}})).await
+        self.objects
+            .merge(
+                CLUSTER,
+                &self.objects.cluster,
+                json!({"metadata": {"annotations": annotations}}),
+            )
+            .await
     }
 
     pub fn judge_questions(&mut self, view: &View) -> Result<()> {

@@ -18,7 +18,7 @@ use crate::{ledger::StateId, plan::from_end, rules::Rule};
 pub const KEY_SECRET: &str = "kv-backup-key";
 pub const KEY_FILE: &str = "key.txt";
 /// The final backup is given up after a minute without progress.
-const DELETION: Duration = Duration::from_mins(5);
+pub const DELETION: Duration = Duration::from_mins(5);
 
 impl World<'_> {
     pub async fn back_up(&mut self) -> Result<bool> {

@@ -15,7 +15,7 @@ use tests::scenario::Sandbox;
 use super::{
     client,
     known_modes::Modes,
-    objects::{CLUSTER, NAME, Objects, PROTECTION, text},
+    objects::{CLUSTER, Objects, PROTECTION, text},
     plan::{Feature, Store},
     site::Site,
     view::View,
@@ -245,21 +245,28 @@ impl<'a> World<'a> {
 
     /// Applies the spec, which creates the Cluster if there is none.
     pub async fn apply(&mut self) -> Result<()> {
-        let cluster = self.objects.apply(CLUSTER, NAME, self.manifest(&self.spec)).await?;
+        let cluster =
+            self.objects.apply(CLUSTER, &self.objects.cluster, self.manifest(&self.spec)).await?;
         text(&cluster["metadata"]["uid"]).clone_into(&mut self.uid);
         self.judged.has_had_log |= self.has("/backup/changeLog");
         Ok(())
     }
 
     /// Reads the status and the pods, and logs what has changed.
-    pub async fn look(&mut self) -> Result<View> {
-        let cluster = self.objects.get(CLUSTER, NAME).await?;
+    pub async fn read_view(&mut self) -> Result<View> {
+        let cluster = self.objects.get(CLUSTER, &self.objects.cluster).await?;
         let view = View { cluster, members: self.objects.members(&self.uid).await? };
         let summary = view.summary();
         if summary != self.last_summary {
             self.sandbox.say(&format!("    {summary}"));
             self.last_summary = summary;
         }
+        Ok(view)
+    }
+
+    /// Also judges them.
+    pub async fn look(&mut self) -> Result<View> {
+        let view = self.read_view().await?;
         if self.must_stay_healthy && view.condition("BackupHealthy")["status"] == "False" {
             return self.fail(Rule::Quiet, "alarm", "nothing is wrong, but backups are unhealthy");
         }
@@ -307,19 +314,29 @@ impl<'a> World<'a> {
     pub async fn write(&mut self, count: u8) -> Result<bool> {
         let Some(mut client) = self.observe().await? else { return Ok(false) };
         for _ in 0..count {
-            let value = self.name("value");
-            let before = self.ledger.current();
-            match client::write(&mut client, &self.ledger[before].data, &value).await {
-                Ok(Some((revision, data))) => self.record_write(before, revision, data),
-                Ok(None) => break,
-                Err(error) => {
-                    self.sandbox.say(&format!("    no answer to {value}: {error}"));
-                    self.doubts.insert(value, before);
-                    break;
-                }
+            if !self.write_with(&mut client).await {
+                break;
             }
         }
         Ok(true)
+    }
+
+    /// Returns whether etcd has acknowledged the write.
+    pub async fn write_with(&mut self, client: &mut Client) -> bool {
+        let value = self.name("value");
+        let before = self.ledger.current();
+        match client::write(client, &self.ledger[before].data, &value).await {
+            Ok(Some((revision, data))) => {
+                self.record_write(before, revision, data);
+                return true;
+            }
+            Ok(None) => {}
+            Err(error) => {
+                self.sandbox.say(&format!("    no answer to {value}: {error}"));
+                self.doubts.insert(value, before);
+            }
+        }
+        false
     }
 
     /// A restore may have raised the revision before or after the write.
