@@ -9,6 +9,7 @@ pub mod api_server;
 pub mod command;
 pub mod keys;
 pub mod localkube;
+pub mod opt_out;
 pub mod plugin;
 pub mod previous_release;
 pub mod progress;

@@ -76,8 +76,13 @@ impl Namespace {
     }
 
     /// As [`Namespace::apply`], with any spec. Fields of an earlier call that this spec does not have are
-    /// removed.
+    /// removed. The cluster has TLS, volumes and a change log only if the spec names them.
     pub(crate) async fn apply_spec(&self, cluster: &str, spec: &Value) -> Result<()> {
+        self.apply_as_written(cluster, &::tests::opt_out::where_omitted(spec)).await
+    }
+
+    /// As [`Namespace::apply_spec`], but leaves what the spec omits to the operator.
+    pub(crate) async fn apply_as_written(&self, cluster: &str, spec: &Value) -> Result<()> {
         let wanted = json!({
             "apiVersion": format!("{GROUP}/{VERSION}"),
             "kind": CLUSTER_KIND,
