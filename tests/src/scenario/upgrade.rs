@@ -1,4 +1,4 @@
-//! Upgrades a cluster, and checks that all members run the new version.
+//! Upgrades of etcd and of the operator.
 
 use std::time::Duration;
 
@@ -6,10 +6,34 @@ use anyhow::{Result, ensure};
 use api::names::{annotations, labels};
 use api::resources::status::Phase;
 use kube::ResourceExt;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::cluster::{ReadyCluster, TestCluster};
+use super::names::MANAGER;
 use super::pod::uids;
+use super::sandbox::Sandbox;
+use crate::localkube::node::QUIET;
+
+impl Sandbox {
+    /// As [`Sandbox::cluster`], but adds no `enabled: false`, which the previous release would not understand. Without
+    /// `TLS` in the spec, the clients are plain.
+    pub async fn cluster_as_written(&self, name: &str, mut spec: Value) -> Result<TestCluster> {
+        let pod = spec.as_object_mut().map(|fields| fields.entry("pod").or_insert(json!({})));
+        if let Some(Value::Object(pod)) = pod
+            && ["nodeSelector", "affinity", "antiAffinity"].iter().all(|it| !pod.contains_key(*it))
+        {
+            pod.insert("nodeSelector".into(), json!({QUIET.0: QUIET.1}));
+        }
+        let object = json!({
+            "apiVersion": "etcd.coreos.com/v1beta1", "kind": "Cluster",
+            "metadata": {"name": name}, "spec": spec,
+        });
+        let apply = ["apply", "--server-side", "--field-manager", MANAGER, "-f", "-"];
+        self.kubectl(&apply, &object.to_string()).await?;
+        let cluster = self.existing_cluster(name).await?;
+        Ok(if spec.get("TLS").is_some() { cluster } else { cluster.without_tls(None) })
+    }
+}
 
 impl TestCluster {
     /// Changes the version in the spec, and waits until all members run it.

@@ -4,6 +4,7 @@
 //! compares the names of its images, so the second one names them by digest and not by tag.
 
 mod change_log;
+mod defaults;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -69,7 +70,7 @@ async fn from_previous(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
     let protection = Protection::start(sandbox, store).await?;
     let backup = store.policy(&protection.fields()?);
     let spec = json!({"size": 3, "TLS": {"auto": {}}, "auth": {"enabled": true}, "backup": backup});
-    let cluster = sandbox.cluster("kv", spec).await?;
+    let cluster = sandbox.cluster_as_written("kv", spec).await?;
     let before = cluster.ready(3).await?.pods;
     cluster.until("any revision can be restored", TIMEOUT, is_logged).await?;
     tests::keys::fill(&cluster.client().await?, "fill/").await?;
@@ -171,7 +172,10 @@ async fn spread_clusters(sandbox: &Sandbox) -> Result<[TestCluster; 2]> {
     let rules = json!({"requiredDuringSchedulingIgnoredDuringExecution": [rule]});
     let pod = json!({"affinity": {"podAntiAffinity": rules}});
     let own = json!({"size": 3, "pod": pod, "storage": storage, "TLS": tls});
-    Ok([sandbox.cluster("auto", auto).await?, sandbox.cluster("own", own).await?])
+    Ok([
+        sandbox.cluster_as_written("auto", auto).await?,
+        sandbox.cluster_as_written("own", own).await?,
+    ])
 }
 
 /// The backup policy, and the addresses of the stores that the drills have read.

@@ -12,6 +12,7 @@ use ::tests::scenario::exposed::Exposed;
 use ::tests::scenario::namespaced_operator::Images;
 use ::tests::scenario::{Sandbox, TIMEOUT, is_node_ready, node_of, wait_for_node, within};
 use anyhow::{Context, Result};
+use serde_json::{Value, json};
 
 use super::figure::{Figure, Figures};
 use super::kubernetes::{on_the_local_kubernetes, with_packed_images};
@@ -92,8 +93,13 @@ async fn print_figures(options: &Options) -> Result<()> {
 
 async fn measure(release: &Path, tag: &str, gaps: &mut Gaps) -> Result<()> {
     let node: Node = FAULTY.parse()?;
+    // The previous release has no default for these.
+    let claim = json!({"spec": {"resources": {"requests": {"storage": "10Gi"}}}});
+    let fields =
+        json!({"storage": {"volumeClaimTemplate": claim}, "backup": {"storageType": "S3"}});
+    let edit = |spec: &mut Value| ::tests::scenario::production::merge(spec, &fields);
     Sandbox::run("bench-node-loss", async |sandbox| {
-        let site = Box::pin(Exposed::start(sandbox, release, &Images::tagged(tag), |_| {})).await?;
+        let site = Box::pin(Exposed::start(sandbox, release, &Images::tagged(tag), edit)).await?;
         let writer = site.cluster.writer();
         writer.wait_for_puts(100).await?;
         Box::pin(site.log_catches_up(TIMEOUT)).await?;

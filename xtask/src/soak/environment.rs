@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use ::tests::localkube::{Node as Machine, workspace};
-use ::tests::previous_release;
 use ::tests::scenario::fault_points::{Answer, FaultPoints, Hit};
 use ::tests::scenario::namespaced_operator::{self, Images};
 use ::tests::scenario::{
     BackupStore, MEMBERS, OldEtcd, Poll, Sandbox, TestCluster, data, node_of, until,
 };
+use ::tests::{opt_out, previous_release};
 use anyhow::{Context, Result};
 use fault::Program;
 use serde_json::{Value, json};
@@ -125,7 +125,10 @@ impl Environment<'_> {
                 spec.insert("pod".to_owned(), json!({"affinity": only_on(NODE)}));
             }
         }
-        self.sandbox.cluster(name, spec).await
+        if self.kill.needs_previous_release() {
+            return self.sandbox.cluster_as_written(name, spec).await;
+        }
+        self.sandbox.cluster(name, opt_out::where_omitted(&spec)).await
     }
 
     /// Whether the operator dies at the fault point.

@@ -131,8 +131,9 @@ async fn of_previous_release(
     let older = Images::tagged(COMMIT);
     deploy_from(sandbox, &previous_release::folder()?, &older, &[]).await?;
     let backup = store.policy(&json!({"changeLog": {"maxLoss": "2s"}}));
-    let cluster =
-        sandbox.cluster("kv", json!({"size": size, "pod": pod, "backup": backup})).await?;
+    let cluster = sandbox
+        .cluster_as_written("kv", json!({"size": size, "pod": pod, "backup": backup}))
+        .await?;
     cluster.ready(size).await?;
     sidecar_of(sandbox, &older.sidecar).await?;
     cluster.until("any revision can be restored", TIMEOUT, is_logged).await?;

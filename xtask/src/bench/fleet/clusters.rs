@@ -47,6 +47,7 @@ impl Fleet<'_> {
         }
         let storage = json!({"volumeClaimTemplate": {"spec": {"resources": {"requests": {"storage": "8Gi"}}}}});
         let spec = json!({"size": 3, "TLS": {"auto": {}}, "storage": storage, "backup": backup});
+        let spec = ::tests::opt_out::where_omitted(&spec);
         let (namespaces, params) =
             (Api::<Namespace>::all(self.client.clone()), PatchParams::apply("bench"));
         for (number, count) in numbers.clone().zip(1_u16..) {

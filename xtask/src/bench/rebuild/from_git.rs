@@ -1,5 +1,6 @@
 //! What Git and a secret manager hold of a cluster.
 
+use ::tests::opt_out;
 use ::tests::scenario::bucket::CREDENTIALS_SECRET;
 use ::tests::scenario::request;
 use anyhow::{Context, Result};
@@ -41,7 +42,7 @@ impl Manifests {
         spec.as_object_mut().context("the spec has no fields")?.insert("restore".into(), restore);
         items.push(json!({
             "apiVersion": "etcd.coreos.com/v1beta1", "kind": "Cluster",
-            "metadata": {"name": cluster, "namespace": home}, "spec": spec,
+            "metadata": {"name": cluster, "namespace": home}, "spec": opt_out::where_omitted(&spec),
         }));
         Ok(Self(json!({"apiVersion": "v1", "kind": "List", "items": items}).to_string()))
     }

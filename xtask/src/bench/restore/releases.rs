@@ -75,7 +75,8 @@ async fn fill(namespace: &Namespace, store: &S3Server, megabytes: u64) -> Result
     let url = client_url(pods.first().context("there is no member")?)?;
     Box::pin(data::fill_in_batches(&url, megabytes * 1_000_000)).await?;
     let spec = json!({"size": SIZE, "etcd": etcd, "backup": backup_policy(store)});
-    namespace.apply_spec(CLUSTER, &spec).await?;
+    // The earlier release does not know `enabled: false`. Without it, a running cluster keeps what it has.
+    namespace.apply_as_written(CLUSTER, &spec).await?;
     settle(namespace, None).await.map(drop)
 }
 
