@@ -36,7 +36,7 @@ async fn upgrade(sandbox: &Sandbox) -> Result<()> {
         "storage": {"volumeClaimTemplate": {"spec": {"resources": {"requests": {"storage": "2Gi"}}}}},
         "backup": {"pv": {"volumeSizeInMB": 2048}, "changeLog": {}},
     });
-    let cluster = sandbox.cluster("kv", spec).await?;
+    let cluster = sandbox.cluster_as_written("kv", spec).await?;
     cluster.ready(3).await?;
     sidecar_of(sandbox, &old_image).await?;
     backup_now(sandbox, "before").await?;
