@@ -93,6 +93,7 @@ impl World<'_> {
         let mut healthy: Option<(Instant, View)> = None;
         loop {
             let view = self.look().await?;
+            self.acknowledge_loss(&view).await?;
             let has_noticed = self.last_fault.is_none_or(|it| it.elapsed() > NOTICE);
             // A recreated or rehearsed cluster may report later data. The tester has read that, and does not want it.
             let has_namesake = self.born > 0 || self.is_rehearsed();

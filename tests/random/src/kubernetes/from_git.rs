@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `NeverEmpty` | No member starts while the credentials are wrong or the key is missing, and the new cluster has restored data |
 //! | `Protected` | The new cluster has everything outside the window. It may ask for a source only if the tester has created another cluster of the name by hand or as a rehearsal, and `Rebuildable` was not true |
-//! | `Closed` | If the manifest lacks the TLS of a secure cluster, no member starts until the tester approves |
+//! | `Closed` | If the manifest turns off the TLS of a secure cluster, no member starts until the tester approves |
 //! | `Explained` | If root's password is lost, no member starts, and the status advises `TLS.auto`, which works |
 //! | `AsSpecified` | The new cluster has the etcd version of the old one, also without `spec.version` |
 //! | `Clients` | A client reads and writes with the connection Secret. With `includeSecrets`, the old CA file, certificate and password work |

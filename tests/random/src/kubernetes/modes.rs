@@ -21,7 +21,7 @@ use serde_json::Value;
 use super::{
     client,
     known_modes::{Modes, PlainAccess},
-    objects::{CLAIM, items},
+    objects::{CLAIM, is_on, items},
     view::View,
     world::World,
 };
@@ -37,7 +37,7 @@ pub enum Tls {
 
 impl Tls {
     pub fn of_spec(spec: &Value) -> Self {
-        match spec.get("TLS") {
+        match spec.get("TLS").filter(|_| is_on(spec, "/TLS")) {
             None => Self::Plain,
             Some(tls) if tls["plainClients"] == "Allow" => Self::Both,
             Some(_) => Self::Secure,
@@ -112,7 +112,7 @@ impl World<'_> {
     }
 
     async fn judge_storage(&mut self, pod: &Pod, spec: &Value) -> Result<()> {
-        let wanted = spec.get("storage").map(|_| class_of(spec).unwrap_or(STORAGE_CLASS));
+        let wanted = is_on(spec, "/storage").then(|| class_of(spec).unwrap_or(STORAGE_CLASS));
         let mut claim = Value::Null;
         if let Some(name) = claim_of(pod) {
             claim = self.objects.get(CLAIM, name).await?;

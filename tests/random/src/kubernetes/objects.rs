@@ -138,6 +138,11 @@ pub fn items(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 
+/// Whether a spec has the field at this JSON pointer, without `enabled: false`.
+pub fn is_on(spec: &Value, field: &str) -> bool {
+    spec.pointer(field).is_some_and(|it| it["enabled"] != false)
+}
+
 /// Sets a field. Null removes it.
 pub fn set(object: &mut Value, field: &str, value: Value) {
     if !value.is_null() {

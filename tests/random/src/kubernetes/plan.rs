@@ -222,10 +222,17 @@ pub enum Moment {
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Start {
-    /// The manifest is applied unchanged, with whatever `spec.restore` it has.
+    /// The manifest is applied unchanged, with whatever `spec.restore` it has. A question is answered with the last data.
     Same,
     Latest,
     Past(Moment),
+}
+
+/// What the user wants from a question.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Wish {
+    Data,
+    Empty,
 }
 
 /// What keeps a rebuild from Git waiting at first.
@@ -235,7 +242,7 @@ pub enum Obstacle {
     WrongCredentials,
     /// The backup key and the cluster's other Secrets come after the Cluster.
     LateSecrets,
-    /// The cluster is secure, but the manifest in Git has no `TLS`.
+    /// The cluster is secure, but the manifest in Git still turns TLS off.
     UncommittedTls,
 }
 
@@ -245,7 +252,7 @@ pub enum Twist {
     Nothing,
     /// The cluster hibernates when it is lost.
     Hibernated,
-    /// Git creates an empty cluster before anybody runs `export`.
+    /// Git applies the old manifest before anybody runs `export`.
     GitFirst,
 }
 

@@ -3,7 +3,7 @@
 //! One operation deletes the namespace of a healthy, encrypted cluster, with its operator and volumes. Only the S3
 //! server and the escrow key are left. The tester installs the operator again, and runs `export | kubectl apply` on the
 //! first bucket or the copy. In a third of the cases the cluster hibernates before the loss. In another third, Git
-//! creates an empty cluster first, and the tester removes it as the runbook says. If the status has promised a rebuild,
+//! applies the old manifest first, and the tester deletes that Cluster unanswered. If the status has promised a rebuild,
 //! and its printed command reads that store, the tester runs that command.
 //!
 //! With `--rebuild`, a seed has two operations, such as a key rotation or a restore in place, and then this loss. It
@@ -11,10 +11,11 @@
 //!
 //! | Rule | What must hold |
 //! |---|---|
-//! | `Protected` | `export --strict` and `kubectl apply` succeed, and the announced revision has everything outside the window. The printed command needs no `--uid`, unless Git was first |
+//! | `Protected` | `export --strict` and `kubectl apply` succeed, and the announced revision has everything outside the window. The printed command needs no `--uid` |
 //! | `Exact` | The new cluster has the data of the announced revision |
 //! | `Clients` | With `includeSecrets`, the old CA file, certificate and password work. Before the loss, the tester waits until `export --check` finds them |
-//! | `LaterData` | `export` refuses a running cluster that has a change log, Git's empty cluster reports the earlier data, and `export --check` does not call the restored data later |
+//! | `LaterData` | `export` refuses a running cluster that has a change log, and `export --check` does not call the restored data later |
+//! | `NeverEmpty` | Git's Cluster starts no member, and asks |
 //! | `Explained` | A refusal has a message, and nothing on standard output |
 //!
 //! The tester passes `--allow-running-source` instead of waiting for three minutes. It skips the loss while a fault
@@ -35,6 +36,7 @@ use super::{
     client,
     objects::{CLUSTER, NAME, SECRET, items, set, text},
     plan::{Store, Twist},
+    questions::START_EMPTY,
     requests::KEY_SECRET,
     settle::{LIMIT, POLL},
     view::View,
@@ -96,12 +98,12 @@ impl World<'_> {
             }
         }
         if twist == Twist::GitFirst {
-            self.create_and_remove_empty_cluster().await?;
+            self.apply_and_withdraw_manifest().await?;
         }
 
         let has_final_backup = twist == Twist::Hibernated && store == Store::First;
         let lost_uid = self.uid.clone();
-        let may_ask = self.born > 0 && (notes.printed.is_none() || twist == Twist::GitFirst);
+        let may_ask = self.born > 0 && notes.printed.is_none();
         self.rebuild(&notes, if has_final_backup { &[] } else { &[STOPPED] }, may_ask).await?;
         if self.saves_secrets {
             self.judge_credentials(&credentials).await?;
@@ -182,19 +184,22 @@ impl World<'_> {
         Ok(())
     }
 
-    /// Git applies the old manifest before anybody has run `export`. The user then follows the runbook.
-    async fn create_and_remove_empty_cluster(&mut self) -> Result<()> {
-        self.rivals += 1;
-        let empty = self.objects.apply(CLUSTER, NAME, self.manifest(&self.spec)).await?;
-        let reporting = until("the report of earlier data", LIMIT, async || {
+    /// Git applies the old manifest before anybody has run `export`. The user then deletes that Cluster.
+    async fn apply_and_withdraw_manifest(&mut self) -> Result<()> {
+        let waiting = self.objects.apply(CLUSTER, NAME, self.manifest(&self.spec)).await?;
+        let uid = &waiting["metadata"]["uid"];
+        let asking = until("the question about earlier data", LIMIT, async || {
             let cluster = self.objects.get(CLUSTER, NAME).await?;
-            let view = View { cluster, members: Vec::new() };
-            Ok(Poll::ready_if(view.is_in("Running") && view.names_later_data(), || view.summary()))
+            let view = View { cluster, members: self.objects.members(text(uid)).await? };
+            if !view.members.is_empty() {
+                return Ok(Poll::Failed("a member has started".to_owned()));
+            }
+            Ok(Poll::ready_if(view.choice(START_EMPTY).is_some(), || view.summary()))
         });
-        if let Err(error) = reporting.await {
-            return self.fail(Rule::LaterData, "empty cluster", &format!("{error:#}"));
+        if let Err(error) = asking.await {
+            return self.fail(Rule::NeverEmpty, "Git first", &format!("{error:#}"));
         }
-        self.delete_cluster(&empty["metadata"]["uid"]).await?;
+        self.delete_cluster(uid).await?;
         for secret in ["kv-client-ca", client::CONNECTION, "kv-root", KEY_SECRET] {
             self.objects.delete(SECRET, secret).await?;
         }

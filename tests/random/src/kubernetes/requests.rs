@@ -8,7 +8,7 @@ use tests::scenario::{Poll, protected::age, until};
 
 use super::{
     objects::{BACKUP, CLAIM, CLUSTER, EVENT, Kind, NAME, RESTORE, SECRET, set, text},
-    plan::{Moment, Policy, Start, Store},
+    plan::{Moment, Policy, Start, Store, Wish},
     settle::POLL,
     setup::version,
     world::{Fault, World},
@@ -169,6 +169,7 @@ impl World<'_> {
         if self.is_rehearsed() {
             return Ok(false);
         }
+        self.work.wish = None;
         let current = self.ledger.current();
         let has_final_backup = self.is_at_rest() && self.faults.is_empty();
         let mut restore = json!({"backupClusterName": NAME});
@@ -177,6 +178,7 @@ impl World<'_> {
             Start::Same => {
                 restore = self.spec["restore"].clone();
                 self.expect_anything();
+                self.work.wish = Some((Wish::Data, self.uid.clone()));
                 let has_keys = !self.ledger[current].data.is_empty();
                 self.work.stored = (has_final_backup && has_keys).then_some(current);
             }
@@ -221,18 +223,16 @@ impl World<'_> {
         self.apply().await
     }
 
-    /// Also deletes the volumes that `storage.keep` leaves, for which the next Cluster would wait.
+    /// Also deletes the volumes that outlive it, about which the next Cluster would ask. `--defaults` takes them over.
     pub async fn delete_cluster(&mut self, uid: &Value) -> Result<()> {
         self.lift_protection().await?;
         self.delete_and_wait(CLUSTER, NAME, uid).await?;
-        if self.spec["storage"]["keep"] == true {
-            let uid = text(uid);
-            let labels =
-                format!("app.kubernetes.io/component=member,etcd.coreos.com/cluster-uid={uid}");
-            for claim in self.objects.list(CLAIM, &labels).await? {
-                let metadata = &claim["metadata"];
-                self.delete_and_wait(CLAIM, text(&metadata["name"]), &metadata["uid"]).await?;
-            }
+        let uid = text(uid);
+        let labels =
+            format!("app.kubernetes.io/component=member,etcd.coreos.com/cluster-uid={uid}");
+        for claim in self.objects.list(CLAIM, &labels).await? {
+            let metadata = &claim["metadata"];
+            self.delete_and_wait(CLAIM, text(&metadata["name"]), &metadata["uid"]).await?;
         }
         Ok(())
     }

@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::{
     known_modes::PlainAccess,
     objects::{BACKUP, RESTORE, text},
+    plan::Wish,
     world::{Checkpoint, Work, World},
 };
 use crate::{
@@ -38,6 +39,7 @@ impl World<'_> {
         loop {
             tokio::time::sleep(POLL).await;
             let view = self.look().await?;
+            self.answer_new_cluster(&view).await?;
             if view.progress() != progress.0 {
                 progress = (view.progress(), Instant::now());
             }
@@ -113,6 +115,7 @@ impl World<'_> {
             self.apply().await?;
         } else {
             self.sandbox.say("giving up the data, and starting empty");
+            self.work.wish = Some((Wish::Empty, self.uid.clone()));
             self.replace_cluster(Value::Null).await?;
             self.work.may_serve.insert(0);
             self.work.may_wait = false;

@@ -113,6 +113,7 @@ impl World<'_> {
             *field = self.encryption()?;
         }
         self.spec = spec;
+        self.opts_out = self.site.knows_opt_out();
         self.features.clone_from(&config.features);
         // A recovery refuses the first backup, which is from before the passwords.
         self.is_exposed = has(Feature::Passwords);

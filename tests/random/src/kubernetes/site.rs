@@ -47,6 +47,13 @@ impl Site<'_> {
         deployed.context("deploying the operator")
     }
 
+    /// Whether the operator knows `enabled: false`. Up to release 0.1.2, an omitted field was off.
+    pub fn knows_opt_out(&self) -> bool {
+        let crd = self.binaries.map(|it| it.join("deploy/crds/clusters.etcd.coreos.com.yaml"));
+        let crd = crd.and_then(|path| std::fs::read_to_string(path).ok());
+        crd.is_none_or(|it| it.contains("whenDeleted"))
+    }
+
     /// The binary with the command `export`.
     pub fn exporter(&self) -> Result<PathBuf> {
         Ok(match self.binaries {

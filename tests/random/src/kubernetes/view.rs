@@ -9,7 +9,8 @@ use tests::scenario::is_ready;
 
 use super::objects::{items, text};
 
-const BAD_IF_TRUE: [&str; 6] = [
+const BAD_IF_TRUE: [&str; 7] = [
+    "WritesLost",
     "Unrecoverable",
     "Degraded",
     "Stalled",
@@ -19,8 +20,8 @@ const BAD_IF_TRUE: [&str; 6] = [
 ];
 const BAD_IF_FALSE: [&str; 5] =
     ["Available", "RestoreProven", "TLSReady", "AuthReady", "StorageReady"];
-/// These say that the stores hold data which the cluster does not serve.
-const LATER_DATA: [&str; 2] = ["StartedEmpty", "LaterData"];
+/// This says that the stores hold data which the cluster does not serve.
+const LATER_DATA: &str = "LaterData";
 pub const TOGETHER: &str = "MembersTogether";
 
 pub struct View {
@@ -114,7 +115,7 @@ impl View {
     }
 
     pub fn names_later_data(&self) -> bool {
-        LATER_DATA.iter().any(|it| self.condition(it)["status"] == "True")
+        self.condition(LATER_DATA)["status"] == "True"
     }
 
     /// The choices of all questions.
@@ -161,9 +162,7 @@ impl View {
         let is_notable = |it: &&Value| {
             let name = text(&it["type"]);
             match text(&it["status"]) {
-                "True" => {
-                    BAD_IF_TRUE.contains(&name) || LATER_DATA.contains(&name) || name == TOGETHER
-                }
+                "True" => BAD_IF_TRUE.contains(&name) || name == LATER_DATA || name == TOGETHER,
                 "False" if BAD_IF_FALSE.contains(&name) => name != "Available",
                 _ => name == "BackupHealthy",
             }

@@ -10,13 +10,13 @@ use anyhow::{Result, bail};
 use etcd_client::Client;
 use serde_json::{Value, json};
 use testbed::s3::Server;
-use tests::scenario::Sandbox;
+use tests::{opt_out, scenario::Sandbox};
 
 use super::{
     client,
     known_modes::Modes,
-    objects::{CLUSTER, Objects, PROTECTION, text},
-    plan::{Feature, Store},
+    objects::{CLUSTER, Objects, PROTECTION, is_on, text},
+    plan::{Feature, Store, Wish},
     site::Site,
     view::View,
 };
@@ -25,6 +25,7 @@ use crate::{
     rules::{Rule, Violation},
 };
 
+#[allow(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct World<'a> {
     pub sandbox: &'a Sandbox,
     pub site: &'a Site<'a>,
@@ -40,6 +41,8 @@ pub struct World<'a> {
     pub s3: Option<Server>,
     /// The bucket that the copy has, or will get.
     pub far: String,
+    /// Whether the manifest turns off the TLS, the volumes and the change log that `spec` omits.
+    pub opts_out: bool,
     /// What the user has applied.
     pub spec: Value,
     /// `spec.backup` when the cluster was last at rest.
@@ -134,6 +137,8 @@ pub struct Work {
     pub may_be_down: bool,
     /// The stores hold this state. A new Cluster must serve it, or say that it does not.
     pub stored: Option<StateId>,
+    /// How the tester will answer a new Cluster, and the UID of the one before it.
+    pub wish: Option<(Wish, String)>,
     /// The work is the recovery of the central rule, so no fault excuses anything.
     pub is_check: bool,
     /// The plugin has promised that one of these states survives the loss with which the work began.
@@ -159,6 +164,7 @@ impl<'a> World<'a> {
             saves_secrets: false,
             s3: None,
             far: "far".to_owned(),
+            opts_out: false,
             spec: Value::Null,
             settled_policy: Value::Null,
             uid: String::new(),
@@ -193,6 +199,7 @@ impl<'a> World<'a> {
     pub fn fork<'b>(&self, site: &'b Site<'b>) -> World<'b> {
         World {
             features: self.features.clone(),
+            opts_out: self.opts_out,
             spec: self.spec.clone(),
             settled_policy: self.settled_policy.clone(),
             rivals: self.rivals,
@@ -229,13 +236,14 @@ impl<'a> World<'a> {
         self.work.count += 1;
     }
 
-    /// Whether the spec sets a field, such as `/backup/copy`.
+    /// Whether the spec sets a field, such as `/backup/copy`, and does not turn it off.
     pub fn has(&self, field: &str) -> bool {
-        self.spec.pointer(field).is_some()
+        is_on(&self.spec, field)
     }
 
     /// The user's file with this spec.
     pub fn manifest(&self, spec: &Value) -> Value {
+        let spec = if self.opts_out { opt_out::where_omitted(spec) } else { spec.clone() };
         let mut manifest = json!({"spec": spec});
         if self.features.contains(&Feature::DeletionProtection) {
             manifest["metadata"]["annotations"][PROTECTION] = json!("true");

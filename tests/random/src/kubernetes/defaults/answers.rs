@@ -3,20 +3,19 @@
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use serde_json::Value;
 
-use super::{Loss, Run, plan::Wish};
+use super::{Loss, Run};
 use crate::{
     kubernetes::{
-        objects::{items, text},
+        objects::text,
+        plan::Wish,
+        questions::{START_EMPTY, choose, open_choices},
         settle::{LIMIT, POLL},
-        view::View,
         world::Fault,
     },
     rules::Rule,
 };
 
-const START_EMPTY: &str = "start-empty";
 /// A Cluster that does not wait for its store serves by then.
 const OUTAGE: Duration = Duration::from_secs(25);
 /// The status may lag this long behind an answer, or behind the repair of a store.
@@ -82,62 +81,6 @@ impl Run<'_, '_> {
                 return self.world.fail(Rule::Recovers, &self.subject, &details);
             }
             tokio::time::sleep(POLL / 2).await;
-        }
-    }
-}
-
-/// The choices of the questions that no annotation answers.
-fn open_choices(view: &View) -> Vec<&Value> {
-    let annotations = &view.cluster["metadata"]["annotations"];
-    let is_made = |choice: &Value| {
-        let wanted = choice["annotations"].as_object();
-        wanted.is_some_and(|all| all.iter().all(|(key, value)| annotations[key] == *value))
-    };
-    let questions = items(&view.status()["records"]["questions"]).iter();
-    questions
-        .map(|it| items(&it["choices"]))
-        .filter(|it| !it.iter().any(is_made))
-        .flatten()
-        .collect()
-}
-
-/// Prefers the data of the Cluster with this UID, and volumes to backups. None means waiting.
-fn choose<'a>(choices: &[&'a Value], wish: Wish, uid: &str) -> Option<&'a Value> {
-    let rank = |choice: &Value| {
-        let name = text(&choice["name"]);
-        let mut values = choice["annotations"].as_object()?.values();
-        let is_of_other = !values.any(|it| text(it).contains(uid));
-        match name {
-            START_EMPTY if wish == Wish::Empty => Some((false, 0)),
-            "take-over" => Some((is_of_other, 1)),
-            _ => name.starts_with("restore-from-").then_some((is_of_other, 2)),
-        }
-    };
-    let ranked = choices.iter().filter_map(|&it| Some((rank(it)?, it)));
-    ranked.min_by_key(|(rank, _)| *rank).map(|(_, choice)| choice)
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn the_user_takes_the_last_data_and_starts_empty_only_on_purpose() {
-        let choice = |name, uid| json!({"name": name, "annotations": {"key": uid}});
-        let (empty, volumes) = (choice(START_EMPTY, "new"), choice("take-over", "last"));
-        let (older, last) =
-            (choice("restore-from-o", "new/old"), choice("restore-from-l", "new/last"));
-        let stale = choice("take-over", "old");
-        for (choices, wish, expected) in [
-            (vec![&empty, &last, &volumes], Wish::Data, Some(&volumes)),
-            (vec![&stale, &older, &last], Wish::Data, Some(&last)),
-            (vec![&empty], Wish::Data, None),
-            (vec![&volumes, &empty], Wish::Empty, Some(&empty)),
-            (vec![&last], Wish::Empty, Some(&last)),
-        ] {
-            assert_eq!(choose(&choices, wish, "last"), expected, "{choices:?}");
         }
     }
 }

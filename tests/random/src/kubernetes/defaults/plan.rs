@@ -3,7 +3,7 @@
 use fastrand::Rng;
 use serde::{Deserialize, Serialize};
 
-use crate::plan::Config;
+use crate::{kubernetes::plan::Wish, plan::Config};
 
 pub type Plan = crate::plan::Plan<Feature, Step>;
 
@@ -32,13 +32,6 @@ pub enum Outage {
     UntilDeleted,
     /// The new Cluster begins without its bucket.
     UntilApplied,
-}
-
-/// What the user wants from a question.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub enum Wish {
-    Data,
-    Empty,
 }
 
 impl Step {

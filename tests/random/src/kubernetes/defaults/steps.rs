@@ -9,13 +9,13 @@ use tests::scenario::{Poll, SIDECARS, until};
 use super::{
     Run,
     answers::User,
-    plan::{Outage, Step, Wish},
+    plan::{Outage, Step},
 };
 use crate::{
     kubernetes::{
         faults::kill_members,
         objects::{CLUSTER, Objects, POD, text},
-        plan::{Resource, Store},
+        plan::{Resource, Store, Wish},
         requests::DELETION,
         settle::LIMIT,
         view::View,
