@@ -10,13 +10,13 @@ use anyhow::{Result, bail};
 use etcd_client::Client;
 use serde_json::{Value, json};
 use testbed::s3::Server;
-use tests::scenario::Sandbox;
+use tests::{opt_out, scenario::Sandbox};
 
 use super::{
     client,
     known_modes::Modes,
-    objects::{CLUSTER, NAME, Objects, PROTECTION, text},
-    plan::{Feature, Store},
+    objects::{CLUSTER, Objects, PROTECTION, is_on, text},
+    plan::{Feature, Store, Wish},
     site::Site,
     view::View,
 };
@@ -25,6 +25,7 @@ use crate::{
     rules::{Rule, Violation},
 };
 
+#[allow(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct World<'a> {
     pub sandbox: &'a Sandbox,
     pub site: &'a Site<'a>,
@@ -40,6 +41,8 @@ pub struct World<'a> {
     pub s3: Option<Server>,
     /// The bucket that the copy has, or will get.
     pub far: String,
+    /// Whether the manifest turns off the TLS, the volumes and the change log that `spec` omits.
+    pub opts_out: bool,
     /// What the user has applied.
     pub spec: Value,
     /// `spec.backup` when the cluster was last at rest.
@@ -134,6 +137,8 @@ pub struct Work {
     pub may_be_down: bool,
     /// The stores hold this state. A new Cluster must serve it, or say that it does not.
     pub stored: Option<StateId>,
+    /// How the tester will answer a new Cluster, and the UID of the one before it.
+    pub wish: Option<(Wish, String)>,
     /// The work is the recovery of the central rule, so no fault excuses anything.
     pub is_check: bool,
     /// The plugin has promised that one of these states survives the loss with which the work began.
@@ -159,6 +164,7 @@ impl<'a> World<'a> {
             saves_secrets: false,
             s3: None,
             far: "far".to_owned(),
+            opts_out: false,
             spec: Value::Null,
             settled_policy: Value::Null,
             uid: String::new(),
@@ -193,6 +199,7 @@ impl<'a> World<'a> {
     pub fn fork<'b>(&self, site: &'b Site<'b>) -> World<'b> {
         World {
             features: self.features.clone(),
+            opts_out: self.opts_out,
             spec: self.spec.clone(),
             settled_policy: self.settled_policy.clone(),
             rivals: self.rivals,
@@ -229,13 +236,14 @@ impl<'a> World<'a> {
         self.work.count += 1;
     }
 
-    /// Whether the spec sets a field, such as `/backup/copy`.
+    /// Whether the spec sets a field, such as `/backup/copy`, and does not turn it off.
     pub fn has(&self, field: &str) -> bool {
-        self.spec.pointer(field).is_some()
+        is_on(&self.spec, field)
     }
 
     /// The user's file with this spec.
     pub fn manifest(&self, spec: &Value) -> Value {
+        let spec = if self.opts_out { opt_out::where_omitted(spec) } else { spec.clone() };
         let mut manifest = json!({"spec": spec});
         if self.features.contains(&Feature::DeletionProtection) {
             manifest["metadata"]["annotations"][PROTECTION] = json!("true");
@@ -245,21 +253,28 @@ impl<'a> World<'a> {
 
     /// Applies the spec, which creates the Cluster if there is none.
     pub async fn apply(&mut self) -> Result<()> {
-        let cluster = self.objects.apply(CLUSTER, NAME, self.manifest(&self.spec)).await?;
+        let cluster =
+            self.objects.apply(CLUSTER, &self.objects.cluster, self.manifest(&self.spec)).await?;
         text(&cluster["metadata"]["uid"]).clone_into(&mut self.uid);
         self.judged.has_had_log |= self.has("/backup/changeLog");
         Ok(())
     }
 
     /// Reads the status and the pods, and logs what has changed.
-    pub async fn look(&mut self) -> Result<View> {
-        let cluster = self.objects.get(CLUSTER, NAME).await?;
+    pub async fn read_view(&mut self) -> Result<View> {
+        let cluster = self.objects.get(CLUSTER, &self.objects.cluster).await?;
         let view = View { cluster, members: self.objects.members(&self.uid).await? };
         let summary = view.summary();
         if summary != self.last_summary {
             self.sandbox.say(&format!("    {summary}"));
             self.last_summary = summary;
         }
+        Ok(view)
+    }
+
+    /// Also judges them.
+    pub async fn look(&mut self) -> Result<View> {
+        let view = self.read_view().await?;
         if self.must_stay_healthy && view.condition("BackupHealthy")["status"] == "False" {
             return self.fail(Rule::Quiet, "alarm", "nothing is wrong, but backups are unhealthy");
         }
@@ -307,19 +322,29 @@ impl<'a> World<'a> {
     pub async fn write(&mut self, count: u8) -> Result<bool> {
         let Some(mut client) = self.observe().await? else { return Ok(false) };
         for _ in 0..count {
-            let value = self.name("value");
-            let before = self.ledger.current();
-            match client::write(&mut client, &self.ledger[before].data, &value).await {
-                Ok(Some((revision, data))) => self.record_write(before, revision, data),
-                Ok(None) => break,
-                Err(error) => {
-                    self.sandbox.say(&format!("    no answer to {value}: {error}"));
-                    self.doubts.insert(value, before);
-                    break;
-                }
+            if !self.write_with(&mut client).await {
+                break;
             }
         }
         Ok(true)
+    }
+
+    /// Returns whether etcd has acknowledged the write.
+    pub async fn write_with(&mut self, client: &mut Client) -> bool {
+        let value = self.name("value");
+        let before = self.ledger.current();
+        match client::write(client, &self.ledger[before].data, &value).await {
+            Ok(Some((revision, data))) => {
+                self.record_write(before, revision, data);
+                return true;
+            }
+            Ok(None) => {}
+            Err(error) => {
+                self.sandbox.say(&format!("    no answer to {value}: {error}"));
+                self.doubts.insert(value, before);
+            }
+        }
+        false
     }
 
     /// A restore may have raised the revision before or after the write.
