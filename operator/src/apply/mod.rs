@@ -27,4 +27,5 @@ pub mod restore_source;
 pub mod sidecar;
 pub mod step;
 pub mod takeover;
+pub mod volume_lifetime;
 pub mod volume_sizes;

@@ -18,7 +18,7 @@ use kube::runtime::controller::Action;
 use kube::runtime::reflector::ObjectRef;
 use planner::{Phase, Requeue};
 
-use crate::apply::{joining, takeover};
+use crate::apply::{joining, takeover, volume_lifetime};
 use crate::clock::now;
 use crate::controllers::cluster::postponed::PostponedError;
 use crate::controllers::context::Context;
@@ -34,6 +34,7 @@ use crate::k8s::watches::{GuardedCluster, ReadFrom};
 use crate::k8s::{finalizer, is_namespace_ending};
 use crate::observe::history::History;
 use crate::observe::in_place;
+use crate::observe::state::ClusterState;
 use crate::status::outcome::StepOutcome;
 
 /// After this time the caches contain what was just written.
@@ -126,6 +127,9 @@ async fn one_step(
             return Err(error);
         }
     };
+    if postponed.keep(Box::pin(look_after_volumes(&decided.current, ctx)).await) == Some(true) {
+        return Ok(Action::requeue(CAUGHT_UP));
+    }
     if is_prepared
         && postponed.keep(Box::pin(leftover::remove(&decided.current, ctx)).await) == Some(true)
     {
@@ -200,6 +204,14 @@ async fn prepare(
     let Ok(cluster) = &guarded.0 else { return Ok(false) };
     Ok(Box::pin(freeze::end_if_overdue(cluster, ctx, history)).await?
         || takeover::carry_out(&ctx.client, &ctx.caches, cluster).await?)
+}
+
+/// Returns whether the Cluster was changed.
+async fn look_after_volumes(current: &ClusterState, ctx: &Context) -> Result<bool, Error> {
+    let uid = current.cluster.uid().unwrap_or_default();
+    volume_lifetime::disown(&ctx.client, &uid, &current.claims).await?;
+    volume_lifetime::end_inherited_freeze(&ctx.client, current).await?;
+    volume_lifetime::update_finalizer(&ctx.client, &current.cluster).await
 }
 
 /// A failed reconcile is tried again; the status says what failed.

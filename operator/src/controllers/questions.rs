@@ -45,6 +45,7 @@ pub fn forget_those_of_plan(status: &mut ClusterStatus) {
         reason::APPROVAL_REQUIRED,
         reason::LATER_BACKUPS,
         reason::LATER_VOLUMES,
+        reason::LOSS_UNACKNOWLEDGED,
         reason::OTHER_DATA,
         reason::REBUILD_AT_RISK,
     ];

@@ -90,6 +90,7 @@ pub async fn report(
     let sites =
         Box::pin(history.bucket_sites.find(&ctx.client, &current.cluster, &after, now())).await;
     let mut after = with_rebuildable(after, current, backups, sites, later, now());
+    status::loss::ask_to_acknowledge(&mut after, &current.cluster, now());
     cluster_status::remove_closed_questions(&mut after, &current.cluster);
     let (namespace, name) = (&current.name.namespace, &current.name.name);
     ctx.metrics.drills.set(namespace, name, &after.drills);

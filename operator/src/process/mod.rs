@@ -153,6 +153,7 @@ async fn lead(
     let (watched, tidied) = (Arc::clone(&context), Arc::clone(&context));
     ready.set(false);
     let end = CancellationToken::new();
+    let deletions = triggers::deletions(&mut triggers, &context);
     let clusters = triggers::cluster_controller(&caches, triggers, news, &filled)
         .graceful_shutdown_on(end.clone().cancelled_owned())
         .run(reconcile, on_error, Arc::clone(&context))
@@ -165,6 +166,7 @@ async fn lead(
                 }
             }
         });
+    let clusters = futures::future::select(clusters.boxed(), deletions.boxed()).map(drop);
     let restores = Controller::for_stream(restores, caches.restores.clone())
         .graceful_shutdown_on(end.clone().cancelled_owned())
         .run(etcd_restore::reconcile, etcd_restore::on_error, Arc::clone(&context))

@@ -1,7 +1,7 @@
 //! Which changes start the reconcile of which cluster.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use futures::{StreamExt, future, stream};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
@@ -13,6 +13,8 @@ use planner::NodeState;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
+use crate::controllers::context::Context;
+use crate::controllers::deletion::volumes::after_deletion;
 use crate::k8s::cache::Cache;
 use crate::k8s::watches::{Caches, GuardedCluster, Trigger, Triggers};
 use crate::observe::nodes::state as node_state;
@@ -81,6 +83,24 @@ fn clusters_on(
         let cluster = head.clusters().next().filter(|_| head.node.as_deref() == Some(name))?;
         Some(ObjectRef::new(cluster).within(namespace))
     })
+}
+
+/// Handles the volumes of each Cluster that is gone, and never ends. Only the watch has the last state of such a Cluster.
+pub fn deletions(triggers: &mut Triggers, ctx: &Arc<Context>) -> impl Future<Output = ()> + use<> {
+    // It holds at most one entry for each Cluster, and the watch must never wait.
+    let (sender, gone) = futures::channel::mpsc::unbounded();
+    let (watching, ctx) = (Arc::clone(ctx), Arc::clone(ctx));
+    let changes = std::mem::replace(&mut triggers.clusters, stream::empty().boxed());
+    triggers.clusters = Box::pin(changes.inspect(move |change| {
+        if let Ok(cluster) = change
+            && watching.filled.is_cancelled()
+            && watching.caches.clusters.get(&ObjectRef::from_obj(cluster)).is_none()
+        {
+            sender.unbounded_send(Arc::new(cluster.clone())).ok();
+        }
+    }));
+    let gone = gone.chain(stream::pending());
+    gone.for_each_concurrent(8, move |last| after_deletion(last, Arc::clone(&ctx)))
 }
 
 #[cfg(test)]

@@ -102,8 +102,6 @@ pub struct VolumeSettings {
     pub labels: BTreeMap<String, String>,
     /// The user's annotations.
     pub annotations: BTreeMap<String, String>,
-    /// Whether the claims stay when the cluster is deleted.
-    pub keep: bool,
 }
 
 /// A part of the spec that does not apply or is wrong.
@@ -299,7 +297,7 @@ fn storage(policy: &StoragePolicy) -> VolumeSettings {
     let template = policy.volume_claim_template.clone().unwrap_or_default();
     let meta = template.metadata.unwrap_or_default();
     let (labels, annotations) = (meta.labels, meta.annotations);
-    VolumeSettings { spec: template.spec, labels, annotations, keep: policy.keep }
+    VolumeSettings { spec: template.spec, labels, annotations }
 }
 
 fn wanted_version(spec: &ClusterSpec) -> String {

@@ -19,6 +19,13 @@ pub const DATA_OWNER: &str = "etcd.coreos.com/data-owner";
 /// claim.
 pub const FOREIGN_DATA: &str = "etcd.coreos.com/foreign-data";
 
+/// `true` on the `PersistentVolumeClaim` of a member whose Cluster may have frozen etcd before it was deleted. The Cluster
+/// that takes it over ends the freeze.
+pub const FROZEN: &str = "etcd.coreos.com/frozen";
+
+/// On a `Cluster`, set by users: `UID:TIME` of a recovery, to acknowledge the condition `WritesLost`.
+pub const ACKNOWLEDGE_LOSS: &str = "etcd.coreos.com/acknowledge-loss";
+
 /// On the `PersistentVolumeClaim` of a member: the namespace in the host names of the members.
 pub const NAMESPACE: &str = "etcd.coreos.com/namespace";
 

@@ -76,6 +76,9 @@ pub const LATER_DATA: &str = "LaterData";
 /// could take one of them. Absent otherwise.
 pub const MEMBERS_TOGETHER: &str = "MembersTogether";
 
+/// True after an automatic recovery that is known to have lost writes, until the user acknowledges that. Absent otherwise.
+pub const WRITES_LOST: &str = "WritesLost";
+
 /// Values of a condition's `status`.
 pub mod status {
     /// The condition holds.
@@ -100,6 +103,8 @@ pub mod reason {
     pub const RESTORING: &str = "Restoring";
     /// A backup was restored.
     pub const RESTORED: &str = "Restored";
+    /// A recovery has lost writes, and nobody has acknowledged that yet.
+    pub const LOSS_UNACKNOWLEDGED: &str = "LossUnacknowledged";
     /// The store cannot be reached or fails during a restore.
     pub const RESTORE_STORE_FAILS: &str = "RestoreStoreFails";
     /// The disk of the restored member is full or fails.
@@ -237,8 +242,6 @@ pub mod reason {
     pub const VOLUMES_CHANGING: &str = "VolumesChanging";
     /// The `PersistentVolumeClaim` of a running member is being deleted: the data is lost when the pod ends.
     pub const VOLUME_GOING: &str = "VolumeGoing";
-    /// The volumes should be kept when the cluster is deleted, but would still be deleted with it.
-    pub const VOLUME_NOT_KEPT: &str = "VolumeNotKept";
     /// A volume is being expanded.
     pub const VOLUME_GROWING: &str = "VolumeGrowing";
     /// Kubernetes refuses to expand a volume.

@@ -9,8 +9,11 @@ pub const FINAL_BACKUP: &str = "etcd.coreos.com/final-backup";
 /// cost that etcd its quorum.
 pub const ADOPTION: &str = "etcd.coreos.com/adoption";
 
+/// On a `Cluster` with `storage.whenDeleted: Delete`: the members' volumes are deleted first.
+pub const VOLUMES: &str = "etcd.coreos.com/volumes";
+
 /// The finalizers on a `Cluster`.
-pub const OF_CLUSTERS: [&str; 2] = [ADOPTION, FINAL_BACKUP];
+pub const OF_CLUSTERS: [&str; 3] = [ADOPTION, FINAL_BACKUP, VOLUMES];
 
 /// On a `Backup` with deletionPolicy Delete: the stored backup is removed first.
 pub const STORED_BACKUP: &str = "etcd.coreos.com/stored-backup";

@@ -45,7 +45,9 @@ impl SavedSecret {
     /// The Secret's name. `None` if a cluster with this spec has no such Secret.
     pub fn name(self, cluster: &str, spec: &ClusterSpec) -> Option<String> {
         match self {
-            Self::ClientCa => spec.enabled_tls()?.auto.as_ref().map(|_| objects::client_ca(cluster)),
+            Self::ClientCa => {
+                spec.enabled_tls()?.auto.as_ref().map(|_| objects::client_ca(cluster))
+            }
             Self::Root => {
                 let named = spec.auth.as_ref().and_then(|auth| auth.root_secret.clone());
                 Some(named.unwrap_or_else(|| objects::root_secret(cluster)))

@@ -82,7 +82,12 @@ pub(super) const TLS_CHANGES: [Rule; 7] = [
                   with spec.restore instead",
     },
     Rule {
-        rule: with_members!(tls_mode!("oldSelf"), " != 'Plain' || ", tls_mode!("self"), " != 'Secure'"),
+        rule: with_members!(
+            tls_mode!("oldSelf"),
+            " != 'Plain' || ",
+            tls_mode!("self"),
+            " != 'Secure'"
+        ),
         message: "TLS cannot be turned on in one step, because that would lock out the present clients: add it with \
                   TLS.plainClients: Allow, move the clients to TLS, and then set Refuse",
     },

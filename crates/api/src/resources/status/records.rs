@@ -18,7 +18,7 @@ pub struct Records {
     /// The credentials with which the operator logs in to etcd.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub credentials: Option<CredentialsRecord>,
-    /// The last recovery that could not restore all stored changes.
+    /// The last recovery that could not restore all stored changes, until that is acknowledged.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dropped_changes: Option<DroppedChanges>,
     /// When backups were found to have disappeared from the store. Set while the condition BackupHealthy reports it.
@@ -56,9 +56,12 @@ pub struct Records {
     /// for another reason.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub seen_revision: Option<SeenRevision>,
-    /// The last recovery that ended below seenRevision although the cluster has a change log.
+    /// The last recovery that ended below seenRevision, until that is acknowledged.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lost_changes: Option<LostChanges>,
+    /// True while lostChanges or droppedChanges waits for an acknowledgement.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub loss_unacknowledged: bool,
     /// When the last recovery from a lost quorum finished. Restores that you request do not count.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_recovery: Option<Time>,
