@@ -45,6 +45,7 @@ pub struct Layout<'a> {
     by_zone: Groups<'a>,
     /// The number of members, including those that the spec still asks for.
     size: usize,
+    /// The number of voters, without successors.
     voters: usize,
 }
 
@@ -62,7 +63,11 @@ impl<'a> Layout<'a> {
         }
         let placed: usize = by_node.values().map(Vec::len).sum();
         let size = placed.max(usize::try_from(current.cluster.spec.size).unwrap_or_default());
-        Self { nodes, by_node, by_zone, size, voters: current.voters() }
+        let members = current.members().into_iter().flat_map(|it| &it.members);
+        let successors =
+            members.filter(|it| !it.learner).filter_map(|it| replaced_by(current, it.number?));
+        let voters = current.voters().saturating_sub(successors.count());
+        Self { nodes, by_node, by_zone, size, voters }
     }
 
     /// The crowds, the most urgent first.

@@ -85,10 +85,16 @@ impl Moves<'_> {
         let message = crowds.first().filter(|_| problem.is_none());
         Spread {
             sharing: Sharing { moves, message: message.and_then(|it| self.remark(it, moves)) },
-            is_replacement: chosen.is_some_and(|it| it.demand != Demand::None),
+            is_replacement: chosen.is_some_and(|it| self.is_replacement(it)),
             limits: limits.unwrap_or_default(),
             problem,
         }
+    }
+
+    /// One or two members would lose their quorum during a restart, so none of them takes its volume along.
+    fn is_replacement(&self, chosen: Move<'_>) -> bool {
+        chosen.demand != Demand::None
+            || chosen.crowd.place == Place::DrainedNode && self.has_volume(chosen.member)
     }
 
     /// The move whose successor exists, unless that has found no node, or none that is better.
@@ -115,7 +121,8 @@ impl Moves<'_> {
         }
         let newest_first = || crowd.members.iter().rev().copied();
         let can_follow = |member: &u32| {
-            let is_usable = |node| self.pinned.get(member).is_none_or(|it| is_selected(node, it));
+            let pinned = self.pinned.get(member).filter(|_| crowd.place != Place::DrainedNode);
+            let is_usable = |node| pinned.is_none_or(|it| is_selected(node, it));
             self.better_nodes(crowd, *member).any(is_usable)
         };
         // The nodes to which a volume could follow may have no room, which only a failed move shows.
@@ -168,7 +175,9 @@ impl Moves<'_> {
 
     /// The end of the pause after a failed move, if that is still to come.
     fn next_try(&self, crowd: &Crowd) -> Option<Timestamp> {
-        let pause = if self.current.claims.is_empty() { RETRY } else { RETRY_WITH_VOLUME };
+        let is_urgent = crowd.place == Place::DrainedNode;
+        let pause =
+            if is_urgent || self.current.claims.is_empty() { RETRY } else { RETRY_WITH_VOLUME };
         self.last_failure(crowd)?.checked_add(pause).ok().filter(|end| self.now < *end)
     }
 
@@ -212,11 +221,6 @@ impl Moves<'_> {
         let member = *crowd.members.first()?;
         let (name, node) = (self.current.name.member(member), &crowd.name);
         match crowd.place {
-            Place::DrainedNode if self.has_volume(member) => Some(format!(
-                "{name} blocks the drain of node {node}, because etcd would be down without it: set spec.size to 3, or \
-                 accept the outage with `kubectl -n {} delete pod {name}`",
-                self.current.name.namespace
-            )),
             _ if is_moving => None,
             Place::DrainedNode => Some(format!(
                 "{name} blocks the drain of node {node} until another node can take it"

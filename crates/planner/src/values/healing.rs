@@ -16,7 +16,8 @@ pub struct Healing {
     pub failed_joins: BTreeSet<u32>,
     /// The pods whose volume holds data that is not their own.
     pub foreign_data: BTreeSet<u32>,
-    /// The member in [`crate::Sharing::moves`] cannot take its volume along, so a new member replaces it.
+    /// The member in [`crate::Sharing::moves`] cannot take its volume along, or cannot be spared for a restart,
+    /// so a new member replaces it.
     pub moves_by_replacement: bool,
 }
 

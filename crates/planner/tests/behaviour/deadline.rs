@@ -300,3 +300,15 @@ fn a_member_whose_volume_cannot_move_is_replaced_after_its_successor_votes() {
     assert_eq!(moving(cluster(3).member(FOURTH, false)).step(), Some(removal(THIRD)));
     assert_eq!(moving(cluster(3)).with_refusal().step(), None);
 }
+
+#[test]
+fn one_of_two_members_on_volumes_moves_only_after_its_successor_votes() {
+    let moving = |cluster: Cluster| {
+        let cluster = cluster.on_volumes().with_revisions().moves(SECOND);
+        cluster.edit_healing(|it| it.moves_by_replacement = true)
+    };
+    let data =
+        PodData::Members { initial: [FIRST, SECOND, THIRD].into(), instead_of: Some(SECOND) };
+    assert_eq!(moving(cluster(2)).step(), Some(Step::CreatePod { number: THIRD, data }));
+    assert_eq!(moving(cluster(2).member(THIRD, false)).step(), Some(removal(SECOND)));
+}

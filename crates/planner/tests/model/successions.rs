@@ -15,6 +15,8 @@ pub(crate) fn chosen() -> Vec<Scenario> {
         three(troubled(Trouble::NoSpareNode, stuck())).on_volumes(),
         three(troubled(Trouble::Provisioner, stuck())).on_volumes(),
         three(troubled(Trouble::NoSpareNode, moved())).on_volumes(),
+        of(1, 1, 1, moved()).on_volumes(),
+        of(2, 2, 1, moved()).on_volumes(),
     ];
     if is_thorough() {
         all.extend([

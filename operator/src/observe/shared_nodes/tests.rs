@@ -264,15 +264,17 @@ fn an_autoscalers_taint_is_a_drain_and_the_successor_names_no_node() {
 #[test]
 fn a_member_that_blocks_a_drain_says_how_to_go_on() {
     for (volumes, others, remedy) in [
-        (Volumes::Anywhere, &["b1"][..], Some("kubectl -n shop delete pod kv-0000")),
-        (Volumes::Local, &["b1"], Some("set spec.size to 3")),
+        (Volumes::Anywhere, &["b1"][..], None),
+        (Volumes::Local, &["b1"], None),
+        (Volumes::Local, &[], Some("until another node can take it")),
         (Volumes::None, &[], Some("until another node can take it")),
         (Volumes::None, &["b1"], None),
     ] {
         let mut world = world(&["a1"], others, volumes);
         world.nodes.push(node("a1", &json!({"unschedulable": true})));
         let spread = world.spread();
-        assert!(!spread.is_replacement);
+        assert_eq!(spread.sharing.moves.is_some(), remedy.is_none(), "{volumes:?}");
+        assert_eq!(spread.is_replacement, remedy.is_none() && volumes != Volumes::None);
         let message = spread.sharing.message;
         assert_eq!(message.is_some(), remedy.is_some(), "{volumes:?}");
         if let Some((message, remedy)) = message.zip(remedy) {
@@ -280,6 +282,17 @@ fn a_member_that_blocks_a_drain_says_how_to_go_on() {
             assert!(message.contains(remedy), "{message}");
         }
     }
+}
+
+/// Otherwise the third voter would count as one too many, and be removed again.
+#[test]
+fn one_of_two_members_still_leaves_a_drained_node_once_its_successor_votes() {
+    let mut world = world(&["b1", "a1", "c1"], &["b1", "c1"], Volumes::Local);
+    world.nodes.push(node("a1", &json!({"unschedulable": true})));
+    assert_eq!(world.outcome(), (None, false, None), "one of three is evicted");
+    Arc::make_mut(&mut world.current.cluster).spec.size = 2;
+    world.current.pods.insert(2, successor(Some("c1"), NOW));
+    assert_eq!(world.outcome(), (Some(1), true, None));
 }
 
 /// Each successor may land on any node that its limits allow.

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
-use api::resources::status::ClusterStatus;
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::EvictParams;
@@ -11,7 +10,7 @@ use kube::{Api, Client, Config, ResourceExt};
 use serde_json::json;
 use tests::command::{command, run};
 use tests::scenario::{
-    Poll, Sandbox, StrictWriter, TIMEOUT, TestCluster, node_of, preferring, request, uids, until,
+    Poll, Sandbox, StrictWriter, TIMEOUT, TestCluster, node_of, preferring, request, until,
 };
 
 use super::{n3, one_on_each_node, restore_nodes, with_faults};
@@ -82,24 +81,25 @@ async fn each_node_is_drained_in_turn_while_all_serve_and_then_each_has_a_member
 
 #[tokio::test]
 #[ignore = "runs with --all"]
-async fn the_only_member_with_a_volume_says_that_it_blocks_the_drain() -> Result<()> {
-    with_faults("blocked-drain", async |sandbox| {
-        let pod = json!({"affinity": preferring("n3")});
+async fn one_or_two_members_with_volumes_leave_a_drained_node_successor_first() -> Result<()> {
+    with_faults("small-drain", async |sandbox| {
+        let pod = json!({"affinity": preferring("n3"), "antiAffinity": false});
         let spec = json!({"size": 1, "pod": pod, "storage": storage("64Mi")});
         let cluster = sandbox.cluster("kv", spec).await?;
-        let before = cluster.ready(1).await?;
-        ensure!(node_of(before.leader()?)? == n3(), "the member is not on n3");
-        let says_so = |status: &ClusterStatus| {
-            status.message.as_deref().is_some_and(|it| it.contains("blocks the drain"))
-        };
-
-        sandbox.kubectl(&["cordon", "n3"], "").await?;
-        cluster.until("the message names the drain", TIMEOUT, says_so).await?;
-        refused(sandbox, before.leader()?).await?;
-
-        sandbox.kubectl(&["uncordon", "n3"], "").await?;
-        cluster.until("the message is gone", TIMEOUT, |status| !says_so(status)).await?;
-        ensure!(uids(&cluster.ready(1).await?.pods) == uids(&before.pods), "it has another pod");
+        ensure!(node_of(cluster.ready(1).await?.leader()?)? == n3(), "the member is not on n3");
+        for size in [1, 2] {
+            cluster.change(json!({"size": size})).await?;
+            let before = cluster.ready(size).await?;
+            let node = node_of(before.leader()?)?.to_string();
+            let writer = cluster.writer();
+            let outcome = drain(&cluster, &node).await;
+            sandbox.kubectl(&["uncordon", &node], "").await?;
+            outcome?;
+            let after = cluster.ready(size).await?;
+            ensure!(!after.names().contains(&before.leader()?.name_any()), "it was not replaced");
+            ensure!(after.list.cluster_id == before.list.cluster_id, "it is another etcd cluster");
+            writer.finish().await?;
+        }
         Ok(())
     })
     .await
