@@ -27,12 +27,14 @@ spec:
             runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdclusterunrecoverable{{ end }}"
         - alert: EtcdClusterRecovered
           # A recovery can be over between two scrapes, so the alert follows its recorded time.
-          expr: time() - max by (namespace, name) (etcd_operator_cluster_last_recovery_timestamp_seconds) < 3600
+          expr: >-
+            time() - max by (namespace, name) (etcd_operator_cluster_last_recovery_timestamp_seconds) < 3600
+            or max by (namespace, name) (etcd_operator_cluster_condition{condition="WritesLost",status="True"}) == 1
           labels:
             severity: warning
           annotations:
-            summary: "{{ $labels.namespace }}/{{ $labels.name }} lost its quorum, and was recovered within the last hour."
-            description: "Writes may be lost. `kubectl etcd -n {{ $labels.namespace }} status {{ $labels.name }}` says what was restored."
+            summary: "{{ $labels.namespace }}/{{ $labels.name }} lost its quorum, and was recovered."
+            description: "Writes may be lost. `kubectl etcd -n {{ $labels.namespace }} status {{ $labels.name }}` says what was restored. The alert lasts an hour, and while the condition WritesLost waits for your acknowledgement."
             runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdclusterrecovered{{ end }}"
         - alert: EtcdClusterDegraded
           expr: max by (namespace, name) (etcd_operator_cluster_condition{condition="Degraded",status="True"}) == 1

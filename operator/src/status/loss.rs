@@ -3,10 +3,19 @@
 //! Every revision here is a lower bound, so nothing ever claims that there was no loss.
 
 use api::init_protocol::restore_report::RestoreReport;
+use api::names::annotations::ACKNOWLEDGE_LOSS;
+use api::names::condition::{WRITES_LOST, reason::LOSS_UNACKNOWLEDGED, status::TRUE};
+use api::resources::Cluster;
 use api::resources::status::{ClusterStatus, DroppedChanges, LostChanges, Records, SeenRevision};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use kube::ResourceExt;
 
 use crate::observe::restore_kind::RestoreKind;
+use crate::spec::question;
+
+/// Releases up to 0.1.2 asked for no acknowledgement, and ended their warning after this time.
+const EARLIER_WARNING: SignedDuration = SignedDuration::from_hours(24);
 
 /// What is known to be missing from the restored data.
 pub struct Loss<'a> {
@@ -69,24 +78,115 @@ impl<'a> Loss<'a> {
         [changes, self.log_refused.cloned(), skipped].into_iter().flatten().collect()
     }
 
-    /// Records what needs attention. Without a change log, the loss of changes since the last backup is expected.
-    pub fn record(self, records: &mut Records, has_change_log: bool, time: &Time) {
+    /// Records what needs attention.
+    pub fn record(self, records: &mut Records, time: &Time) {
         if self.stored.is_some() || self.log_refused.is_some() {
             let dropped = DroppedChanges {
                 time: Some(time.clone()),
                 restored: self.restored,
                 stored: self.stored,
             };
-            records.dropped_changes = Some(dropped);
+            (records.dropped_changes, records.loss_unacknowledged) = (Some(dropped), true);
         }
-        if let Some(seen) = self.seen.filter(|_| has_change_log) {
+        if let Some(seen) = self.seen {
             let lost = LostChanges {
                 time: Some(time.clone()),
                 restored: self.restored,
                 seen: seen.revision,
                 seen_time: seen.time,
             };
-            records.lost_changes = Some(lost);
+            (records.lost_changes, records.loss_unacknowledged) = (Some(lost), true);
         }
+    }
+}
+
+/// Adds the condition `WritesLost` and its question until the recorded loss is acknowledged, and then forgets the loss.
+pub fn ask_to_acknowledge(status: &mut ClusterStatus, cluster: &Cluster, now: Timestamp) {
+    let records = status.records_mut();
+    let Some((time, problem)) = describe(records) else { return };
+    let choice = question::choice(
+        ACKNOWLEDGE_LOSS,
+        format!("{}:{time}", cluster.uid().unwrap_or_default()),
+        "the loss no longer needs attention; the data does not change".into(),
+        "the warning about the lost writes".into(),
+    );
+    let command = question::command(cluster);
+    let message = format!("{problem}; check what your applications have lost, then run {command}");
+    let asked = question::question(LOSS_UNACKNOWLEDGED, problem, vec![choice]);
+    let is_open = records.loss_unacknowledged || now.duration_since(time) < EARLIER_WARNING;
+    records.loss_unacknowledged = is_open && !asked.is_answered(cluster.annotations());
+    if !records.loss_unacknowledged {
+        (records.lost_changes, records.dropped_changes) = (None, None);
+        return;
+    }
+    records.questions.push(asked);
+    status.conditions.push(Condition {
+        type_: WRITES_LOST.into(),
+        status: TRUE.into(),
+        reason: LOSS_UNACKNOWLEDGED.into(),
+        message,
+        last_transition_time: Time(time),
+        observed_generation: cluster.metadata.generation,
+    });
+}
+
+/// The time of the last recovery with a loss, and what is lost.
+fn describe(records: &Records) -> Option<(Timestamp, String)> {
+    let lost = records.lost_changes.iter().map(|it| (&it.time, it.restored, Some(it.seen)));
+    let dropped = records.dropped_changes.iter().map(|it| (&it.time, it.restored, it.stored));
+    let (time, restored, end) = lost.chain(dropped).max()?;
+    let time = time.as_ref()?.0;
+    let end = end.map(|end| format!(", up to at least {end}")).unwrap_or_default();
+    Some((time, format!("the recovery at {time} lost the changes after revision {restored}{end}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, from_value, json};
+
+    use super::*;
+
+    const RECOVERED: &str = "2026-11-24T03:00:00Z";
+
+    /// The status after a reconcile so many hours after the recovery.
+    fn after(records: &Value, answer: &str, hours: i64) -> ClusterStatus {
+        let metadata =
+            json!({"name": "kv", "uid": "u-1", "annotations": {ACKNOWLEDGE_LOSS: answer}});
+        let cluster = from_value(json!({"metadata": metadata, "spec": {"size": 1}})).unwrap();
+        let mut status: ClusterStatus = from_value(json!({"records": records})).unwrap();
+        status.records_mut().questions.clear();
+        let now = RECOVERED.parse::<Timestamp>().unwrap() + SignedDuration::from_hours(hours);
+        ask_to_acknowledge(&mut status, &cluster, now);
+        assert_eq!(status.conditions.len(), status.records().questions.len());
+        status
+    }
+
+    fn lost(is_unacknowledged: bool) -> Value {
+        json!({
+            "lostChanges": {"time": RECOVERED, "restored": 2, "seen": 40},
+            "droppedChanges": {"time": RECOVERED, "restored": 2, "stored": 27},
+            "lossUnacknowledged": is_unacknowledged,
+        })
+    }
+
+    #[test]
+    fn a_loss_needs_attention_until_this_very_loss_is_acknowledged() {
+        assert!(after(&json!({}), "", 0).conditions.is_empty());
+        for other in ["", "u-1", "u-0:2026-11-24T03:00:00Z", "u-1:2026-11-20T03:00:00Z"] {
+            let message = &after(&lost(true), other, 1_000).conditions[0].message;
+            assert!(message.contains("after revision 2, up to at least 40"), "{message}");
+        }
+        let asked = after(&lost(true), "", 1).records().questions;
+        let answered = after(&lost(true), &asked[0].choices[0].annotations[ACKNOWLEDGE_LOSS], 1);
+        assert!(answered.conditions.is_empty());
+        let without_annotation = after(&json!(answered.records()), "", 2);
+        assert!(without_annotation.conditions.is_empty());
+    }
+
+    #[test]
+    fn a_loss_from_before_the_upgrade_is_asked_about_only_if_its_warning_had_not_ended() {
+        assert!(after(&lost(false), "", 24).conditions.is_empty());
+        let upgraded = after(&lost(false), "", 23);
+        assert_eq!(after(&json!(upgraded.records()), "", 1_000).conditions.len(), 1);
     }
 }

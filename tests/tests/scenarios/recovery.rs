@@ -123,6 +123,8 @@ async fn all_lost(
 ) -> Result<()> {
     let old = cluster.ready(3).await?;
     cluster.client().await?.put(b"lost/with-the-members", b"1").await?;
+    // The operator knows of a loss only if it has seen a later revision. An annotation makes it look.
+    sandbox.kubectl(&["annotate", "etcd/kv", "example.com/look=now"], "").await?;
     let before = all_keys(cluster).await?;
     let sidecar = sidecar_template(sandbox).await?;
     sandbox.say("all members go");
@@ -142,6 +144,13 @@ async fn all_lost(
     ensure!(unsaved.is_none(), "a key that no backup holds");
     let condition = status.conditions.iter().find(|one| one.type_ == "Recovering");
     ensure!(condition.is_some_and(|one| one.reason == "Restored"), "{condition:?}");
+    sandbox.offers(cluster, "acknowledge-loss").await?;
+    let is_calm = sandbox.plugin(&["status", "kv", "--strict"]).await.is_ok();
+    ensure!(!is_calm, "the loss needs no attention");
+    sandbox.resolve(cluster, "acknowledge-loss").await?;
+    let is_over =
+        |status: &ClusterStatus| status.conditions.iter().all(|it| it.type_ != "WritesLost");
+    cluster.until("the loss is acknowledged", TIMEOUT, is_over).await?;
     ensure!(sidecar_template(sandbox).await? == sidecar, "the sidecar was replaced");
     has_all_endpoints(sandbox, 3).await?;
     // The writer's keys have a gap now, which the next writer would take for a loss.

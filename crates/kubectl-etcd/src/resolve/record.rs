@@ -11,7 +11,8 @@ use serde_json::json;
 use crate::kubernetes::Kubernetes;
 
 /// Whoever can write a status must not get other annotations set with the user's rights.
-const ANSWERS: [&str; 9] = [
+const ANSWERS: [&str; 10] = [
+    annotations::ACKNOWLEDGE_LOSS,
     "etcd.coreos.com/recover",
     annotations::RECOVER_FROM,
     annotations::RESTORE_FROM,

@@ -2,9 +2,8 @@
 
 use api::names::condition::status::TRUE;
 use api::names::condition::{AVAILABLE, BACKUP_HEALTHY, DEGRADED, RECONCILING, STALLED, reason};
-use api::resources::status::{DroppedChanges, Health, LostChanges, MemberStatus, Role};
-use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use api::resources::status::{Health, MemberStatus, Role};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 
 use super::conditions::{classify, has_stopped, is_bad, is_step};
@@ -29,18 +28,6 @@ pub(super) fn findings(state: &State<'_>, protection: &Protection) -> Findings {
         all.add(Kind::Cause(Rank::Members), "spec.paused is true, so no member is replaced");
     }
     let records = status.records();
-    let dropped = records.dropped_changes.as_ref().and_then(|it| dropped_changes(it, now));
-    let lost = records.lost_changes.as_ref().and_then(|it| lost_changes(it, now));
-    // One recovery may do both, and the lost changes include the dropped ones.
-    let is_one = lost.is_some()
-        && records.dropped_changes.as_ref().map(|it| it.restored)
-            == records.lost_changes.as_ref().map(|it| it.restored);
-    if let Some(text) = dropped {
-        all.add(if is_one { Kind::Consequence } else { Kind::Cause(Rank::Data) }, text);
-    }
-    if let Some(text) = lost {
-        all.add(Kind::Cause(Rank::Data), text);
-    }
     let shown = add_conditions(state, &mut all);
     let is_stuck = add_members(state, &shown, &mut all);
     add_backups(state, &mut all);
@@ -157,31 +144,4 @@ fn add_backups(state: &State<'_>, all: &mut Findings) {
     } else if is_empty && state.has_started() && state.condition(BACKUP_HEALTHY, TRUE).is_some() {
         all.add(Kind::Cause(Rank::Data), "no backup is stored yet; take one");
     }
-}
-
-/// A recovery that has lost changes needs attention for a day.
-fn within_a_day(time: Option<&Time>, now: Timestamp) -> Option<Timestamp> {
-    time.map(|time| time.0).filter(|time| now.duration_since(*time).as_hours() < 24)
-}
-
-fn lost_changes(lost: &LostChanges, now: Timestamp) -> Option<String> {
-    let time = within_a_day(lost.time.as_ref(), now)?;
-    Some(format!(
-        "the recovery at {time} lost the changes after revision {}, up to at least {}; check what your applications \
-         have lost",
-        lost.restored, lost.seen
-    ))
-}
-
-fn dropped_changes(dropped: &DroppedChanges, now: Timestamp) -> Option<String> {
-    let time = within_a_day(dropped.time.as_ref(), now)?;
-    let stored = dropped
-        .stored
-        .map(|it| format!(", and at least revision {it} was stored"))
-        .unwrap_or_default();
-    Some(format!(
-        "the recovery at {time} dropped stored changes: it ended at revision {}{stored}; check what your applications \
-         have lost",
-        dropped.restored
-    ))
 }

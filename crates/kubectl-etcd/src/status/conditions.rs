@@ -4,7 +4,7 @@ use api::names::condition::status::{FALSE, TRUE};
 use api::names::condition::{
     AUTH_READY, AVAILABLE, BACKUP_HEALTHY, DEGRADED, IGNORED_FIELD, LATER_DATA, MEMBERS_TOGETHER,
     PROGRESSING, READY, RESTORE_PROVEN, STALLED, STARTED_EMPTY, STORAGE_READY, TLS_READY,
-    UNRECOVERABLE, UNSUPPORTED_FIELD, UNSUPPORTED_VERSION, reason,
+    UNRECOVERABLE, UNSUPPORTED_FIELD, UNSUPPORTED_VERSION, WRITES_LOST, reason,
 };
 use api::resources::status::{Health, Phase};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -13,7 +13,8 @@ use super::findings::{Kind, Rank};
 use super::state::State;
 
 /// Conditions that report a problem when they are True.
-const BAD_IF_TRUE: [&str; 9] = [
+const BAD_IF_TRUE: [&str; 10] = [
+    WRITES_LOST,
     UNRECOVERABLE,
     DEGRADED,
     STALLED,
@@ -107,10 +108,7 @@ fn is_progress(state: &State<'_>, it: &Condition) -> bool {
         | (IGNORED_FIELD, reason::ENCRYPTION_WAITS) => is_changing,
         (AUTH_READY, reason::WAITING)
         | (BACKUP_HEALTHY, reason::NO_BACKUP_YET)
-        | (
-            STORAGE_READY,
-            reason::VOLUME_GROWING | reason::VOLUMES_CHANGING | reason::VOLUME_NOT_KEPT,
-        ) => true,
+        | (STORAGE_READY, reason::VOLUME_GROWING | reason::VOLUMES_CHANGING) => true,
         (BACKUP_HEALTHY, reason::SIDECAR_UNREACHABLE) => !state.has_started(),
         (LATER_DATA, reason::NOT_COMPARED) => {
             !state.has_started() || state.reason(BACKUP_HEALTHY) == reason::NO_BACKUP_YET
@@ -190,7 +188,7 @@ fn precedence(it: &Condition) -> (bool, Option<usize>) {
 
 fn rank(state: &State<'_>, it: &Condition) -> Rank {
     match &*it.type_ {
-        BACKUP_HEALTHY | RESTORE_PROVEN | LATER_DATA | STARTED_EMPTY => Rank::Data,
+        BACKUP_HEALTHY | RESTORE_PROVEN | WRITES_LOST | LATER_DATA | STARTED_EMPTY => Rank::Data,
         IGNORED_FIELD | MEMBERS_TOGETHER => Rank::Other,
         _ if it.reason == reason::CERTIFICATE_ENDING => Rank::Other,
         _ if state.is_down() || it.reason == reason::SERVICE_MISSING => Rank::Outage,

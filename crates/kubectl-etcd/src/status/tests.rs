@@ -195,19 +195,9 @@ fn no_forecast_needs_attention() {
 }
 
 #[test]
-fn a_recovery_that_dropped_or_lost_changes_needs_attention_for_a_day() {
-    for (hours, expected) in [(23, true), (24, false)] {
-        let time = now() - jiff::SignedDuration::from_hours(hours);
-        let records = json!({
-            "droppedChanges": {"time": time, "restored": 2, "stored": 27},
-            "lostChanges": {"time": time, "restored": 2, "seen": 40},
-        });
-        let mut cluster = cluster(&json!([]));
-        cluster.status.as_mut().unwrap().records = serde_json::from_value(records).unwrap();
-        for words in ["revision 27 was stored", "after revision 2, up to at least 40"] {
-            assert_eq!(attention(&cluster, now()).concat().contains(words), expected);
-        }
-    }
+fn lost_writes_need_attention() {
+    let cluster = cluster(&json!([condition("WritesLost", "True", "after revision 2")]));
+    assert!(attention(&cluster, now()).concat().contains("after revision 2"));
 }
 
 #[test]

@@ -125,8 +125,6 @@ impl StepRunner<'_> {
         restored.remarks.extend(self.frozen_for());
         let kind = RestoreKind::of(self.current);
         let requested = spec::restore::requested(&self.current.cluster);
-        let policy = self.current.cluster.spec.backup.as_ref();
-        let has_change_log = policy.is_some_and(|policy| policy.change_log.is_some());
         let name = self.cluster.name.member(number);
         let pod = self.current.pods.get(&number);
         let runs = pod.and_then(|pod| pod.annotations().get(annotations::ETCD_VERSION).cloned());
@@ -137,7 +135,7 @@ impl StepRunner<'_> {
             status.cluster_id = Some(etcd::ClusterId(cluster_id).to_string());
             status.member_statuses = vec![alone(name, node)];
             status.adoption = None;
-            conclude(status, &restored, kind, requested, has_change_log);
+            conclude(status, &restored, kind, requested);
         })
         .await?;
         // From the status on, a deletion of this Cluster does not let the copied etcd accept writes again.
@@ -187,7 +185,6 @@ fn conclude(
     restored: &RestoreReport,
     kind: RestoreKind<'_>,
     requested: String,
-    has_change_log: bool,
 ) {
     status.hibernation = None;
     in_place::finish(status);
@@ -216,7 +213,7 @@ fn conclude(
     let loss = Loss::of(status, kind, last, restored, &skipped);
     let mut parts = loss.as_ref().map(Loss::sentences).unwrap_or_default();
     if let Some(loss) = loss {
-        loss.record(status.records_mut(), has_change_log, &time);
+        loss.record(status.records_mut(), &time);
     }
     let warnings = restored.remarks.iter().filter(|warning| !parts.contains(warning));
     let details: String = warnings.flat_map(|it| ["; ", it]).collect();
@@ -341,7 +338,7 @@ mod tests {
             let mut status = restoring(Some(1_000));
             status.records_mut().stored_revision = stored;
             let report = RestoreReport { log_refused, ..RestoreReport::default() };
-            conclude(&mut status, &report, kind, String::new(), true);
+            conclude(&mut status, &report, kind, String::new());
             let dropped = status.records().dropped_changes.map(|it| (it.restored, it.stored));
             assert_eq!(dropped, is_dropped.then_some((42, stored)), "{kind:?} {report:?}");
             assert_eq!(status.records().stored_revision, None);
@@ -357,7 +354,6 @@ mod tests {
             &RestoreReport { remarks: warnings, ..RestoreReport::default() },
             RestoreKind::Recovery,
             String::new(),
-            true,
         );
         assert_eq!(status.restore, None);
         assert_eq!(status.highest_revision, Some(1_042));
@@ -373,7 +369,7 @@ mod tests {
     fn revisions_that_were_kept_do_not_lower_what_is_known() {
         let mut status = restoring(None);
         let logged = RestoreReport { revision: Some(45), ..RestoreReport::default() };
-        conclude(&mut status, &logged, RestoreKind::Recovery, String::new(), true);
+        conclude(&mut status, &logged, RestoreKind::Recovery, String::new());
         assert_eq!(status.highest_revision, Some(50));
         let last = status.last_restore.unwrap();
         assert_eq!(last.revision, 45);
@@ -390,7 +386,7 @@ mod tests {
             log_refused: Some(gap),
             ..RestoreReport::default()
         };
-        conclude(&mut status, &report, RestoreKind::Recovery, String::new(), true);
+        conclude(&mut status, &report, RestoreKind::Recovery, String::new());
         assert_eq!(
             status.last_restore.unwrap().message.unwrap(),
             "lost the changes after revision 45, up to at least 67; a piece is missing; skipped as damaged: a; restored, \
@@ -406,22 +402,22 @@ mod tests {
     #[test]
     fn a_recovery_reports_what_etcd_had_and_no_store_got() {
         let loss = "lost the changes after revision 42, up to at least 4310, which etcd had at 2026-11-24T03:12:40Z; ";
-        for (kind, seen, has_log, is_said, is_recorded) in [
-            (RestoreKind::Recovery, 4310, true, true, true),
-            (RestoreKind::Recovery, 4310, false, true, false),
-            (RestoreKind::Recovery, 42, true, false, false),
-            (RestoreKind::Waking, 42, true, false, false),
-            (RestoreKind::Requested, 4310, true, false, false),
+        for (kind, seen, is_said) in [
+            (RestoreKind::Recovery, 4310, true),
+            (RestoreKind::Recovery, 42, false),
+            (RestoreKind::Waking, 42, false),
+            (RestoreKind::Requested, 4310, false),
         ] {
             let mut status = restoring(Some(1_000));
             see(&mut status, seen);
-            conclude(&mut status, &RestoreReport::default(), kind, String::new(), has_log);
+            conclude(&mut status, &RestoreReport::default(), kind, String::new());
             let records = status.records();
             let message = status.last_restore.unwrap().message.unwrap();
             assert_eq!(message.starts_with(loss), is_said, "{message}");
             assert_eq!(message.contains("lost the changes"), is_said, "{message}");
             let recorded = records.lost_changes.map(|it| (it.restored, it.seen));
-            assert_eq!(recorded, is_recorded.then_some((42, 4310)));
+            assert_eq!(recorded, is_said.then_some((42, 4310)));
+            assert_eq!(records.loss_unacknowledged, is_said);
             assert_eq!((records.dropped_changes, records.seen_revision), (None, None));
             assert_eq!(records.last_recovery.is_some(), kind == RestoreKind::Recovery);
         }
@@ -431,10 +427,10 @@ mod tests {
     fn the_revisions_that_an_earlier_restore_has_skipped_are_no_loss() {
         for (seen, is_lost) in [(1_042, false), (1_043, true)] {
             let (mut status, report) = (restoring(Some(1_000)), RestoreReport::default());
-            conclude(&mut status, &report, RestoreKind::Recovery, String::new(), true);
+            conclude(&mut status, &report, RestoreKind::Recovery, String::new());
             see(&mut status, seen);
             status.restore = restoring(Some(2_000)).restore;
-            conclude(&mut status, &report, RestoreKind::Recovery, String::new(), true);
+            conclude(&mut status, &report, RestoreKind::Recovery, String::new());
             assert_eq!(status.records().lost_changes.is_some(), is_lost);
         }
     }

@@ -2,7 +2,7 @@
 //!
 //! | Rule | What must hold |
 //! |---|---|
-//! | `ReallyLost` | A loss is reported only if etcd has dropped a write since the restore before, and had reached the reported revision. A requested restore reports none. Only a cluster with a change log gets the record |
+//! | `ReallyLost` | A loss is reported only if etcd has dropped a write since the restore before, and had reached the reported revision. A requested restore reports none |
 //!
 //! The report is a lower bound, so a loss without a report passes. A write without an answer may count as lost.
 
@@ -30,9 +30,6 @@ impl World<'_> {
 
         let record = &records["lostChanges"];
         if !record.is_null() && *record != self.judged.lost_changes {
-            if !self.judged.has_had_log {
-                return self.fail(Rule::ReallyLost, "without a log", &record.to_string());
-            }
             // If members were lost too, the record may be from a recovery just before the restore in place.
             let is_of_request = is_new_cluster || is_requested && work.may_serve.is_empty();
             self.judge_claim(recorded_revisions(record), is_of_request, &record.to_string())?;
@@ -47,7 +44,6 @@ impl World<'_> {
             (self.judged.restore, self.judged.state) = (identity, self.ledger.current());
         }
         self.judged.lost_changes = record.clone();
-        self.judged.has_had_log = self.has("/backup/changeLog");
         Ok(())
     }
 

@@ -99,8 +99,6 @@ pub struct JudgedReports {
     /// The first state at rest after that restore.
     pub state: StateId,
     pub lost_changes: Value,
-    /// Whether any spec since the last rest has had a change log.
-    pub has_had_log: bool,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -247,7 +245,6 @@ impl<'a> World<'a> {
     pub async fn apply(&mut self) -> Result<()> {
         let cluster = self.objects.apply(CLUSTER, NAME, self.manifest(&self.spec)).await?;
         text(&cluster["metadata"]["uid"]).clone_into(&mut self.uid);
-        self.judged.has_had_log |= self.has("/backup/changeLog");
         Ok(())
     }
 

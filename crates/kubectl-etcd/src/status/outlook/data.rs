@@ -50,7 +50,10 @@ impl Backups<'_> {
                 matches!(placement.first_bucket, None | Some(Site::Inside)),
                 "the first store is in this Kubernetes, and must not be lost with the members' nodes",
             ),
-            (self.cluster.storage().is_none(), "if their nodes are dead, you must confirm that first"),
+            (
+                self.cluster.storage().is_none(),
+                "if their nodes are dead, you must confirm that first",
+            ),
             (
                 reads_nodes.is_none() && !is_manual,
                 "if the operator may not read nodes, you must approve it",
