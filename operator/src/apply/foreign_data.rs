@@ -1,6 +1,6 @@
 //! Keeps the PVCs on which a guard has found somebody else's data, because that may be its last copy.
 //!
-//! The finding is noted on the PVC, since a drain may delete the pod that reports it. A noted PVC is not deleted with
+//! The finding is noted on the PVC, since a drain may delete the pod that reports it. A noted PVC is never deleted with
 //! the Cluster. Once the cluster has no use for it, it is released: it loses its labels, and stays until the user
 //! deletes it.
 

@@ -1,5 +1,5 @@
-//! Keeps the members' `PersistentVolumeClaims` as the spec says: they grow with it, and the cluster
-//! owns them or they outlive it.
+//! Keeps the members' `PersistentVolumeClaims` as the spec says: they grow with it, and have its
+//! labels and annotations.
 //!
 //! Nothing is deleted here. A condition reports what Kubernetes refuses, and the members continue
 //! with the volumes that they have.
@@ -10,7 +10,6 @@ pub(crate) mod tests;
 use std::collections::BTreeMap;
 
 use api::names::condition::{STORAGE_READY, reason};
-use api::names::labels::INSTANCE;
 use api::resources::quantity::bytes;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
@@ -19,11 +18,9 @@ use kube::{Client, ResourceExt};
 use planner::PodState;
 use serde_json::{Map, Value, json};
 
-use crate::apply::foreign_data;
 use crate::clock;
 use crate::error::Error;
 use crate::k8s::objects::Objects;
-use crate::k8s::owner::is_owned;
 use crate::k8s::{is_refused, message};
 use crate::observe::refused_sizes::RefusedSizes;
 use crate::observe::state::ClusterState;
@@ -48,9 +45,8 @@ pub async fn follow_spec(
     let claims = Objects::new(client, &cluster.name.namespace);
     let staying = current.claims.iter().filter(|(_, it)| it.metadata.deletion_timestamp.is_none());
     for (&number, claim) in staying {
-        let keep = storage.keep || foreign_data::is_noted(claim);
-        let wanted = member_claim(cluster, &VolumeSettings { keep, ..storage.clone() }, number);
-        if let Some(meta) = difference(claim, &wanted, &cluster.uid) {
+        let wanted = member_claim(cluster, storage, number);
+        if let Some(meta) = difference(claim, &wanted) {
             let change = json!({"metadata": meta});
             claims.patch_unchanged(claim.as_ref(), change, "adjusting a claim").await?;
         } else if !cluster.modes.has_other_storage(number) {
@@ -64,29 +60,16 @@ pub async fn follow_spec(
 fn difference(
     there: &PersistentVolumeClaim,
     wanted: &PersistentVolumeClaim,
-    uid: &str,
 ) -> Option<Map<String, Value>> {
     let lacks = |there: &BTreeMap<String, String>, wanted: &BTreeMap<String, String>| {
         wanted.iter().any(|(key, value)| there.get(key) != Some(value))
     };
     let mut meta = Map::new();
-    // Argo CD deletes an object with this label and without an owner, so one write removes both.
-    let loses = there.labels().contains_key(INSTANCE) && !wanted.labels().contains_key(INSTANCE);
-    if loses || lacks(there.labels(), wanted.labels()) {
-        let kept = wanted.labels().iter().map(|(key, value)| (key.as_str(), Some(value)));
-        let labels: BTreeMap<_, _> = kept.chain(loses.then_some((INSTANCE, None))).collect();
-        meta.insert("labels".into(), json!(labels));
+    if lacks(there.labels(), wanted.labels()) {
+        meta.insert("labels".into(), json!(wanted.labels()));
     }
     if lacks(there.annotations(), wanted.annotations()) {
         meta.insert("annotations".into(), json!(wanted.annotations()));
-    }
-    let owns = |claim: &PersistentVolumeClaim| {
-        claim.owner_references().iter().any(|owner| owner.uid == uid)
-    };
-    if owns(there) != owns(wanted) {
-        let others = there.owner_references().iter().filter(|owner| owner.uid != uid);
-        let owners: Vec<_> = others.chain(wanted.owner_references()).collect();
-        meta.insert("ownerReferences".into(), json!(owners));
     }
     (!meta.is_empty()).then_some(meta)
 }
@@ -172,13 +155,13 @@ fn pending(current: &ClusterState) -> Option<String> {
     };
     let (_, claim) = current.claims.iter().find(|(number, claim)| waits(number, claim))?;
     let why = unbound(claim, clock::now())?;
-    let has_served = current.observed.has_served();
-    let remedy = if current.observed.record.restore.is_some() {
+    let remedy = if !current.observed.has_served() {
+        "; to start this cluster, set spec.storage.volumeClaimTemplate.spec.storageClassName to an existing class, or \
+         set spec.storage to {enabled: false}, which keeps the data only in the pods"
+    } else if current.observed.record.restore.is_some() {
         "; storageClassName can be changed until the restored member serves"
-    } else if has_served {
-        ""
     } else {
-        "; spec.storage can be changed until the cluster starts serving"
+        ""
     };
     Some(format!("{why}{remedy}"))
 }
@@ -197,9 +180,6 @@ pub fn problems(
     }
     if let Some(message) = pending(current) {
         return problem(reason::VOLUME_PENDING, message);
-    }
-    if let Some(message) = not_kept(cluster, current) {
-        return problem(reason::VOLUME_NOT_KEPT, message);
     }
     if let Some(message) = changing(cluster, current) {
         return problem(reason::VOLUMES_CHANGING, message);
@@ -265,23 +245,6 @@ fn going(cluster: &ValidatedCluster, current: &ClusterState) -> Option<String> {
          all other members are healthy, then have it replaced with `kubectl -n {} delete pod {member}`",
         claim.name_any(),
         cluster.name.namespace
-    ))
-}
-
-/// The volumes are to outlive the cluster, and one still has the cluster as its owner. That changes
-/// within a moment, unless the cluster is paused.
-fn not_kept(cluster: &ValidatedCluster, current: &ClusterState) -> Option<String> {
-    cluster.storage.as_ref().filter(|storage| storage.keep)?;
-    let claim = current.claims.values().find(|claim| is_owned(&claim.metadata, &cluster.uid))?;
-    let paused = if cluster.desired.paused {
-        "; it changes nothing while the cluster is paused"
-    } else {
-        ""
-    };
-    Some(format!(
-        "{} would still be deleted with the cluster: do not delete the cluster until the operator has changed \
-         that{paused}",
-        claim.name_any()
     ))
 }
 

@@ -1,7 +1,7 @@
 //! The `PersistentVolumeClaim` of a member.
 //!
-//! It has the member's labels, so that a selector for the member finds it. It is deleted with the cluster unless the
-//! spec says otherwise.
+//! It has the member's labels, so that a selector for the member finds it. It has no owner, because Kubernetes would
+//! delete it with the cluster even if it had the only copy of the data.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +24,7 @@ pub fn member_claim(
     meta.labels = Some(claim_labels(cluster, storage, number));
     let home = (annotations::NAMESPACE.to_owned(), cluster.name.namespace.clone());
     meta.annotations = Some(storage.annotations.clone().into_iter().chain([home]).collect());
-    meta.owner_references = meta.owner_references.filter(|_| !storage.keep);
+    meta.owner_references = None;
     let RequestedVolume { storage_class_name, access_modes } = RequestedVolume::of(&storage.spec);
     PersistentVolumeClaim {
         metadata: meta,
@@ -55,6 +55,6 @@ fn claim_labels(
 ) -> BTreeMap<String, String> {
     let ours = labels::of_member(&cluster.name.name, &cluster.uid, &cluster.name.member(number));
     let mut all = storage.labels.clone();
-    all.extend(if storage.keep { labels::without_owner(ours) } else { ours });
+    all.extend(labels::without_owner(ours));
     all
 }

@@ -1,8 +1,8 @@
 //! The TLS mode and the volumes that the spec asks for, and how far the status says that members have followed. Pure.
 
+use api::resources::Cluster;
 use api::resources::spec::{ClaimSpec, PlainClients};
 use api::resources::status::MemberModes;
-use api::resources::Cluster;
 use planner::{TlsMode, TlsModes};
 use serde::{Deserialize, Serialize};
 

@@ -181,7 +181,7 @@ impl Situation<'_> {
         use reason::{
             APPROVAL_REQUIRED, KUBERNETES_REFUSED, LAST_BACKUP_MISSING, NAME_CLASH,
             NO_BACKUP_POLICY, SECRET_MISSING, VERSION_CHANGE, VOLUME_GOING, VOLUME_GROWING,
-            VOLUME_NOT_KEPT, VOLUME_PENDING, VOLUMES_CHANGING, WAITING,
+            VOLUME_PENDING, VOLUMES_CHANGING, WAITING,
         };
         match (problem.condition, problem.reason) {
             // Authentication is switched last. Until then, the cause is whatever keeps the members from running.
@@ -194,7 +194,7 @@ impl Situation<'_> {
             (TLS_READY | AUTH_READY, why) if why != APPROVAL_REQUIRED => Some(Need::Arrival),
             (_, KUBERNETES_REFUSED) => Some(self.of_refusal()),
             (_, VOLUME_PENDING | SECRET_MISSING) => Some(Need::Arrival),
-            (_, VOLUME_GROWING | VOLUME_NOT_KEPT | VOLUMES_CHANGING) => Some(Need::Work),
+            (_, VOLUME_GROWING | VOLUMES_CHANGING) => Some(Need::Work),
             (_, VOLUME_GOING) => Some(self.unless_members_change()),
             (_, VERSION_CHANGE) if self.version_may_change() => Some(Need::Work),
             (TLS_READY | STORAGE_READY | UNSUPPORTED_FIELD | UNSUPPORTED_VERSION, _)

@@ -85,3 +85,23 @@ async fn a_misspelt_storage_class_is_reported_and_can_be_corrected_before_the_cl
     })
     .await
 }
+
+/// An empty class name gets no volume, as in a Kubernetes without a default class.
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn without_a_storage_class_the_status_names_both_ways_and_a_cluster_starts_without_volumes()
+-> Result<()> {
+    Sandbox::run("no-class", async |sandbox| {
+        let storage = json!({"volumeClaimTemplate": {"spec": {"storageClassName": ""}}});
+        let cluster = sandbox.cluster("kv", json!({"size": 1, "storage": storage})).await?;
+        let message = with_reason(&cluster, STORAGE_READY, reason::VOLUME_PENDING).await?.message;
+        for words in ["a default StorageClass", "spec.storageClassName", "{enabled: false}"] {
+            ensure!(message.contains(words), "{message}");
+        }
+        cluster.change(json!({"storage": {"enabled": false, "volumeClaimTemplate": null}})).await?;
+        cluster.ready(1).await?;
+        ensure!(crate::volumes::retained::claims(sandbox, &cluster).await? == 0, "a PVC is left");
+        Ok(())
+    })
+    .await
+}

@@ -1,7 +1,7 @@
 //! Members with their data on volumes: the data stays when the pods are deleted.
 
 mod foreign_data;
-mod retained;
+pub(crate) mod retained;
 mod reverted;
 
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ use api::names::condition::STORAGE_READY;
 use api::resources::status::{ClusterStatus, Phase};
 use etcd::KeyValue;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
-use kube::api::{DeleteParams, ListParams};
+use kube::api::DeleteParams;
 use kube::{Api, ResourceExt};
 use serde_json::json;
 use tests::localkube::Node;
@@ -21,6 +21,7 @@ use tests::scenario::{
 };
 
 use crate::lifecycle::shared::{created, emptied};
+use crate::name_clash::wait_for_event;
 use crate::nodes::wait_for_all_nodes;
 use crate::recovery::recovered;
 use crate::storage::storage;
@@ -67,14 +68,11 @@ async fn members_return_and_one_without_its_volume_is_replaced(
     Box::pin(grown(sandbox, cluster)).await?;
 
     cluster.delete().await?;
-    let pvcs: Api<PersistentVolumeClaim> = sandbox.api();
-    let names = after.names();
-    until("the volumes to go with the cluster", TIMEOUT, async || {
-        let left = request(pvcs.list(&ListParams::default())).await?.items;
-        let left: Vec<String> = left.iter().map(ResourceExt::name_any).collect();
-        Ok(Poll::ready_if(left.is_empty(), || format!("{left:?} of {names:?}")))
-    })
-    .await
+    let selector = retained::selector(cluster);
+    wait_for_event(sandbox, "VolumesKept", &format!("delete pvc -l {selector}`")).await?;
+    let left = retained::claims(sandbox, cluster).await?;
+    ensure!(left == after.pods.len(), "{left} volumes are left");
+    sandbox.kubectl(&["delete", "pvc", "-l", &selector], "").await.map(drop)
 }
 
 /// Waits until the cluster is ready, and checks that it has the same members as before.

@@ -17,12 +17,12 @@ use crate::observe::state::ClusterState;
 use crate::observe::volumes::asks_for_another_size;
 use crate::spec::validate;
 
-fn cluster(size: &str, keep: bool) -> ValidatedCluster {
+fn cluster(size: &str) -> ValidatedCluster {
     let cluster: Cluster = serde_json::from_value(json!({
         "apiVersion": "etcd.coreos.com/v1beta1",
         "kind": "Cluster",
         "metadata": {"name": "orders", "namespace": "shop", "uid": "u-1"},
-        "spec": {"size": 3, "storage": {"keep": keep, "volumeClaimTemplate": {
+        "spec": {"size": 3, "storage": {"volumeClaimTemplate": {
             "metadata": {"labels": {"team": "till"}, "annotations": {"example.com/cost": "7"}},
             "spec": {"storageClassName": "fast", "resources": {"requests": {"storage": size}}}
         }}},
@@ -33,7 +33,7 @@ fn cluster(size: &str, keep: bool) -> ValidatedCluster {
 
 /// A `PersistentVolumeClaim` that was created for 2Gi and has its volume.
 fn claim() -> PersistentVolumeClaim {
-    let cluster = cluster("2Gi", false);
+    let cluster = cluster("2Gi");
     let mut claim = member_claim(&cluster, cluster.storage.as_ref().unwrap(), 3);
     claim.metadata.uid = Some("c-3".into());
     claim.metadata.resource_version = Some("77".into());
@@ -107,16 +107,16 @@ async fn followed(
 
 #[tokio::test]
 async fn a_claim_that_is_as_the_spec_says_costs_nothing() {
-    let (sent, problem) = followed(&cluster("2Gi", false), claim(), None).await;
+    let (sent, problem) = followed(&cluster("2Gi"), claim(), None).await;
     assert_eq!(sent, [Value::Null; 0]);
     assert_eq!(problem, None);
-    let (smaller, _) = followed(&cluster("1Gi", false), claim(), None).await;
+    let (smaller, _) = followed(&cluster("1Gi"), claim(), None).await;
     assert_eq!(smaller, [Value::Null; 0], "a volume does not shrink");
 }
 
 #[tokio::test]
 async fn a_larger_size_is_requested_for_the_claim_that_was_read() {
-    let (sent, problem) = followed(&cluster("3Gi", false), claim(), None).await;
+    let (sent, problem) = followed(&cluster("3Gi"), claim(), None).await;
     assert_eq!(sent.len(), 1);
     assert_eq!(sent[0]["spec"]["resources"]["requests"]["storage"], "3Gi");
     assert_eq!(sent[0]["metadata"], json!({"uid": "c-3", "resourceVersion": "77"}));
@@ -140,7 +140,7 @@ async fn a_size_that_the_storage_cannot_give_is_reported_and_lowered() {
         {"type": "ControllerResizeError", "status": "True", "message": why},
     ]))
     .unwrap();
-    let (sent, problem) = followed(&cluster("800Gi", false), claim.clone(), None).await;
+    let (sent, problem) = followed(&cluster("800Gi"), claim.clone(), None).await;
     assert_eq!(sent, [Value::Null; 0]);
     let problem = problem.unwrap();
     assert_eq!(problem.reason, reason::VOLUME_NOT_GROWN);
@@ -150,7 +150,7 @@ async fn a_size_that_the_storage_cannot_give_is_reported_and_lowered() {
     );
     // The request is lowered to the size of the volume, and no further.
     for (wanted, asked) in [("80Gi", "80Gi"), ("1Gi", "2Gi")] {
-        let (sent, _) = followed(&cluster(wanted, false), claim.clone(), None).await;
+        let (sent, _) = followed(&cluster(wanted), claim.clone(), None).await;
         assert_eq!(sent[0]["spec"]["resources"]["requests"]["storage"], asked);
     }
 }
@@ -158,7 +158,7 @@ async fn a_size_that_the_storage_cannot_give_is_reported_and_lowered() {
 #[test]
 fn new_volumes_are_as_large_as_the_smallest_that_is_there() {
     let size_of = |wanted: &str, there: PersistentVolumeClaim| {
-        let cluster = with_possible_size(cluster(wanted, false), &current(there).claims);
+        let cluster = with_possible_size(cluster(wanted), &current(there).claims);
         size(cluster.storage.as_ref().unwrap()).unwrap().to_owned()
     };
     assert_eq!(size_of("1Gi", claim()), "2Gi");
@@ -172,7 +172,7 @@ fn new_volumes_are_as_large_as_the_smallest_that_is_there() {
 async fn a_refused_size_is_reported_with_the_message_of_kubernetes_and_not_requested_again_at_once()
 {
     let why = "only dynamically provisioned pvc can be resized";
-    let (sent, problem) = followed(&cluster("3Gi", false), claim(), Some(why)).await;
+    let (sent, problem) = followed(&cluster("3Gi"), claim(), Some(why)).await;
     assert_eq!(sent.len(), 1, "asked twice");
     let problem = problem.unwrap();
     assert_eq!(problem.reason, reason::VOLUME_NOT_GROWN);
@@ -184,21 +184,13 @@ async fn a_refused_size_is_reported_with_the_message_of_kubernetes_and_not_reque
 
 #[test]
 fn a_volume_that_may_be_lost_is_reported_while_the_user_can_save_it() {
-    let problem =
-        |keep, claim| problems(&cluster("2Gi", keep), &current(claim), &RefusedSizes::default());
-    let owned = problem(true, claim()).unwrap();
-    assert_eq!(owned.reason, reason::VOLUME_NOT_KEPT, "{}", owned.message);
-    let mut kept = claim();
-    kept.metadata.owner_references = None;
-    assert_eq!(problem(true, kept), None);
-
     let mut current = current(claim());
     current.pods.insert(3, Arc::default());
     let mut going = claim();
     going.metadata.deletion_timestamp = serde_json::from_value(json!("2026-11-24T03:00:09Z")).ok();
     current.claims.insert(3, Arc::new(going));
     let problem =
-        volume_sizes::problems(&cluster("2Gi", false), &current, &RefusedSizes::default()).unwrap();
+        volume_sizes::problems(&cluster("2Gi"), &current, &RefusedSizes::default()).unwrap();
     assert_eq!(problem.reason, reason::VOLUME_GOING);
     assert!(
         problem.message.contains("keep that pod until all other members are healthy"),
@@ -210,7 +202,7 @@ fn a_volume_that_may_be_lost_is_reported_while_the_user_can_save_it() {
 /// A quota that follows the spec would let the database fill the disk.
 #[test]
 fn a_pod_on_a_claim_that_did_not_grow_is_created_for_its_size() {
-    let cluster = as_claimed(&cluster("8Gi", false), &claim());
+    let cluster = as_claimed(&cluster("8Gi"), &claim());
     assert_eq!(cluster.storage.as_ref().and_then(size), Some("2Gi"));
 }
 
@@ -218,25 +210,8 @@ fn a_pod_on_a_claim_that_did_not_grow_is_created_for_its_size() {
 async fn a_claim_without_a_volume_is_not_asked_for_more() {
     let mut unbound = claim();
     unbound.status = serde_json::from_value(json!({"phase": "Pending"})).unwrap();
-    let (sent, _) = followed(&cluster("3Gi", false), unbound, None).await;
+    let (sent, _) = followed(&cluster("3Gi"), unbound, None).await;
     assert_eq!(sent, [Value::Null; 0]);
-}
-
-#[tokio::test]
-async fn claims_that_shall_outlive_the_cluster_lose_their_owner_and_get_it_back() {
-    let (sent, _) = followed(&cluster("2Gi", true), claim(), None).await;
-    assert_eq!(sent[0]["metadata"]["ownerReferences"], json!([]));
-    // Argo CD deletes what has this label and no owner.
-    let labels = sent[0]["metadata"]["labels"].as_object().unwrap();
-    assert_eq!(labels.get(INSTANCE), Some(&Value::Null));
-    let mut kept = claim();
-    kept.metadata.owner_references = None;
-    kept.labels_mut().remove(INSTANCE);
-    let (sent, _) = followed(&cluster("2Gi", true), kept.clone(), None).await;
-    assert_eq!(sent, [Value::Null; 0], "nothing is left to do");
-    let (sent, _) = followed(&cluster("2Gi", false), kept, None).await;
-    assert_eq!(sent[0]["metadata"]["ownerReferences"][0]["uid"], "u-1");
-    assert_eq!(sent[0]["metadata"]["labels"][INSTANCE], "orders");
 }
 
 #[tokio::test]
@@ -245,7 +220,7 @@ async fn removed_labels_are_added_again_and_what_others_wrote_stays() {
     changed.labels_mut().remove(api::names::labels::CLUSTER_UID);
     changed.labels_mut().insert("theirs".into(), "x".into());
     changed.annotations_mut().insert(api::names::annotations::HOLDS.into(), "c1".into());
-    let (sent, _) = followed(&cluster("2Gi", false), changed, None).await;
+    let (sent, _) = followed(&cluster("2Gi"), changed, None).await;
     let meta = &sent[0]["metadata"];
     assert_eq!(meta["labels"][api::names::labels::CLUSTER_UID], "u-1");
     // A merge patch leaves alone what it does not name.
@@ -257,7 +232,7 @@ async fn a_claim_that_is_being_deleted_is_left_alone() {
     let mut leaving = claim();
     leaving.metadata.deletion_timestamp =
         serde_json::from_value(json!("2026-11-24T03:00:00Z")).unwrap();
-    let (sent, _) = followed(&cluster("3Gi", true), leaving, None).await;
+    let (sent, _) = followed(&cluster("3Gi"), leaving, None).await;
     assert_eq!(sent, [Value::Null; 0]);
 }
 
@@ -286,7 +261,7 @@ fn a_claim_that_gets_no_volume_is_named_with_its_class_and_what_can_be_done() {
 
 #[test]
 fn a_member_that_waits_for_its_volume_is_reported_and_one_that_waits_for_a_node_is_not() {
-    let cluster = cluster("2Gi", false);
+    let cluster = cluster("2Gi");
     let problem = |why: &str| {
         let mut claim = claim();
         claim.metadata.creation_timestamp = Some(Time(Timestamp::UNIX_EPOCH));
@@ -306,15 +281,17 @@ fn a_member_that_waits_for_its_volume_is_reported_and_one_that_waits_for_a_node_
     };
     let found = problem("pod has unbound immediate PersistentVolumeClaims").unwrap();
     assert_eq!((found.reason, found.blocks), (reason::VOLUME_PENDING, false));
-    assert!(found.message.contains("can be changed until the cluster starts serving"), "{found:?}");
+    for way in ["storage.volumeClaimTemplate.spec.storageClassName", "{enabled: false}"] {
+        assert!(found.message.contains(way), "{found:?}");
+    }
     assert_eq!(problem("0/3 nodes are available: 3 Insufficient cpu"), None);
 }
 
 #[test]
 fn a_claim_of_another_size_is_outdated_while_it_has_no_volume() {
     let mut claim = claim();
-    assert!(!asks_for_another_size(&cluster("1Gi", false), &claim), "it has one");
+    assert!(!asks_for_another_size(&cluster("1Gi"), &claim), "it has one");
     claim.status.as_mut().unwrap().phase = Some("Pending".into());
-    assert!(asks_for_another_size(&cluster("1Gi", false), &claim));
-    assert!(!asks_for_another_size(&cluster("2048Mi", false), &claim));
+    assert!(asks_for_another_size(&cluster("1Gi"), &claim));
+    assert!(!asks_for_another_size(&cluster("2048Mi"), &claim));
 }

@@ -13,6 +13,7 @@ use crate::apply::leave_adopted::{Left, leave};
 use crate::clock;
 use crate::controllers::context::Context;
 use crate::controllers::deletion::next_step::AGAIN;
+use crate::controllers::deletion::volumes;
 use crate::controllers::freeze;
 use crate::error::Error;
 use crate::k8s::events::ClusterEvent;
@@ -58,6 +59,7 @@ pub async fn cancel(
     let etcd = Box::pin(ask(cluster, &name, ctx)).await?;
     match Box::pin(leave(&etcd, &name)).await {
         Ok(Left::OldMembers) => {
+            Box::pin(volumes::delete(cluster, true, ctx)).await?;
             let note =
                 "its members have left the running etcd, which continues as before".to_owned();
             let reason = "AdoptionCancelled";
@@ -96,8 +98,8 @@ async fn give_up(cluster: &Arc<Cluster>, note: String, ctx: &Context) -> Result<
 }
 
 /// What the old members and those of the Cluster answer.
-async fn ask(
-    cluster: &Arc<Cluster>,
+pub(super) async fn ask(
+    cluster: &Cluster,
     name: &ClusterName,
     ctx: &Context,
 ) -> Result<EtcdState, Error> {

@@ -1,15 +1,18 @@
 //! Before a cluster with a backup policy is deleted, the operator stores a last backup. With
-//! `cleanupBackupsOnClusterDelete` it removes all backups of the cluster instead.
+//! `cleanupBackupsOnClusterDelete` it removes all backups of the cluster instead. Then it deletes the members'
+//! [`volumes`] that may go.
 //!
 //! The members run on meanwhile, since the backup is taken from them. The status holds the progress, so that another
 //! replica goes on with the same minute. If the status cannot be written, the time of the deletion counts.
 
 pub mod adoption;
+pub mod last_write;
 pub mod namespace;
 pub mod next_step;
 pub mod sidecar_gone;
 #[cfg(test)]
 pub(crate) mod tests;
+pub mod volumes;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +20,7 @@ use std::time::Duration;
 use api::names::finalizers;
 use api::resources::Cluster;
 use api::resources::status::{FinalBackupStatus, Phase};
-use api::sidecar_protocol::{BackupOrder, store_identity};
+use api::sidecar_protocol::{BackupOrder, RequestState, store_identity};
 use hyper::StatusCode;
 use jiff::{SignedDuration, Timestamp};
 use kube::runtime::controller::Action;
@@ -26,8 +29,10 @@ use kube::{Api, ResourceExt};
 use crate::apply::backup_objects::BackupObjects;
 use crate::apply::backup_volume::BackupClaim;
 use crate::apply::sidecar::BackupContext;
+use crate::apply::volume_lifetime;
 use crate::clock;
 use crate::controllers::context::Context;
+use crate::controllers::deletion::last_write::LastWrite;
 use crate::controllers::deletion::next_step::{AGAIN, DeletionStep, DeletionTask, SidecarAnswer};
 use crate::error::{Error, SidecarError};
 use crate::k8s::cluster_status;
@@ -55,11 +60,13 @@ pub async fn reconcile(
     ctx: &Context,
     history: &History,
 ) -> Result<Action, Error> {
+    let (uid, claims) = (guarded.uid().unwrap_or_default(), volumes::read(guarded, ctx).await?);
+    volume_lifetime::disown(&ctx.client, &uid, &claims).await?;
     if guarded.0.is_err() {
         // Its policy cannot be read, and a user must be able to delete it without a repair.
         let name = guarded.name_any();
         tracing::warn!(cluster = name, "a malformed Cluster is deleted without a final backup");
-        for finalizer in finalizers::OF_CLUSTERS {
+        for finalizer in finalizers::OF_CLUSTERS.iter().filter(|it| finalizer::is_on(guarded, it)) {
             finalizer::remove(&ctx.client, guarded, finalizer).await?;
         }
         return Ok(Action::await_change());
@@ -70,11 +77,11 @@ pub async fn reconcile(
     }
     let (task, backup) = match task(&cluster, ctx) {
         Ok(task) => task,
-        Err(event) => return release(&cluster, event, ctx).await,
+        Err(event) => return release(&cluster, event, false, ctx).await,
     };
     let validated = validate(&cluster);
     let deletion = Deletion { ctx, cluster: &cluster, validated: &validated, backup: &backup };
-    deletion.reconcile(task).await
+    Box::pin(deletion.reconcile(task)).await
 }
 
 /// The task, and where the backups are. `Err` if there is no task, with the Event that says why.
@@ -82,6 +89,9 @@ fn task(
     cluster: &Cluster,
     ctx: &Context,
 ) -> Result<(DeletionTask, ValidatedBackup), Option<ClusterEvent>> {
+    if !finalizer::is_on(cluster, finalizers::FINAL_BACKUP) {
+        return Err(None);
+    }
     let backup = match backup::place(cluster, &ctx.backup.defaults) {
         None => return Err(None),
         Some(Err(problem)) => {
@@ -96,19 +106,16 @@ fn task(
         cluster.status.as_ref().is_some_and(|status| status.served && status.adoption.is_none());
     match backup.policy.cleanup_backups_on_cluster_delete {
         true => Ok((DeletionTask::CleanUp, backup)),
-        false if is_stored_whole(cluster) => Err(None),
+        false if is_hibernated(cluster) => Err(None),
         false if has_served => Ok((DeletionTask::Save, backup)),
         // A cluster that never served has no data.
         false => Err(None),
     }
 }
 
-/// Whether the cluster hibernates without volumes: a backup has all its data, and no member can be asked for another.
-fn is_stored_whole(cluster: &Cluster) -> bool {
-    let status = cluster.status.as_ref();
-    let hibernation = status.and_then(|status| status.hibernation.as_ref());
-    let has_backup = hibernation.is_some_and(|it| it.ending && it.backup.is_some());
-    has_backup && status.is_some_and(|status| status.phase == Some(Phase::Hibernated))
+/// No member can be asked for a backup. The data is on the volumes, which stay, or else in the hibernation's backup.
+fn is_hibernated(cluster: &Cluster) -> bool {
+    cluster.status.as_ref().is_some_and(|status| status.phase == Some(Phase::Hibernated))
 }
 
 /// The cluster as the API server has it; `None` if it no longer waits for the operator.
@@ -142,17 +149,23 @@ async fn record(
     Ok(Action::requeue(again))
 }
 
+/// Lets the cluster go. `is_saved` says that a backup holds every acknowledged write.
 async fn release(
     cluster: &Cluster,
     event: Option<ClusterEvent>,
+    is_saved: bool,
     ctx: &Context,
 ) -> Result<Action, Error> {
+    Box::pin(volumes::delete(cluster, is_saved, ctx)).await?;
     let (namespace, name) = (cluster.namespace().unwrap_or_default(), cluster.name_any());
     if let Some(event) = event {
         tracing::info!(namespace, name, reason = event.reason, "{}", event.note);
         ctx.event_recorder.publish(cluster, &[event]).await;
     }
-    finalizer::remove(&ctx.client, cluster, finalizers::FINAL_BACKUP).await?;
+    // If it has both, the next reconcile removes the other one.
+    let has_backups = finalizer::is_on(cluster, finalizers::FINAL_BACKUP);
+    let done = if has_backups { finalizers::FINAL_BACKUP } else { finalizers::VOLUMES };
+    finalizer::remove(&ctx.client, cluster, done).await?;
     ctx.backup.watches.end(&cluster.uid().unwrap_or_default());
     Ok(Action::await_change())
 }
@@ -190,9 +203,15 @@ impl Deletion<'_> {
                 }
             },
         };
-        let answer = self.ask(task, &known).await;
+        let last_write = if task == DeletionTask::Save { self.freeze().await } else { None };
+        let answer = Box::pin(self.ask(task, &known, last_write.as_ref())).await;
+        // `save` reports no backup as stored that lacks the last write.
+        let is_saved = last_write.is_some()
+            && matches!(&answer, SidecarAnswer::Order(it) if it.state == RequestState::Stored && it.backup.is_some());
         match (next_step::next(task, &known, &answer, clock::now()), unwritable) {
-            (DeletionStep::Release(event), _) => release(self.cluster, Some(event), self.ctx).await,
+            (DeletionStep::Release(event), _) => {
+                release(self.cluster, Some(event), is_saved, self.ctx).await
+            }
             (DeletionStep::Wait, _) => Ok(Action::requeue(AGAIN)),
             (DeletionStep::Record(_), Some(error)) => self.without_status(task, &error).await,
             (DeletionStep::Record(progress), None) => {
@@ -204,13 +223,22 @@ impl Deletion<'_> {
         }
     }
 
+    /// Without a freeze, the final backup is still taken, and the volumes stay.
+    async fn freeze(&self) -> Option<LastWrite> {
+        let name = &self.validated.name;
+        Box::pin(LastWrite::freeze(self.cluster, name, self.ctx)).await.unwrap_or_else(|error| {
+            tracing::warn!(name = name.name, error = error.message(), "etcd was not frozen");
+            None
+        })
+    }
+
     /// Waits although the progress cannot be written, but not for ever.
     async fn without_status(&self, task: DeletionTask, error: &Error) -> Result<Action, Error> {
         if clock::now().duration_since(self.since()) < TIMEOUT_WITHOUT_STATUS {
             return Ok(Action::requeue(AGAIN));
         }
         let event = next_step::failure(task, &SidecarAnswer::Unreachable(error.message()));
-        release(self.cluster, Some(event), self.ctx).await
+        release(self.cluster, Some(event), false, self.ctx).await
     }
 
     /// Since when this replica has reconciled the deletion.
@@ -219,14 +247,19 @@ impl Deletion<'_> {
         deleted.map_or(self.ctx.started, |time| time.0.max(self.ctx.started))
     }
 
-    async fn ask(&self, task: DeletionTask, known: &FinalBackupStatus) -> SidecarAnswer {
+    async fn ask(
+        &self,
+        task: DeletionTask,
+        known: &FinalBackupStatus,
+        last_write: Option<&LastWrite>,
+    ) -> SidecarAnswer {
         let backups = BackupContext {
             client: &self.ctx.client,
             caches: &self.ctx.caches,
             memory: &self.ctx.backup,
             cluster: self.validated,
         };
-        let answer = self.ask_sidecar(&backups, task, known).await;
+        let answer = self.ask_sidecar(&backups, task, known, last_write).await;
         let SidecarAnswer::Unreachable(why) = answer else { return answer };
         if sidecar_gone::is_gone(&self.ctx.client, self.cluster).await.unwrap_or(false) {
             return SidecarAnswer::Gone;
@@ -241,6 +274,7 @@ impl Deletion<'_> {
         backups: &BackupContext<'_>,
         task: DeletionTask,
         known: &FinalBackupStatus,
+        last_write: Option<&LastWrite>,
     ) -> SidecarAnswer {
         let client = match backups.sidecar().await {
             Ok(Some(client)) => client,
@@ -248,7 +282,7 @@ impl Deletion<'_> {
             Err(error) => return SidecarAnswer::Unreachable(error.message()),
         };
         let answer = match task {
-            DeletionTask::Save => self.save(&client, known).await,
+            DeletionTask::Save => self.save(&client, known, last_write).await,
             DeletionTask::CleanUp => self.clean_up(&client).await,
         };
         if matches!(next_step::next(task, known, &answer, clock::now()), DeletionStep::Release(_)) {
@@ -257,17 +291,31 @@ impl Deletion<'_> {
         answer
     }
 
-    async fn save(&self, client: &SidecarClient, known: &FinalBackupStatus) -> SidecarAnswer {
+    async fn save(
+        &self,
+        client: &SidecarClient,
+        known: &FinalBackupStatus,
+        last_write: Option<&LastWrite>,
+    ) -> SidecarAnswer {
         // The sidecar's configuration is no longer updated. It may be older than the last recovery, which has changed
         // etcd's cluster ID.
         let etcd_cluster_id =
             self.cluster.status.as_ref().and_then(|status| status.cluster_id.clone());
         let order = BackupOrder { reason: "final".into(), member: None, etcd_cluster_id };
-        let id = format!("final-{}-{}", self.validated.uid, known.failures);
-        match client.order(&id, &order, WAIT).await {
-            Ok(request) => SidecarAnswer::Order(Box::new(request)),
-            Err(error) => SidecarAnswer::Unreachable(message(&error)),
+        let up_to = last_write.map(LastWrite::id).unwrap_or_default();
+        let id = format!("final-{}-{}{up_to}", self.validated.uid, known.failures);
+        let mut request = match client.order(&id, &order, WAIT).await {
+            Ok(request) => request,
+            Err(error) => return SidecarAnswer::Unreachable(message(&error)),
+        };
+        if let Some((backup, last_write)) = request.backup.as_ref().zip(last_write)
+            && !last_write.is_in(backup).await
+        {
+            request.message = Some(format!("backup {} may lack the last changes", backup.id));
+            (request.state, request.backup) = (RequestState::Failed, None);
+            request.failed = Some(clock::now());
         }
+        SidecarAnswer::Order(Box::new(request))
     }
 
     async fn clean_up(&self, client: &SidecarClient) -> SidecarAnswer {

@@ -1,5 +1,7 @@
 //! Which calls a deletion makes to the API server and to the sidecar, and that it always ends.
 
+mod member_volumes;
+
 use std::net::Ipv4Addr;
 use std::sync::atomic::{AtomicU8, Ordering};
 
@@ -71,7 +73,7 @@ fn cleans_up() -> Value {
 }
 
 /// A stored backup as the sidecar lists it.
-fn stored(id: &str) -> Value {
+pub(super) fn stored(id: &str) -> Value {
     json!({
         "id": id, "clusterUid": "u-1", "reason": "final", "etcdVersion": "3.6.16", "revision": 42,
         "compactRevision": 7, "rawSize": 20480, "storedSize": 9, "manifestDigest": "ab",

@@ -99,7 +99,6 @@ const CAUSES: &[(Fact, Need)] = &[
     (Planned(Phase::Upgrading, Detail::NoNodeForSuccessor), Arrival),
     (Planned(Phase::QuorumLost, Detail::SilentSidecar), Arrival),
     (Problem(STORAGE_READY, "VolumeGrowing"), Work),
-    (Problem(STORAGE_READY, "VolumeNotKept"), Work),
     (Problem(STORAGE_READY, "VolumesChanging"), Work),
     (Planned(Phase::Creating, Detail::SilentStore), Work),
     (Planned(Phase::Scaling, Detail::NoNode), Work),

@@ -12,6 +12,9 @@ use tests::scenario::{BackupStore, Poll, Sandbox, TIMEOUT, TestCluster, request,
 
 use super::{BACKUP_PVC, backup_now, backups, id_of, is_of, recorded, started};
 use crate::data::{delete_and_wait, in_a_bucket};
+use crate::name_clash::wait_for_event;
+use crate::storage::storage;
+use crate::volumes::retained::claims;
 
 /// A backup is deleted with its object only by `deletionPolicy`. The cluster's retention deletes nothing.
 pub(super) async fn objects(
@@ -128,6 +131,34 @@ async fn only_the_first_is_left(
     Ok(())
 }
 
+/// A client writes until etcd refuses that.
+#[tokio::test]
+async fn volumes_go_with_their_cluster_once_the_final_backup_has_every_write() -> Result<()> {
+    Sandbox::run("final-volumes", async |sandbox| {
+        let backup = BackupStore::Volume.policy(&json!({}));
+        let spec = json!({"size": 1, "storage": storage("512Mi"), "backup": backup});
+        let cluster = sandbox.cluster("kv", spec).await?;
+        cluster.ready(1).await?;
+        backups(&cluster, "a first backup", |status| status.backups >= 1).await?;
+        let client = cluster.client().await?;
+        let writing = async {
+            let mut last = None;
+            while let Ok(revision) = client.put(b"pears", b"12").await {
+                last = Some(revision);
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+            anyhow::Ok(last)
+        };
+        let (last, ()) = tokio::try_join!(writing, delete_and_wait(sandbox, &cluster))?;
+        ensure!(claims(sandbox, &cluster).await? == 0, "the volume was kept");
+        let all = request(sandbox.api::<Backup>().list(&ListParams::default())).await?;
+        let stored = all.into_iter().filter_map(|it| it.status?.revision).max();
+        ensure!(stored >= last, "revision {last:?} was acknowledged, and {stored:?} is stored");
+        Ok(())
+    })
+    .await
+}
+
 /// No volume is provisioned, so the sidecar does not start.
 #[tokio::test]
 #[ignore = "runs with --all"]
@@ -146,19 +177,31 @@ async fn a_store_that_cannot_be_written_delays_a_deletion_by_a_minute_and_no_mor
     .await
 }
 
-/// The S3 server is gone when the cluster is deleted. An Event says that the last changes were not saved.
+/// The S3 server is gone when the cluster is deleted. An Event says that the last changes were not saved, and the
+/// next cluster finds them on the volume.
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn a_bucket_whose_server_is_gone_delays_a_deletion_by_a_minute_and_no_more() -> Result<()> {
     Sandbox::run("bucket-dead", async |sandbox| {
         let mut store = BackupStore::bucket(sandbox).await?;
-        let cluster = sandbox.cluster("kv", store.spec(&json!({}))).await?;
+        let mut spec = store.spec(&json!({}));
+        spec["storage"] = storage("512Mi");
+        let cluster = sandbox.cluster("kv", spec).await?;
         cluster.ready(1).await?;
         backups(&cluster, "a first backup", |status| status.backups >= 1).await?;
         if let BackupStore::Bucket(bucket) = &mut store {
             bucket.server().kill();
         }
-        deleted_after_a_minute(sandbox, &cluster).await
+        cluster.client().await?.put(b"pears", b"12").await?;
+        deleted_after_a_minute(sandbox, &cluster).await?;
+        wait_for_event(sandbox, "VolumesKept", &cluster.uid).await?;
+
+        let next = sandbox.cluster("kv", json!({"size": 1, "storage": storage("512Mi")})).await?;
+        sandbox.resolve(&next, "take-over").await?;
+        next.ready(1).await?;
+        let client = next.client().await?;
+        ensure!(client.get(b"pears").await?.is_some(), "the last write is lost");
+        client.put(b"pears", b"13").await.context("etcd is still frozen").map(drop)
     })
     .await
 }

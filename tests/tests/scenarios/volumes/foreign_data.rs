@@ -11,14 +11,13 @@ use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 use tests::scenario::{Poll, Sandbox, TIMEOUT, TestCluster, request, until};
 
-use super::storage;
 use crate::data::delete_and_wait;
 
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn no_member_starts_on_the_volume_of_a_deleted_cluster_and_its_data_stays() -> Result<()> {
     Sandbox::run("vol-foreign", async |sandbox| {
-        let spec = json!({"size": 1, "storage": storage("512Mi")});
+        let spec = json!({"size": 1, "storage": {"size": "512Mi", "whenDeleted": "Delete"}});
         let old = sandbox.cluster("kv", spec.clone()).await?;
         let first = old.ready(1).await?.leader()?.name_any();
         let volume = Box::pin(UsedVolume::retain(sandbox, &first)).await?;

@@ -12,6 +12,18 @@ use tests::scenario::{Poll, Sandbox, TIMEOUT, TestCluster, request, until};
 use super::storage;
 use crate::data::{self, delete_and_wait};
 
+/// The label selector of a cluster's member volumes.
+pub(crate) fn selector(cluster: &TestCluster) -> String {
+    format!("app.kubernetes.io/component=member,etcd.coreos.com/cluster-uid={}", cluster.uid)
+}
+
+/// The number of a cluster's member volumes that are not being deleted.
+pub(crate) async fn claims(sandbox: &Sandbox, cluster: &TestCluster) -> Result<usize> {
+    let ours = ListParams::default().labels(&selector(cluster));
+    let all = request(sandbox.api::<PersistentVolumeClaim>().list(&ours)).await?;
+    Ok(all.iter().filter(|it| it.metadata.deletion_timestamp.is_none()).count())
+}
+
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn a_new_cluster_does_not_start_empty_beside_volumes_that_were_kept() -> Result<()> {
@@ -47,9 +59,7 @@ async fn a_new_cluster_does_not_start_empty_beside_volumes_that_were_kept() -> R
         ensure!(is_left, "the PersistentVolumeClaim was changed: {:?}", now.metadata);
 
         // The command of the documentation.
-        let uid = format!("etcd.coreos.com/cluster-uid={}", old.uid);
-        let of_members = format!("app.kubernetes.io/component=member,{uid}");
-        sandbox.kubectl(&["delete", "pvc", "-l", &of_members], "").await?;
+        sandbox.kubectl(&["delete", "pvc", "-l", &selector(&old)], "").await?;
         new.ready(1).await.map(drop)
     })
     .await
