@@ -22,10 +22,6 @@ use crate::localkube::{LocalKube, ProcessFault};
 /// The container of etcd in a member's pod.
 const ETCD: &str = "etcd";
 
-/// What is on by default: the path of the parent in the spec, and the field.
-pub(super) const DEFAULTS: [(&str, &str); 3] =
-    [("", "TLS"), ("", "storage"), ("/backup", "changeLog")];
-
 /// The flags with which etcdctl in a member's pod connects to that member, if the cluster uses TLS.
 pub const ETCDCTL_TLS_FLAGS: [&str; 4] = [
     "--endpoints=https://localhost:2379",
@@ -158,7 +154,7 @@ impl TestCluster {
 
     /// Patches fields of the spec. Settings for TLS, volumes or the change log also turn that on.
     pub async fn change(&self, mut spec: Value) -> Result<()> {
-        for (parent, field) in DEFAULTS {
+        for (parent, field) in crate::opt_out::DEFAULTS {
             if let Some(Value::Object(fields)) = spec.pointer_mut(&format!("{parent}/{field}")) {
                 fields.entry("enabled").or_insert(Value::Null);
             }

@@ -12,7 +12,7 @@ use kube::{Api, Client, Resource, ResourceExt};
 use serde_json::{Value, json};
 
 use super::{
-    cluster::{DEFAULTS, TestCluster},
+    cluster::TestCluster,
     dump,
     feature::Features,
     messages, operator,
@@ -183,16 +183,8 @@ impl Sandbox {
     /// node n3, on which faults are injected.
     ///
     /// TLS, volumes and the change log are off unless the spec names them, because each costs CPU time.
-    pub async fn cluster(&self, name: &str, mut spec: Value) -> Result<TestCluster> {
-        for (parent, field) in DEFAULTS {
-            if let Some(Value::Object(fields)) = spec.pointer_mut(parent) {
-                let value = fields.entry(field).or_insert(Value::Null);
-                if value.is_null() {
-                    *value = json!({"enabled": false});
-                }
-            }
-        }
-        self.cluster_with_defaults(name, spec).await
+    pub async fn cluster(&self, name: &str, spec: Value) -> Result<TestCluster> {
+        self.cluster_with_defaults(name, crate::opt_out::where_omitted(&spec)).await
     }
 
     /// The same as [`Self::cluster`], but with the product's defaults.

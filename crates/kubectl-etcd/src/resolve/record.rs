@@ -11,7 +11,9 @@ use serde_json::json;
 use crate::kubernetes::Kubernetes;
 
 /// Whoever can write a status must not get other annotations set with the user's rights.
-const ANSWERS: [&str; 12] = [
+const ANSWERS: [&str; 14] = [
+    annotations::ACCEPT_REVISION,
+    annotations::ACKNOWLEDGE_LOSS,
     "etcd.coreos.com/recover",
     annotations::RECOVER_FROM,
     annotations::RESTORE_FROM,
