@@ -113,8 +113,11 @@ pub const CONFIG_HASH: &str = "etcd.coreos.com/config-hash";
 /// replaces the pod even if the name of the image stays.
 pub const RELEASE: &str = "etcd.coreos.com/release";
 
-/// On the pod template of the sidecar: the resource version of the Secret with the credentials.
+/// On the pod template of a sidecar or a restore server: a hash of the Secrets' contents whose change replaces the pod.
 pub const CREDENTIALS_VERSION: &str = "etcd.coreos.com/credentials-version";
+
+/// On the pod of a failing sidecar: a hash of the Secrets' contents. A change makes the kubelet update the pod's files.
+pub const SECRETS_VERSION: &str = "etcd.coreos.com/secrets-version";
 
 /// On the Deployment of the sidecar: Kubernetes has refused pods with the default requests for CPU and memory, and
 /// accepts them without.

@@ -92,6 +92,11 @@ pub fn backup_credentials(cluster: &str) -> String {
     format!("{cluster}-backup-credentials")
 }
 
+/// Secret with the URL of the operator's proxy for buckets, if that has a login.
+pub fn backup_proxy(cluster: &str) -> String {
+    format!("{cluster}-backup-proxy")
+}
+
 /// Secret with the operator's certificate authority, in the operator's namespace.
 pub const OPERATOR_CA: &str = "etcd-operator-ca";
 
