@@ -55,6 +55,7 @@ spec:
         - podSelector:
             matchExpressions: [{key: etcd_node, operator: Exists}]
         - podSelector: {matchLabels: {app.kubernetes.io/component: drill}}
+        - podSelector: {matchLabels: {app.kubernetes.io/component: backup-sidecar}}
       ports: [{port: 19999}]
     - from:
         - namespaceSelector: {}
@@ -65,6 +66,10 @@ spec:
             matchExpressions: [{key: etcd_node, operator: Exists}]
       ports: [{port: 2379}]
     # The bucket, and the service with credentials for it. Write the port of your own S3 server or proxy here.
+    # A sidecar that is being replaced stops once its successor answers.
+    - to:
+        - podSelector: {matchLabels: {app.kubernetes.io/component: backup-sidecar}}
+      ports: [{port: 19999}]
     - ports: [{port: 443}]
     # EKS Pod Identity.
     - to: [{ipBlock: {cidr: 169.254.170.23/32}}, {ipBlock: {cidr: "fd00:ec2::23/128"}}]
