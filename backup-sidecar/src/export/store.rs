@@ -21,9 +21,9 @@ pub(super) type AccessKey = [(&'static str, String); 2];
 pub(super) fn access_key(url: &StoreUrl) -> Result<AccessKey, Usage> {
     let [id, secret] = ACCESS_KEY;
     let is_s3 = matches!(url.location(), Location::S3 { .. });
-    let problem = match (variable(url, id), variable(url, secret)) {
+    let problem = match (url.value(id), url.value(secret)) {
         _ if !is_s3 => "works only with S3".to_owned(),
-        _ if variable(url, "AWS_SESSION_TOKEN").is_some() => {
+        _ if url.value("AWS_SESSION_TOKEN").is_some() => {
             "cannot store temporary credentials, which expire".to_owned()
         }
         (Some(id_value), Some(secret_value)) => {
@@ -34,14 +34,6 @@ pub(super) fn access_key(url: &StoreUrl) -> Result<AccessKey, Usage> {
     Err(Usage(format!(
         "--with-store-credentials {problem}; without that flag, create the store's Secret yourself"
     )))
-}
-
-/// Reads an environment variable of the store. With `env=FAR_` in the URL, its name has the prefix `FAR_`. `None` if it
-/// is unset, empty, or not a valid single line.
-fn variable(url: &StoreUrl, standard_name: &str) -> Option<String> {
-    let name = url.variable(standard_name);
-    let value = credentials::line(&name, &std::env::var(&name).ok()?).ok()?;
-    Some(value).filter(|value| !value.is_empty())
 }
 
 /// Returns the store for `spec.restore`, and a note if the user must do or check something. If the policy has this
@@ -135,7 +127,7 @@ fn address(location: &RestoreLocation) -> String {
 fn from_url(url: &StoreUrl, cluster: &str) -> RestoreLocation {
     let mut location =
         RestoreLocation { cluster_name: cluster.to_owned(), ..RestoreLocation::default() };
-    let first_set = |names: [&str; 2]| names.into_iter().find_map(|name| variable(url, name));
+    let first_set = |names: [&str; 2]| names.into_iter().find_map(|name| url.value(name));
     match url.location().clone() {
         Location::S3 { settings, .. } => {
             let endpoint = || first_set(["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]);

@@ -67,10 +67,16 @@ impl<'a> SidecarSecrets<'a> {
         let (credentials, data) = self.credentials(&backup.credentials, operators).await?;
         let (ca, trusted) = self.ca(backup.ca.as_ref()).await?;
         let (mut copy, mut more) = (None, Vec::new());
+        let mut values = Vec::new();
+        let mut note = |keys: Option<&CredentialKeys>, data: &Data, trusted: Option<ByteString>| {
+            values.push(keys.map(|keys| keys.values(data)));
+            more.push(format!(" {:?} {trusted:?}", keys.map(|keys| keys.settings(data))));
+        };
+        note(credentials.as_ref(), &data, trusted);
         if let Some(store) = &backup.copy {
             let (credentials, data) = self.credentials(&store.credentials, operators).await?;
             let (ca, trusted) = self.ca(store.ca.as_ref()).await?;
-            more.push(format!(" {data:?} {trusted:?}"));
+            note(credentials.as_ref(), &data, trusted);
             copy = Some(Box::new(StoreAccess { credentials, ca, ..StoreAccess::default() }));
         }
         if let Some(key) = &backup.key {
@@ -79,10 +85,11 @@ impl<'a> SidecarSecrets<'a> {
         let operator_ca = authorities::of_sidecars(self.client, operators, now).await?;
         // The hash is an annotation. Without a key that only the operator has, a short password could be guessed from it.
         let key = operator_ca.current.key.expose();
-        let is_given = credentials.is_some() || ca.is_some() || !more.is_empty();
-        let version =
-            is_given.then(|| hash(&format!("{key} {data:?} {trusted:?}{}", more.concat())));
-        let access = StoreAccess { version, credentials, ca, copy };
+        let is_given = credentials.is_some() || ca.is_some() || more.len() > 1;
+        let settings = format!("{key}{}", more.concat());
+        let version = is_given.then(|| hash(&format!("{settings} {values:?}")));
+        let settings_version = is_given.then(|| hash(&settings));
+        let access = StoreAccess { version, settings_version, credentials, ca, copy };
         let name = &self.cluster.name.name;
         let server = server_certificate(self.cluster);
         self.certificate(&operator_ca, &objects::backup_server_tls(name), server, now).await?;
@@ -146,7 +153,7 @@ impl<'a> SidecarSecrets<'a> {
         pair(&secret, CURRENT).ok_or(Error::Conflict { what: "writing a certificate" })
     }
 
-    /// Finds the store's credentials: their keys, and the values of these. A Secret that the operator's flags name is
+    /// Finds the store's credentials: their keys, and the data of their Secret. A Secret that the operator's flags name is
     /// copied into the cluster's namespace first.
     async fn credentials(
         &self,
@@ -165,9 +172,7 @@ impl<'a> SidecarSecrets<'a> {
         let (name, data) = (secret.name_any(), secret.data.unwrap_or_default());
         let keys = store_access::credentials(&name, &data, form)
             .map_err(|why| Error::Unusable { kind: "Secret", name, why })?;
-        let used = keys.files.iter().chain(&keys.variables).map(|(_, key)| key);
-        let used = used.filter_map(|key| Some((key.clone(), data.get(key)?.clone()))).collect();
-        Ok((Some(keys), used))
+        Ok((Some(keys), data))
     }
 
     /// Finds the CAs of the store: their key, and its value.

@@ -148,13 +148,14 @@ impl SidecarWatches {
         watches.get(uid).map(SidecarWatch::report).unwrap_or_default()
     }
 
-    /// Whether a cluster's sidecar last reported that its backups, keys or copy fail.
+    /// Whether a cluster's sidecar last reported that its backups, keys or copy fail, or that its log waits for the store.
     pub fn is_failing(&self, uid: &str) -> bool {
         let report = self.report(uid);
         report.unlisted.is_some()
             || report.status.is_some_and(|status| {
                 status.failing.is_some()
                     || status.key_problem.is_some()
+                    || status.log.as_ref().is_some_and(|it| it.waiting > 0 && it.problem.is_some())
                     || status.copy.as_ref().is_some_and(|copy| copy.problem.is_some())
             })
     }

@@ -16,8 +16,10 @@ use rustls::pki_types::pem::PemObject;
 /// The keys with credentials and certificates. By default there are none, and the pod uses its own identity.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StoreAccess {
-    /// A hash of the contents. A new value replaces the pod.
+    /// A hash of the contents. A new value replaces a restore server.
     pub version: Option<String>,
+    /// The same without the access keys. A new value replaces the sidecar, which loses its queue of changes.
+    pub settings_version: Option<String>,
     /// The credentials.
     pub credentials: Option<CredentialKeys>,
     /// The object and its key with the certificates of the store's CA.
@@ -33,8 +35,28 @@ pub struct CredentialKeys {
     pub secret: String,
     /// Names of files, and the keys with their content.
     pub files: Vec<(&'static str, String)>,
-    /// Names of variables, and the keys with their values.
-    pub variables: Vec<(&'static str, String)>,
+    /// The key with the region.
+    pub region: Option<String>,
+}
+
+impl CredentialKeys {
+    /// The values that a pod gets.
+    pub fn values(&self, data: &Data) -> Vec<Vec<u8>> {
+        let keys = self.files.iter().map(|(_, key)| key).chain(&self.region);
+        keys.map(|key| bytes(data, key).to_vec()).collect()
+    }
+
+    /// The part of them that a running sidecar does not read again, because it may select another store.
+    pub fn settings(&self, data: &Data) -> Vec<String> {
+        let profiles = self.files.iter().filter(|(name, _)| [CREDENTIALS, CONFIG].contains(name));
+        let profiles = profiles.filter_map(|(_, key)| aws_file(data, key).ok());
+        let text: String = profiles.map(|file| file.to_text()).collect();
+        let is_key = |line: &str| {
+            [ID, SECRET, TOKEN].iter().any(|name| line.starts_with(&name.to_ascii_lowercase()))
+        };
+        let region = self.region.iter().map(|key| String::from_utf8_lossy(bytes(data, key)).into());
+        text.lines().filter(|line| !is_key(line)).map(str::to_owned).chain(region).collect()
+    }
 }
 
 /// Values by key.
@@ -47,19 +69,22 @@ const VELERO: &str = "cloud";
 /// A service account's key.
 pub const GOOGLE: &str = "credentials.json";
 /// An account's key.
-pub const AZURE: &str = "AZURE_STORAGE_ACCOUNT_KEY";
+pub const AZURE: &str = "AZURE_STORAGE_KEY";
 /// The key that cert-manager and Kubernetes itself give a CA's certificate.
 const CA: &str = "ca.crt";
 
 const ID: &str = "AWS_ACCESS_KEY_ID";
 const SECRET: &str = "AWS_SECRET_ACCESS_KEY";
+const TOKEN: &str = "AWS_SESSION_TOKEN";
+/// The variable with the region.
+pub const REGION: &str = "AWS_REGION";
 
-/// Variables, and possible keys for them, without punctuation and in lower case.
+/// Single values, and possible keys for them, without punctuation and in lower case.
 const WORDS: [(&str, &[&str]); 5] = [
     (ID, &["accesskeyid", "accesskey"]),
     (SECRET, &["secretaccesskey", "secretkey", "accesssecretkey"]),
-    ("AWS_SESSION_TOKEN", &["sessiontoken"]),
-    ("AWS_REGION", &["region", "defaultregion"]),
+    (TOKEN, &["sessiontoken"]),
+    (REGION, &["region", "defaultregion"]),
     (AZURE, &["accountkey", "storageaccountkey", "storagekey"]),
 ];
 
@@ -70,7 +95,9 @@ pub fn credentials(
     form: CredentialsFormat,
 ) -> Result<CredentialKeys, String> {
     let keys = find(secret, data, form)?;
-    keys.variables.iter().try_for_each(|variable| check(data, variable))?;
+    let single = keys.files.iter().filter(|(name, _)| WORDS.iter().any(|(word, _)| word == name));
+    let region = keys.region.clone().map(|key| (REGION, key));
+    single.chain(&region).try_for_each(|variable| check(data, variable))?;
     Ok(keys)
 }
 
@@ -78,8 +105,8 @@ fn find(secret: &str, data: &Data, form: CredentialsFormat) -> Result<Credential
     let is_there = |key: &&str| data.get(*key).is_some_and(|value| !value.0.is_empty());
     let file = |names: &[&str]| names.iter().copied().find(is_there).map(str::to_owned);
     let variable = |name| Some((name, found(data, name)?));
-    let variables = |names: &[&'static str]| names.iter().copied().filter_map(variable).collect();
-    let keys = |files, variables| CredentialKeys { secret: secret.to_owned(), files, variables };
+    let region = found(data, REGION).filter(|_| form == CredentialsFormat::Aws);
+    let keys = |files| CredentialKeys { secret: secret.to_owned(), files, region };
     match form {
         CredentialsFormat::Aws => {
             let config = file(&[CONFIG]).map(|key| (CONFIG, key));
@@ -91,23 +118,22 @@ fn find(secret: &str, data: &Data, form: CredentialsFormat) -> Result<Credential
                 file.and_then(|file| file.check_key_pair("default"))
                     .map_err(|why| why.to_string())?;
                 let files = std::iter::once((CREDENTIALS, key)).chain(config).collect();
-                return Ok(keys(files, variables(&["AWS_REGION"])));
+                return Ok(keys(files));
             }
-            let is_whole = found(data, ID).is_some() && found(data, SECRET).is_some();
-            let found = variables(&[ID, SECRET, "AWS_SESSION_TOKEN", "AWS_REGION"]);
+            // Also if it is absent, so that a key with a token can replace one without in the same pod.
+            let token = variable(TOKEN).unwrap_or((TOKEN, TOKEN.to_owned()));
             let needed =
                 format!("{ID} and {SECRET}, or the file ~/.aws/credentials as {CREDENTIALS}");
-            is_whole
-                .then(|| keys(config.into_iter().collect(), found))
-                .ok_or_else(|| lacks(&needed, data))
+            let pair = variable(ID).zip(variable(SECRET)).ok_or_else(|| lacks(&needed, data))?;
+            Ok(keys([pair.0, pair.1, token].into_iter().chain(config).collect()))
         }
         CredentialsFormat::Google => {
             let key = file(&[GOOGLE]).or_else(|| only(data));
-            let found = key.map(|key| keys(vec![(GOOGLE, key)], Vec::new()));
+            let found = key.map(|key| keys(vec![(GOOGLE, key)]));
             found.ok_or_else(|| lacks(&format!("a service account's key as {GOOGLE}"), data))
         }
         CredentialsFormat::Azure => {
-            let found = variable(AZURE).map(|variable| keys(Vec::new(), vec![variable]));
+            let found = variable(AZURE).map(|variable| keys(vec![variable]));
             found.ok_or_else(|| lacks("the storage account's key as accountKey", data))
         }
     }
@@ -124,7 +150,6 @@ fn bytes<'a>(data: &'a Data, key: &str) -> &'a [u8] {
 /// Checks whether the sidecar can read the value of this variable.
 fn check(data: &Data, (name, key): &(&'static str, String)) -> Result<(), String> {
     let what = format!("the key {key}");
-    // A container does not start with other bytes in a variable.
     let text = str::from_utf8(bytes(data, key)).ok().filter(|text| !text.contains('\0'));
     let value = text.ok_or_else(|| {
         format!("{what} is not UTF-8 (PowerShell writes UTF-16): create it with --from-literal")

@@ -19,6 +19,10 @@ const CONFIG_FILE: &str = "AWS_CONFIG_FILE";
 pub(super) const PROFILE: &str = "AWS_PROFILE";
 const DEFAULT: &str = "default";
 
+/// The variables of an access key. If one is unset, `NAME_FILE` may name a file with its value, which can be renewed.
+pub(super) const ACCESS_KEY: [&str; 3] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", TOKEN];
+const TOKEN: &str = "AWS_SESSION_TOKEN";
+
 /// The variables by which a platform gives a pod or a machine its identity, which serves every store.
 const IDENTITY: [&str; 11] = [
     "AWS_WEB_IDENTITY_TOKEN_FILE",
@@ -80,9 +84,31 @@ impl Environment {
         name: &str,
         clean: fn(&str, &str) -> Result<String, Unusable>,
     ) -> Result<Option<String>, Unusable> {
-        let name = self.name(name);
-        let Some(value) = std::env::var_os(&name) else { return Ok(None) };
-        Ok(Some(clean(&name, &value.to_string_lossy())?).filter(|value| !value.is_empty()))
+        let own = self.name(name);
+        let value = match (std::env::var_os(&own), self.file_of(name)) {
+            (Some(value), _) => clean(&own, &value.to_string_lossy())?,
+            (None, Some(file)) => {
+                let what = format!("{}, which {own}_FILE points to,", file.display());
+                match TextFile::read(&file).and_then(TextFile::into_text) {
+                    Ok(text) => clean(&what, &text)?,
+                    // Only a temporary key has a token.
+                    Err(error) if name == TOKEN && error.kind() == ErrorKind::NotFound => {
+                        String::new()
+                    }
+                    Err(error) => {
+                        return Err(Unusable::new(format!("{what} cannot be read ({error})")));
+                    }
+                }
+            }
+            (None, None) => String::new(),
+        };
+        Ok(Some(value).filter(|value| !value.is_empty()))
+    }
+
+    /// The file with this part of an access key, if a variable names one.
+    pub(super) fn file_of(&self, name: &str) -> Option<PathBuf> {
+        let file = ACCESS_KEY.contains(&name).then(|| self.path(&format!("{name}_FILE")))??;
+        Some(file).filter(|file| !file.as_os_str().is_empty())
     }
 }
 

@@ -223,7 +223,7 @@ impl BackupContext<'_> {
             ..SidecarMode::backup(self.cluster)
         };
         let (map, config) = config::config_map(object, self.cluster, backup);
-        let triggers = RestartTriggers::new(config, backup.access.version.clone());
+        let triggers = RestartTriggers::new(config, backup.access.settings_version.clone());
         let image = &self.memory.defaults.sidecar_image;
         let deployment = |amounts| {
             deployment::deployment(self.cluster, &mode, backup, &triggers, image, amounts)
@@ -234,7 +234,8 @@ impl BackupContext<'_> {
         apply_one(client, &caches.config_maps, cluster, map).await?;
         apply_one(client, &caches.services, cluster, service).await?;
         // Last, since its pod needs the others.
-        apply_one(client, &caches.deployments, cluster, deployment).await
+        apply_one(client, &caches.deployments, cluster, deployment).await?;
+        Box::pin(self.refresh_secrets(&mode, backup)).await
     }
 
     /// Deletes the sidecar and its objects. The backups and their `PersistentVolumeClaim` stay.

@@ -1,7 +1,7 @@
 //! Gives a sidecar a pod that Kubernetes accepts. A Deployment creates the pods, so Kubernetes reports there why it
 //! refuses them.
 
-use api::names::annotations::{AMOUNTS_REFUSED, PRIORITY_CLASS_REFUSED};
+use api::names::annotations::{AMOUNTS_REFUSED, PRIORITY_CLASS_REFUSED, SECRETS_VERSION};
 use api::names::objects;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::Pod;
@@ -16,6 +16,7 @@ use crate::error::Error;
 use crate::k8s::objects::Objects;
 use crate::resources::compute::{ComputeResources, LOGGING_SIDECAR, SIDECAR};
 use crate::resources::sidecar::deployment::{priority_class, without_priority_class};
+use crate::resources::sidecar::mode::SidecarMode;
 use crate::spec::backup::ValidatedBackup;
 
 impl BackupContext<'_> {
@@ -74,6 +75,29 @@ impl BackupContext<'_> {
         for holder in holders {
             let change = json!({"metadata": {"annotations": {PRIORITY_CLASS_REFUSED: class}}});
             deployments.patch(holder.as_ref(), change, "marking a Deployment").await?;
+        }
+        Ok(())
+    }
+
+    /// Hands corrected credentials to a failing sidecar at once. The kubelet updates a pod's files whenever the pod
+    /// changes, and otherwise only every 60 to 90 seconds.
+    pub(super) async fn refresh_secrets(
+        &self,
+        mode: &SidecarMode,
+        backup: &ValidatedBackup,
+    ) -> Result<(), Error> {
+        let is_failing = self.memory.watches.is_failing(&self.cluster.uid);
+        let Some(version) = backup.access.version.as_ref().filter(|_| is_failing) else {
+            return Ok(());
+        };
+        for pod in self.caches.pods.of_cluster(&self.cluster.name) {
+            if mode.selector.iter().all(|(key, value)| pod.labels().get(key) == Some(value))
+                && pod.metadata.deletion_timestamp.is_none()
+                && pod.annotations().get(SECRETS_VERSION) != Some(version)
+            {
+                let change = json!({"metadata": {"annotations": {SECRETS_VERSION: version}}});
+                self.pods().patch(pod.as_ref(), change, "updating the sidecar's Secrets").await?;
+            }
         }
         Ok(())
     }

@@ -172,7 +172,7 @@ async fn what_the_flags_name_is_copied_and_follows_its_change() {
     table.put("/api/v1/namespaces/ops/secrets/aws", keys("W3R3b10="));
     let other = ensure(&table, &in_s3, clock::now()).await.unwrap().access;
     assert_eq!(text(&secret(&table, copy), "credentials").as_deref(), Some("[two]"));
-    assert_ne!(first.version, other.version, "the sidecar is restarted");
+    assert_ne!(first.version, other.version);
 }
 
 const KEYS: &str = "/api/v1/namespaces/shop/secrets/keys";
@@ -187,7 +187,7 @@ fn keys(data: &Value, labels: &Value) -> Value {
 }
 
 #[tokio::test]
-async fn a_label_on_the_credentials_restarts_nothing_and_other_contents_do() {
+async fn only_what_a_pod_gets_changes_the_version_of_the_credentials() {
     let table = FakeApiServer::default();
     let version = async |data: Value, labels: Value| {
         table.put(KEYS, keys(&data, &labels));
@@ -200,6 +200,39 @@ async fn a_label_on_the_credentials_restarts_nothing_and_other_contents_do() {
     noted["note"] = json!("b25l");
     assert_eq!(version(noted, json!({})).await, first, "no pod is given that key");
     assert_ne!(version(pair("dHdv"), json!({})).await, first);
+}
+
+#[tokio::test]
+async fn a_new_key_for_either_store_keeps_the_sidecars_pod_and_another_address_does_not() {
+    let profile = |id: &str, more: &str| {
+        let keys = format!("aws_access_key_id = {id}\naws_secret_access_key = {id}\n{more}");
+        json!({"credentials": ByteString(format!("[default]\n{keys}").into_bytes())})
+    };
+    let pair = json!({"accessKey": "b25l", "secretKey": "b25l", "region": "b25l"});
+    let temporary = json!({"accessKey": "dHdv", "secretKey": "dHdv", "region": "b25l", "AWS_SESSION_TOKEN": "dHdv"});
+    let moved = json!({"accessKey": "b25l", "secretKey": "b25l", "region": "dHdv"});
+    let gcs = json!({"gcs": {"bucket": "b", "credentialsSecret": "keys"}});
+    let azure = json!({"azure": {"account": "a", "container": "c", "credentialsSecret": "keys"}});
+    let s3 = json!({"s3": with_keys()["s3"]});
+    for (store, old, new, keeps_pod) in [
+        (&s3, pair.clone(), temporary, true),
+        (&s3, profile("old", ""), profile("new", "aws_session_token = t"), true),
+        (&gcs, json!({"key": "b25l"}), json!({"key": "dHdv"}), true),
+        (&azure, json!({"accountKey": "b25l"}), json!({"accountKey": "dHdv"}), true),
+        (&s3, pair, moved, false),
+        (&s3, profile("old", ""), profile("old", "endpoint_url = http://far"), false),
+    ] {
+        for policy in [store.clone(), json!({"pv": {"volumeSizeInMB": 64}, "copy": store})] {
+            let table = FakeApiServer::default();
+            let mut found = Vec::new();
+            for data in [&old, &new] {
+                table.put(KEYS, keys(data, &json!({})));
+                found.push(ensure(&table, &policy, clock::now()).await.unwrap().access);
+            }
+            assert_ne!(found[0].version.take(), found[1].version.take(), "{policy} {new}");
+            assert_eq!(found[0] == found[1], keeps_pod, "{policy} {new}");
+        }
+    }
 }
 
 #[tokio::test]
@@ -235,7 +268,7 @@ async fn the_store_s_authorities_are_found_and_their_change_restarts_the_sidecar
         put(&new_ca(name, clock::now()).certificate);
         let access = ensure(&table, &backup, clock::now()).await.unwrap().access;
         assert_eq!(access.ca, Some((CaSource::ConfigMap("company".into()), "ca.crt".into())));
-        versions.push(access.version);
+        versions.push(access.settings_version);
     }
     assert!(versions[0].is_some() && versions[0] != versions[1]);
 }

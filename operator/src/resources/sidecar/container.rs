@@ -3,8 +3,8 @@
 use api::names::ports;
 use api::sidecar_protocol::paths;
 use k8s_openapi::api::core::v1::{
-    Container, ContainerPort, EnvVar, EnvVarSource, HTTPGetAction, Lifecycle, LifecycleHandler,
-    Probe, SecretKeySelector, SleepAction,
+    Container, ContainerPort, EnvVar, HTTPGetAction, Lifecycle, LifecycleHandler,
+    Probe, SleepAction,
 };
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
@@ -95,13 +95,7 @@ fn copy_env(mode: &SidecarMode) -> Vec<EnvVar> {
     }
     if let Some(secret) = &mode.etcd.user {
         for (name, key) in [("ETCDCTL_USER", "username"), ("ETCDCTL_PASSWORD", "password")] {
-            let selected = SecretKeySelector {
-                name: secret.clone(),
-                key: key.into(),
-                ..SecretKeySelector::default()
-            };
-            let source = EnvVarSource { secret_key_ref: Some(selected), ..EnvVarSource::default() };
-            env.push(EnvVar { name: name.into(), value: None, value_from: Some(source) });
+            env.push(store::from_secret(name, secret, key));
         }
     }
     env

@@ -26,7 +26,7 @@ use crate::spec::pod_template::hash;
 pub struct RestartTriggers {
     /// Hash of the configuration.
     pub config: String,
-    /// Version of the credentials, if there are any.
+    /// Version of what it reads from Secrets, if anything.
     pub credentials: Option<String>,
     /// The operator's release.
     pub release: &'static str,

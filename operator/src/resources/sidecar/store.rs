@@ -6,9 +6,9 @@ use k8s_openapi::api::core::v1::{
     VolumeProjection,
 };
 
-use crate::spec::store_access::{CaSource, CredentialKeys, StoreAccess};
+use crate::spec::store_access::{CaSource, CredentialKeys, REGION, StoreAccess};
 
-/// The variable that tells the store's client where a file of this name is.
+/// The variable that tells the store's client where a file of this name is. For any other, it is `NAME_FILE`.
 const FILES: [(&str, &str); 3] = [
     ("credentials", "AWS_SHARED_CREDENTIALS_FILE"),
     ("config", "AWS_CONFIG_FILE"),
@@ -46,28 +46,17 @@ fn env_of(access: &StoreAccess, paths: Paths) -> Vec<EnvVar> {
     let ca = access.ca.as_ref().map(|_| value("AWS_CA_BUNDLE", paths.ca));
     let Some(keys) = &access.credentials else { return ca.into_iter().collect() };
     let file = |(name, _): &(&str, String)| {
-        let (_, variable) = FILES.into_iter().find(|(file, _)| file == name)?;
-        Some(value(variable, &format!("{}/{name}", paths.credentials)))
+        let known = FILES.into_iter().find(|(file, _)| file == name);
+        let variable = known.map_or_else(|| format!("{name}_FILE"), |(_, it)| it.to_owned());
+        value(&variable, &format!("{}/{name}", paths.credentials))
     };
-    let of_key = |(name, key): &(&str, String)| EnvVar {
-        name: (*name).to_owned(),
-        value: None,
-        value_from: Some(EnvVarSource {
-            secret_key_ref: Some(SecretKeySelector {
-                name: keys.secret.clone(),
-                key: key.clone(),
-                optional: None,
-            }),
-            ..EnvVarSource::default()
-        }),
-    };
+    let region = keys.region.as_ref().map(|key| from_secret(REGION, &keys.secret, key));
     // A spec that names a Secret does not want the rights of the node.
     let no_node_rights = value(NO_NODE_ROLE, "true");
-    let files = keys.files.iter().filter_map(file);
-    files.chain(keys.variables.iter().map(of_key)).chain([no_node_rights]).chain(ca).collect()
+    keys.files.iter().map(file).chain(region).chain([no_node_rights]).chain(ca).collect()
 }
 
-/// The files themselves.
+/// The files themselves. Unlike variables, the kubelet updates them in a running pod.
 pub fn files(access: &StoreAccess) -> Vec<VolumeProjection> {
     let of_copy = access.copy.iter().flat_map(|copy| files_of(copy, COPY));
     files_of(access, FIRST).into_iter().chain(of_copy).collect()
@@ -80,8 +69,7 @@ pub fn key_file(secret: &str) -> VolumeProjection {
 
 fn files_of(access: &StoreAccess, paths: Paths) -> Vec<VolumeProjection> {
     let folder = name(paths.credentials);
-    let credentials = access.credentials.as_ref().filter(|keys| !keys.files.is_empty());
-    let credentials = credentials.map(|CredentialKeys { secret, files, .. }| {
+    let credentials = access.credentials.as_ref().map(|CredentialKeys { secret, files, .. }| {
         let items = files.iter().map(|(name, key)| item(key, &format!("{folder}/{name}")));
         of_secret(secret, items.collect())
     });
@@ -121,6 +109,12 @@ pub fn name(path: &str) -> &str {
 
 pub(crate) fn value(name: &str, value: &str) -> EnvVar {
     EnvVar { name: name.into(), value: Some(value.into()), value_from: None }
+}
+
+pub(crate) fn from_secret(name: &str, secret: &str, key: &str) -> EnvVar {
+    let selected = SecretKeySelector { name: secret.into(), key: key.into(), optional: None };
+    let source = EnvVarSource { secret_key_ref: Some(selected), ..EnvVarSource::default() };
+    EnvVar { name: name.into(), value: None, value_from: Some(source) }
 }
 
 pub(crate) fn item(key: &str, path: &str) -> KeyToPath {

@@ -67,7 +67,7 @@ fn read(backup: &Value) -> (Cluster, ValidatedCluster, ValidatedBackup) {
     let mut policy = backup::validate(&cluster, &defaults).unwrap().unwrap();
     if let Credentials::Own { secret, .. } = &policy.credentials {
         let files = vec![("credentials", "cloud".to_owned())];
-        let keys = CredentialKeys { secret: secret.clone(), files, variables: Vec::new() };
+        let keys = CredentialKeys { secret: secret.clone(), files, region: None };
         policy.access.credentials = Some(keys);
     }
     (cluster.clone(), validate(&cluster), policy)
@@ -336,24 +336,25 @@ fn merge(into: &mut Value, change: &Value) {
 }
 
 #[test]
-fn single_keys_become_variables_and_an_authority_a_file() {
+fn single_keys_and_an_authority_become_files() {
     let (_, cluster, mut backup) = read(&in_s3());
-    let variables = vec![("AWS_ACCESS_KEY_ID", "accessKey".to_owned())];
+    let files = vec![("AWS_ACCESS_KEY_ID", "accessKey".to_owned())];
     backup.access = StoreAccess {
-        version: None,
-        copy: None,
-        credentials: Some(CredentialKeys { secret: "keys".into(), files: Vec::new(), variables }),
+        credentials: Some(CredentialKeys { secret: "keys".into(), files, region: None }),
         ca: Some((CaSource::ConfigMap("company".into()), "root.crt".into())),
+        ..StoreAccess::default()
     };
     let pod = sidecar(&cluster, &backup, &versions(None)).spec.unwrap().template;
     let pod = pod.spec.unwrap();
     let env = serde_json::to_value(&pod.containers[0].env).unwrap();
     let of = |name: &str| env.as_array().unwrap().iter().find(|one| one["name"] == name).unwrap();
-    let key = &of("AWS_ACCESS_KEY_ID")["valueFrom"]["secretKeyRef"];
-    assert_eq!((&key["name"], &key["key"]), (&json!("keys"), &json!("accessKey")));
     let file = of("AWS_CA_BUNDLE")["value"].as_str().unwrap().to_owned();
     let volumes = serde_json::to_value(&pod.volumes).unwrap();
     let sources = volumes[0]["projected"]["sources"].as_array().unwrap();
+    let keys = sources.iter().find(|one| one["secret"]["name"] == "keys").unwrap();
+    let path = "credentials/AWS_ACCESS_KEY_ID";
+    assert_eq!(keys["secret"]["items"], json!([{"key": "accessKey", "path": path}]));
+    assert_eq!(of("AWS_ACCESS_KEY_ID_FILE")["value"], format!("/etc/etcd-backup-sidecar/{path}"));
     let map = sources.iter().find(|one| one["configMap"]["name"] == "company").unwrap();
     assert_eq!(map["configMap"]["items"][0]["key"], "root.crt");
     let path = map["configMap"]["items"][0]["path"].as_str().unwrap();

@@ -12,7 +12,7 @@ fn data(keys: &[&str]) -> Data {
 /// Which file or variable comes from which key.
 fn keys_for(keys: &[&str], form: CredentialsFormat) -> Result<Vec<(&'static str, String)>, String> {
     let found = credentials("keys", &data(keys), form)?;
-    Ok([found.files, found.variables].concat())
+    Ok(found.files.into_iter().chain(found.region.map(|key| (REGION, key))).collect())
 }
 
 #[test]
@@ -28,7 +28,7 @@ fn credentials_are_found_under_the_names_that_other_tools_give_them() {
         (["access-key", "secret-key"], "access-key"),
     ] {
         let [first, second] = keys;
-        let expected = [(ID, id.to_owned()), (SECRET, second.to_owned())];
+        let expected = [(ID, id.to_owned()), (SECRET, second.to_owned()), (TOKEN, TOKEN.into())];
         assert_eq!(keys_for(&[first, second], CredentialsFormat::Aws).unwrap(), expected);
     }
 }

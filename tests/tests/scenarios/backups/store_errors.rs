@@ -23,7 +23,8 @@ async fn unhealthy(cluster: &TestCluster) -> Result<Condition> {
     cluster.condition_that("unhealthy backups", is_unhealthy).await
 }
 
-/// Starts a bucket and the cluster `kv`. Wrong credentials are reported until they are corrected.
+/// Starts a bucket and the cluster `kv`. Wrong credentials are reported until they are corrected, which keeps the
+/// sidecar's pod.
 pub(super) async fn wrong_credentials(sandbox: &Sandbox) -> Result<(BackupStore, TestCluster)> {
     let bucket = Bucket::start(sandbox).await?;
     bucket.write_credentials(&sandbox.api(), "wrong").await?;
@@ -31,8 +32,12 @@ pub(super) async fn wrong_credentials(sandbox: &Sandbox) -> Result<(BackupStore,
     let condition = unhealthy(&cluster).await?;
     sandbox.say(&format!("{}: {}", condition.reason, condition.message));
     ensure!(condition.message.contains("credentials"), "{}", condition.message);
+    let uids = ["get", "pod", "-l", "app=etcd_backup_tool", "-o=jsonpath={.items[*].metadata.uid}"];
+    let before = sandbox.kubectl(&uids, "").await?;
     bucket.write_credentials(&sandbox.api(), SECRET_KEY).await?;
     cluster.condition(api::names::condition::BACKUP_HEALTHY).await?;
+    let after = sandbox.kubectl(&uids, "").await?;
+    ensure!(after.split_whitespace().all(|uid| before.contains(uid)), "the sidecar was replaced");
     Ok((BackupStore::Bucket(Box::new(bucket)), cluster))
 }
 

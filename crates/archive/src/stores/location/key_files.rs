@@ -10,7 +10,7 @@ use super::{
 use crate::{
     base::digest::Digest,
     stores::{
-        environment::{Environment, Profile},
+        environment::{ACCESS_KEY, Environment, Profile},
         interface::Timeouts,
     },
 };
@@ -51,11 +51,24 @@ impl KeyFiles {
         if Profile::is_piped(env) {
             return None;
         }
-        let profile = Profile::read(env, false).ok()?;
+        let access_key = Self::access_key(env);
+        let profile = Profile::read(env, access_key.is_some()).ok()?;
         let setting = |name| profile.get(name).ok().flatten();
-        setting("aws_access_key_id").or_else(|| setting("source_profile"))?;
-        let text = [profile.credentials.to_text(), profile.config.to_text()].concat();
+        let text = access_key.or_else(|| {
+            setting("aws_access_key_id").or_else(|| setting("source_profile"))?;
+            Some([profile.credentials.to_text(), profile.config.to_text()].concat())
+        })?;
         Some(Self { contents: Digest::of(text.as_bytes()), address: ADDRESS.map(setting) })
+    }
+
+    /// The parts of an access key that is in single files, none of which is a pipe.
+    fn access_key(env: &Environment) -> Option<String> {
+        let files: Vec<_> = ACCESS_KEY.iter().filter_map(|name| env.file_of(name)).collect();
+        if files.is_empty() || files.iter().any(|file| file.exists() && !file.is_file()) {
+            return None;
+        }
+        let [id, secret, token] = ACCESS_KEY.map(|name| env.line(name).ok().flatten());
+        Some([id?, secret?, token.unwrap_or_default()].join("\n"))
     }
 
     fn named_by(env: &Environment, variable: &str) -> Option<Self> {

@@ -16,7 +16,7 @@ use crate::{
     error::{Error, Result},
     stores::{
         environment::Environment,
-        interface::{Entry, Hidden, Put, Span, Store, Timeouts, Unfinished, Upload},
+        interface::{Entry, Hidden, Moved, Put, Span, Store, Timeouts, Unfinished, Upload, Uploaded},
         reading::Reading,
     },
 };
@@ -95,6 +95,13 @@ impl Renewing {
         call(store).await
     }
 
+    /// Takes up newer credentials for later calls, after the failure of one that is not retried.
+    async fn renew_after(&self, error: Option<&Error>) {
+        if error.is_some_and(may_be_revoked) {
+            self.renewed(&self.opened().1).await;
+        }
+    }
+
     /// A listing is retried only before its first item, so that no item is repeated.
     fn listing<T: Send + 'static>(
         &self,
@@ -104,6 +111,40 @@ impl Renewing {
         stream::once(async move { this.call(|store| started(list(store))).await })
             .try_flatten()
             .boxed()
+    }
+}
+
+/// An upload cannot be repeated here. But if it is refused, as with a read-only key, the next one gets the newer key.
+#[derive(Debug)]
+struct RenewingUpload {
+    upload: Box<dyn Upload>,
+    store: Renewing,
+}
+
+#[async_trait]
+impl Upload for RenewingUpload {
+    async fn write(&mut self, bytes: Bytes) -> Result<()> {
+        let written = self.upload.write(bytes).await;
+        self.store.renew_after(written.as_ref().err()).await;
+        written
+    }
+
+    fn expect_bytes(&mut self, bytes: u64) {
+        self.upload.expect_bytes(bytes);
+    }
+
+    fn moved(&self) -> Moved {
+        self.upload.moved()
+    }
+
+    async fn finish(self: Box<Self>) -> Result<Uploaded> {
+        let finished = self.upload.finish().await;
+        self.store.renew_after(finished.as_ref().err()).await;
+        finished
+    }
+
+    async fn abort(self: Box<Self>) -> Result<()> {
+        self.upload.abort().await
     }
 }
 
@@ -117,13 +158,15 @@ async fn started<T: Send + 'static>(
     })
 }
 
-/// The answer to a HEAD has no error code, so a revoked key may look like a missing permission or a bad request.
+/// The answer to a HEAD has no error code, so a revoked key may look like a missing permission or a bad request. A key
+/// of another account may not see the bucket.
 fn may_be_revoked(error: &Error) -> bool {
     matches!(
         error,
         Error::Credentials(_)
             | Error::NoCredentials(_)
             | Error::Denied { .. }
+            | Error::NoBucket(_)
             | Error::Other { .. }
     )
 }
@@ -161,7 +204,9 @@ impl Store for Renewing {
         key: &Key,
         lock_until: Option<Timestamp>,
     ) -> Result<Box<dyn Upload>> {
-        self.call(|store| async move { store.begin_upload(key, lock_until).await }).await
+        let upload =
+            self.call(|store| async move { store.begin_upload(key, lock_until).await }).await?;
+        Ok(Box::new(RenewingUpload { upload, store: self.clone() }))
     }
 
     async fn get(&self, key: &Key, span: Span) -> Result<Reading> {
@@ -181,9 +226,10 @@ impl Store for Renewing {
         self.call(|store| async move { store.delete(key).await }).await
     }
 
-    /// Not retried: the listing that has found the keys has renewed the credentials.
     async fn delete_many(&self, keys: &[Key]) -> Vec<Result<()>> {
-        self.opened().0.delete_many(keys).await
+        let results = self.opened().0.delete_many(keys).await;
+        self.renew_after(results.iter().find_map(|result| result.as_ref().err())).await;
+        results
     }
 
     async fn unfinished(&self, folder: &Key) -> Result<Vec<Unfinished>> {

@@ -33,6 +33,11 @@ impl StoreUrl {
         self.env.name(usual)
     }
 
+    /// The value of that variable, or of the file that stands for it. `None` if it is unset, empty or invalid.
+    pub fn value(&self, usual: &str) -> Option<String> {
+        self.env.line(usual).ok().flatten()
+    }
+
     /// See [`Location::open`].
     pub async fn open(&self, timeouts: Timeouts) -> Result<Arc<dyn Store>> {
         self.location.open_in(&self.env, timeouts).await
