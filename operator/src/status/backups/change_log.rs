@@ -21,10 +21,8 @@ pub(super) fn status(
 
 /// A warning for a user whose repair would replace the sidecar's pod.
 pub(super) fn queue_note(report: &ChangeLogReport) -> Option<&'static str> {
-    let note = "do not delete the sidecar's pod, because its queue may have changes that etcd can no longer resend; \
-                correcting a Secret or changing spec.backup can replace that pod too, and those changes are then \
-                missing from the change log, though etcd keeps its data; to keep them, repair the store or \
-                re-enable the credentials in use";
+    let note = "do not delete the sidecar's pod or change spec.backup, because its queue may have changes that etcd \
+                can no longer resend; repair the store, or put a working key into the same Secret";
     (report.waiting > 0 && report.problem.is_some()).then_some(note)
 }
 

@@ -308,7 +308,7 @@ fn a_queue_is_warned_of_and_the_end_of_the_log_outlasts_its_loss() {
     let mut status = healthy();
     reconcile(&mut status, &with(json!({"problem": "refused", "waiting": 9})), 100);
     assert!(status.conditions[0].message.contains("not delete the sidecar's pod"));
-    assert!(status.conditions[0].message.contains("correcting a Secret or changing spec.backup"));
+    assert!(status.conditions[0].message.contains("put a working key into the same Secret"));
     let restarted = with(json!({"problem": "refused", "until": null}));
     assert_eq!(reconcile(&mut status, &restarted, 110), "LogBehind");
     assert_eq!(status.backup_service_status.unwrap().change_log.unwrap().until.unwrap().0, at(0));
