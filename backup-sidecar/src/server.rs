@@ -16,6 +16,7 @@ mod api;
 mod changed_files;
 mod changed_spec;
 mod client_name;
+mod handover;
 mod health;
 mod key_file;
 pub(crate) mod listener;
@@ -54,6 +55,7 @@ use crate::scheduler::SharedLog;
 use crate::scheduler::{Scheduler, SchedulerContext, SharedState, Spread};
 use crate::server::api::{Api, LiveEtcd};
 use crate::server::client_name::ClientName;
+use crate::server::handover::Handover;
 use crate::server::health::Health;
 use crate::server::listener::{Clients, Limits, Server, listen};
 use crate::server::protection::Protection;
@@ -130,6 +132,7 @@ pub(crate) async fn run(args: Options) -> anyhow::Result<()> {
         settings.log_policy();
     }
     let log = settings.log(&backup);
+    let handover = Handover::of(&settings.config).filter(|_| is_in_pod);
     let live = (!args.read_only).then(|| LiveEtcd::from(&backup));
     let copy_runner = Arc::new(EtcdBackup { lock: protection.copy_lock(), ..backup.clone() });
     let runner: Option<Arc<dyn BackupRunner>> =
@@ -139,7 +142,7 @@ pub(crate) async fn run(args: Options) -> anyhow::Result<()> {
     let spread = Spread::new(args.spread.unwrap_or_default(), &settings.config.cluster.uid);
     let client = settings.client.take();
     let context = settings.into_context(protection.keys.clone(), spread, runner, metrics);
-    let parts = Parts { log, protection, secrets, spec, copy_runner, live, client, announced };
+    let parts = Parts { log, handover, protection, secrets, spec, copy_runner, live, client, announced };
     Box::pin(serve(&args, context, parts, registry, stop)).await
 }
 
@@ -169,6 +172,7 @@ fn secret_watch(
 /// What runs beside the scheduler, or is served.
 struct Parts {
     log: Option<change_log::Settings>,
+    handover: Option<Handover>,
     protection: Protection,
     secrets: Option<SecretWatch>,
     /// Where the spec is watched, if its changes may cause backups.
@@ -182,7 +186,7 @@ struct Parts {
 async fn serve(
     args: &Options,
     context: SchedulerContext,
-    Parts { log, protection, secrets, spec, copy_runner, live, client, announced }: Parts,
+    Parts { log, handover, protection, secrets, spec, copy_runner, live, client, announced }: Parts,
     mut registry: telemetry::Metrics,
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
@@ -233,7 +237,6 @@ async fn serve(
     };
     let [api, probes] = addresses;
     tracing::info!(%api, health = %probes, "serving");
-    let log = shared.log.writer().cloned();
     let work = async {
         match writing {
             Some(writing) => writing.await,
@@ -245,7 +248,7 @@ async fn serve(
     let scheduler = Scheduler::new(context, shared.clone(), commands, stop)
         .with_copy_runner(copy_runner)
         .with_key_file(args.key_file.clone());
-    let all = run_all(scheduler, log, protecting, server, health);
+    let all = run_all(scheduler, &shared.log, handover, protecting, server, health);
     tokio::select! {
         ended = all => ended,
         never = key_file::watch(watched_file, &args.keys, &shared) => match never {},
@@ -258,14 +261,16 @@ async fn serve(
 /// The API serves until the scheduler has ended, so that the operator sees the result of the last backup.
 async fn run_all(
     scheduler: Scheduler,
-    log: Option<ChangeLog>,
+    log: &SharedLog,
+    handover: Option<Handover>,
     mut protecting: protection::Running,
     server: Server,
     health: Server,
 ) -> anyhow::Result<()> {
     let end = CancellationToken::new();
     let mut scheduler = tokio::spawn(scheduler.run());
-    let mut server = tokio::spawn(server.run(end.clone()));
+    let end_api = end.child_token();
+    let mut server = tokio::spawn(server.run(end_api.clone()));
     let mut health = tokio::spawn(health.run(end.clone()));
     tokio::select! {
         ended = &mut scheduler => ended.context("the scheduler crashed")?,
@@ -273,8 +278,13 @@ async fn run_all(
         ended = &mut health => bail!("the health server ended unexpectedly: {ended:?}"),
         () = protecting.crashed() => bail!("the task for keys and the copy ended unexpectedly"),
     }
-    if let Some(log) = log {
-        log.stop().await;
+    if let Some(writer) = log.writer() {
+        if let Some(handover) = handover {
+            end_api.cancel();
+            let waiting = handover.wait(|| writer.state.is_following(), || server.is_finished());
+            log.stop.run_until_cancelled(waiting).await;
+        }
+        writer.stop().await;
     }
     protecting.finish().await;
     end.cancel();

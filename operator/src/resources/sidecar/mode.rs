@@ -11,6 +11,7 @@ use api::sidecar_protocol::attachments::SavedSecret;
 use k8s_openapi::api::core::v1::{PodAffinity, PodAffinityTerm, WeightedPodAffinityTerm};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
+use crate::resources::pre_stop;
 use crate::spec::ValidatedCluster;
 use crate::spec::backup::ValidatedBackup;
 use crate::spec::restore::CopiedEtcd;
@@ -98,9 +99,9 @@ impl SidecarMode {
             proxy: None,
             etcd: cluster.client_tls(),
             beside: None,
-            // Time to finish an upload. Kubernetes delays the deletion of a namespace by half of the longest grace
-            // period in it, so this is no longer than that of the members.
-            grace_seconds: 120,
+            // Time to finish an upload, and to log the members' last writes. Kubernetes delays the deletion of a
+            // namespace by half of the longest grace period in it, so this is no longer than that of the members.
+            grace_seconds: pre_stop::grace(),
             grace_seconds_with_copy: 300,
             copied: Vec::new(),
             saved: Vec::new(),
