@@ -42,13 +42,14 @@ async fn one_edit_keeps_the_members_the_copys_backups_and_every_revision() -> Re
         let revision = cluster.client().await?.put(b"not copied yet", b"ripe").await?;
 
         make_the_copy_the_first_store(sandbox).await?;
+        let at_once = backup_now(sandbox, "at-once").await?.status.and_then(|it| it.location);
+        ensure!(at_once.as_ref().is_some_and(|it| it.starts_with("s3://")), "it is in {at_once:?}");
         until("a sidecar without a copy", TIMEOUT, async || {
             let field = "-o=jsonpath={.items[*].spec.volumes[*].persistentVolumeClaim.claimName}";
             let claims = sandbox.kubectl(&["get", "pod", field], "").await?;
             Ok(Poll::ready_if(!claims.contains("kv-pvc"), || claims.clone()))
         })
         .await?;
-        backup_now(sandbox, "after").await?;
         writer.finish().await?;
         drill(sandbox, &cluster, "of-the-bucket", 1).await?;
         sandbox.kubectl(&["delete", "pvc", "kv-pvc"], "").await?;

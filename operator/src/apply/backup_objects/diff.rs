@@ -42,6 +42,9 @@ pub struct StoreLocation<'a> {
 const LOST: &str =
     "lost: the volume on which it lay was deleted together with its PersistentVolumeClaim";
 
+const LEFT: &str = "it is in a store that spec.backup no longer names, so this cluster can neither check nor restore \
+                    it; to use it, name that store in spec.backup again, or in spec.restore.location of a new Cluster";
+
 /// Compares the stored backups of the cluster with this UID with the `Backup` objects that name it.
 pub fn diff<'a>(
     cluster: &str,
@@ -80,15 +83,17 @@ pub fn diff<'a>(
         }
     }
     let stored_ids: HashSet<&str> = stored.iter().map(|one| one.id.as_str()).collect();
-    let is_gone = |(id, record): &(&str, &Arc<Backup>)| {
+    let is_unlisted = |(id, record): &(&str, &Arc<Backup>)| {
         record.spec.cluster_name == cluster
             && !stored_ids.contains(id)
             && record.metadata.deletion_timestamp.is_none()
-            && lies_in(record, store)
     };
     let records = records.into_iter().flat_map(|(id, all)| all.into_iter().map(move |it| (id, it)));
-    let gone = records.filter(is_gone).map(|(_, record)| record);
-    let (lost, removed): (Vec<_>, Vec<_>) = gone.partition(|record| place.has_lost(record));
+    let unlisted = records.filter(is_unlisted).map(|(_, record)| record);
+    let (gone, left): (Vec<_>, Vec<_>) = unlisted.partition(|record| lies_in(record, store));
+    diff.refresh.extend(left.into_iter().filter_map(|record| Some((record, left_status(record)?))));
+    let (lost, removed): (Vec<_>, Vec<_>) =
+        gone.into_iter().partition(|record| place.has_lost(record));
     diff.refresh
         .extend(lost.into_iter().filter(|record| !is_lost(record)).map(|it| (it, lost_status(it))));
     diff.remove = removed;
@@ -121,6 +126,13 @@ impl StoreLocation<'_> {
         let last = recorded.max(finished).map(|time| time.0);
         self.volume_created.is_some_and(|created| last.is_some_and(|last| last < created))
     }
+}
+
+/// The status of a backup in a store that the spec has left, unless it says so already or has failed.
+fn left_status(record: &Backup) -> Option<BackupStatus> {
+    let status = record.status.clone().filter(|it| it.phase != Some(BackupPhase::Failed))?;
+    let message = Some(LEFT.to_owned());
+    (status.message != message).then(|| BackupStatus { message, stores: Vec::new(), ..status })
 }
 
 /// The status of a backup that was lost with its volume.
@@ -290,6 +302,25 @@ mod tests {
             diff.refresh.iter().map(|(one, _)| one.name_any()).collect(),
             diff.remove.iter().map(|one| one.name_any()).collect(),
         )
+    }
+
+    #[test]
+    fn a_backup_in_a_store_that_the_spec_has_left_says_so_until_the_spec_returns() {
+        let all = [stored("b-1", json!({}))];
+        let moved = StoreLocation { store: "s3://backups", ..HERE };
+        let refreshed = |place: &StoreLocation, stored: &[StoredBackup], object: &Arc<Backup>| {
+            let existing = [Arc::clone(object)];
+            let mut found = diff("orders", "u-1", place, stored, &existing);
+            assert!(found.remove.is_empty());
+            found.refresh.pop().map(|(_, status)| status)
+        };
+        let before = record(&all[0], "u-1");
+        let status = refreshed(&moved, &[], &before).unwrap();
+        assert_eq!(status.message.as_deref(), Some(LEFT));
+        assert_eq!((status.phase, status.store.as_deref()), (Some(BackupPhase::Stored), Some(STORE)));
+        let left = Arc::new(Backup { status: Some(status), ..Backup::clone(&before) });
+        assert_eq!(refreshed(&moved, &[], &left), None);
+        assert_eq!(refreshed(&HERE, &all, &left), Some(status_in(STORE, &all[0])));
     }
 
     fn compare(stored: &[StoredBackup], existing: &[Arc<Backup>]) -> [Vec<String>; 3] {

@@ -37,7 +37,7 @@ pub struct BackupObjects<'a> {
     pub caches: &'a Caches,
     /// The cluster.
     pub cluster: &'a ValidatedCluster,
-    /// The store that the policy names. Objects of backups in another store are left alone.
+    /// The store that the policy names. Objects of backups in another store stay, and say so.
     pub store: String,
     /// What the sidecar has reported last.
     pub status: Option<&'a Report>,

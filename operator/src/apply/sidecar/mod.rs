@@ -146,6 +146,14 @@ impl BackupContext<'_> {
         seen.config == Some(config::config_map(object, self.cluster, &backup).1)
     }
 
+    /// The store that the spec names, if the sidecar may still have another.
+    pub fn awaited_store(&self, object: &Cluster) -> Option<String> {
+        let store = store_identity(&backup::place(object, &self.memory.defaults)?.ok()?.store);
+        let seen = self.memory.watches.report(&self.cluster.uid);
+        let is_listed = seen.backups.as_ref().is_some_and(|list| list.store == store);
+        (!is_listed && !self.follows_spec(object, &seen)).then_some(store)
+    }
+
     fn volume_shortage(&self, volume: &BackupVolume, refusals: &RefusedSizes) -> Option<String> {
         let name = objects::backup_claim(&self.cluster.name.name);
         let key = ObjectRef::new(&name).within(&self.cluster.name.namespace);

@@ -31,7 +31,7 @@ use crate::k8s::watches::GuardedBackup;
 use crate::k8s::{finalizer, is_namespace_ending, with_timeout};
 use crate::observe::backups;
 use crate::sidecar::client::SidecarClient;
-use crate::spec::{backup, validate};
+use crate::spec::{ValidatedCluster, backup, validate};
 use crate::status::ready;
 
 /// How long one reconcile waits for the end of an upload. A longer wait would delay the end of the process.
@@ -155,23 +155,35 @@ fn is_in_another_store(backup: &Backup, ctx: &Context) -> bool {
 }
 
 async fn sidecar(cluster: &Cluster, ctx: &Context) -> Result<Option<Arc<SidecarClient>>, Error> {
-    let validated = validate(cluster);
-    let backups = BackupContext {
-        client: &ctx.client,
-        caches: &ctx.caches,
-        memory: &ctx.backup,
-        cluster: &validated,
-    };
-    backups.sidecar().await
+    backups_of(&validate(cluster), ctx).sidecar().await
 }
 
-/// Orders the backup, or asks for the state of the order: the object's UID is the ID of the order.
+fn backups_of<'a>(cluster: &'a ValidatedCluster, ctx: &'a Context) -> BackupContext<'a> {
+    BackupContext { client: &ctx.client, caches: &ctx.caches, memory: &ctx.backup, cluster }
+}
+
+/// The store that the sidecar has yet to move to. The cache may lack an edit that was applied together with the `Backup`.
+async fn awaited_store(backup: &Backup, ctx: &Context) -> Result<Option<String>, Error> {
+    let api: Api<Cluster> =
+        Api::namespaced(ctx.client.clone(), &backup.namespace().unwrap_or_default());
+    let read = with_timeout("reading the cluster", api.get_opt(&backup.spec.cluster_name)).await?;
+    Ok(read.and_then(|cluster| backups_of(&validate(&cluster), ctx).awaited_store(&cluster)))
+}
+
+/// Orders the backup, or asks for the state of the order: the object's UID is the ID of the order. If the store changes
+/// meanwhile, the next sidecar does not know the order, and takes the backup again.
 async fn order(
     backup: &Backup,
     source: &BackupSource,
     sidecar: &SidecarClient,
     ctx: &Context,
 ) -> Result<Action, Error> {
+    if let Some(store) = Box::pin(awaited_store(backup, ctx)).await? {
+        let message = format!(
+            "waiting for the backup sidecar to open {store}; see the Cluster's condition BackupHealthy"
+        );
+        return report(backup, pending(backup, message), ctx).await;
+    }
     let order = BackupOrder { reason: "on-demand".into(), ..BackupOrder::default() };
     let is_new = backup.status.as_ref().and_then(|status| status.phase).is_none();
     let wait = if is_new { Duration::ZERO } else { WAIT };
