@@ -1,5 +1,5 @@
 //! The Secrets of a cluster's backup sidecar: its certificate, the operator's client certificate for it, and copied
-//! credentials of the store.
+//! credentials of the store and of its proxy.
 //!
 //! Secrets are not watched. So they are read whenever backups are reconciled, and every few minutes.
 
@@ -21,10 +21,12 @@ use crate::certificates::x509::leaf::{CertificateRequest, LIFE, Purpose};
 use crate::error::Error;
 use crate::k8s::owner::is_owned;
 use crate::k8s::with_timeout;
+use crate::resources::sidecar::proxy::{URL_KEY, uses_bucket};
 use crate::spec::backup::{Credentials, KeySecret, ValidatedBackup};
 use crate::spec::backup_defaults::DefaultBucket;
 use crate::spec::pod_template::hash;
 use crate::spec::store_access::{CaSource, CredentialKeys, CredentialsFormat, Data, StoreAccess};
+use crate::spec::store_proxy::StoreProxy;
 use crate::spec::{ValidatedCluster, store_access};
 
 /// The operator's certificate for calls to a sidecar.
@@ -62,6 +64,7 @@ impl<'a> SidecarSecrets<'a> {
         &self,
         backup: &ValidatedBackup,
         operators: &str,
+        proxy: Option<&StoreProxy>,
         now: Timestamp,
     ) -> Result<ReadySecrets, Error> {
         let (credentials, data) = self.credentials(&backup.credentials, operators).await?;
@@ -81,6 +84,11 @@ impl<'a> SidecarSecrets<'a> {
         }
         if let Some(key) = &backup.key {
             more.push(format!(" {:?}", self.keys(key).await?));
+        }
+        if let Some(proxy) = proxy.filter(|it| it.has_login() && uses_bucket(backup)) {
+            let data = [(URL_KEY.to_owned(), ByteString(proxy.url.clone().into_bytes()))];
+            self.write(&objects::backup_proxy(&self.cluster.name.name), data.into()).await?;
+            more.push(format!(" {}", proxy.url));
         }
         let operator_ca = authorities::of_sidecars(self.client, operators, now).await?;
         // The hash is an annotation. Without a key that only the operator has, a short password could be guessed from it.
@@ -134,6 +142,7 @@ impl<'a> SidecarSecrets<'a> {
             objects::backup_server_tls(name),
             objects::backup_client_tls(name),
             objects::backup_credentials(name),
+            objects::backup_proxy(name),
         ] {
             self.store.delete(&secret).await?;
         }
@@ -248,10 +257,13 @@ impl<'a> SidecarSecrets<'a> {
     /// Copies the credentials of the operator's flags.
     async fn copied(&self, bucket: &DefaultBucket, operators: &str) -> Result<Secret, Error> {
         let data = self.flags(bucket, operators).await?;
-        let name = objects::backup_credentials(&self.cluster.name.name);
-        match self.store.owned(&name).await? {
+        self.write(&objects::backup_credentials(&self.cluster.name.name), data).await
+    }
+
+    async fn write(&self, name: &str, data: Data) -> Result<Secret, Error> {
+        match self.store.owned(name).await? {
             Some(there) if there.data.as_ref() == Some(&data) => Ok(there),
-            there => self.store.write(&name, OPAQUE, data, there.as_ref()).await,
+            there => self.store.write(name, OPAQUE, data, there.as_ref()).await,
         }
     }
 

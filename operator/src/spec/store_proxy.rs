@@ -37,6 +37,11 @@ impl StoreProxy {
         }
         Ok(Some(Self { url: url.to_owned(), exceptions }))
     }
+
+    /// Whether the URL belongs in a Secret.
+    pub fn has_login(&self) -> bool {
+        self.url.contains('@')
+    }
 }
 
 impl fmt::Debug for StoreProxy {

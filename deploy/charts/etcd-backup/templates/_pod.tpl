@@ -91,7 +91,14 @@ securityContext:
 {{- $proxy := include "etcd-backup.proxyVariables" .storeProxy | fromJson }}
 {{- range .extraEnvVars }}{{ $_ := unset $proxy (toString .name) }}{{ end }}
 {{- range $name, $value := $proxy }}
+{{- if contains "@" $value }}
+- {name: {{ $name }}, valueFrom: {secretKeyRef: {name: {{ $.name }}-etcd-backup-proxy, key: url}}}
+{{- else }}
 - {name: {{ $name }}, value: {{ toJson $value }}}
+{{- end }}
+{{- end }}
+{{- if contains "@" (toJson $proxy) }}
+- {{ include "etcd-backup.proxyVersion" .storeProxy }}
 {{- end }}
 {{- range .extraEnvVars }}
 - {{ toJson . }}

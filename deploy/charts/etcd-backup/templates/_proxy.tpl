@@ -35,3 +35,11 @@ would then use the proxy too.
 {{- printf "%s=\"%s\" " $name (regexReplaceAllLiteral "//.*@" $value "//${PROXY_LOGIN:?}@") }}
 {{- end }}
 {{- end }}
+
+{{- /*
+A variable that restarts the pod when the password changes. Users without access to Secrets can read it, so it is a
+slow hash (scrypt).
+*/}}
+{{- define "etcd-backup.proxyVersion" -}}
+{{- dict "name" "PROXY_LOGIN_VERSION" "value" (derivePassword 1 "maximum" .url "storeProxy" "etcd-backup" | sha256sum | trunc 16) | toJson }}
+{{- end }}

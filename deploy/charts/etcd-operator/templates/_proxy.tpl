@@ -20,7 +20,20 @@
 {{- $env := list }}
 {{- if and . .url }}
 {{- include "etcd-operator.checkProxy" . }}
-{{- $env = list (dict "name" "STORE_PROXY" "value" .url) (dict "name" "STORE_PROXY_EXCEPTIONS" "value" (join "," .exceptions)) }}
+{{- $env = list (dict "name" "STORE_PROXY" "value" .url) }}
+{{- if contains "@" .url }}
+{{- $source := dict "secretKeyRef" (dict "name" "etcd-operator-proxy" "key" "url") }}
+{{- $env = list (dict "name" "STORE_PROXY" "valueFrom" $source) (include "etcd-operator.proxyVersion" . | fromJson) }}
+{{- end }}
+{{- $env = append $env (dict "name" "STORE_PROXY_EXCEPTIONS" "value" (join "," .exceptions)) }}
 {{- end }}
 {{- toJson $env }}
+{{- end }}
+
+{{- /*
+A variable that restarts the pod when the password changes. Users without access to Secrets can read it, so it is a
+slow hash (scrypt).
+*/}}
+{{- define "etcd-operator.proxyVersion" -}}
+{{- dict "name" "PROXY_LOGIN_VERSION" "value" (derivePassword 1 "maximum" .url "storeProxy" "etcd-operator" | sha256sum | trunc 16) | toJson }}
 {{- end }}

@@ -68,7 +68,9 @@ impl BackupContext<'_> {
             return Ok(with(access.clone()));
         }
         let secrets = SidecarSecrets::new(self.client, self.cluster);
-        let ready = secrets.ensure(backup, &self.memory.defaults.namespace, now).await?;
+        let defaults = &self.memory.defaults;
+        let ready = secrets.ensure(backup, &defaults.namespace, defaults.proxy.as_ref(), now);
+        let ready = Box::pin(ready).await?;
         let is_same = |known: &CachedSecrets| known.identity == ready.identity;
         let clients = known.filter(is_same).map(|known| known.clients).unwrap_or_default();
         let found = Some(with(ready.access.clone()));

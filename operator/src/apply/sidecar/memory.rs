@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use jiff::Timestamp;
 
 use crate::certificates::sidecar_secrets::ClientCertificate;
+use crate::resources::sidecar::proxy::uses_bucket;
 use crate::sidecar::client::SidecarClient;
 use crate::sidecar::watch::SidecarWatches;
 use crate::spec::backup::ValidatedBackup;
@@ -42,9 +43,9 @@ impl CachedSecrets {
 
     /// The credentials of the store of these backups, if they are known.
     pub fn access(&self, backup: &ValidatedBackup) -> Option<&StoreAccess> {
-        let ValidatedBackup { credentials, ca, key, copy, access, .. } = self.found.as_ref()?;
-        ((credentials, ca, key, copy)
-            == (&backup.credentials, &backup.ca, &backup.key, &backup.copy))
+        let found @ ValidatedBackup { credentials, ca, key, copy, access, .. } = self.found.as_ref()?;
+        ((credentials, ca, key, copy, uses_bucket(found))
+            == (&backup.credentials, &backup.ca, &backup.key, &backup.copy, uses_bucket(backup)))
             .then_some(access)
     }
 }

@@ -47,7 +47,7 @@ pub async fn ensure(
 ) -> Result<ReadySecrets, Error> {
     let (client, _server) = table.serve();
     let (cluster, backup) = cluster(backup);
-    SidecarSecrets::new(&client, &cluster).ensure(&backup, "ops", now).await
+    SidecarSecrets::new(&client, &cluster).ensure(&backup, "ops", None, now).await
 }
 
 pub fn on_volume() -> Value {
@@ -271,6 +271,28 @@ async fn the_store_s_authorities_are_found_and_their_change_restarts_the_sidecar
         versions.push(access.settings_version);
     }
     assert!(versions[0].is_some() && versions[0] != versions[1]);
+}
+
+#[tokio::test]
+async fn a_proxys_password_is_copied_only_for_a_bucket_and_its_change_restarts_the_sidecar() {
+    let (table, path) = (FakeApiServer::default(), "/api/v1/namespaces/shop/secrets/orders-backup-proxy");
+    let (client, _server) = table.serve();
+    let version = async |policy: &Value, url: &str| {
+        let ((cluster, backup), proxy) = (cluster(policy), StoreProxy::parse(url, "").unwrap());
+        let secrets = SidecarSecrets::new(&client, &cluster);
+        let ready = secrets.ensure(&backup, "ops", proxy.as_ref(), clock::now()).await;
+        ready.unwrap().access.settings_version
+    };
+    let bucket = json!({"gcs": {"bucket": "b"}});
+    version(&on_volume(), "http://me:plum@gate").await;
+    version(&bucket, "http://gate").await;
+    assert_eq!(table.get(path), None);
+    let mut versions = Vec::new();
+    for url in ["http://me:plum@gate", "http://me:fig@gate"] {
+        versions.push(version(&bucket, url).await.unwrap());
+        assert_eq!(text(&secret(&table, path), URL_KEY).as_deref(), Some(url));
+    }
+    assert_ne!(versions[0], versions[1]);
 }
 
 #[tokio::test]

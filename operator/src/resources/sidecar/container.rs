@@ -117,7 +117,7 @@ fn env(mode: &SidecarMode, backup: &ValidatedBackup) -> Vec<EnvVar> {
     env.extend(backup.key.as_ref().map(|_| value("ETCD_BACKUP_KEY_FILE", paths::KEY_FILE)));
     env.extend(env_of_program());
     env.extend(store::env(&backup.access));
-    env.extend(proxy::env(mode.proxy.as_ref(), backup));
+    env.extend(proxy::env(mode, backup));
     env
 }
 

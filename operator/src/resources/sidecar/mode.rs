@@ -40,6 +40,8 @@ pub struct SidecarMode {
     pub spread: Option<jiff::SignedDuration>,
     /// The proxy for buckets.
     pub proxy: Option<StoreProxy>,
+    /// The Secret with its URL, if that has a login.
+    pub proxy_secret: String,
     /// How etcd is called.
     pub etcd: TlsSettings,
     /// Which pods it must or should run beside.
@@ -97,6 +99,7 @@ impl SidecarMode {
             args: &["serve"],
             spread: None,
             proxy: None,
+            proxy_secret: objects::backup_proxy(name),
             etcd: cluster.client_tls(),
             beside: None,
             // Time to finish an upload, and to log the members' last writes. Kubernetes delays the deletion of a
@@ -121,6 +124,7 @@ impl SidecarMode {
             args: &["serve", "--read-only"],
             spread: None,
             proxy: None,
+            proxy_secret: objects::backup_proxy(name),
             etcd: TlsSettings::default(),
             beside: volume.map(beside_sidecar),
             grace_seconds: 5,

@@ -4,20 +4,34 @@
 
 use k8s_openapi::api::core::v1::EnvVar;
 
-use crate::resources::sidecar::store::value;
+use crate::resources::sidecar::mode::SidecarMode;
+use crate::resources::sidecar::store::{from_secret, value};
 use crate::spec::backup::ValidatedBackup;
-use crate::spec::store_proxy::StoreProxy;
 
 /// The addresses of local credential endpoints, which a proxy cannot reach.
 const LOCAL: &str =
     "localhost,127.0.0.0/8,::1,169.254.0.0/16,fd00:ec2::/32,metadata.google.internal";
 
+/// The key of the URL in the Secret of a proxy with a login.
+pub const URL_KEY: &str = "url";
+
+/// Whether the pod for these backups needs the proxy.
+pub fn uses_bucket(backup: &ValidatedBackup) -> bool {
+    !backup.store.starts_with("file:") || backup.copy.is_some()
+}
+
 /// None for a pod that only uses a volume, so that the flag does not restart it.
-pub fn env(proxy: Option<&StoreProxy>, backup: &ValidatedBackup) -> Vec<EnvVar> {
-    let uses_bucket = !backup.store.starts_with("file:") || backup.copy.is_some();
-    let Some(StoreProxy { url, exceptions }) = proxy.filter(|_| uses_bucket) else {
+pub fn env(mode: &SidecarMode, backup: &ValidatedBackup) -> Vec<EnvVar> {
+    let Some(proxy) = mode.proxy.as_ref().filter(|_| uses_bucket(backup)) else {
         return Vec::new();
     };
-    let direct: Vec<_> = exceptions.iter().map(String::as_str).chain([LOCAL]).collect();
-    vec![value("HTTPS_PROXY", url), value("HTTP_PROXY", url), value("NO_PROXY", &direct.join(","))]
+    let url = |name| {
+        if proxy.has_login() {
+            from_secret(name, &mode.proxy_secret, URL_KEY)
+        } else {
+            value(name, &proxy.url)
+        }
+    };
+    let direct: Vec<_> = proxy.exceptions.iter().map(String::as_str).chain([LOCAL]).collect();
+    vec![url("HTTPS_PROXY"), url("HTTP_PROXY"), value("NO_PROXY", &direct.join(","))]
 }

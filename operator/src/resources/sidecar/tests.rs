@@ -157,6 +157,18 @@ fn a_proxy_adds_three_variables_to_the_pods_that_use_a_bucket_and_changes_nothin
     }
 }
 
+#[test]
+fn a_proxys_password_is_in_no_deployment() {
+    let (_, cluster, backup) = read(&in_s3());
+    for mode in [SidecarMode::backup(&cluster), SidecarMode::restore(&cluster, None)] {
+        let proxy = StoreProxy::parse("http://me:plum@gate:3128", "").unwrap();
+        let mode = SidecarMode { proxy, ..mode };
+        let text = json!(deployment(&cluster, &mode, &backup, &versions(None), "sidecar:1", None));
+        let text = text.to_string();
+        assert!(!text.contains("plum") && text.matches("orders-backup-proxy").count() == 2, "{text}");
+    }
+}
+
 /// The same configuration would be read from another volume.
 #[test]
 fn another_volume_restarts_the_restore_server_and_another_node_is_no_reason() {

@@ -1,12 +1,13 @@
 //! The value `storeProxy`, which this chart shares with the operator's.
 
 use anyhow::{Context, Result, ensure};
+use k8s_openapi::ByteString;
 use serde_json::{Value, json};
 use tests::restore_steps::commands;
 
 use super::super::helm::{Helm, chart};
 use super::super::values::object;
-use super::{POD, at, pods, render, variable};
+use super::{POD, at, named, pods, render, variable};
 
 const URL: &str = "http://me:plum@gate:3128";
 
@@ -18,20 +19,30 @@ async fn render_operator(values: &Value) -> Result<Vec<Value>> {
     Helm::new("shop").await?.render(&chart("etcd-operator")?, values).await
 }
 
+/// Fails unless this variable comes from the Secret with [`URL`], and no other object shows the password.
+fn is_from_secret(objects: &[Value], pod: &Value, name: &str) -> Result<()> {
+    let secret = object(objects, "Secret")?;
+    assert_eq!(at(secret, "/data/url"), &json!(ByteString(URL.into())));
+    let source = at(named(pod, "/containers/0/env", name), "/valueFrom/secretKeyRef");
+    assert_eq!(source, &json!({"name": at(secret, "/metadata/name"), "key": "url"}));
+    ensure!(!json!(objects).to_string().contains(":plum"), "the password is shown");
+    Ok(())
+}
+
 #[tokio::test]
 async fn the_proxy_reaches_the_pods_and_the_restore_steps_which_lack_its_password() -> Result<()> {
     let own = values(URL, &[".svc", "10.0.0.0/8", "fd00::/8"]);
     let exceptions = ".svc,10.0.0.0/8,fd00::/8";
     let objects = render_operator(&own).await?;
     let operator = at(object(&objects, "Deployment")?, POD);
-    assert_eq!(variable(operator, "STORE_PROXY"), URL);
+    is_from_secret(&objects, operator, "STORE_PROXY")?;
     assert_eq!(variable(operator, "STORE_PROXY_EXCEPTIONS"), exceptions);
     assert!(variable(operator, "HTTPS_PROXY").is_null());
 
     let objects = render(&own).await?;
     for pod in pods(&objects)? {
-        assert_eq!(variable(pod, "HTTPS_PROXY"), URL);
-        assert_eq!(variable(pod, "HTTP_PROXY"), URL);
+        is_from_secret(&objects, pod, "HTTPS_PROXY")?;
+        is_from_secret(&objects, pod, "HTTP_PROXY")?;
         assert_eq!(variable(pod, "NO_PROXY"), exceptions);
     }
     let pointer = "/metadata/annotations/etcd.coreos.com~1restore-steps";
@@ -41,6 +52,9 @@ async fn the_proxy_reaches_the_pods_and_the_restore_steps_which_lack_its_passwor
         let has_proxy = command.starts_with(r#"HTTPS_PROXY="http://${PROXY_LOGIN:?}@gate:3128" "#);
         assert_eq!(has_proxy, command.contains("s3://backups"), "{command}");
     }
+
+    let renewed = render(&values("http://me:fig@gate:3128", &exceptions.split(',').collect::<Vec<_>>())).await?;
+    ensure!(pods(&renewed)? != pods(&objects)?, "a new password must restart the pods");
 
     let off = values("", &[".svc"]);
     for objects in [render(&off).await?, render_operator(&off).await?] {
