@@ -19,6 +19,7 @@ pub(super) enum CreatedBy {
 pub(super) struct Manifests {
     namespace: String,
     cluster: String,
+    is_rehearsal: bool,
     /// In the order in which they are applied.
     objects: Vec<Value>,
 }
@@ -26,18 +27,22 @@ pub(super) struct Manifests {
 impl Manifests {
     /// Starts with the Namespace.
     pub(super) fn new(namespace: &str, cluster: &str) -> Self {
-        Self::with_namespace(namespace, cluster, &json!({"name": namespace}))
+        Self::with_namespace(namespace, cluster, false)
     }
 
-    /// Starts with a Namespace that has the label by which the user deletes it.
+    /// The same for objects that [`mark`] prepares.
     pub(super) fn of_rehearsal(namespace: &str, cluster: &str) -> Self {
-        let metadata = json!({"name": namespace, "labels": {labels::REHEARSAL: namespace}});
-        Self::with_namespace(namespace, cluster, &metadata)
+        Self::with_namespace(namespace, cluster, true)
     }
 
-    fn with_namespace(namespace: &str, cluster: &str, metadata: &Value) -> Self {
-        let object = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata});
-        Self { namespace: namespace.to_owned(), cluster: cluster.to_owned(), objects: vec![object] }
+    fn with_namespace(namespace: &str, cluster: &str, is_rehearsal: bool) -> Self {
+        let mut object =
+            json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}});
+        if is_rehearsal {
+            mark(&mut object, namespace);
+        }
+        let (namespace, cluster) = (namespace.to_owned(), cluster.to_owned());
+        Self { namespace, cluster, is_rehearsal, objects: vec![object] }
     }
 
     /// Adds an opaque Secret. `data` has the name and the plain value of each entry.
@@ -86,6 +91,9 @@ impl Manifests {
         if let Some(Value::Object(metadata)) = object.get_mut("metadata") {
             metadata.insert("namespace".to_owned(), self.namespace.as_str().into());
         }
+        if self.is_rehearsal {
+            mark(&mut object, &self.cluster);
+        }
         let Some(existing) = self.objects.iter_mut().find(|other| name(other) == name(&object))
         else {
             return self.objects.push(object);
@@ -124,6 +132,18 @@ impl Manifests {
             documents.push(kube_objects::decode(&serde_json::to_vec(object)?)?.to_yaml()?);
         }
         Ok(documents.join("---\n"))
+    }
+}
+
+/// Gives an object of a rehearsal the label by which it is deleted, and keeps it from replacing an existing object.
+///
+/// No stored object has the resource version 1, so `kubectl apply` fails with a conflict instead of changing and
+/// labelling one. When they create an object, kubectl and server-side apply ignore that field.
+fn mark(object: &mut Value, label: &str) {
+    let Some(Value::Object(metadata)) = object.get_mut("metadata") else { return };
+    metadata.insert("resourceVersion".to_owned(), "1".into());
+    if let Value::Object(all) = metadata.entry("labels").or_insert_with(|| json!({})) {
+        all.insert(labels::REHEARSAL.to_owned(), label.into());
     }
 }
 

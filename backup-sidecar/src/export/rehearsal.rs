@@ -79,6 +79,13 @@ pub(super) fn isolate(spec: &mut Value, location: &RestoreLocation) {
             fields.remove(field);
         }
     }
+    // The volumes have production's data, and a Cluster without a final backup would leave them behind.
+    if let Some(fields) = spec.as_object_mut()
+        && let Value::Object(storage) = fields.entry("storage").or_insert_with(|| Map::new().into())
+        && storage.get("enabled") != Some(&Value::Bool(false))
+    {
+        storage.insert("whenDeleted".to_owned(), "Delete".into());
+    }
     if let Some(Value::Object(annotations)) = spec.pointer_mut("/pod/annotations") {
         annotations.retain(|name, _| !name.starts_with(EXTERNAL_DNS));
     }
@@ -113,11 +120,12 @@ pub(super) fn certificates_note(spec: &Value, namespace: &str, cluster: &str) ->
 }
 
 /// The last notes: how to check the rehearsal, and how to end it.
-pub(super) fn next_steps(namespace: &str, cluster: &str) -> [String; 4] {
+pub(super) fn next_steps(namespace: &str, cluster: &str) -> [String; 5] {
+    let label = labels::REHEARSAL;
     [
         format!(
-            "pipe this only into `kubectl create -f -`; if that reports AlreadyExists, the namespace {namespace} is not \
-             new, so delete the objects that it lists as created, and use another name"
+            "pipe this into `kubectl create -f -`; if that reports AlreadyExists or a conflict, the namespace \
+             {namespace} is not new, so end the rehearsal as shown below, and use another name"
         ),
         format!(
             "to wait for the rehearsal: kubectl -n {namespace} wait clusters.etcd/{cluster} --for=condition=Ready --timeout=10m"
@@ -126,8 +134,9 @@ pub(super) fn next_steps(namespace: &str, cluster: &str) -> [String; 4] {
             "to see what it has restored: kubectl -n {namespace} get clusters.etcd/{cluster} -o \
              jsonpath='{{.status.lastRestore.message}}{{\"\\n\"}}'"
         ),
-        // A namespace that existed before does not get the label, so this never deletes other people's objects.
-        format!("to end it: kubectl delete namespace -l {}={namespace}", labels::REHEARSAL),
+        // Only what the rehearsal has created has the label.
+        format!("to end it: kubectl -n {namespace} delete clusters.etcd,secrets -l {label}={cluster}"),
+        format!("to delete its namespace, if that was new: kubectl delete namespace -l {label}={namespace}"),
     ]
 }
 
@@ -164,10 +173,10 @@ mod tests {
             (&["pod", "affinity", "podAntiAffinity"], terms),
             (&["pod", "annotations", "external-dns.alpha.kubernetes.io/hostname"], json!("etcd")),
         ];
-        let bare = json!({"size": 3, "TLS": {"auto": {}}, "auth": {"enabled": true}});
+        let bare = json!({"size": 3, "TLS": {"auto": {}}, "storage": {"enabled": false}});
         let full = json!({
             "size": 3,
-            "storage": {"volumeClaimTemplate": {"spec": {"storageClassName": "fast"}}},
+            "storage": {"volumeClaimTemplate": {"spec": {"storageClassName": "fast"}}, "whenDeleted": "Delete"},
             "pod": {
                 "antiAffinity": true, "labels": {"team": "shop"}, "affinity": {"nodeAffinity": {}},
                 "annotations": {"linkerd.io/inject": "disabled"},
@@ -187,6 +196,14 @@ mod tests {
         let mut spec = bare.clone();
         isolate(&mut spec, &bucket);
         assert_eq!(spec, bare);
+    }
+
+    #[test]
+    fn volumes_are_deleted_with_the_rehearsal_even_if_they_are_only_the_default() {
+        for mut spec in [json!({"size": 1}), json!({"size": 1, "storage": {"keep": true}})] {
+            isolate(&mut spec, &location(&json!({"s3": {"bucket": "b"}})));
+            assert_eq!(spec["storage"], json!({"whenDeleted": "Delete"}));
+        }
     }
 
     #[test]

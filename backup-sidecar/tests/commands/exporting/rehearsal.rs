@@ -57,10 +57,12 @@ async fn a_rehearsal_beside_a_running_cluster_refers_to_it_only_for_its_backups(
     assert_eq!(entry(&all, "kv-client-ca", "tls.key"), "first CA");
     assert_eq!(entry(&all, "kv-connection", "password"), "first");
     assert_eq!(all[3]["data"].as_object().unwrap().len(), 1, "{}", all[3]);
-    assert_eq!(all[5]["metadata"], json!({"name": "kv", "namespace": "shop-rehearsal"}));
+    assert!(all.iter().all(|it| it["metadata"]["resourceVersion"] == "1"));
+    assert!(all[1..].iter().all(|it| it["metadata"]["labels"]["etcd.coreos.com/rehearsal"] == "kv"));
+    assert_eq!(all[5]["metadata"].get("annotations"), None);
     let wanted = json!({
         "size": 3, "version": all[5]["spec"]["version"], "fromTheFuture": saved["fromTheFuture"],
-        "TLS": saved["TLS"], "pod": saved["pod"], "storage": {},
+        "TLS": saved["TLS"], "pod": saved["pod"], "storage": {"whenDeleted": "Delete"},
         "restore": {
             "location": {"namespace": "shop", "clusterName": "kv", "uid": "u-1", "pv": {"claimName": "kv-pvc"}},
             "target": {"revision": last}, "keySecret": "kv-backup-key",
@@ -70,7 +72,7 @@ async fn a_rehearsal_beside_a_running_cluster_refers_to_it_only_for_its_backups(
     assert_eq!(all[5]["spec"], wanted);
 
     assert!(!run.stderr.contains("-n shop ") && !run.stderr.contains("is stopped"), "{run:?}");
-    for line in run.stderr.lines().rev().take(3) {
+    for line in run.stderr.lines().rev().take(4) {
         let (_, command) = line.split_once(": ").unwrap();
         assert!(MANUAL.contains(command) && CHECKLIST.contains(command), "{command}");
     }

@@ -65,7 +65,7 @@ pub const MANAGED_BY_OPERATOR: &str = "etcd-operator";
 /// one with the same name, which may still be terminating.
 pub const CLUSTER_UID: &str = "etcd.coreos.com/cluster-uid";
 
-/// On the Namespace of a rehearsal, set by `export`: the name of that Namespace.
+/// On the objects of a rehearsal, set by `export`: the name of its Cluster, or on the Namespace its own name.
 pub const REHEARSAL: &str = "etcd.coreos.com/rehearsal";
 
 /// The labels of every object of the cluster of this name and UID.

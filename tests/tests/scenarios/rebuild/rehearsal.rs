@@ -27,7 +27,9 @@ pub(super) async fn rehearse(
     let mut blocks = CHECKLIST.split("```").filter_map(|block| block.strip_prefix("sh\n"));
     let block = blocks.find(|it| it.contains(FLAG)).context("the checklist has no rehearsal")?;
     let block = block.replace("shop-rehearsal", &name).replace(&format!("{EXPORT}…"), noted);
-    let (steps, deletion) = block.trim().rsplit_once('\n').context("there is only one command")?;
+    let (deletion, steps): (Vec<_>, Vec<_>) =
+        block.trim().lines().partition(|line| line.contains(" delete "));
+    let (deletion, steps) = (&deletion.join("\n"), &steps.join("\n"));
     let creation = steps.lines().next().context("there is no command")?;
 
     let before = site.bucket.files("v1").await?;
@@ -54,11 +56,33 @@ pub(super) async fn rehearse(
     };
     Box::pin(site.sandbox.beside(&name, in_namespace)).await?;
 
+    Box::pin(spares_an_existing_namespace(site, noted, &format!("{production}-used"))).await?;
+
     let after = site.bucket.files("v1").await?;
     let (pins, others): (Vec<_>, Vec<_>) =
         after.difference(&before).cloned().partition(|file| file.contains("/wanted-"));
     ensure!(!pins.is_empty(), "the restored backup is not pinned; the bucket gained {others:?}");
     Ok(others)
+}
+
+/// Applies a rehearsal in a namespace that has a Secret of the same name as production's key, and ends it as printed.
+async fn spares_an_existing_namespace(site: &Site<'_>, noted: &str, name: &str) -> Result<()> {
+    let script = format!(
+        "kubectl create namespace {name}
+        trap 'kubectl delete namespace {name} --wait=false' EXIT
+        kubectl -n {name} create secret generic kv-backup-key --from-literal=key.txt=theirs
+        theirs() {{ kubectl get namespace {name} -o yaml && kubectl -n {name} get secret kv-backup-key -o yaml; }}
+        before=$(theirs)
+        {noted} {FLAG} {name} >rehearsal.yaml 2>notes
+        for verb in 'apply --server-side --force-conflicts' apply; do
+          if kubectl $verb -f rehearsal.yaml; then exit 1; fi
+          kubectl -n {name} get clusters.etcd/kv || exit 1
+          eval \"$(tail -n 2 notes | grep -o 'kubectl .*')\"
+          test \"$(theirs)\" = \"$before\" || exit 1
+          test -z \"$(kubectl -n {name} get clusters.etcd,secrets -l etcd.coreos.com/rehearsal -o name)\" || exit 1
+        done"
+    );
+    site.run(&script).await.context("a rehearsal in an existing namespace").map(drop)
 }
 
 /// Nothing outlives the namespace, and no client reaches it from outside.
