@@ -2,6 +2,8 @@
 //!
 //! The scenario in `monitoring` runs these steps on its clusters.
 
+use std::time::{Duration, Instant};
+
 use anyhow::{Context, Result, ensure};
 use api::names::labels;
 use api::resources::{Cluster, status::Phase};
@@ -10,7 +12,7 @@ use kube::ResourceExt;
 use kube::api::ListParams;
 use serde_json::{Value, json};
 use tests::scenario::{
-    BackupStore, Poll, Sandbox, TIMEOUT, TestCluster, away_from, data, request, until,
+    BackupStore, Bucket, Poll, Sandbox, TIMEOUT, TestCluster, away_from, data, request, until,
 };
 
 /// The user ID that the namespace allows.
@@ -187,6 +189,38 @@ async fn under_a_limit_request_ratio_all_pods_have_the_resources_of_the_spec() -
             is_new(status.current_version.as_deref())
         };
         cluster.until("an upgrade", TIMEOUT, new).await.map(drop)
+    })
+    .await
+}
+
+/// Kubernetes signals all pods at once, and the member's preStop hook keeps etcd running.
+#[tokio::test]
+#[ignore = "runs with --all"]
+async fn a_namespace_that_is_deleted_under_writes_loses_at_most_max_loss() -> Result<()> {
+    Sandbox::run_unaided("deleted", async |sandbox| {
+        let bucket = Bucket::start(sandbox).await?;
+        let mut policy = bucket.policy();
+        policy["changeLog"] = json!({"maxLoss": "2s"});
+        let cluster = sandbox.cluster("kv", json!({"size": 1, "backup": policy})).await?;
+        cluster.ready(1).await?;
+        cluster.until("changes are stored", TIMEOUT, data::is_logged).await?;
+        let client = cluster.client().await?;
+        sandbox.kubectl(&["delete", "namespace", sandbox.namespace(), "--wait=false"], "").await?;
+
+        let mut acknowledged = Vec::new();
+        let mut pace = tokio::time::interval(Duration::from_millis(50));
+        while let Ok(revision) = client.put(b"fig", b"ripe").await {
+            acknowledged.push((Instant::now(), revision));
+            pace.tick().await;
+        }
+        let (end, _) = *acknowledged.last().context("etcd acknowledged no write")?;
+        let promised = acknowledged.iter().rfind(|(at, _)| end - *at >= Duration::from_secs(2));
+        let (_, promised) = *promised.context("etcd stopped within maxLoss")?;
+        until("the log has the writes", TIMEOUT, async || {
+            let logged = bucket.logged_revision().await?;
+            Ok(Poll::ready_if(logged >= promised, || format!("revision {logged} of {promised}")))
+        })
+        .await
     })
     .await
 }
