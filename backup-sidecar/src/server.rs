@@ -142,7 +142,8 @@ pub(crate) async fn run(args: Options) -> anyhow::Result<()> {
     let spread = Spread::new(args.spread.unwrap_or_default(), &settings.config.cluster.uid);
     let client = settings.client.take();
     let context = settings.into_context(protection.keys.clone(), spread, runner, metrics);
-    let parts = Parts { log, handover, protection, secrets, spec, copy_runner, live, client, announced };
+    let parts =
+        Parts { log, handover, protection, secrets, spec, copy_runner, live, client, announced };
     Box::pin(serve(&args, context, parts, registry, stop)).await
 }
 

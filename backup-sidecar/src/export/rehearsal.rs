@@ -135,8 +135,12 @@ pub(super) fn next_steps(namespace: &str, cluster: &str) -> [String; 5] {
              jsonpath='{{.status.lastRestore.message}}{{\"\\n\"}}'"
         ),
         // Only what the rehearsal has created has the label.
-        format!("to end it: kubectl -n {namespace} delete clusters.etcd,secrets -l {label}={cluster}"),
-        format!("to delete its namespace, if that was new: kubectl delete namespace -l {label}={namespace}"),
+        format!(
+            "to end it: kubectl -n {namespace} delete clusters.etcd,secrets -l {label}={cluster}"
+        ),
+        format!(
+            "to delete its namespace, if that was new: kubectl delete namespace -l {label}={namespace}"
+        ),
     ]
 }
 

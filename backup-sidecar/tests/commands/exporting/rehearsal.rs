@@ -58,7 +58,9 @@ async fn a_rehearsal_beside_a_running_cluster_refers_to_it_only_for_its_backups(
     assert_eq!(entry(&all, "kv-connection", "password"), "first");
     assert_eq!(all[3]["data"].as_object().unwrap().len(), 1, "{}", all[3]);
     assert!(all.iter().all(|it| it["metadata"]["resourceVersion"] == "1"));
-    assert!(all[1..].iter().all(|it| it["metadata"]["labels"]["etcd.coreos.com/rehearsal"] == "kv"));
+    assert!(
+        all[1..].iter().all(|it| it["metadata"]["labels"]["etcd.coreos.com/rehearsal"] == "kv")
+    );
     assert_eq!(all[5]["metadata"].get("annotations"), None);
     let wanted = json!({
         "size": 3, "version": all[5]["spec"]["version"], "fromTheFuture": saved["fromTheFuture"],

@@ -317,7 +317,10 @@ mod tests {
         let before = record(&all[0], "u-1");
         let status = refreshed(&moved, &[], &before).unwrap();
         assert_eq!(status.message.as_deref(), Some(LEFT));
-        assert_eq!((status.phase, status.store.as_deref()), (Some(BackupPhase::Stored), Some(STORE)));
+        assert_eq!(
+            (status.phase, status.store.as_deref()),
+            (Some(BackupPhase::Stored), Some(STORE))
+        );
         let left = Arc::new(Backup { status: Some(status), ..Backup::clone(&before) });
         assert_eq!(refreshed(&moved, &[], &left), None);
         assert_eq!(refreshed(&HERE, &all, &left), Some(status_in(STORE, &all[0])));

@@ -43,7 +43,8 @@ impl CachedSecrets {
 
     /// The credentials of the store of these backups, if they are known.
     pub fn access(&self, backup: &ValidatedBackup) -> Option<&StoreAccess> {
-        let found @ ValidatedBackup { credentials, ca, key, copy, access, .. } = self.found.as_ref()?;
+        let found @ ValidatedBackup { credentials, ca, key, copy, access, .. } =
+            self.found.as_ref()?;
         ((credentials, ca, key, copy, uses_bucket(found))
             == (&backup.credentials, &backup.ca, &backup.key, &backup.copy, uses_bucket(backup)))
             .then_some(access)

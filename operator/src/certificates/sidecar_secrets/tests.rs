@@ -275,7 +275,8 @@ async fn the_store_s_authorities_are_found_and_their_change_restarts_the_sidecar
 
 #[tokio::test]
 async fn a_proxys_password_is_copied_only_for_a_bucket_and_its_change_restarts_the_sidecar() {
-    let (table, path) = (FakeApiServer::default(), "/api/v1/namespaces/shop/secrets/orders-backup-proxy");
+    let (table, path) =
+        (FakeApiServer::default(), "/api/v1/namespaces/shop/secrets/orders-backup-proxy");
     let (client, _server) = table.serve();
     let version = async |policy: &Value, url: &str| {
         let ((cluster, backup), proxy) = (cluster(policy), StoreProxy::parse(url, "").unwrap());

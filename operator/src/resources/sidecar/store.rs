@@ -69,10 +69,11 @@ pub fn key_file(secret: &str) -> VolumeProjection {
 
 fn files_of(access: &StoreAccess, paths: Paths) -> Vec<VolumeProjection> {
     let folder = name(paths.credentials);
-    let credentials = access.credentials.as_ref().map(|CredentialKeys { secret, files, .. }| {
-        let items = files.iter().map(|(name, key)| item(key, &format!("{folder}/{name}")));
-        of_secret(secret, items.collect())
-    });
+    let credentials =
+        access.credentials.as_ref().map(|CredentialKeys { secret, files, .. }| {
+            let items = files.iter().map(|(name, key)| item(key, &format!("{folder}/{name}")));
+            of_secret(secret, items.collect())
+        });
     let ca = access.ca.as_ref().map(|(source, key)| {
         let items = vec![item(key, name(paths.ca))];
         match source {

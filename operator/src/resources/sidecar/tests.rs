@@ -165,7 +165,10 @@ fn a_proxys_password_is_in_no_deployment() {
         let mode = SidecarMode { proxy, ..mode };
         let text = json!(deployment(&cluster, &mode, &backup, &versions(None), "sidecar:1", None));
         let text = text.to_string();
-        assert!(!text.contains("plum") && text.matches("orders-backup-proxy").count() == 2, "{text}");
+        assert!(
+            !text.contains("plum") && text.matches("orders-backup-proxy").count() == 2,
+            "{text}"
+        );
     }
 }
 

@@ -16,7 +16,8 @@ use crate::{
     error::{Error, Result},
     stores::{
         environment::Environment,
-        interface::{Entry, Hidden, Moved, Put, Span, Store, Timeouts, Unfinished, Upload, Uploaded},
+        interface::{Entry, Hidden, Put, Span, Store, Timeouts, Unfinished, Upload, Uploaded},
+        moved::Moved,
         reading::Reading,
     },
 };

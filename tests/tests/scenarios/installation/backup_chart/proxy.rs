@@ -53,7 +53,9 @@ async fn the_proxy_reaches_the_pods_and_the_restore_steps_which_lack_its_passwor
         assert_eq!(has_proxy, command.contains("s3://backups"), "{command}");
     }
 
-    let renewed = render(&values("http://me:fig@gate:3128", &exceptions.split(',').collect::<Vec<_>>())).await?;
+    let renewed =
+        render(&values("http://me:fig@gate:3128", &exceptions.split(',').collect::<Vec<_>>()))
+            .await?;
     ensure!(pods(&renewed)? != pods(&objects)?, "a new password must restart the pods");
 
     let off = values("", &[".svc"]);
