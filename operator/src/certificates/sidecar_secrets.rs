@@ -1,5 +1,5 @@
 //! The Secrets of a cluster's backup sidecar: its certificate, the operator's client certificate for it, and copied
-//! credentials of the store.
+//! credentials of the store and of its proxy.
 //!
 //! Secrets are not watched. So they are read whenever backups are reconciled, and every few minutes.
 
@@ -21,10 +21,12 @@ use crate::certificates::x509::leaf::{CertificateRequest, LIFE, Purpose};
 use crate::error::Error;
 use crate::k8s::owner::is_owned;
 use crate::k8s::with_timeout;
+use crate::resources::sidecar::proxy::{URL_KEY, uses_bucket};
 use crate::spec::backup::{Credentials, KeySecret, ValidatedBackup};
 use crate::spec::backup_defaults::DefaultBucket;
 use crate::spec::pod_template::hash;
 use crate::spec::store_access::{CaSource, CredentialKeys, CredentialsFormat, Data, StoreAccess};
+use crate::spec::store_proxy::StoreProxy;
 use crate::spec::{ValidatedCluster, store_access};
 
 /// The operator's certificate for calls to a sidecar.
@@ -62,27 +64,40 @@ impl<'a> SidecarSecrets<'a> {
         &self,
         backup: &ValidatedBackup,
         operators: &str,
+        proxy: Option<&StoreProxy>,
         now: Timestamp,
     ) -> Result<ReadySecrets, Error> {
         let (credentials, data) = self.credentials(&backup.credentials, operators).await?;
         let (ca, trusted) = self.ca(backup.ca.as_ref()).await?;
         let (mut copy, mut more) = (None, Vec::new());
+        let mut values = Vec::new();
+        let mut note = |keys: Option<&CredentialKeys>, data: &Data, trusted: Option<ByteString>| {
+            values.push(keys.map(|keys| keys.values(data)));
+            more.push(format!(" {:?} {trusted:?}", keys.map(|keys| keys.settings(data))));
+        };
+        note(credentials.as_ref(), &data, trusted);
         if let Some(store) = &backup.copy {
             let (credentials, data) = self.credentials(&store.credentials, operators).await?;
             let (ca, trusted) = self.ca(store.ca.as_ref()).await?;
-            more.push(format!(" {data:?} {trusted:?}"));
+            note(credentials.as_ref(), &data, trusted);
             copy = Some(Box::new(StoreAccess { credentials, ca, ..StoreAccess::default() }));
         }
         if let Some(key) = &backup.key {
             more.push(format!(" {:?}", self.keys(key).await?));
         }
+        if let Some(proxy) = proxy.filter(|it| it.has_login() && uses_bucket(backup)) {
+            let data = [(URL_KEY.to_owned(), ByteString(proxy.url.clone().into_bytes()))];
+            self.write(&objects::backup_proxy(&self.cluster.name.name), data.into()).await?;
+            more.push(format!(" {}", proxy.url));
+        }
         let operator_ca = authorities::of_sidecars(self.client, operators, now).await?;
         // The hash is an annotation. Without a key that only the operator has, a short password could be guessed from it.
         let key = operator_ca.current.key.expose();
-        let is_given = credentials.is_some() || ca.is_some() || !more.is_empty();
-        let version =
-            is_given.then(|| hash(&format!("{key} {data:?} {trusted:?}{}", more.concat())));
-        let access = StoreAccess { version, credentials, ca, copy };
+        let is_given = credentials.is_some() || ca.is_some() || more.len() > 1;
+        let settings = format!("{key}{}", more.concat());
+        let version = is_given.then(|| hash(&format!("{settings} {values:?}")));
+        let settings_version = is_given.then(|| hash(&settings));
+        let access = StoreAccess { version, settings_version, credentials, ca, copy };
         let name = &self.cluster.name.name;
         let server = server_certificate(self.cluster);
         self.certificate(&operator_ca, &objects::backup_server_tls(name), server, now).await?;
@@ -127,6 +142,7 @@ impl<'a> SidecarSecrets<'a> {
             objects::backup_server_tls(name),
             objects::backup_client_tls(name),
             objects::backup_credentials(name),
+            objects::backup_proxy(name),
         ] {
             self.store.delete(&secret).await?;
         }
@@ -146,7 +162,7 @@ impl<'a> SidecarSecrets<'a> {
         pair(&secret, CURRENT).ok_or(Error::Conflict { what: "writing a certificate" })
     }
 
-    /// Finds the store's credentials: their keys, and the values of these. A Secret that the operator's flags name is
+    /// Finds the store's credentials: their keys, and the data of their Secret. A Secret that the operator's flags name is
     /// copied into the cluster's namespace first.
     async fn credentials(
         &self,
@@ -165,9 +181,7 @@ impl<'a> SidecarSecrets<'a> {
         let (name, data) = (secret.name_any(), secret.data.unwrap_or_default());
         let keys = store_access::credentials(&name, &data, form)
             .map_err(|why| Error::Unusable { kind: "Secret", name, why })?;
-        let used = keys.files.iter().chain(&keys.variables).map(|(_, key)| key);
-        let used = used.filter_map(|key| Some((key.clone(), data.get(key)?.clone()))).collect();
-        Ok((Some(keys), used))
+        Ok((Some(keys), data))
     }
 
     /// Finds the CAs of the store: their key, and its value.
@@ -243,10 +257,13 @@ impl<'a> SidecarSecrets<'a> {
     /// Copies the credentials of the operator's flags.
     async fn copied(&self, bucket: &DefaultBucket, operators: &str) -> Result<Secret, Error> {
         let data = self.flags(bucket, operators).await?;
-        let name = objects::backup_credentials(&self.cluster.name.name);
-        match self.store.owned(&name).await? {
+        self.write(&objects::backup_credentials(&self.cluster.name.name), data).await
+    }
+
+    async fn write(&self, name: &str, data: Data) -> Result<Secret, Error> {
+        match self.store.owned(name).await? {
             Some(there) if there.data.as_ref() == Some(&data) => Ok(there),
-            there => self.store.write(&name, OPAQUE, data, there.as_ref()).await,
+            there => self.store.write(name, OPAQUE, data, there.as_ref()).await,
         }
     }
 

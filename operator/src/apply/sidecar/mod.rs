@@ -146,6 +146,14 @@ impl BackupContext<'_> {
         seen.config == Some(config::config_map(object, self.cluster, &backup).1)
     }
 
+    /// The store that the spec names, if the sidecar may still have another.
+    pub fn awaited_store(&self, object: &Cluster) -> Option<String> {
+        let store = store_identity(&backup::place(object, &self.memory.defaults)?.ok()?.store);
+        let seen = self.memory.watches.report(&self.cluster.uid);
+        let is_listed = seen.backups.as_ref().is_some_and(|list| list.store == store);
+        (!is_listed && !self.follows_spec(object, &seen)).then_some(store)
+    }
+
     fn volume_shortage(&self, volume: &BackupVolume, refusals: &RefusedSizes) -> Option<String> {
         let name = objects::backup_claim(&self.cluster.name.name);
         let key = ObjectRef::new(&name).within(&self.cluster.name.namespace);
@@ -223,7 +231,7 @@ impl BackupContext<'_> {
             ..SidecarMode::backup(self.cluster)
         };
         let (map, config) = config::config_map(object, self.cluster, backup);
-        let triggers = RestartTriggers::new(config, backup.access.version.clone());
+        let triggers = RestartTriggers::new(config, backup.access.settings_version.clone());
         let image = &self.memory.defaults.sidecar_image;
         let deployment = |amounts| {
             deployment::deployment(self.cluster, &mode, backup, &triggers, image, amounts)
@@ -234,7 +242,8 @@ impl BackupContext<'_> {
         apply_one(client, &caches.config_maps, cluster, map).await?;
         apply_one(client, &caches.services, cluster, service).await?;
         // Last, since its pod needs the others.
-        apply_one(client, &caches.deployments, cluster, deployment).await
+        apply_one(client, &caches.deployments, cluster, deployment).await?;
+        Box::pin(self.refresh_secrets(&mode, backup)).await
     }
 
     /// Deletes the sidecar and its objects. The backups and their `PersistentVolumeClaim` stay.

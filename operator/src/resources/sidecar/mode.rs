@@ -11,6 +11,7 @@ use api::sidecar_protocol::attachments::SavedSecret;
 use k8s_openapi::api::core::v1::{PodAffinity, PodAffinityTerm, WeightedPodAffinityTerm};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
+use crate::resources::pre_stop;
 use crate::spec::ValidatedCluster;
 use crate::spec::backup::ValidatedBackup;
 use crate::spec::restore::CopiedEtcd;
@@ -39,6 +40,8 @@ pub struct SidecarMode {
     pub spread: Option<jiff::SignedDuration>,
     /// The proxy for buckets.
     pub proxy: Option<StoreProxy>,
+    /// The Secret with its URL, if that has a login.
+    pub proxy_secret: String,
     /// How etcd is called.
     pub etcd: TlsSettings,
     /// Which pods it must or should run beside.
@@ -96,11 +99,12 @@ impl SidecarMode {
             args: &["serve"],
             spread: None,
             proxy: None,
+            proxy_secret: objects::backup_proxy(name),
             etcd: cluster.client_tls(),
             beside: None,
-            // Time to finish an upload. Kubernetes delays the deletion of a namespace by half of the longest grace
-            // period in it, so this is no longer than that of the members.
-            grace_seconds: 120,
+            // Time to finish an upload, and to log the members' last writes. Kubernetes delays the deletion of a
+            // namespace by half of the longest grace period in it, so this is no longer than that of the members.
+            grace_seconds: pre_stop::grace(),
             grace_seconds_with_copy: 300,
             copied: Vec::new(),
             saved: Vec::new(),
@@ -120,6 +124,7 @@ impl SidecarMode {
             args: &["serve", "--read-only"],
             spread: None,
             proxy: None,
+            proxy_secret: objects::backup_proxy(name),
             etcd: TlsSettings::default(),
             beside: volume.map(beside_sidecar),
             grace_seconds: 5,
