@@ -103,6 +103,10 @@ async fn an_access_key_in_single_files_is_renewed_even_if_only_uploads_are_refus
         upload.write("ripe".into()).await?;
         upload.finish().await
     };
-    assert!(upload().await.is_err(), "it began with the reader's key");
-    upload().await.unwrap();
+    // This server stores nothing, so each upload fails at the latest when it is read back.
+    for expected in ["credential=reader/", "credential=writer/"] {
+        upload().await.unwrap_err();
+        let put = server.heads().into_iter().rfind(|head| head.starts_with("put ")).unwrap();
+        assert!(put.contains(expected), "{put}");
+    }
 }

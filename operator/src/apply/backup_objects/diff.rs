@@ -390,12 +390,12 @@ mod tests {
     }
 
     #[test]
-    fn records_of_an_earlier_cluster_or_of_another_store_are_left_alone() {
+    fn records_of_an_earlier_cluster_or_of_another_store_are_not_removed() {
         let earlier = record(&stored("b-1", json!({})), "u-0");
         let elsewhere = stored("b-2", json!({"location": "s3://old/v1/shop/orders/u-1"}));
         let elsewhere =
             object("b-2", json!({}), serde_json::to_value(status_of(&elsewhere)).unwrap());
-        assert_eq!(compare(&[], &[earlier, elsewhere]), [vec![] as Vec<&str>, vec![], vec![]]);
+        assert_eq!(compare(&[], &[earlier, elsewhere]), [vec![], vec!["b-2"], vec![]]);
     }
 
     #[test]
