@@ -36,7 +36,7 @@ const PLACES: [(&str, &str); 7] = [
 ];
 
 /// Warning Events that take their reason from the type of a condition.
-const NAMED_AFTER_CONDITIONS: [&str; 5] = [
+const NAMED_AFTER_CONDITIONS: [&str; 4] = [
     api::names::condition::LATER_DATA,
     api::names::condition::STALLED,
     api::names::condition::UNSUPPORTED_FIELD,

@@ -16,7 +16,6 @@ use api::resources::spec::RestorePolicy;
 use api::sidecar_protocol::later_data::{Comparison, LaterArchive, Origin};
 use archive::Result;
 use archive::formats::layout::{ArchivePath, BackupId};
-use archive::listing::inventory::{Obstacle, Usability};
 use archive_reader::{Backup, Held, Inventory, Judge, LaterKind, State};
 use jiff::Timestamp;
 

@@ -120,8 +120,8 @@ async fn the_default_log_gives_way_on_a_volume_that_just_fits_five_backups() {
         site.wait("retention has run", |it| it.backups <= 5).await
     };
 
-    let size = site.backups().await[0].stored_size;
-    resize(6 * size + size / 5);
+    let one_backup = site.backups().await[0].stored_size;
+    resize(6 * one_backup + one_backup / 5);
     for _ in 0..8 {
         back_up().await;
     }

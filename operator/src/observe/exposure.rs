@@ -61,9 +61,7 @@ pub fn limit(
 fn needs_certificates(cluster: &Cluster) -> bool {
     cluster.tls().is_some_and(|tls| {
         tls.plain_clients != Some(PlainClients::Allow)
-            && tls
-                .static_tls
-                .is_none_or(|own| own.member.is_some_and(|it| it.server().is_some()))
+            && tls.static_tls.is_none_or(|own| own.member.is_some_and(|it| it.server().is_some()))
     })
 }
 

@@ -42,7 +42,8 @@ mod tests {
 
     fn cluster(mut spec: Value, status: &Value, annotations: &Value) -> Cluster {
         spec["size"] = json!(3);
-        let metadata = json!({"name": "kv", "uid": "u-1", "generation": 1, "annotations": annotations});
+        let metadata =
+            json!({"name": "kv", "uid": "u-1", "generation": 1, "annotations": annotations});
         let mut status = status.clone();
         status["records"] = json!({"start": {"emptyGeneration": 1}});
         from_value(json!({"metadata": metadata, "spec": spec, "status": status})).unwrap()

@@ -169,7 +169,11 @@ pub fn validate(cluster: &Cluster) -> ValidatedCluster {
         storage: spec.enabled_storage().map(storage),
         service: spec.service.clone().unwrap_or_default(),
         // A frozen etcd has nothing newer than its copy, so that clients may go on from the revision that they know.
-        keep_revisions: source::with_source(cluster).spec.restore.as_ref().is_some_and(|it| it.keep_revisions)
+        keep_revisions: source::with_source(cluster)
+            .spec
+            .restore
+            .as_ref()
+            .is_some_and(|it| it.keep_revisions)
             || migration::freezes(cluster),
         keeps_backups: keeps_backups(spec),
         held_encryption: HeldEncryption::No,

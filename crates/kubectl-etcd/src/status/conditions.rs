@@ -13,7 +13,7 @@ use super::findings::{Kind, Rank};
 use super::state::State;
 
 /// Conditions that report a problem when they are True.
-const BAD_IF_TRUE: [&str; 10] = [
+const BAD_IF_TRUE: [&str; 9] = [
     WRITES_LOST,
     UNRECOVERABLE,
     DEGRADED,

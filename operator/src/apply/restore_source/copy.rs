@@ -29,7 +29,8 @@ pub(super) fn freeze_change(current: &ClusterState) -> Option<FreezeChange> {
     if current.observed.has_served() {
         return None;
     }
-    let wanted = crate::spec::source::copied(&current.cluster).filter(|_| freezes(&current.cluster));
+    let wanted =
+        crate::spec::source::copied(&current.cluster).filter(|_| freezes(&current.cluster));
     // A change of `freezeTimeout` alone must not end the freeze, so the status records the policy without it.
     let wanted = wanted.map(AdoptPolicy::without_timeout);
     if frozen(&current.cluster).is_some_and(|recorded| wanted.as_ref() != Some(&recorded.policy)) {

@@ -231,6 +231,7 @@ fn policies() -> impl Strategy<Value = Policy> {
         keep_daily: all.3,
         keep_weekly: all.4,
         keep_monthly: all.5,
+        ..Policy::default()
     })
 }
 
