@@ -243,6 +243,10 @@ impl World<'_> {
             self.objects.delete(SECRET, self.credentials(store)).await?;
         } else {
             self.write_credentials(store, "wrong").await?;
+            // A running sidecar keeps a key that works.
+            for pod in self.objects.list(POD, SIDECARS).await? {
+                self.objects.delete(POD, text(&pod["metadata"]["name"])).await?;
+            }
         }
         self.add(Fault::Credentials(store));
         Ok(true)
