@@ -82,7 +82,7 @@ spec:
                 type: string
               keep:
                 description: |-
-                  True: retention never deletes the stored snapshot, even after this object is deleted. False removes that protection. If unset, the protection does not change.
+                  True: retention never deletes the stored snapshot, even after this object is deleted. False removes that protection, and ends the 14 days for which a requested backup or one from before most keys vanished is held. If unset, the protection does not change.
 
                   The backup is protected once status.kept is true, and returns to retention within a day of being set to false. deletionPolicy Delete still deletes a kept backup.
                 type: boolean
@@ -202,6 +202,9 @@ spec:
               reason:
                 description: "Why it was taken: scheduled, on-demand, before-recovery, before-upgrade, before-hibernation, before-restore or final."
                 type: string
+              released:
+                description: "True once keep: false has taken effect."
+                type: boolean
               revision:
                 description: The last revision in the backup.
                 format: int64

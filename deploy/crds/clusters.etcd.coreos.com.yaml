@@ -32,7 +32,7 @@ spec:
       jsonPath: .status.backupServiceStatus.lastSuccess
       name: Backup
       type: date
-    - description: How far back any revision can be restored, with spec.backup.changeLog.
+    - description: How far back any revision can be restored with the change log.
       jsonPath: .status.backupServiceStatus.changeLog.since
       name: Restorable
       type: date
@@ -63,14 +63,20 @@ spec:
             description: The desired state of the cluster.
             properties:
               TLS:
-                description: "TLS for members and clients. Default: plain HTTP. The condition TLSReady reports the state of the certificates. Once the cluster has members, the field can be added or removed only with plainClients: Allow, and nothing else in it can change."
+                description: |-
+                  TLS for members and clients. Default: auto for a cluster that starts empty. A cluster that starts on a backup, on kept volumes or on a running etcd takes the TLS of that data, and a running cluster keeps what it has. The condition TLSReady reports the state of the certificates.
+
+                  Once the cluster has members, TLS can be turned on or off only by way of plainClients: Allow, and nothing else in this field can change.
                 properties:
                   auto:
                     description: |-
-                      Certificates that the operator generates and renews: set auto: {}. The client certificate is in the Secret CLUSTER-connection, as ca.crt, tls.crt and tls.key. CLUSTER-client-tls has the same files.
+                      Certificates that the operator generates and renews. This is the default without static. The client certificate is in the Secret CLUSTER-connection, as ca.crt, tls.crt and tls.key. CLUSTER-client-tls has the same files.
 
                       The other Secrets are CLUSTER-peer-ca and CLUSTER-client-ca (the CAs, each with its successor), CLUSTER-peer-tls and CLUSTER-server-tls (the members), and CLUSTER-operator-tls (etcd's user root). The server certificate names the Service, the members, service.names, localhost, 127.0.0.1 and ::1. Certificates last a year, and CAs ten years. Both are replaced after two thirds of that time. Members that do not trust a new CA yet get new pods first.
                     type: object
+                  enabled:
+                    description: "False serves plain HTTP to anyone who reaches port 2379. Default: true."
+                    type: boolean
                   plainClients:
                     description: |-
                       Whether the client port also serves plain HTTP: Allow or Refuse. Default: Refuse. Set Allow to add TLS to a running cluster, move the clients to TLS, and then set Refuse, which replaces the members one at a time.
@@ -126,9 +132,11 @@ spec:
                     type: object
                 type: object
                 x-kubernetes-validations:
-                - message: "TLS is either auto or static: set auto: {} to have the operator generate and renew certificates, or static to use your own, or omit TLS"
-                  rule: has(self.auto) != has(self.static)
-                - message: "TLS needs the members' certificates: add static: {member: {peerSecret: NAME}}, or set auto: {}, or omit TLS"
+                - message: "TLS with enabled: false has no other settings: remove auto, static and plainClients, or remove enabled"
+                  rule: "!has(self.enabled) || self.enabled || !has(self.auto) && !has(self.static) && !has(self.plainClients)"
+                - message: "TLS is either auto or static: remove static to have the operator generate and renew certificates, or auto to use your own"
+                  rule: "!has(self.auto) || !has(self.static)"
+                - message: "TLS needs the members' certificates: add static: {member: {peerSecret: NAME}}, or remove static to have the operator generate them"
                   rule: "!has(self.static) || has(self.static.member) && (has(self.static.member.peerSecret) || has(self.static.member.clientSecret) || has(self.static.member.serverSecret))"
                 - message: "serverSecret and clientSecret are aliases: set only one of them"
                   rule: "!has(self.static) || !has(self.static.member) || !has(self.static.member.clientSecret) || !has(self.static.member.serverSecret)"
@@ -176,7 +184,7 @@ spec:
                       rule: self.all(url, url.startsWith('https:') == self[0].startsWith('https:'))
                   freeze:
                     description: |-
-                      With mode Copy: make the running etcd refuse writes before the snapshot, so that the copy has every write. It stays frozen once the new cluster is serving. Deleting the Cluster before then ends the freeze.
+                      With mode Copy: make the running etcd refuse writes before the snapshot, so that the copy has every write. It stays frozen once the new cluster is serving. Deleting the Cluster before then ends the freeze. If unset, the Cluster waits until you choose with kubectl etcd resolve.
 
                       A frozen etcd still accepts changes to users and roles, so do not make any. On etcd 3.5, do not raise or clear a NOSPACE alarm meanwhile: etcd would accept writes again, although it still lists the freeze.
                     type: boolean
@@ -193,14 +201,13 @@ spec:
                         self.matches('[1-9]')
                   mode:
                     default: Join
-                    description: "Join: new members join the running etcd while it serves clients, and the old members are removed once all new ones are voting. Copy: the new cluster starts from a snapshot. Use Copy if old and new members cannot reach each other in both directions."
+                    description: "Join: new members join the running etcd while it serves clients, and then the old members are removed. Copy: the new cluster starts from a snapshot. Use Copy if old and new members cannot reach each other in both directions."
                     enum:
                     - Join
                     - Copy
                     type: string
                   removeOldMembers:
-                    default: true
-                    description: "With mode Join: remove the old members once all new ones are voting. False keeps them, so that you can check first and still go back: deleting the Cluster removes the new members again."
+                    description: "With mode Join: true removes the old members as soon as all new ones are voting. Otherwise they stay until you confirm with kubectl etcd resolve that the clients have moved. Until then you can go back: deleting the Cluster removes the new members again."
                     type: boolean
                   tls:
                     description: "With mode Copy: the client certificate for the running etcd. Default: no TLS. Mode Join uses spec.TLS.static."
@@ -234,6 +241,8 @@ spec:
                     description: |-
                       True: the operator turns authentication on. Clients then need the certificate, or the user and password, in the Secret CLUSTER-connection. A change from true to false turns it off. If unset, the operator does not change it.
 
+                      In a new or restored cluster, authentication is on before any Service leads to a member. In a running or joined one, it is turned on once all members are healthy.
+
                       The clients' user is CLUSTER-client. After a restore under another name, it gets the roles of OLDNAME-client. If the source had authentication but no such user, it gets no role. If the data already has a user of the new name, that user loses the roles that the old one lacks, provided that this field is set within an hour of the restore.
 
                       If authentication was already on, as after a migration, the operator takes a backup so that a recovery has the clients' user. The condition AuthReady waits for that backup, unless backups are suspended or failing.
@@ -256,7 +265,7 @@ spec:
                   A backup slows etcd's writes, so the sidecar reads at most 100 MB/s, from a follower if possible. This limit does not apply to the backups before a recovery, a hibernation, a restore in place or a deletion, or to a backup that they wait for. A failed backup is retried at least every five minutes.
                 properties:
                   azure:
-                    description: The container, with storageType Azure.
+                    description: A container of Azure Blob Storage.
                     properties:
                       account:
                         description: Name of the storage account.
@@ -299,17 +308,22 @@ spec:
                       rule: self >= 0
                   changeLog:
                     description: |-
-                      Stores every change in etcd within seconds, in addition to the backups, so that any point in time can be restored. If unset, only backups are stored.
+                      Stores every change in etcd within seconds, in addition to the backups, so that any point in time can be restored. Default: {}. To store only backups, set enabled: false.
+
+                      If this field is unset and a backup volume is short of room, the oldest part of the log is deleted early, and the log pauses while the next backup needs all the room.
 
                       The log takes a new cluster's first backup; if it has not started after five seconds, the schedule does. It also takes one after a recovery or a restore, with the reason on-demand, and new writes can be restored once that is stored. Without a log, a restore takes a backup too, but a recovery waits for the schedule.
 
                       The log does not record users and roles. The sidecar notices a change to them within ten seconds and takes a backup: at most one in five minutes, but at once when authentication is turned on. That backup is used for the revisions since the change, unless it would drop passwords. The first backup with authentication stays as long as the log.
                     properties:
+                      enabled:
+                        description: "False turns the change log off. Default: true."
+                        type: boolean
                       keep:
                         description: |-
                           How far back any point in time can be restored. Data deleted in etcd, including Secrets, stays in the store for that long. Default: 24h.
 
-                          Lowering it frees only the changes before a backup that is at least that old. If you remove changeLog, the log is deleted a day later, provided that a backup has its last change.
+                          Lowering it frees only the changes before a backup that is at least that old. If you turn the log off, it is deleted a day later, provided that a backup has its last change.
                         maxLength: 24
                         type: string
                         x-kubernetes-validations:
@@ -337,10 +351,10 @@ spec:
                             self.matches('[1-9]')
                     type: object
                     x-kubernetes-validations:
-                    - message: >-
-                        changeLog.maxLoss must be 10m or less, such as 2s; if you can lose more, use
-                        backups without changeLog
+                    - message: "changeLog.maxLoss must be 10m or less, such as 2s; if you can lose more, set changeLog: {enabled: false}"
                       rule: "!has(self.maxLoss) || duration(self.maxLoss) <= duration('10m')"
+                    - message: "changeLog with enabled: false takes no other fields: remove maxLoss and keep"
+                      rule: self.?enabled.orValue(true) || !has(self.maxLoss) && !has(self.keep)
                   cleanupBackupsOnClusterDelete:
                     default: false
                     description: |-
@@ -657,7 +671,7 @@ spec:
                     - message: "encryption needs a key that also exists outside Kubernetes: run age-keygen, keep its file safe, and set escrow: [PUBLIC_KEY]; or set keySecret to a Secret with your own key"
                       rule: has(self.keySecret) || has(self.escrow) && self.escrow.size() > 0
                   gcs:
-                    description: The bucket, with storageType GCS.
+                    description: A bucket of Google Cloud Storage.
                     properties:
                       bucket:
                         description: Name of the bucket.
@@ -685,8 +699,17 @@ spec:
                     required:
                     - bucket
                     type: object
+                  holdBeforeKeyDrop:
+                    description: |-
+                      If a backup has under half the keys of the one before, and at least 100 fewer, hold that earlier backup for 14 days in both stores, regardless of retention. Default: true. Set it to false if etcd is emptied routinely.
+
+                      At most two backups are held: the newest, and the one with the most keys. To release one, set keep: false in its Backup object.
+                    type: boolean
                   maxBackups:
-                    description: "Number of backups to keep; older ones are deleted. 0 keeps all. Default: 5, unless retention is set."
+                    description: |-
+                      Number of backups to keep; older ones are deleted. 0 keeps all.
+
+                      Default, unless retention is set: the last 5, the last one of each of 14 days, and for 14 days each one that a Backup object has requested. If a backup volume is short of room, all but the last 5 give way, oldest first.
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -694,7 +717,7 @@ spec:
                       rule: self >= 0
                   pv:
                     description: |-
-                      The volume, with storageType PersistentVolume.
+                      A volume for the backups.
 
                       Only a backup's owner and the fsGroup can read its files. If the operator runs with --pv-provisioner, create its StorageClass etcd-backup-… yourself, or set storageClassName.
                     properties:
@@ -715,7 +738,10 @@ spec:
                     - volumeSizeInMB
                     type: object
                   resources:
-                    description: "CPU and memory of the backup sidecar and the pod that reads backups. Default: requests of 10m CPU (100m with a change log) and 64Mi, limits of 1 CPU and 256Mi. If the namespace's LimitRange refuses these, its defaults apply. {}: no requests or limits."
+                    description: |-
+                      CPU and memory of the backup sidecar and the pod that reads backups. Default: requests of 10m CPU (100m with a change log) and 64Mi, limits of 1 CPU and 256Mi. If the namespace's LimitRange refuses these, its defaults apply. {}: no requests or limits.
+
+                      If changeLog is unset, a sidecar that already requests 10m keeps that, and so does one whose pod is refused.
                     properties:
                       claims:
                         description: |-
@@ -819,7 +845,7 @@ spec:
                         self.matches('[1-9]')
                   s3:
                     description: >-
-                      The bucket, with storageType S3. If empty or unset, the bucket that the
+                      A bucket in Amazon S3 or a compatible store. If empty, the bucket that the
                       operator was started with.
                     properties:
                       awsSecret:
@@ -958,14 +984,11 @@ spec:
                         namespace, such as etcd-backup
                       rule: "!format.dns1123Subdomain().validate(self).hasValue()"
                   storageType:
-                    default: PersistentVolume
-                    description: PersistentVolume, S3, GCS or Azure.
+                    description: "PersistentVolume, S3, GCS or Azure. Default: the type of the store that is set, such as S3 for s3."
                     maxLength: 64
                     type: string
                     x-kubernetes-validations:
-                    - message: >-
-                        storageType must be PersistentVolume, S3, GCS or Azure; the default is
-                        PersistentVolume
+                    - message: storageType must be PersistentVolume, S3, GCS or Azure, or be omitted
                       rule: self in ['', 'PersistentVolume', 'S3', 'GCS', 'Azure']
                   suspend:
                     description: |-
@@ -982,12 +1005,14 @@ spec:
                       rule: self.matches('^[A-Za-z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+)*$')
                 type: object
                 x-kubernetes-validations:
-                - message: "backups on a PersistentVolume need its size: add pv: {volumeSizeInMB: 10240}, or set storageType: S3"
-                  rule: self.storageType in ['S3', 'GCS', 'Azure'] || has(self.pv)
+                - message: "backup must name one store: set s3: {bucket: NAME}, gcs, azure, or pv: {volumeSizeInMB: 10240}; a second store goes under copy"
+                  rule: "has(self.storageType) || has(self.pv) || (has(self.s3) ? 1 : 0) + (has(self.gcs) ? 1 : 0) + (has(self.azure) ? 1 : 0) == 1"
+                - message: "backups on a PersistentVolume need its size: add pv: {volumeSizeInMB: 10240}; for a bucket, set storageType to S3, GCS or Azure"
+                  rule: "!has(self.storageType) || self.storageType in ['S3', 'GCS', 'Azure'] || has(self.pv)"
                 - message: "backups in GCS need a bucket: add gcs: {bucket: NAME}"
-                  rule: self.storageType != 'GCS' || has(self.gcs)
+                  rule: "!has(self.storageType) || self.storageType != 'GCS' || has(self.gcs)"
                 - message: "backups in Azure need a container: add azure: {container: NAME, account: NAME}"
-                  rule: self.storageType != 'Azure' || has(self.azure)
+                  rule: "!has(self.storageType) || self.storageType != 'Azure' || has(self.azure)"
                 - message: set either schedule or backupIntervalInSecond, not both
                   rule: "!has(self.schedule) || !has(self.backupIntervalInSecond) || self.backupIntervalInSecond == 0"
                 - message: "timeZone requires schedule: add a schedule, such as 0 3 * * *, or remove timeZone"
@@ -2594,7 +2619,7 @@ spec:
                     type: string
                   backupClusterName:
                     description: |-
-                      The cluster whose newest backup is restored. A recreated cluster can use its own name. If several clusters had the name in this namespace, the one that existed at the target is used, or else the last one that was not declined. If that may have less history than an earlier one, the restore waits until you choose one with location.uid.
+                      The cluster whose newest backup is restored. A recreated cluster can use its own name. If several clusters had the name in this namespace, the one that existed at the target is used, or else the last one that was not declined. If that may have less history than an earlier one, the restore waits until you choose one.
 
                       The restore also waits if it cannot tell which cluster existed at the target. A declined cluster is used only if you ask for its UID, one of its backups or revisions, or a time before the first backup of the cluster that declined it.
                     maxLength: 48
@@ -2848,20 +2873,17 @@ spec:
                     - message: "location must say where the backups are: set exactly one of pv, s3, gcs and azure, such as pv: {claimName: kv-pvc}"
                       rule: "(has(self.pv) ? 1 : 0) + (has(self.s3) ? 1 : 0) + (has(self.gcs) ? 1 : 0) + (has(self.azure) ? 1 : 0) == 1"
                   storageType:
-                    default: PersistentVolume
-                    description: "The store of that backup: PersistentVolume, S3, GCS or Azure, the same as backup.storageType. The field is ignored if backup or location is set."
+                    description: The type of the store in spec.backup, which holds that backup. You can omit it.
                     maxLength: 64
                     type: string
                     x-kubernetes-validations:
-                    - message: >-
-                        storageType must be PersistentVolume, S3, GCS or Azure; the default is
-                        PersistentVolume
+                    - message: storageType must be PersistentVolume, S3, GCS or Azure, or be omitted
                       rule: self in ['', 'PersistentVolume', 'S3', 'GCS', 'Azure']
                   target:
                     description: |-
                       The revision or time to restore. Default: the newest.
 
-                      If that moment is not stored, the last restorable one before it is used. Cannot be combined with backup. A time in the future stays refused until you change the spec. Without a target, the restore waits for you to choose a backup if the last changes are only in a damaged one.
+                      If that moment is not stored, the cluster asks before it uses the last one before it. Cannot be combined with backup. A time in the future stays refused until you change the spec. Without a target, the restore waits for you to choose a backup if the last changes are only in a damaged one.
                     properties:
                       revision:
                         description: A revision of the cluster that was backed up.
@@ -2892,7 +2914,7 @@ spec:
                 properties:
                   bootMemberClientEndpoint:
                     default: ""
-                    description: "Client URL of the one-member etcd to move from. Default: a new cluster."
+                    description: "Client URL of the one-member etcd to move from. That member stays until you confirm with kubectl etcd resolve that its clients have moved. Default: a new cluster."
                     maxLength: 2048
                     type: string
                 type: object
@@ -2932,7 +2954,10 @@ spec:
                     type: array
                     x-kubernetes-list-type: set
                   type:
-                    description: "Type of the Service. Default: ClusterIP, which is only reachable inside Kubernetes."
+                    description: |-
+                      Type of the Service. Default: ClusterIP, which is only reachable inside Kubernetes.
+
+                      A change to NodePort or LoadBalancer needs TLS that refuses plain clients, auth.enabled, or TLS.enabled: false. The Service gets the type once that is in force. A Service that is already exposed stays so.
                     enum:
                     - ClusterIP
                     - NodePort
@@ -2951,17 +2976,25 @@ spec:
                   rule: self >= 1 && self <= 7
               storage:
                 description: |-
-                  Gives each member its own volume, so that its data outlives its pod. If unset, the data is deleted with the pod. The size can grow in place. If you add the field, or change storageClassName or accessModes, the members are replaced one at a time. Neither the field nor storageClassName can be removed once such a volume holds data.
+                  Gives each member its own volume, so that its data outlives its pod. Default: volumes in the default class for a new cluster; a running cluster keeps what it has. The size can grow in place. If you add volumes, or change storageClassName or accessModes, the members are replaced one at a time. Once a volume holds data, you can neither turn storage off nor remove storageClassName.
 
                   etcd is not started on a volume that has lost its data, and that member is replaced while the others have a quorum. A deleted claim has no effect until its pod is gone too; the member is then replaced.
                 properties:
-                  keep:
-                    default: false
-                    description: |-
-                      Keep the claims when the cluster is deleted. False: the claims are deleted too. The claim of a member that was removed from the cluster is always deleted.
-
-                      After you change this field, unpause the cluster and wait for the condition StorageReady before you delete it. A new cluster of the same name does not start beside kept claims, unless it takes them over or has spec.restore. With spec.restore, it uses new volumes and leaves the old ones alone.
+                  enabled:
+                    description: "False keeps the data in the pods, where it is lost with them. Default: true."
                     type: boolean
+                  keep:
+                    description: >-
+                      True keeps the claims when the cluster is deleted, even after a final backup.
+                      The claim of a member that was removed from the cluster is always deleted.
+                    type: boolean
+                  size:
+                    description: "Size of each volume, such as 10Gi. This is the short form of volumeClaimTemplate. Default: 10Gi, or twice etcd.quotaBackendBytes if that is more."
+                    maxLength: 32
+                    type: string
+                    x-kubernetes-validations:
+                    - message: size must be an amount of storage, such as 10Gi
+                      rule: isQuantity(self) && quantity(self).isGreaterThan(quantity('0'))
                   volumeClaimTemplate:
                     description: Template of each member's PersistentVolumeClaim, named data-MEMBER.
                     properties:
@@ -3009,7 +3042,7 @@ spec:
                             x-kubernetes-list-type: atomic
                           resources:
                             description: |-
-                              Size of a volume: requests.storage. It may grow, if the StorageClass can expand volumes.
+                              Size of a volume: requests.storage. Default: storage.size. It may grow, if the StorageClass can expand volumes.
 
                               A volume cannot shrink: a smaller size only cancels an expansion that the storage could not provide.
                             properties:
@@ -3044,23 +3077,29 @@ spec:
                             maxLength: 253
                             type: string
                         type: object
-                        x-kubernetes-validations:
-                        - message: "the volumes need a size: add resources: {requests: {storage: 10Gi}}"
-                          rule: >-
-                            has(self.resources) && has(self.resources.requests) && 'storage' in
-                            self.resources.requests
                     required:
                     - spec
                     type: object
+                  whenDeleted:
+                    description: >-
+                      Delete removes the claims with the cluster even if they have the only copy of
+                      the data. It is meant for test clusters. By default, they are deleted only after a
+                      final backup with every acknowledged write was read back, or with
+                      backup.cleanupBackupsOnClusterDelete. Otherwise they stay, and an Event says how to delete them.
+                    enum:
+                    - Delete
+                    type: string
                 type: object
                 x-kubernetes-validations:
-                - message: >-
-                    storage needs a volumeClaimTemplate with a size; omit storage to keep the data
-                    in the pods
-                  rule: has(self.volumeClaimTemplate)
+                - message: "storage with enabled: false has no volumes: remove size and volumeClaimTemplate, or remove enabled"
+                  rule: "!has(self.enabled) || self.enabled || !has(self.size) && !has(self.volumeClaimTemplate)"
+                - message: set the volumes' size in either size or volumeClaimTemplate, not both
+                  rule: "!has(self.size) || !has(self.volumeClaimTemplate) || !has(self.volumeClaimTemplate.spec.resources)"
+                - message: "keep: true and whenDeleted: Delete contradict each other: remove one of them"
+                  rule: "!has(self.whenDeleted) || !has(self.keep) || !self.keep"
               version:
                 description: |-
-                  etcd version, such as 3.6.16; 3.5.11 to 3.7 are supported. If unset, a version is chosen when the cluster is created, recorded in status.currentVersion, and kept. A change upgrades the members in place, one at a time: to any patch, or one minor version up, never down. The condition UnsupportedVersion reports a version that cannot be run or reached. With restore.ifNoBackup, an unset version comes from the backup that is restored.
+                  etcd version, such as 3.6.16; 3.5.11 to 3.7 are supported. If unset, a version is chosen when the cluster is created, recorded in status.currentVersion, and kept. A change upgrades the members in place, one at a time: to any patch, or one minor version up, never down. The condition UnsupportedVersion reports a version that cannot be run or reached. A cluster that restores the latest data of its own name gets the version of that backup.
 
                   You can change the version during an upgrade, and go back until the last member has left the old minor version. A recovery during an upgrade starts with the old version, unless you set another one. If a member exits in an upgrade from 3.6 to 3.7, the operator tries once more, and then replaces it if the cluster has three or more members.
                 maxLength: 64
@@ -3079,10 +3118,12 @@ spec:
               rule: "!has(self.repository) || !self.repository.contains('@') || has(self.version)"
             - message: "etcd.quotaBackendBytes must be smaller than the volumes of storage, because a full disk stops a member: set it to half of their size or less"
               rule: "!has(self.etcd) || !has(self.etcd.quotaBackendBytes) || !isQuantity(string(self.etcd.quotaBackendBytes)) || !has(self.storage) || !has(self.storage.volumeClaimTemplate) || !has(self.storage.volumeClaimTemplate.spec.resources) || !has(self.storage.volumeClaimTemplate.spec.resources.requests) || !('storage' in self.storage.volumeClaimTemplate.spec.resources.requests) || quantity(string(self.etcd.quotaBackendBytes)).isLessThan(quantity(string(self.storage.volumeClaimTemplate.spec.resources.requests['storage'])))"
+            - message: "etcd.quotaBackendBytes must be smaller than storage.size, because a full disk stops a member: set it to half of that size or less"
+              rule: "!has(self.etcd) || !has(self.etcd.quotaBackendBytes) || !has(self.storage) || !has(self.storage.size) || !isQuantity(self.storage.size) || !isQuantity(string(self.etcd.quotaBackendBytes)) || quantity(string(self.etcd.quotaBackendBytes)).isLessThan(quantity(self.storage.size))"
             - message: "backup policy must be set if restore policy is set: add spec.backup with the storage that holds the backups, or name that storage in restore.location"
               rule: "!has(self.restore) || has(self.backup) || has(self.restore.location)"
-            - message: "restore.storageType and backup.storageType must be the same: set both to PersistentVolume, S3, GCS or Azure"
-              rule: "!has(self.restore) || !has(self.backup) || !has(self.restore.backupClusterName) || self.restore.storageType == self.backup.storageType || self.restore.storageType in ['', 'PersistentVolume'] && self.backup.storageType in ['', 'PersistentVolume']"
+            - message: "restore.storageType must be the type of the store in spec.backup: remove restore.storageType"
+              rule: "!has(self.backup) || !has(self.restore) || !has(self.restore.backupClusterName) || !has(self.restore.storageType) || (self.restore.storageType == '' ? 'PersistentVolume' : self.restore.storageType) == (has(self.backup.storageType) ? (self.backup.storageType == '' ? 'PersistentVolume' : self.backup.storageType) : has(self.backup.pv) ? 'PersistentVolume' : has(self.backup.s3) ? 'S3' : has(self.backup.gcs) ? 'GCS' : 'Azure')"
           status:
             default:
               observedGeneration: -1
@@ -3091,6 +3132,11 @@ spec:
               adoption:
                 description: The running etcd that is being taken over, if any.
                 properties:
+                  asksBeforeRemoval:
+                    description: >-
+                      False if release 0.1.2 or older began the adoption. With selfHosted, the old
+                      member is then removed unasked.
+                    type: boolean
                   endpoints:
                     default: []
                     description: >-
@@ -3142,7 +3188,7 @@ spec:
                               rule: self.all(url, url.startsWith('https:') == self[0].startsWith('https:'))
                           freeze:
                             description: |-
-                              With mode Copy: make the running etcd refuse writes before the snapshot, so that the copy has every write. It stays frozen once the new cluster is serving. Deleting the Cluster before then ends the freeze.
+                              With mode Copy: make the running etcd refuse writes before the snapshot, so that the copy has every write. It stays frozen once the new cluster is serving. Deleting the Cluster before then ends the freeze. If unset, the Cluster waits until you choose with kubectl etcd resolve.
 
                               A frozen etcd still accepts changes to users and roles, so do not make any. On etcd 3.5, do not raise or clear a NOSPACE alarm meanwhile: etcd would accept writes again, although it still lists the freeze.
                             type: boolean
@@ -3159,14 +3205,13 @@ spec:
                                 self.matches('[1-9]')
                           mode:
                             default: Join
-                            description: "Join: new members join the running etcd while it serves clients, and the old members are removed once all new ones are voting. Copy: the new cluster starts from a snapshot. Use Copy if old and new members cannot reach each other in both directions."
+                            description: "Join: new members join the running etcd while it serves clients, and then the old members are removed. Copy: the new cluster starts from a snapshot. Use Copy if old and new members cannot reach each other in both directions."
                             enum:
                             - Join
                             - Copy
                             type: string
                           removeOldMembers:
-                            default: true
-                            description: "With mode Join: remove the old members once all new ones are voting. False keeps them, so that you can check first and still go back: deleting the Cluster removes the new members again."
+                            description: "With mode Join: true removes the old members as soon as all new ones are voting. Otherwise they stay until you confirm with kubectl etcd resolve that the clients have moved. Until then you can go back: deleting the Cluster removes the new members again."
                             type: boolean
                           tls:
                             description: "With mode Copy: the client certificate for the running etcd. Default: no TLS. Mode Join uses spec.TLS.static."
@@ -3242,7 +3287,7 @@ spec:
                     format: int64
                     type: integer
                   changeLog:
-                    description: The change log, with spec.backup.changeLog.
+                    description: The change log, unless it is off or paused.
                     properties:
                       holes:
                         description: >-
@@ -4035,13 +4080,32 @@ spec:
                           access to their Secret.
                         type: string
                     type: object
+                  defaults:
+                    description: What an omitted spec.TLS and spec.storage mean until modes is set.
+                    properties:
+                      storage:
+                        description: Whether the members get volumes.
+                        type: boolean
+                      tls:
+                        description: "The TLS mode of the data that the cluster starts with: Plain, Both or Secure."
+                        enum:
+                        - Plain
+                        - Both
+                        - Secure
+                        type: string
+                    required:
+                    - storage
+                    - tls
+                    type: object
                   drilledStores:
                     description: "The addresses of the stores that status.drills refers to: the first store, then the copy."
                     items:
                       type: string
                     type: array
                   droppedChanges:
-                    description: The last recovery that could not restore all stored changes.
+                    description: >-
+                      The last recovery that could not restore all stored changes, until that is
+                      acknowledged.
                     properties:
                       restored:
                         default: 0
@@ -4108,10 +4172,11 @@ spec:
                         format: int64
                         type: integer
                     type: object
+                  lossUnacknowledged:
+                    description: True while lostChanges or droppedChanges waits for an acknowledgement.
+                    type: boolean
                   lostChanges:
-                    description: >-
-                      The last recovery that ended below seenRevision although the cluster has a
-                      change log.
+                    description: The last recovery that ended below seenRevision, until that is acknowledged.
                     properties:
                       restored:
                         default: 0
@@ -4262,10 +4327,10 @@ spec:
                         type: string
                     type: object
                   start:
-                    description: What the checks of spec.restore.ifNoBackup have found.
+                    description: What the search for earlier data of this name has found.
                     properties:
                       emptyGeneration:
-                        description: The metadata.generation that may start empty.
+                        description: The metadata.generation that may start without that data.
                         format: int64
                         type: integer
                       firstListed:
@@ -4544,46 +4609,30 @@ spec:
           rule: "!has(oldSelf.status) || (!has(oldSelf.status.served) || !oldSelf.status.served) && (!has(oldSelf.status.nextMember) || oldSelf.status.nextMember == 0) || (has(self.spec.etcd) && has(self.spec.etcd.jwt)) == (has(oldSelf.spec.etcd) && has(oldSelf.spec.etcd.jwt))"
         - message: "ETCD_AUTH_TOKEN cannot switch between simple tokens and JWT once the cluster has data, because simple tokens can be guessed while both kinds are in use: revert the change, or restore a backup into a new cluster; do not force the change, because that deletes the Cluster"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.served) || !oldSelf.status.served || (has(self.spec.pod) && has(self.spec.pod.etcdEnv) && self.spec.pod.etcdEnv.exists(v, v.name == 'ETCD_AUTH_TOKEN' && (!has(v.value) || v.value.startsWith('jwt')))) == (has(oldSelf.spec.pod) && has(oldSelf.spec.pod.etcdEnv) && oldSelf.spec.pod.etcdEnv.exists(v, v.name == 'ETCD_AUTH_TOKEN' && (!has(v.value) || v.value.startsWith('jwt'))))"
+        - message: "service.type would let anyone outside Kubernetes read and write without credentials: first turn on TLS and refuse plain clients, or set auth.enabled: true; to accept that, set TLS: {enabled: false}; do not force the change, because that deletes the Cluster"
+          rule: "oldSelf.?status.nextMember.orValue(0) == 0 || self.spec.?service.type.orValue('ClusterIP') == 'ClusterIP' || oldSelf.spec.?service.type.orValue('ClusterIP') != 'ClusterIP' || self.spec.?auth.enabled.orValue(false) || !self.spec.?TLS.enabled.orValue(true) || (has(self.spec.TLS) ? (!self.spec.TLS.?enabled.orValue(true) ? 'Plain' : self.spec.TLS.?plainClients.orValue('') == 'Allow' ? 'Both' : 'Secure') : !oldSelf.?status.records.modes.hasValue() ? oldSelf.?status.records.defaults.tls.orValue('Plain') : oldSelf.status.records.modes.leastSecure == 'Plain' || oldSelf.status.records.modes.?hasStaticCertificates.orValue(false) && oldSelf.status.records.modes.mostSecure != 'Secure' ? 'Plain' : oldSelf.status.records.modes.newMembers) == 'Secure' && (!self.spec.?TLS.static.hasValue() || self.spec.?TLS.static.member.clientSecret.hasValue())"
         - message: "TLS.plainClients needs certificates for both clients and peers: set static.operatorSecret, static.member.clientSecret and static.member.peerSecret, or use auto: {}; if members already run with only some of them, restore a backup into a new cluster with spec.restore"
           rule: "!has(self.spec.TLS) || !has(self.spec.TLS.plainClients) || !has(self.spec.TLS.static) || has(self.spec.TLS.static.operatorSecret) && self.spec.TLS.static.?member.peerSecret.hasValue()"
         - message: "TLS cannot be changed once the cluster has members, except for plainClients: revert the change; to replace certificates, update the same Secrets; for other TLS settings, turn TLS off and on again, as in docs/tls.md; if TLS covers only clients or only peers, restore a backup into a new cluster with spec.restore instead; do not force the change, because that deletes the Cluster"
-          rule: >-
-            oldSelf.?status.nextMember.orValue(0) == 0 || !has(self.spec.TLS) ||
-            !has(oldSelf.spec.TLS) || has(self.spec.TLS.static) == has(oldSelf.spec.TLS.static) &&
-            (!has(self.spec.TLS.static) || self.spec.TLS.static == oldSelf.spec.TLS.static)
+          rule: "oldSelf.?status.nextMember.orValue(0) == 0 || (has(self.spec.TLS) ? (!self.spec.TLS.?enabled.orValue(true) ? 'Plain' : self.spec.TLS.?plainClients.orValue('') == 'Allow' ? 'Both' : 'Secure') : !oldSelf.?status.records.modes.hasValue() ? oldSelf.?status.records.defaults.tls.orValue('Plain') : oldSelf.status.records.modes.leastSecure == 'Plain' || oldSelf.status.records.modes.?hasStaticCertificates.orValue(false) && oldSelf.status.records.modes.mostSecure != 'Secure' ? 'Plain' : oldSelf.status.records.modes.newMembers) == 'Plain' || (has(oldSelf.spec.TLS) ? (!oldSelf.spec.TLS.?enabled.orValue(true) ? 'Plain' : oldSelf.spec.TLS.?plainClients.orValue('') == 'Allow' ? 'Both' : 'Secure') : !oldSelf.?status.records.modes.hasValue() ? oldSelf.?status.records.defaults.tls.orValue('Plain') : oldSelf.status.records.modes.leastSecure == 'Plain' || oldSelf.status.records.modes.?hasStaticCertificates.orValue(false) && oldSelf.status.records.modes.mostSecure != 'Secure' ? 'Plain' : oldSelf.status.records.modes.newMembers) == 'Plain' || self.spec.?TLS.static.hasValue() == oldSelf.spec.?TLS.static.hasValue() && (!self.spec.?TLS.static.hasValue() || self.spec.TLS.static == oldSelf.spec.TLS.static)"
         - message: "TLS cannot be turned on in one step, because that would lock out the present clients: add it with TLS.plainClients: Allow, move the clients to TLS, and then set Refuse; do not force the change, because that deletes the Cluster"
-          rule: >-
-            oldSelf.?status.nextMember.orValue(0) == 0 || has(oldSelf.spec.TLS) ||
-            !has(self.spec.TLS) || self.spec.TLS.?plainClients.orValue('') == 'Allow'
+          rule: "oldSelf.?status.nextMember.orValue(0) == 0 || (has(oldSelf.spec.TLS) ? (!oldSelf.spec.TLS.?enabled.orValue(true) ? 'Plain' : oldSelf.spec.TLS.?plainClients.orValue('') == 'Allow' ? 'Both' : 'Secure') : !oldSelf.?status.records.modes.hasValue() ? oldSelf.?status.records.defaults.tls.orValue('Plain') : oldSelf.status.records.modes.leastSecure == 'Plain' || oldSelf.status.records.modes.?hasStaticCertificates.orValue(false) && oldSelf.status.records.modes.mostSecure != 'Secure' ? 'Plain' : oldSelf.status.records.modes.newMembers) != 'Plain' || (has(self.spec.TLS) ? (!self.spec.TLS.?enabled.orValue(true) ? 'Plain' : self.spec.TLS.?plainClients.orValue('') == 'Allow' ? 'Both' : 'Secure') : !oldSelf.?status.records.modes.hasValue() ? oldSelf.?status.records.defaults.tls.orValue('Plain') : oldSelf.status.records.modes.leastSecure == 'Plain' || oldSelf.status.records.modes.?hasStaticCertificates.orValue(false) && oldSelf.status.records.modes.mostSecure != 'Secure' ? 'Plain' : oldSelf.status.records.modes.newMembers) != 'Secure'"
         - message: "TLS cannot be turned off until every member serves plain clients: revert the change, or set TLS.plainClients: Allow first and follow the status message; if TLS covers only clients or only peers, restore a backup into a new cluster with spec.restore instead; do not force the change, because that deletes the Cluster"
-          rule: >-
-            oldSelf.?status.nextMember.orValue(0) == 0 || has(self.spec.TLS) ||
-            !has(oldSelf.spec.TLS) || oldSelf.spec.TLS.?plainClients.orValue('') == 'Allow' &&
-            oldSelf.?status.records.modes.mostSecure.orValue('Secure') != 'Secure'
+          rule: "oldSelf.?status.nextMember.orValue(0) == 0 || (has(self.spec.TLS) ? (!self.spec.TLS.?enabled.orValue(true) ? 'Plain' : self.spec.TLS.?plainClients.orValue('') == 'Allow' ? 'Both' : 'Secure') : !oldSelf.?status.records.modes.hasValue() ? oldSelf.?status.records.defaults.tls.orValue('Plain') : oldSelf.status.records.modes.leastSecure == 'Plain' || oldSelf.status.records.modes.?hasStaticCertificates.orValue(false) && oldSelf.status.records.modes.mostSecure != 'Secure' ? 'Plain' : oldSelf.status.records.modes.newMembers) != 'Plain' || (has(oldSelf.spec.TLS) ? (!oldSelf.spec.TLS.?enabled.orValue(true) ? 'Plain' : oldSelf.spec.TLS.?plainClients.orValue('') == 'Allow' ? 'Both' : 'Secure') : !oldSelf.?status.records.modes.hasValue() ? oldSelf.?status.records.defaults.tls.orValue('Plain') : oldSelf.status.records.modes.leastSecure == 'Plain' || oldSelf.status.records.modes.?hasStaticCertificates.orValue(false) && oldSelf.status.records.modes.mostSecure != 'Secure' ? 'Plain' : oldSelf.status.records.modes.newMembers) == 'Plain' || (has(oldSelf.spec.TLS) ? (!oldSelf.spec.TLS.?enabled.orValue(true) ? 'Plain' : oldSelf.spec.TLS.?plainClients.orValue('') == 'Allow' ? 'Both' : 'Secure') : !oldSelf.?status.records.modes.hasValue() ? oldSelf.?status.records.defaults.tls.orValue('Plain') : oldSelf.status.records.modes.leastSecure == 'Plain' || oldSelf.status.records.modes.?hasStaticCertificates.orValue(false) && oldSelf.status.records.modes.mostSecure != 'Secure' ? 'Plain' : oldSelf.status.records.modes.newMembers) == 'Both' && oldSelf.?status.records.modes.mostSecure.orValue('Secure') != 'Secure'"
         - message: "TLS is still being turned off, and some members have the earlier certificates: add it as it was, or wait until the cluster is Ready; do not force the change, because that deletes the Cluster"
-          rule: >-
-            has(oldSelf.spec.TLS) || !has(self.spec.TLS) ||
-            oldSelf.?status.records.modes.mostSecure.orValue('Plain') == 'Plain' || has(self.spec.TLS.static) ==
-            oldSelf.?status.records.modes.hasStaticCertificates.orValue(false)
+          rule: "oldSelf.?status.records.modes.mostSecure.orValue('Plain') == 'Plain' || (has(oldSelf.spec.TLS) ? (!oldSelf.spec.TLS.?enabled.orValue(true) ? 'Plain' : oldSelf.spec.TLS.?plainClients.orValue('') == 'Allow' ? 'Both' : 'Secure') : !oldSelf.?status.records.modes.hasValue() ? oldSelf.?status.records.defaults.tls.orValue('Plain') : oldSelf.status.records.modes.leastSecure == 'Plain' || oldSelf.status.records.modes.?hasStaticCertificates.orValue(false) && oldSelf.status.records.modes.mostSecure != 'Secure' ? 'Plain' : oldSelf.status.records.modes.newMembers) != 'Plain' || (has(self.spec.TLS) ? (!self.spec.TLS.?enabled.orValue(true) ? 'Plain' : self.spec.TLS.?plainClients.orValue('') == 'Allow' ? 'Both' : 'Secure') : !oldSelf.?status.records.modes.hasValue() ? oldSelf.?status.records.defaults.tls.orValue('Plain') : oldSelf.status.records.modes.leastSecure == 'Plain' || oldSelf.status.records.modes.?hasStaticCertificates.orValue(false) && oldSelf.status.records.modes.mostSecure != 'Secure' ? 'Plain' : oldSelf.status.records.modes.newMembers) == 'Plain' || self.spec.?TLS.static.hasValue() == oldSelf.?status.records.modes.hasStaticCertificates.orValue(false)"
         - message: "plain clients cannot be refused before all members serve TLS: keep TLS.plainClients: Allow until the cluster is Ready and the clients have moved; do not force the change, because that deletes the Cluster"
-          rule: "!has(self.spec.TLS) || self.spec.TLS.?plainClients.orValue('') == 'Allow' || oldSelf.spec.?TLS.plainClients.orValue('') != 'Allow' || oldSelf.?status.records.modes.leastSecure.orValue('Both') != 'Plain'"
+          rule: "oldSelf.?status.records.modes.leastSecure.orValue('Both') != 'Plain' || (has(oldSelf.spec.TLS) ? (!oldSelf.spec.TLS.?enabled.orValue(true) ? 'Plain' : oldSelf.spec.TLS.?plainClients.orValue('') == 'Allow' ? 'Both' : 'Secure') : !oldSelf.?status.records.modes.hasValue() ? oldSelf.?status.records.defaults.tls.orValue('Plain') : oldSelf.status.records.modes.leastSecure == 'Plain' || oldSelf.status.records.modes.?hasStaticCertificates.orValue(false) && oldSelf.status.records.modes.mostSecure != 'Secure' ? 'Plain' : oldSelf.status.records.modes.newMembers) != 'Both' || (has(self.spec.TLS) ? (!self.spec.TLS.?enabled.orValue(true) ? 'Plain' : self.spec.TLS.?plainClients.orValue('') == 'Allow' ? 'Both' : 'Secure') : !oldSelf.?status.records.modes.hasValue() ? oldSelf.?status.records.defaults.tls.orValue('Plain') : oldSelf.status.records.modes.leastSecure == 'Plain' || oldSelf.status.records.modes.?hasStaticCertificates.orValue(false) && oldSelf.status.records.modes.mostSecure != 'Secure' ? 'Plain' : oldSelf.status.records.modes.newMembers) != 'Secure'"
         - message: "TLS.plainClients cannot be changed until the operator has written status.records.modes: upgrade the operator, and retry when the cluster is running, is not paused and has finished any adoption; do not force the change, because that deletes the Cluster"
-          rule: >-
-            oldSelf.?status.nextMember.orValue(0) == 0 ||
-            oldSelf.?status.records.modes.hasValue() || (self.spec.?TLS.plainClients.orValue('') == 'Allow') ==
-            (oldSelf.spec.?TLS.plainClients.orValue('') == 'Allow')
+          rule: "oldSelf.?status.nextMember.orValue(0) == 0 || oldSelf.?status.records.modes.hasValue() || ((has(self.spec.TLS) ? (!self.spec.TLS.?enabled.orValue(true) ? 'Plain' : self.spec.TLS.?plainClients.orValue('') == 'Allow' ? 'Both' : 'Secure') : !oldSelf.?status.records.modes.hasValue() ? oldSelf.?status.records.defaults.tls.orValue('Plain') : oldSelf.status.records.modes.leastSecure == 'Plain' || oldSelf.status.records.modes.?hasStaticCertificates.orValue(false) && oldSelf.status.records.modes.mostSecure != 'Secure' ? 'Plain' : oldSelf.status.records.modes.newMembers) == 'Both') == ((has(oldSelf.spec.TLS) ? (!oldSelf.spec.TLS.?enabled.orValue(true) ? 'Plain' : oldSelf.spec.TLS.?plainClients.orValue('') == 'Allow' ? 'Both' : 'Secure') : !oldSelf.?status.records.modes.hasValue() ? oldSelf.?status.records.defaults.tls.orValue('Plain') : oldSelf.status.records.modes.leastSecure == 'Plain' || oldSelf.status.records.modes.?hasStaticCertificates.orValue(false) && oldSelf.status.records.modes.mostSecure != 'Secure' ? 'Plain' : oldSelf.status.records.modes.newMembers) == 'Both')"
         - message: "storage cannot be added until the operator has written status.records.modes: upgrade the operator, and retry when the cluster is running, is not paused and has finished any adoption; do not force the change, because that deletes the Cluster"
-          rule: >-
-            oldSelf.?status.nextMember.orValue(0) == 0 || has(oldSelf.spec.storage) ||
-            !has(self.spec.storage) || oldSelf.?status.records.modes.hasValue()
-        - message: "storage cannot be removed once a volume may hold data, because all volumes would be deleted: revert the change, or restore a backup into a new cluster with spec.restore; do not force the change, because that deletes the Cluster"
-          rule: >-
-            oldSelf.?status.nextMember.orValue(0) == 0 || has(self.spec.storage) ||
-            !has(oldSelf.spec.storage) || !oldSelf.?status.records.modes.hasVolumes.orValue(true)
+          rule: "oldSelf.?status.nextMember.orValue(0) == 0 || oldSelf.?status.records.modes.hasValue() || (has(oldSelf.spec.storage) ? oldSelf.spec.storage.?enabled.orValue(true) : oldSelf.?status.records.modes.hasVolumes.orValue(oldSelf.?status.records.defaults.storage.orValue(false))) || !(has(self.spec.storage) ? self.spec.storage.?enabled.orValue(true) : oldSelf.?status.records.modes.hasVolumes.orValue(oldSelf.?status.records.defaults.storage.orValue(false)))"
+        - message: "storage cannot be turned off once a volume may hold data, because all volumes would be deleted: revert the change, or restore a backup into a new cluster with spec.restore; do not force the change, because that deletes the Cluster"
+          rule: "oldSelf.?status.nextMember.orValue(0) == 0 || !oldSelf.?status.records.modes.hasVolumes.orValue(oldSelf.?status.served.orValue(false)) || (has(self.spec.storage) ? self.spec.storage.?enabled.orValue(true) : oldSelf.?status.records.modes.hasVolumes.orValue(oldSelf.?status.records.defaults.storage.orValue(false))) || !(has(oldSelf.spec.storage) ? oldSelf.spec.storage.?enabled.orValue(true) : oldSelf.?status.records.modes.hasVolumes.orValue(oldSelf.?status.records.defaults.storage.orValue(false)))"
         - message: "storageClassName and accessModes cannot be changed until the operator has written status.records.modes: upgrade the operator, and retry when the cluster is running, is not paused and has finished any adoption; do not force the change, because that deletes the Cluster"
-          rule: "!oldSelf.?status.served.orValue(false) || oldSelf.?status.restore.backup.hasValue() || !self.spec.?storage.volumeClaimTemplate.hasValue() || !oldSelf.spec.?storage.volumeClaimTemplate.hasValue() || oldSelf.?status.records.modes.hasValue() || has(self.spec.storage.volumeClaimTemplate.spec.storageClassName) == has(oldSelf.spec.storage.volumeClaimTemplate.spec.storageClassName) && (!has(self.spec.storage.volumeClaimTemplate.spec.storageClassName) || self.spec.storage.volumeClaimTemplate.spec.storageClassName == oldSelf.spec.storage.volumeClaimTemplate.spec.storageClassName) && has(self.spec.storage.volumeClaimTemplate.spec.accessModes) == has(oldSelf.spec.storage.volumeClaimTemplate.spec.accessModes) && (!has(self.spec.storage.volumeClaimTemplate.spec.accessModes) || self.spec.storage.volumeClaimTemplate.spec.accessModes == oldSelf.spec.storage.volumeClaimTemplate.spec.accessModes)"
+          rule: "!oldSelf.?status.served.orValue(false) || oldSelf.?status.restore.backup.hasValue() || !(has(self.spec.storage) ? self.spec.storage.?enabled.orValue(true) : oldSelf.?status.records.modes.hasVolumes.orValue(oldSelf.?status.records.defaults.storage.orValue(false))) || !(has(oldSelf.spec.storage) ? oldSelf.spec.storage.?enabled.orValue(true) : oldSelf.?status.records.modes.hasVolumes.orValue(oldSelf.?status.records.defaults.storage.orValue(false))) || oldSelf.?status.records.modes.hasValue() || self.spec.?storage.volumeClaimTemplate.spec.storageClassName.orValue('-') == oldSelf.spec.?storage.volumeClaimTemplate.spec.storageClassName.orValue('-') && self.spec.?storage.volumeClaimTemplate.spec.accessModes.orValue(['ReadWriteOnce']) == oldSelf.spec.?storage.volumeClaimTemplate.spec.accessModes.orValue(['ReadWriteOnce'])"
         - message: "storageClassName cannot be removed once a volume of that class holds data, because all volumes would be replaced: revert the change, or name the class that you want; do not force the change, because that deletes the Cluster"
-          rule: "!oldSelf.?status.served.orValue(false) || oldSelf.?status.restore.backup.hasValue() || !self.spec.?storage.volumeClaimTemplate.hasValue() || !oldSelf.spec.?storage.volumeClaimTemplate.hasValue() || has(self.spec.storage.volumeClaimTemplate.spec.storageClassName) || !has(oldSelf.spec.storage.volumeClaimTemplate.spec.storageClassName) || !oldSelf.?status.records.modes.hasStorageClass.orValue(false)"
+          rule: "!oldSelf.?status.served.orValue(false) || oldSelf.?status.restore.backup.hasValue() || !(has(self.spec.storage) ? self.spec.storage.?enabled.orValue(true) : oldSelf.?status.records.modes.hasVolumes.orValue(oldSelf.?status.records.defaults.storage.orValue(false))) || !(has(oldSelf.spec.storage) ? oldSelf.spec.storage.?enabled.orValue(true) : oldSelf.?status.records.modes.hasVolumes.orValue(oldSelf.?status.records.defaults.storage.orValue(false))) || self.spec.?storage.volumeClaimTemplate.spec.storageClassName.hasValue() || !oldSelf.spec.?storage.volumeClaimTemplate.spec.storageClassName.hasValue() || !oldSelf.?status.records.modes.hasStorageClass.orValue(false)"
         - message: "restore.ifNoBackup restores the cluster's own backups: set restore.backupClusterName to metadata.name and omit restore.backup and restore.location, or remove ifNoBackup"
           rule: "!has(self.spec.restore) || !has(self.spec.restore.ifNoBackup) || has(self.spec.restore.backupClusterName) && self.spec.restore.backupClusterName == self.metadata.name"
         - message: "restore.ifNoBackup cannot be combined with target or keepRevisions, because they would apply to every later loss: remove them, or remove ifNoBackup for this restore"
@@ -4591,7 +4640,7 @@ spec:
         - message: "restore.ifNoBackup needs backups that outlive the Cluster: remove backup.cleanupBackupsOnClusterDelete, or remove spec.restore"
           rule: "!has(self.spec.restore) || !has(self.spec.restore.ifNoBackup) || !has(self.spec.backup) || !self.spec.backup.cleanupBackupsOnClusterDelete"
         - message: "restore.ifNoBackup: StartEmpty needs a bucket, because a lost backup volume looks like a first installation: store the backups in S3, GCS or Azure, or add backup.copy"
-          rule: "!has(self.spec.restore) || !has(self.spec.restore.ifNoBackup) || !has(self.spec.backup) || self.spec.restore.ifNoBackup != 'StartEmpty' || has(self.spec.backup.copy) || !(self.spec.backup.storageType in ['', 'PersistentVolume'])"
+          rule: "!has(self.spec.restore) || !has(self.spec.restore.ifNoBackup) || self.spec.restore.ifNoBackup != 'StartEmpty' || !has(self.spec.backup) || has(self.spec.backup.copy) || 'PersistentVolume' != (has(self.spec.backup.storageType) ? (self.spec.backup.storageType == '' ? 'PersistentVolume' : self.spec.backup.storageType) : has(self.spec.backup.pv) ? 'PersistentVolume' : has(self.spec.backup.s3) ? 'S3' : has(self.spec.backup.gcs) ? 'GCS' : 'Azure')"
     served: true
     storage: true
     subresources:
