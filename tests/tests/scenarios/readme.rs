@@ -55,7 +55,7 @@ fn first_session() -> Result<Vec<(&'static str, &'static str)>> {
 /// may not have reached that time.
 async fn preview_going_back(sandbox: &Sandbox, shell: &Shell) -> Result<()> {
     ensure!(README.contains(GO_BACK), "the README does not show how to go back");
-    let write = "$ kubectl exec service/example-client -c etcd -- etcdctl put greeting hello\nOK";
+    let write = "$ kubectl etcd ctl example -- put greeting hello\nOK";
     let read = "$ kubectl etcd get example greeting\nhello";
     shell.replay(sandbox, &format!("{write}\n{read}")).await?;
     let line = GO_BACK.replace(" kv ", " example ").replace("10m", "1s");

@@ -76,8 +76,7 @@ async fn rebuilt(sandbox: &Sandbox) -> Result<Site<'_>> {
 /// With `production.yaml` as it is, and with the wait that `export` asks for.
 #[tokio::test]
 #[ignore = "runs with --all"]
-async fn the_runbook_works_after_new_keys_and_passwords_and_an_empty_cluster_from_git() -> Result<()>
-{
+async fn the_runbook_works_after_new_keys_and_passwords_and_a_sync_that_came_first() -> Result<()> {
     Sandbox::run("rebuild-git", async |sandbox| {
         let site = Site::new(sandbox).await?;
         let cluster = site.create().await?;
@@ -98,17 +97,15 @@ async fn the_runbook_works_after_new_keys_and_passwords_and_an_empty_cluster_fro
         let stored = Box::pin(rehearse(&site, &noted, &clients, 3)).await?;
         ensure!(stored.is_empty(), "the rehearsal has stored more than a pin: {stored:?}");
         site.run(&format!("kubectl create namespace {}", sandbox.namespace())).await?;
-        let empty = site.create().await?;
-        site.back_up(&empty, "empty").await?;
-        empty.condition(LATER_DATA).await?;
-        sandbox.plugin(&["status", "kv"]).await?;
+        production::create_credentials(sandbox).await?;
+        let waiting = sandbox.cluster("kv", site.spec.clone()).await?;
+        sandbox.offers(&waiting, "start-empty").await?;
         silence.await;
 
-        let command = format!("{noted} {APPLY}");
-        let said = site.run(&format!("{command} || true")).await?;
-        ensure!(said.contains("conflict"), "the empty cluster's Secrets are replaced: {said}");
-        site.delete_empty_cluster(&noted).await?;
-        site.run(&command).await?;
+        let secrets = noted.replace("--with-store-credentials", "--secrets-only");
+        site.run(&format!("{secrets} {APPLY}")).await?;
+        let source = cluster.uid.get(..8).context("the UID is short")?;
+        sandbox.resolve(&waiting, &format!("restore-from-{source}")).await?;
         site.run(&site.steps(MANUAL, "After the rebuild")?).await?;
 
         let rebuilt = sandbox.existing_cluster("kv").await?;

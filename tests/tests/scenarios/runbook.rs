@@ -1,4 +1,5 @@
-//! Pastes the runbook's commands on the README's cluster, and on that of the production checklist with passwords.
+//! Pastes the runbook's commands on the README's cluster without TLS, and on that of the production checklist with
+//! passwords.
 //!
 //! `runbook/outages.yaml` says how each outage is caused and what the commands must achieve.
 

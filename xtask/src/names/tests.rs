@@ -11,7 +11,8 @@ fn unmentioned<'a>(released: &[&'a str], today: &BTreeSet<String>, notes: &str) 
         let mut rests = gone.iter().filter_map(|whole| line.strip_prefix(whole));
         rests.any(|rest| rest.starts_with([' ', '.', '[']))
     };
-    let is_mentioned = |line: &str| mentioned.contains(line.rsplit(' ').next().unwrap());
+    let is_mentioned =
+        |line: &str| mentioned.contains(line.rsplit(' ').next().unwrap().trim_matches('"'));
     gone.iter().copied().filter(|line| !is_part(line) && !is_mentioned(line)).collect()
 }
 

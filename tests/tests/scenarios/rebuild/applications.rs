@@ -35,7 +35,7 @@ async fn helm_upgrades_a_rebuilt_cluster_although_it_was_installed_too_early() -
         site.lose().await?;
         site.run(&format!("kubectl create namespace {}", sandbox.namespace())).await?;
         tests::scenario::production::create_credentials(sandbox).await?;
-        release.run(INSTALL).await?;
+        release.run(&INSTALL.replace(" --wait", "")).await?;
         Box::pin(rebuild_with_second_tries(&site, &noted)).await?;
         clients.work_with(&sandbox.existing_cluster("kv").await?, 1).await?;
 
@@ -56,18 +56,12 @@ async fn helm_upgrades_a_rebuilt_cluster_although_it_was_installed_too_early() -
 
 async fn rebuild_with_second_tries(site: &Site<'_>, noted: &str) -> Result<()> {
     let checks = site.steps(MANUAL, "After the rebuild")?;
-    let impatient = checks.replace("--timeout=1m", "--timeout=1s");
-    ensure!(site.run(&impatient).await.is_err(), "the empty cluster passes for a rebuilt one");
-    let without_key = noted.replace("escrow.txt", "missing.txt");
-    ensure!(site.delete_empty_cluster(&without_key).await.is_err(), "the check needs no key");
-    site.sandbox.existing_cluster("kv").await?;
+    let waiting = site.sandbox.existing_cluster("kv").await?;
+    site.sandbox.offers(&waiting, "start-empty").await?;
+    ensure!(waiting.pods().await?.is_empty(), "an empty cluster was started");
 
-    site.delete_empty_cluster(noted).await?;
-    site.delete_empty_cluster(noted).await?;
+    site.run("kubectl delete clusters.etcd/kv secret/kv-root").await?;
     let command = format!("{noted} --allow-running-source {APPLY}");
     site.run(&format!("{command}\n{command}")).await?;
-    site.run(&checks).await?;
-    let said = site.delete_empty_cluster(noted).await?;
-    ensure!(said.contains("nothing was deleted"), "the rebuilt cluster is deleted: {said}");
     site.run(&checks).await.map(drop)
 }

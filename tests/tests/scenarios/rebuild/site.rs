@@ -20,7 +20,6 @@ use crate::data::{all_keys, backup_now, is_logged};
 use crate::shell::{Shell, steps};
 
 pub(super) const MANUAL: &str = include_str!("../../../../docs/rebuild.md");
-const GIT: &str = include_str!("../../../../docs/git.md");
 /// How the rebuild command begins.
 pub(super) const EXPORT: &str = "etcd-backup-sidecar export ";
 /// The rest of the rebuild command.
@@ -160,12 +159,6 @@ impl<'a> Site<'a> {
         .await?;
         self.sandbox.say("everything is gone");
         Ok(())
-    }
-
-    /// Follows the manual with the flags of the noted command.
-    pub(super) async fn delete_empty_cluster(&self, noted: &str) -> Result<String> {
-        let steps = self.steps(GIT, "If Git has created an empty cluster")?;
-        self.run(&steps.replace(&format!("{EXPORT}…"), noted)).await
     }
 
     /// Runs commands on the user's machine, which has the bucket's credentials. Returns both of their outputs.

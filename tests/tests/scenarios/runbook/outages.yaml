@@ -192,6 +192,7 @@ scenarios:
       - paste: [The database is full, usage]
         prints: [fill]
       - paste: [A member's disk is full, volumeClaimTemplate]
+        fill: {20Gi: 10Gi}
       - paste: [A member's disk is full, get pvc]
         prints: [data-kv-0000]
       # As in kind, these volumes cannot expand.
