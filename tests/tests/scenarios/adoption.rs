@@ -96,7 +96,10 @@ async fn copied_with_its_last_write(
     let watcher = Watcher::start(old.clone()).await?;
 
     let copying = async {
-        spec["adopt"]["freeze"] = Value::Null;
+        spec.get_mut("adopt")
+            .and_then(Value::as_object_mut)
+            .context("no adopt")?
+            .insert("freeze".into(), Value::Null);
         let cluster = sandbox.cluster("kv-copy", spec).await?;
         cluster.condition_that("the question", |it| it.reason == "ApprovalRequired").await?;
         old.old_client().await?.put(b"undecided", b"write").await?;

@@ -11,7 +11,7 @@ use crate::data::{all_keys, delete_and_wait, is_logged, kill_all};
 async fn the_short_manifest_is_safe_and_one_answer_brings_its_data_back() -> Result<()> {
     Sandbox::run("defaults", async |sandbox| {
         let bucket = Bucket::start(sandbox).await?;
-        let spec = json!({"size": 1, "backup": {"s3": bucket.policy()["s3"]}});
+        let spec = json!({"size": 1, "backup": {"s3": bucket.policy().get("s3")}});
         let first = sandbox.feature("safe defaults", first_installation(sandbox, &spec)).await?;
         sandbox.feature("a deleted Cluster", applied_again(sandbox, &first, &spec)).await?;
         let step = plain_source(sandbox, &spec);
@@ -29,7 +29,7 @@ async fn first_installation(sandbox: &Sandbox, spec: &Value) -> Result<TestClust
         async { anyhow::Ok(cluster.without_tls(None).client().await?.get_prefix(b"").await?) };
     ensure!(Box::pin(stranger).await.is_err(), "a client without a certificate is served");
     cluster.until("changes are stored", TIMEOUT, is_logged).await?;
-    let keys = write(&cluster, "first").await?;
+    let keys = Box::pin(write(&cluster, "first")).await?;
     kill_all(&cluster, &ready.pods).await?;
     has(&cluster, &keys).await?;
     ensure!(cluster.status().await?.recoveries == 0, "the volume was not used");
@@ -37,7 +37,7 @@ async fn first_installation(sandbox: &Sandbox, spec: &Value) -> Result<TestClust
 }
 
 async fn applied_again(sandbox: &Sandbox, first: &TestCluster, spec: &Value) -> Result<()> {
-    let keys = write(first, "last").await?;
+    let keys = Box::pin(write(first, "last")).await?;
     delete_and_wait(sandbox, first).await?;
     let second = sandbox.cluster_with_defaults("kv", spec.clone()).await?;
     answer_once(sandbox, &second, first).await?;
@@ -48,14 +48,14 @@ async fn applied_again(sandbox: &Sandbox, first: &TestCluster, spec: &Value) -> 
 /// The first cluster has what a short manifest meant up to 0.1.2.
 async fn plain_source(sandbox: &Sandbox, spec: &Value) -> Result<()> {
     let old = sandbox.cluster("old", spec.clone()).await?;
-    let keys = write(&old, "early").await?;
+    let keys = Box::pin(write(&old, "early")).await?;
     sandbox.plugin(&["backup", "old"]).await?;
     let missed = old.client().await?.put(b"between", b"two backups").await?;
-    write(&old, "late").await?;
+    Box::pin(write(&old, "late")).await?;
     delete_and_wait(sandbox, &old).await?;
 
-    let mut earlier = spec.clone();
-    earlier["restore"] = json!({"backupClusterName": "old", "target": {"revision": missed}});
+    let restore = json!({"backupClusterName": "old", "target": {"revision": missed}});
+    let earlier = json!({"size": 1, "backup": spec.get("backup"), "restore": restore});
     let copy = sandbox.cluster_with_defaults("copy", earlier).await?;
     sandbox.offers(&copy, "accept-revision").await?;
     ensure!(copy.pods().await?.is_empty(), "a member was started");
@@ -72,9 +72,9 @@ async fn answer_once(sandbox: &Sandbox, new: &TestCluster, old: &TestCluster) ->
 
 /// Adds a key, and returns all keys.
 async fn write(cluster: &TestCluster, key: &str) -> Result<Vec<KeyValue>> {
-    cluster.ready(1).await?;
-    cluster.client().await?.put(key.as_bytes(), b"value").await?;
-    all_keys(cluster).await
+    Box::pin(cluster.ready(1)).await?;
+    Box::pin(cluster.client()).await?.put(key.as_bytes(), b"value").await?;
+    Box::pin(all_keys(cluster)).await
 }
 
 async fn has(cluster: &TestCluster, keys: &[KeyValue]) -> Result<()> {
