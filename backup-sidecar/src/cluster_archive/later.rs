@@ -84,10 +84,6 @@ pub(crate) async fn compare(stores: Stores<'_>, origin: &Origin) -> Result<Compa
         Box::pin(candidate.pin()).await;
     }
     comparison.later = to_report(candidates);
-    // The operator warns of an earlier cluster's kept volumes only if that cluster has no backups to compare.
-    let backups = overviews.iter().flat_map(|overview| &overview.inventory.catalog.backups);
-    let uids: BTreeSet<_> = backups.map(|backup| backup.archive.uid().to_owned()).collect();
-    comparison.backed_up = uids.into_iter().collect();
     Ok(comparison)
 }
 

@@ -27,7 +27,7 @@ pub async fn follow(
         history.predecessor_due = Box::pin(list_predecessor(decided, backups, ctx)).await;
     }
     let watches = &ctx.backup.watches;
-    later_data::find(&decided.current, &ctx.caches, watches, &mut history.comparisons).await
+    later_data::find(&decided.current, watches, &mut history.comparisons).await
 }
 
 /// Creates the `Backup` objects of the cluster whose volumes were taken over. Its backups no longer change, so once is

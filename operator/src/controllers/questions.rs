@@ -44,7 +44,6 @@ pub fn forget_those_of_plan(status: &mut ClusterStatus) {
     let lasting = [
         reason::APPROVAL_REQUIRED,
         reason::LATER_BACKUPS,
-        reason::LATER_VOLUMES,
         reason::LOSS_UNACKNOWLEDGED,
         reason::OTHER_DATA,
         reason::REBUILD_AT_RISK,

@@ -1,4 +1,4 @@
-//! Looks for later data than a new cluster has started with: in its stores, and on volumes of an earlier cluster.
+//! Looks for later data than a new cluster has started with, in its stores.
 //! Afterwards, a cluster that can be rebuilt keeps looking for data that others store under its name.
 
 use std::sync::Arc;
@@ -8,8 +8,6 @@ use api::sidecar_protocol::later_data::{Comparison, Origin};
 use api::sidecar_protocol::provenance::{Data, Rival};
 
 use crate::clock::now;
-use crate::k8s::watches::Caches;
-use crate::observe::earlier_cluster::EarlierCluster;
 use crate::observe::state::ClusterState;
 use crate::sidecar::client::SidecarClient;
 use crate::sidecar::comparison::{Answer, Comparisons};
@@ -25,8 +23,6 @@ pub struct LaterData {
     pub origin: Option<Origin>,
     /// What the stores hold; `None` until the sidecar has answered.
     pub stores: Option<Answer>,
-    /// The UID of the earlier cluster whose volumes were left beside a restored one, and their names.
-    pub volumes: Option<(String, String)>,
     /// What keeps `ifNoBackup` from restoring the running cluster; `None` without an answer.
     pub other_data: Option<Vec<Data>>,
     /// What keeps `export --strict` from choosing it, which includes `other_data`; `None` without an answer.
@@ -38,7 +34,6 @@ pub struct LaterData {
 /// Compares the cluster's start while the condition `LaterData` is open, and otherwise its newest backup.
 pub async fn find(
     current: &ClusterState,
-    caches: &Caches,
     watches: &SidecarWatches,
     comparisons: &mut Comparisons,
 ) -> LaterData {
@@ -66,14 +61,7 @@ pub async fn find(
         }
         _ => None,
     };
-    let is_restored = origin.as_ref().is_some_and(|origin| origin.backup.is_some());
-    let earlier = is_restored.then(|| EarlierCluster::find(caches, cluster)).flatten();
-    LaterData {
-        origin,
-        stores,
-        volumes: earlier.map(|it| (it.uid.clone(), it.names())),
-        ..LaterData::default()
-    }
+    LaterData { origin, stores, ..LaterData::default() }
 }
 
 fn of_running(cluster: &Cluster, rivals: Option<Vec<Rival>>) -> LaterData {

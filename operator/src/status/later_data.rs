@@ -92,10 +92,7 @@ pub fn with_later_data(
                 let later = stores.as_ref().map(|it| undeclined(cluster, it)).unwrap_or_default();
                 named = later.first().map(record);
                 let records: Vec<_> = later.iter().take(MOST_NAMED).map(record).collect();
-                let volumes = found.volumes.as_ref().filter(|(uid, _)| {
-                    later.is_empty() || later.iter().any(|it| it.cluster_uid == *uid)
-                });
-                asked = Some(ignore_question(cluster, finding.1, &records, volumes));
+                asked = Some(ignore_question(cluster, finding.1, &records));
                 Some(condition(cluster, finding, now))
             }
             _ if is_reported => Some(unchanged),
@@ -105,7 +102,7 @@ pub fn with_later_data(
     if let Some(reported) = new.as_ref().filter(|it| it.status == status::TRUE) {
         let last = || question::published(cluster, annotations::IGNORE_LATER_DATA).cloned();
         // An earlier release has reported the data without a question.
-        let from_record = || ignore_question(cluster, &reported.reason, named.as_slice(), None);
+        let from_record = || ignore_question(cluster, &reported.reason, named.as_slice());
         after.records_mut().questions.push(asked.or_else(last).unwrap_or_else(from_record));
     }
     after.conditions.extend(new);
@@ -152,22 +149,8 @@ fn finding(
     if let Some(message) = in_stores(cluster, found, &undeclined(cluster, stores)) {
         return Some((status::TRUE, reason::LATER_BACKUPS, message));
     }
-    if let Some(why) = &stores.unlisted {
-        return Some(not_compared(Some(&format!("the copy cannot be listed: {why}"))));
-    }
-    // The stores have answered for the clusters that they know.
-    let (uid, names) = found.volumes.as_ref()?;
-    let restored = found.origin.as_ref().and_then(|origin| origin.cluster_uid.as_ref());
-    if restored == Some(uid) || stores.backed_up.contains(uid) {
-        return None;
-    }
-    let message = format!(
-        "this cluster was restored from a backup, but {names} of an earlier cluster {} ({uid}) may hold later data; to \
-         get it back, see docs/status.md#later-data; {}",
-        cluster.name_any(),
-        how_to_ignore(cluster)
-    );
-    Some((status::TRUE, reason::LATER_VOLUMES, message))
+    let why = stores.unlisted.as_ref()?;
+    Some(not_compared(Some(&format!("the copy cannot be listed: {why}"))))
 }
 
 /// With `restore-from`, the user has already chosen against the other clusters.
@@ -203,9 +186,6 @@ fn in_stores(cluster: &Cluster, found: &LaterData, later: &[LaterArchive]) -> Op
     parts.extend(
         others.map(|it| format!("there is also newer data from another one {}", describe(it))),
     );
-    let volumes = found.volumes.iter();
-    let volumes = volumes.filter(|(uid, _)| later.iter().any(|it| it.cluster_uid == *uid));
-    parts.extend(volumes.map(|(_, names)| format!("{names} may hold even later data")));
     Some(parts.join("; "))
 }
 
@@ -232,22 +212,15 @@ fn how_to_ignore(cluster: &Cluster) -> String {
     format!("to keep the present data, run {}", question::command(cluster))
 }
 
-/// Asks whether the cluster does without the `stored` data, and without that on the `volumes` of an earlier cluster.
-fn ignore_question(
-    cluster: &Cluster,
-    reason: &str,
-    stored: &[LaterRecord],
-    volumes: Option<&(String, String)>,
-) -> Question {
+/// Asks whether the cluster does without the `stored` data.
+fn ignore_question(cluster: &Cluster, reason: &str, stored: &[LaterRecord]) -> Question {
     let in_stores = stored.iter().map(|it| {
         format!(
             "the stored writes of the cluster with UID {} up to revision {}",
             it.cluster_uid, it.revision
         )
     });
-    let on_volumes = volumes
-        .map(|(uid, names)| format!("any later writes of the cluster with UID {uid} in {names}"));
-    let mut lost: Vec<_> = in_stores.chain(on_volumes).collect();
+    let mut lost: Vec<_> = in_stores.collect();
     if lost.is_empty() {
         lost.push("the later data that the condition LaterData names".into());
     }

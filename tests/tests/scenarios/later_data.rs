@@ -31,13 +31,12 @@ async fn an_outdated_exact_restore_is_reported_with_the_command_that_brings_back
         let first = sandbox.cluster("kv", spec.clone()).await?;
         Box::pin(put(&first, "today")).await?;
         first.until("nothing is later", TIMEOUT, has_no_condition).await?;
-        let claim = only_claim(&first).await?;
         delete_and_wait(sandbox, &first).await?;
 
         let second = sandbox.cluster("kv", spec).await?;
         let message = second.condition(LATER_DATA).await?.message;
         sandbox.say(&message);
-        ensure!(message.contains(&first.uid) && message.contains(&claim), "{message}");
+        ensure!(message.contains(&first.uid), "{message}");
         wait_for_event(sandbox, LATER_DATA, &first.uid).await?;
         second.condition(READY).await?;
         has_value(&second, "last-year").await?;

@@ -274,8 +274,6 @@ pub mod reason {
     pub const OTHER_STORAGE_TYPE: &str = "OtherStorageType";
     /// A store holds later data than the cluster started with.
     pub const LATER_BACKUPS: &str = "LaterBackups";
-    /// Volumes of an earlier cluster may hold later data than the cluster started with.
-    pub const LATER_VOLUMES: &str = "LaterVolumes";
     /// Another cluster has stored data under the name of this running one.
     pub const OTHER_DATA: &str = "OtherData";
     /// The cluster's data has not been compared with its stores yet.

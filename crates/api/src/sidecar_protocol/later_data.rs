@@ -31,8 +31,6 @@ pub struct Origin {
 pub struct Comparison {
     /// The earlier clusters of the name that have later data, the newest first.
     pub later: Vec<LaterArchive>,
-    /// The UIDs of all clusters of the name that have a backup.
-    pub backed_up: Vec<String>,
     /// Why the copy could not be listed. The other fields then cover only the first store.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unlisted: Option<String>,

@@ -10,8 +10,6 @@ use api::sidecar_protocol::survey::Survey;
 use api::sidecar_protocol::{Selected, Selection};
 use kube::ResourceExt;
 
-use crate::k8s::watches::Caches;
-use crate::observe::earlier_cluster::EarlierCluster;
 use crate::spec::source;
 
 /// What the user expects of the restored cluster.
@@ -70,17 +68,4 @@ pub(super) fn with_warnings(message: String, warnings: &[String]) -> String {
 fn backup_facts(selected: &Selected) -> BackupFacts {
     BackupFacts { clients: selected.clients, ..BackupFacts::default() }
         .with_listed(&selected.backup)
-}
-
-/// Returns a warning if the cluster that was backed up has left PVCs or pods under this name. They may hold writes
-/// that the backup lacks, because members accept writes between their final backup and their stop.
-pub(super) fn kept_volumes_warning(
-    cluster: &Cluster,
-    selected: &Selected,
-    caches: &Caches,
-) -> Option<String> {
-    // If several clusters have left some, `find` returns only the one whose PVC or pod was created last.
-    let earlier = EarlierCluster::find(caches, cluster)?;
-    (earlier.uid == selected.backup.cluster_uid)
-        .then(|| format!("{} may hold later writes, which are not restored", earlier.names()))
 }

@@ -127,10 +127,6 @@ async fn select_first_data(
     }
     // The revision at which the restore stops. With `None` it applies the whole change log.
     let last_revision = selection::last_revision(&query, &selected);
-    // A restore that stops at a revision leaves out later writes anyway, so it needs no warning about the old volumes.
-    if last_revision.is_none() {
-        warnings.extend(differences::kept_volumes_warning(cluster, &selected, ctx.caches));
-    }
     let message = differences::with_warnings(message, &warnings);
     check.warnings = warnings;
     Ok((query, DataToRestore { selected, last_revision, message }))

@@ -72,7 +72,7 @@ fn answer(cluster: &Cluster, comparison: Value) -> LaterData {
 }
 
 fn later_in(store: &str) -> Value {
-    json!({"later": [{"clusterUid": "old", "store": store, "revision": 23}], "backedUp": ["old"]})
+    json!({"later": [{"clusterUid": "old", "store": store, "revision": 23}]})
 }
 
 fn reason_of(cluster: &Cluster) -> Option<&str> {
@@ -195,18 +195,6 @@ fn a_restore_is_chosen_only_with_a_target_a_backup_or_a_uid() {
         restored(&mut cluster, "Manual");
         let origin = origin_of(&cluster).unwrap();
         assert_eq!((origin.revision, origin.chosen.is_some()), (5, is_chosen), "{restore}");
-    }
-}
-
-#[test]
-fn kept_volumes_are_named_if_no_store_knows_their_cluster() {
-    for (uid, reason) in [("lone", Some("LaterVolumes")), ("source", None), ("known", None)] {
-        let mut cluster = started(&json!({"restore": {"backupClusterName": "old"}}));
-        restored(&mut cluster, "Manual");
-        let volumes = Some((uid.to_owned(), "PersistentVolumeClaim data-kv-0000".to_owned()));
-        let found = LaterData { volumes, ..answer(&cluster, json!({"backedUp": ["known"]})) };
-        reconcile(&mut cluster, &found);
-        assert_eq!(reason_of(&cluster), reason, "{uid}");
     }
 }
 
