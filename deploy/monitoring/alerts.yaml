@@ -127,7 +127,7 @@ spec:
           labels:
             severity: critical
           annotations:
-            summary: "{{ $labels.namespace }}/{{ $labels.name }} may serve old data, or none."
+            summary: "{{ $labels.namespace }}/{{ $labels.name }} may serve old data."
             description: "An earlier cluster of this name has left later data. The condition LaterData says where it is and what to do."
             runbook_url: "{{ with `` }}{{ . }}/runbook.md#etcdlaterdata{{ end }}"
         - alert: EtcdChangeLogBehind

@@ -69,7 +69,7 @@ impl SameNameClusters {
         let note = self.newer.last().map(|NewerCluster { archive, .. }| {
             format!(
                 "a newer cluster of this name exists (UID {}, with another key); if it still runs, delete it first \
-                 (docs/runbook.md#if-git-has-created-an-empty-cluster), and do not pass --force-conflicts to kubectl",
+                 (docs/rebuild.md#rebuild-the-cluster), and do not pass --force-conflicts to kubectl",
                 archive.uid()
             )
         });

@@ -1,5 +1,6 @@
 //! Frees the room on a volume that only the defaults occupy: first the older backups, then the change log, each oldest
-//! first. What the user has asked for never gives way, nor do the last five backups and the held ones.
+//! first. What the user has asked for never gives way, nor do the last five backups and the held ones. Only if the next
+//! backup would not fit otherwise do the held ones count among those five.
 
 use archive::Result;
 use archive::deleting::log::{self, Expired};
@@ -75,7 +76,13 @@ pub(crate) async fn make<Listing: Future<Output = Result<Inventory>>>(
     let mut all = Pruned::default();
     while room.shortage() > 0 {
         let inventory = list().await?;
-        let sizes: Vec<_> = match next(&inventory, archive, rules, yields) {
+        // Changes that no backup has are not given up in vain.
+        let pieces = inventory.runs_of(archive).iter().flat_map(|stored| &stored.run.pieces);
+        let helps =
+            room.free.saturating_add(pieces.map(|it| it.size.max(BLOCK)).sum()) >= room.backup;
+        let yields = if helps { yields } else { yields.min(Yields::AllIfBackedUp) };
+        let displaced = || displaced_by_hold(&inventory, rules).filter(|_| room.free < room.backup);
+        let sizes: Vec<_> = match next(&inventory, archive, rules, yields).or_else(displaced) {
             None => break,
             Some(Deletion::Backup(decision)) => {
                 let pruned = delete_unwanted(store, &decision).await;
@@ -148,6 +155,18 @@ fn next(
     let whole = log::discontinued(&runs, &bases, Timestamp::MAX);
     let is_due = yields >= Yields::AllIfBackedUp && !whole.pieces.is_empty();
     (is_due && !archive_reader::awaits_choice(inventory, archive)).then_some(Deletion::Log(whole))
+}
+
+fn displaced_by_hold(inventory: &Inventory, rules: &Rules) -> Option<Deletion> {
+    let held = u32::try_from(inventory.decide(rules).holds.len()).ok().filter(|held| *held > 0)?;
+    // 0 means all.
+    let fewer = |number: u32| number.saturating_sub(held).max(number.min(1));
+    let mut rules = rules.clone();
+    let policy = &mut rules.policy;
+    policy.keep_daily.take_if(|_| policy.is_default);
+    (policy.keep_last, policy.max_backups) =
+        (policy.keep_last.map(fewer), policy.max_backups.map(fewer));
+    oldest_unwanted(inventory, &rules)
 }
 
 fn oldest_unwanted(inventory: &Inventory, rules: &Rules) -> Option<Deletion> {

@@ -5,7 +5,6 @@
 
 use std::time::Duration;
 
-use api::init_protocol::pre_stop;
 use api::names::{objects, ports};
 use api::sidecar_protocol::SidecarConfig;
 use tokio::net::TcpStream;
@@ -13,6 +12,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 /// Longer than an election, during which the log may find no member to follow.
 const SILENCE: Duration = Duration::from_secs(3);
+/// Above the 20 seconds of the members' hooks. It is short because a successor may be waiting for this pod's quota.
+const LIMIT: Duration = Duration::from_secs(45);
 const INTERVAL: Duration = Duration::from_millis(250);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -42,13 +43,11 @@ impl Handover {
                 sleep(INTERVAL).await;
             }
         };
-        // The members are killed by then.
-        let limit = Duration::from_secs(pre_stop::GRACE.into());
         tracing::info!("the change log continues until another sidecar answers or etcd stops");
         tokio::select! {
             () = members_stop => tracing::info!("etcd no longer answers"),
             () = successor_answers => tracing::info!("another sidecar has taken over"),
-            () = sleep(limit) => tracing::warn!("no other sidecar has taken over the change log"),
+            () = sleep(LIMIT) => tracing::warn!("no other sidecar has taken over the change log"),
         }
     }
 
@@ -69,7 +68,7 @@ mod tests {
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let handover = Handover(socket.local_addr().unwrap().to_string());
-        for (members_end, expected) in [(0, 3), (17, 19), (1000, 120)] {
+        for (members_end, expected) in [(0, 3), (17, 19), (1000, 45)] {
             let start = Instant::now();
             let is_following = || {
                 let second = start.elapsed().as_secs();

@@ -31,11 +31,14 @@ pub async fn record(client: &Client, caches: &Caches, cluster: &Cluster) -> Resu
     }
     let known = cluster.known_defaults();
     let approved = EarlierCluster::find(caches, cluster).filter(|it| it.is_approved(cluster));
+    let own = of_own_members(caches, cluster);
+    // The mode of a source must not outlive that source in the spec.
+    let starts_empty = is_recorded && own.is_none() && !source::is_store(cluster);
     let found = approved
         .and_then(|earlier| of_members(&earlier.pods, &earlier.claims))
-        .or_else(|| of_own_members(caches, cluster).filter(|_| !is_recorded))
+        .or(own.filter(|_| !is_recorded))
         .or_else(|| of_running_etcd(cluster, known).filter(|_| !source::has_begun(cluster)));
-    let due = match found.or(known) {
+    let due = match found.or(known.filter(|_| !starts_empty)) {
         Some(due) => due,
         None if cluster.spec.paused => return Ok(false),
         None => Box::pin(of_clients(client, caches, cluster)).await?,
@@ -163,6 +166,9 @@ mod tests {
         let service = object("Service", "kv-client", "old", "");
         let new = json!({});
         let approved = json!({"metadata": {"annotations": {annotations::TAKE_OVER: "old"}}});
+        let no_longer_adopts = json!({"status": {"records": {
+            "start": {"emptyGeneration": 1}, "defaults": {"tls": "Plain", "storage": true},
+        }}});
         let adopts = |url: &str| json!({"spec": {"adopt": {"endpoints": [url]}}, "status": {"records": {"start": {"emptyGeneration": 1}}}});
         for (row, (change, objects, tls, storage)) in [
             (&new, vec![], Secure, true),
@@ -177,6 +183,7 @@ mod tests {
             (&new, vec![secret.clone()], Secure, true),
             (&new, vec![secret, service], Plain, true),
             (&adopts("http://old:2379"), vec![], Plain, true),
+            (&no_longer_adopts, vec![], Secure, true),
             (&adopts("https://old:2379"), vec![], Secure, true),
             (&json!({"spec": {"paused": true}, "status": {"served": true}}), vec![], Plain, false),
         ]

@@ -28,7 +28,7 @@ use crate::k8s::watches::{Caches, ReadFrom};
 use crate::pace::Pace;
 use crate::spec::modes::TlsProgress;
 use crate::spec::tls::TlsSettings;
-use crate::spec::{keeps_backups, validate};
+use crate::spec::{keeps_data, validate};
 
 /// Secrets are not watched. Those that the operator writes are read again after this time.
 const REREAD: SignedDuration = SignedDuration::from_mins(5);
@@ -123,7 +123,7 @@ struct CertificatePolicy {
     auth: Option<AuthPolicy>,
     service: Option<ServicePolicy>,
     jwt: Option<JwtPolicy>,
-    keeps_backups: bool,
+    keeps_data: bool,
     /// Whether the cluster has served. Then there is a Secret for clients.
     served: bool,
     /// Whether nothing is written for the cluster.
@@ -152,10 +152,10 @@ pub async fn ensure(
     let tls = cluster.tls();
     let served = cluster.status.as_ref().is_some_and(|status| status.served);
     let jwt = cluster.spec.etcd.as_ref().and_then(|etcd| etcd.jwt.clone());
-    let keeps_backups = keeps_backups(&cluster.spec);
+    let keeps_data = keeps_data(cluster);
     let tls_progress = tls.as_ref().map(|_| TlsProgress::of(cluster));
     let policy =
-        CertificatePolicy { tls, tls_progress, auth, service, jwt, keeps_backups, served, is_held };
+        CertificatePolicy { tls, tls_progress, auth, service, jwt, keeps_data, served, is_held };
     if policy.tls.is_none() && policy.auth.is_none() && policy.jwt.is_none() && !served {
         return Ok(Arc::new(Certificates::plain()));
     }

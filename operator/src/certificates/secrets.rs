@@ -147,11 +147,10 @@ impl<'a> SecretStore<'a> {
     }
 
     /// Whether this Secret stays when the cluster is deleted. Clients depend on the CA and on their password, so both
-    /// last as long as the backups from which the cluster can be created again.
+    /// last as long as the data from which the cluster can be created again.
     fn outlives(&self, name: &str) -> bool {
         let of_clients = [objects::client_ca, objects::connection];
-        self.cluster.keeps_backups
-            && of_clients.iter().any(|of| of(&self.cluster.name.name) == name)
+        self.cluster.keeps_data && of_clients.iter().any(|of| of(&self.cluster.name.name) == name)
     }
 
     /// Writes a Secret of the cluster over `there`, the one that [`Self::owned`] has read. A Secret that has changed

@@ -74,8 +74,8 @@ pub struct ValidatedCluster {
     pub service: ServicePolicy,
     /// Whether a restored cluster continues from the backup's own revision.
     pub keep_revisions: bool,
-    /// Whether backups stay when the cluster is deleted.
-    pub keeps_backups: bool,
+    /// Whether backups or volumes stay when the cluster is deleted.
+    pub keeps_data: bool,
     /// The encryption of backups, if it does not follow the spec yet.
     pub held_encryption: HeldEncryption,
     /// The TLS settings of new members. They are empty until the certificates were read.
@@ -175,7 +175,7 @@ pub fn validate(cluster: &Cluster) -> ValidatedCluster {
             .as_ref()
             .is_some_and(|it| it.keep_revisions)
             || migration::freezes(cluster),
-        keeps_backups: keeps_backups(spec),
+        keeps_data: keeps_data(cluster),
         held_encryption: HeldEncryption::No,
         tls: TlsSettings::default(),
         tls_progress,
@@ -283,9 +283,11 @@ fn client_secret(spec: &ClusterSpec, name: &str) -> Option<String> {
     secret.or_else(|| tls.auto.as_ref().map(|_| objects::operator_tls(name)))
 }
 
-/// Whether backups stay when the cluster is deleted.
-pub fn keeps_backups(spec: &ClusterSpec) -> bool {
-    spec.backup.as_ref().is_some_and(|backup| !backup.cleanup_backups_on_cluster_delete)
+/// Whether backups or volumes stay when the cluster is deleted.
+pub fn keeps_data(cluster: &Cluster) -> bool {
+    let cleans_up = cluster.spec.backup.as_ref().map(|it| it.cleanup_backups_on_cluster_delete);
+    let stay = |it: StoragePolicy| it.keep || cleans_up.is_none() && it.when_deleted.is_none();
+    cleans_up == Some(false) || cluster.storage().is_some_and(stay)
 }
 
 /// The setting for etcd's automatic compaction.

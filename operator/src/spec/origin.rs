@@ -78,7 +78,7 @@ pub(super) fn is_chosen(restore: &RestorePolicy) -> bool {
 }
 
 /// Whether `export` has chosen the target, and not the user.
-pub(super) fn wants_latest(cluster: &Cluster) -> bool {
+pub fn wants_latest(cluster: &Cluster) -> bool {
     let target = cluster.spec.restore.as_ref().and_then(|it| it.target.as_ref()?.revision);
     let latest = cluster.annotations().get(annotations::LATEST_REVISION);
     target.is_some() && target == latest.and_then(|revision| revision.parse().ok())

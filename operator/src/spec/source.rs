@@ -11,7 +11,7 @@ use api::resources::{Cluster, status::StartRecord};
 use kube::ResourceExt;
 
 use crate::spec::confirmation::is_confirmed;
-use crate::spec::origin::is_chosen;
+use crate::spec::origin::wants_latest;
 
 /// Why a cluster looks for data of its own name, in its stores and on kept volumes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,8 +27,11 @@ pub enum Search {
 pub fn search(cluster: &Cluster) -> Option<Search> {
     match &cluster.spec.restore {
         Some(RestorePolicy { if_no_backup: Some(policy), .. }) => Some(Search::Rebuild(*policy)),
-        Some(restore) if is_chosen(restore) => None,
-        Some(restore) if names_itself(cluster, restore) => Some(Search::Rebuild(IfNoBackup::Wait)),
+        // The target that `export` has found as the latest is not the user's choice.
+        Some(it) if it.backup.is_some() || it.target.is_some() && !wants_latest(cluster) => None,
+        Some(it) if it.target.is_none() && names_itself(cluster, it) => {
+            Some(Search::Rebuild(IfNoBackup::Wait))
+        }
         _ => (annotated_choice(cluster).is_some() || !has_begun(cluster) && !is_cleared(cluster))
             .then_some(Search::Precaution),
     }
@@ -189,6 +192,7 @@ mod tests {
             ("adopt", json!({"endpoints": ["http://old:2379"], "mode": "Copy"}), precaution),
             ("restore", json!({"backupClusterName": "other"}), precaution),
             ("restore", at("other"), precaution),
+            ("restore", json!({"location": {"clusterName": "kv", "uid": "old"}}), precaution),
             ("restore", at("kv"), wait),
             ("restore", json!({"backupClusterName": "kv"}), wait),
             ("restore", json!({"backup": "nightly"}), None),

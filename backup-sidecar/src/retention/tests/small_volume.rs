@@ -110,3 +110,27 @@ async fn on_any_volume_older_backups_give_way_first_and_the_last_five_never() {
             .await;
     }
 }
+
+#[tokio::test]
+async fn a_held_backup_counts_among_the_last_five_if_the_next_one_would_not_fit() {
+    for (capacity, expected) in [(6 * BACKUP + BACKUP / 10, 5), (7 * BACKUP + BACKUP / 10, 6)] {
+        let mut volume = Volume { story: Story::new(&[]), capacity, piece: 0, is_paused: true };
+        let mut follows = archive::formats::manifest::Follows::default();
+        let mut taken = Vec::new();
+        for keys in [500].into_iter().chain([5; 9]) {
+            assert!(volume.contents().await.2 >= BACKUP, "no room for a backup");
+            volume.story.revision += 1;
+            volume.story.now += HOUR;
+            let id = volume.story.back_up_with(|manifest| {
+                (manifest.counts.live_keys, manifest.follows) =
+                    (Some(keys), Some(follows.clone()).into());
+            });
+            let id = id.await;
+            follows.add_backup(&volume.story.archive, id);
+            taken.push(id);
+            volume.tidy().await;
+        }
+        let (backups, ..) = volume.contents().await;
+        assert_eq!((backups.first(), backups.len()), (taken.first(), expected));
+    }
+}

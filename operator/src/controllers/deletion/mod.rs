@@ -210,6 +210,7 @@ impl Deletion<'_> {
             && matches!(&answer, SidecarAnswer::Order(it) if it.state == RequestState::Stored && it.backup.is_some());
         match (next_step::next(task, &known, &answer, clock::now()), unwritable) {
             (DeletionStep::Release(event), _) => {
+                let is_saved = is_saved && Box::pin(self.has_store_of_spec()).await;
                 release(self.cluster, Some(event), is_saved, self.ctx).await
             }
             (DeletionStep::Wait, _) => Ok(Action::requeue(AGAIN)),
@@ -221,6 +222,14 @@ impl Deletion<'_> {
                 }
             }
         }
+    }
+
+    /// A sidecar that has not followed an edit of the spec has stored the backup where no new Cluster would look.
+    async fn has_store_of_spec(&self) -> bool {
+        let Some(sidecar) = self.ctx.backup.watches.client(&self.validated.uid) else {
+            return false;
+        };
+        sidecar.list().await.is_ok_and(|list| list.store == store_identity(&self.backup.store))
     }
 
     /// Without a freeze, the final backup is still taken, and the volumes stay.

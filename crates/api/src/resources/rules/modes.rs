@@ -147,7 +147,7 @@ pub(super) const EXPOSURE: Rule = Rule {
          oldSelf.spec.?service.type.orValue('ClusterIP') != 'ClusterIP' || \
          self.spec.?auth.enabled.orValue(false) || !self.spec.?TLS.enabled.orValue(true) || ",
         tls_mode!("self"),
-        " == 'Secure' && (!self.spec.?TLS.static.hasValue() || self.spec.?TLS.static.member.clientSecret.hasValue())"
+        " == 'Secure' && (!self.spec.?TLS.static.hasValue() || self.spec.?TLS.static.operatorSecret.hasValue())"
     ),
     message: "service.type would let anyone outside Kubernetes read and write without credentials: first turn on TLS \
               and refuse plain clients, or set auth.enabled: true; to accept that, set TLS: {enabled: false}",
@@ -177,10 +177,16 @@ pub(super) const STORAGE_CHANGES: [Rule; 4] = [
     Rule {
         rule: with_data!(
             "oldSelf.?status.records.modes.hasValue() || \
-             self.spec.?storage.volumeClaimTemplate.spec.storageClassName.orValue('-') == \
-             oldSelf.spec.?storage.volumeClaimTemplate.spec.storageClassName.orValue('-') && \
-             self.spec.?storage.volumeClaimTemplate.spec.accessModes.orValue(['ReadWriteOnce']) == \
-             oldSelf.spec.?storage.volumeClaimTemplate.spec.accessModes.orValue(['ReadWriteOnce'])"
+             self.spec.?storage.volumeClaimTemplate.spec.storageClassName.hasValue() == \
+             oldSelf.spec.?storage.volumeClaimTemplate.spec.storageClassName.hasValue() && \
+             (!self.spec.?storage.volumeClaimTemplate.spec.storageClassName.hasValue() || \
+             self.spec.storage.volumeClaimTemplate.spec.storageClassName == \
+             oldSelf.spec.storage.volumeClaimTemplate.spec.storageClassName) && \
+             self.spec.?storage.volumeClaimTemplate.spec.accessModes.hasValue() == \
+             oldSelf.spec.?storage.volumeClaimTemplate.spec.accessModes.hasValue() && \
+             (!self.spec.?storage.volumeClaimTemplate.spec.accessModes.hasValue() || \
+             self.spec.storage.volumeClaimTemplate.spec.accessModes == \
+             oldSelf.spec.storage.volumeClaimTemplate.spec.accessModes)"
         ),
         message: "storageClassName and accessModes cannot be changed until the operator has written \
                   status.records.modes: upgrade the operator, and retry when the cluster is running, is not paused \

@@ -18,11 +18,13 @@ use api::resources::spec::IfNoBackup;
 use api::resources::status::{Choice, TlsMode};
 use api::sidecar_protocol::survey::{Holding, Survey};
 use api::sidecar_protocol::{Selected, Selection, StoredBackup};
+use jiff::Timestamp;
 
 use super::running_source::is_deleted;
 use crate::apply::restore_source::consent::{self, Wait};
 use crate::apply::restore_source::no_data::NoData;
 use crate::observe::earlier_cluster::take_over;
+use crate::spec::origin;
 use crate::spec::source::{self, Search};
 
 /// The remedy for a backup that lacks its manifest.
@@ -105,6 +107,10 @@ impl<'a> StartFacts<'a> {
             return self.start_without(&format!("the annotation {key} declines any earlier data"));
         }
         if let Some(failure) = &self.failure {
+            // A rebuild from the copy must not wait for the lost store.
+            if origin::wants_latest(self.cluster) && self.left_behind.is_none() {
+                return StartDecision::StartWithout(None);
+            }
             return self.without_stores(failure);
         }
         if let Some(wait) = self.left_behind_problem() {
@@ -113,6 +119,9 @@ impl<'a> StartFacts<'a> {
         // A user who has chosen data expects a restore, so the cluster must not start empty.
         if self.are_stores_empty() && !self.has_choice() {
             return self.without_data();
+        }
+        if self.spec_names_latest_cluster() && !self.has_choice() {
+            return StartDecision::StartWithout(None);
         }
         let selected = match self.selected() {
             Ok(selected) => selected,
@@ -130,7 +139,9 @@ impl<'a> StartFacts<'a> {
             let problem = format!(
                 "an earlier cluster of this name has left backup {id} (revision {revision}, taken {finish_time:.0})"
             );
-            let choices = vec![self.restore_from(cluster_uid), self.empty_start()];
+            let mut choices = vec![self.restore_from(cluster_uid)];
+            choices.extend(self.take_over().filter(|_| !self.are_volumes_superseded()));
+            choices.push(self.empty_start());
             return self.blocked_by(Obstacle { problem, fix: None, choices });
         }
         if let Some(wait) = self.wait_until_source_tls_is_known() {
@@ -215,7 +226,7 @@ impl<'a> StartFacts<'a> {
         let LeftBehind { uid, names, other_namespace, has_pods, .. } = self.left_behind.as_ref()?;
         // `is_deleted` says that the stored data of this UID ends with the final backup of a deletion.
         let ended_with_backup = is_deleted(self.survey, uid) && !has_pods;
-        if ended_with_backup || self.has_choice() {
+        if ended_with_backup || self.has_choice() || self.are_volumes_superseded() {
             return None;
         }
         let mut problem =
@@ -227,7 +238,7 @@ impl<'a> StartFacts<'a> {
         // A choice also silences `later_data_problem`, so the user must see that problem before choosing.
         let obstacle = match self.selected() {
             Ok(Selected { backup, .. }) => {
-                choices.push(self.restore_from(&backup.cluster_uid));
+                choices.extend([self.restore_from(&backup.cluster_uid), self.empty_start()]);
                 self.later_data_problem(backup)
             }
             Err(_) if self.are_stores_empty() => {
@@ -333,6 +344,31 @@ impl<'a> StartFacts<'a> {
             }
             _ => None,
         })
+    }
+
+    /// When the cluster with this UID took its last backup.
+    fn last_backup_of(&self, uid: &str) -> Option<Timestamp> {
+        Some(self.survey.clusters.iter().find(|it| it.uid == uid)?.last_backup?.finished)
+    }
+
+    /// Whether the selected backup is from a later cluster, which has already started without the volumes.
+    fn are_volumes_superseded(&self) -> bool {
+        let (Some(left), Ok(Selected { backup, .. })) = (&self.left_behind, self.selected()) else {
+            return false;
+        };
+        let is_earlier =
+            self.last_backup_of(&left.uid).is_some_and(|last| last < backup.start_time);
+        is_earlier && left.uid != backup.cluster_uid && !left.has_pods
+    }
+
+    /// Whether `spec.restore` names a UID, and no cluster of the name has stored anything that it lacks or since.
+    fn spec_names_latest_cluster(&self) -> bool {
+        let location = self.cluster.spec.restore.as_ref().and_then(|it| it.location.as_ref());
+        let Some(uid) = location.and_then(|it| it.uid.as_deref()) else { return false };
+        let own = self.last_backup_of(uid);
+        self.selected().is_ok_and(|it| it.backup.cluster_uid == uid)
+            || own.is_some()
+                && self.survey.clusters.iter().all(|it| self.last_backup_of(&it.uid) <= own)
     }
 
     fn are_stores_empty(&self) -> bool {

@@ -2,7 +2,8 @@
 
 use api::decisions::rebuild::{ClientSettings, Finding};
 use api::names::annotations::{
-    ALLOW_PLAIN_CLIENTS, IGNORE_LATER_DATA, RESTORE_FROM, SOURCE_STOPPED, START_EMPTY,
+    ALLOW_PLAIN_CLIENTS, IGNORE_LATER_DATA, LATEST_REVISION, REPLACES_STATEFULSET, RESTORE_FROM,
+    SOURCE_STOPPED, START_EMPTY,
 };
 use api::resources::{Cluster, spec::IfNoBackup, status::StartRecord};
 use api::sidecar_protocol::survey::{Holding, Survey, SurveyedBackup, SurveyedCluster};
@@ -223,6 +224,11 @@ fn a_manifest_that_does_not_ask_for_the_data_of_its_name_gets_one_question() {
     let short = |case: Case| case.spec("restore", Value::Null);
     let of_other = |case: Case| case.spec("restore", json!({"backupClusterName": "other"}));
     let moving = |case: Case| short(case).spec("adopt", json!({"endpoints": ["http://old:2379"]}));
+    let exported = |case: Case, uid: &str| {
+        let restore =
+            json!({"location": {"clusterName": "kv", "uid": uid}, "target": {"revision": 5}});
+        case.spec("restore", restore).annotated(LATEST_REVISION, "5")
+    };
     let down = || empty().with(|it| it.is_store_down = true);
     check(vec![
         (short(empty()), "empty", "there is no data"),
@@ -247,6 +253,16 @@ fn a_manifest_that_does_not_ask_for_the_data_of_its_name_gets_one_question() {
         (of_other(lost()).annotated(IGNORE_LATER_DATA, "new"), "empty", ""),
         (of_other(lost()).annotated(RESTORE_FROM, "new/old"), "restore", "b2"),
         (moving(lost()), "blocked", "ignore-later-data=new"),
+        (short(lost().deleted().volumes()), "blocked", "take-over=old"),
+        (short(lost().volumes()), "blocked", "start-empty=new"),
+        (
+            short(down()).annotated(REPLACES_STATEFULSET, "etcd"),
+            "await",
+            "data of the StatefulSet etcd",
+        ),
+        (exported(lost(), "old"), "empty", ""),
+        (exported(down(), "old"), "empty", ""),
+        (exported(lost(), "its-source"), "blocked", "restore-from=new/old]"),
     ]);
 }
 
@@ -266,6 +282,11 @@ fn the_user_chooses_if_other_data_may_be_newer() {
         let case = selecting(Selection::Ambiguous { why: "two".into() });
         case.with(|it| it.survey.clusters[0].last_backup = Some(last))
     };
+    let succeeded = |last_backup| {
+        let later = Selected::new(StoredBackup { cluster_uid: "later".into(), ..backup() });
+        let case = selecting(Selection::Found(Box::new(later))).volumes();
+        case.with(|it| it.survey.clusters[0].last_backup = last_backup)
+    };
     let remains = |second| {
         lost().beside(SurveyedCluster { remains: Some(at(second)), ..SurveyedCluster::default() })
     };
@@ -279,6 +300,8 @@ fn the_user_chooses_if_other_data_may_be_newer() {
         (lost().volumes().annotated(SOURCE_STOPPED, "new"), "blocked", "take-over=old"),
         (lost().volumes().annotated(RESTORE_FROM, "new/old"), "restore", "b2"),
         (lost().volumes().deleted(), "restore", "b2"),
+        (succeeded(Some(SurveyedBackup { revision: 2, finished: at(-60) })), "restore", "b2"),
+        (succeeded(None), "blocked", "take-over=old"),
         (lost().volumes().listed(0, 900), "blocked", "take-over=old"),
         (ambiguous(), "blocked", "restore-from=new/old]"),
         (unusable(false).deleted(), "blocked", "[restore-from-old-b1 restore-from=new/old/b1]"),

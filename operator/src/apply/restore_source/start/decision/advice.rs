@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use api::decisions::{export_command::NOTED_KEY_ID, rebuild::secrets_command};
 use api::init_protocol::drill::{COPY, FIRST};
-use api::names::annotations::{RESTORE_FROM, SOURCE_STOPPED};
+use api::names::annotations::{REPLACES_STATEFULSET, RESTORE_FROM, SOURCE_STOPPED};
 use api::resources::status::Choice;
 use api::sidecar_protocol::StoredBackup;
 use api::sidecar_protocol::survey::{Holding, SurveyedCluster};
@@ -78,6 +78,8 @@ impl StartFacts<'_> {
                 self.of_cluster_in_stores()
             ));
         }
+        let replaced = self.cluster.annotations().get(REPLACES_STATEFULSET);
+        lost.extend(replaced.map(|name| format!("any data of the StatefulSet {name}")));
         let effect = if source::has_other_source(self.cluster) {
             "the cluster starts with the data that its spec names"
         } else {
