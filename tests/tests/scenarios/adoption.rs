@@ -96,10 +96,7 @@ async fn copied_with_its_last_write(
     let watcher = Watcher::start(old.clone()).await?;
 
     let copying = async {
-        spec.get_mut("adopt")
-            .and_then(Value::as_object_mut)
-            .context("no adopt")?
-            .insert("freeze".into(), Value::Null);
+        spec.get_mut("adopt").and_then(Value::as_object_mut).context("no adopt")?.remove("freeze");
         let cluster = sandbox.cluster("kv-copy", spec).await?;
         cluster.condition_that("the question", |it| it.reason == "ApprovalRequired").await?;
         old.old_client().await?.put(b"undecided", b"write").await?;
