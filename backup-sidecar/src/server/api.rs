@@ -95,7 +95,7 @@ impl Api {
             // The cluster and backup that `spec.restore` (`?for=new-cluster`) or an `EtcdRestore` (`?for=in-place`)
             // means, or why there is none (`api::selection`).
             .route("/v1/selection/{moment}", get(selection::get))
-            // For `spec.restore.ifNoBackup`: that selection, whether each store has any object under the cluster's name,
+            // For a new Cluster: that selection, whether each store has any object under the cluster's name,
             // and when each cluster of the name last wrote. 503: a store fails or does not exist.
             .route("/v1/survey/{moment}", get(survey::get))
             // Deletes all backups of this cluster (204). No more are taken afterwards (410). 423: some are locked.
