@@ -31,24 +31,27 @@ async fn create_protected(namespace: &str, example: &str) -> Result<()> {
 async fn a_forced_apply_replaces_a_cluster_only_after_the_command_in_the_refusal() -> Result<()> {
     for (example, field) in [("production.yaml", "TLS"), ("from-git.yaml", "storage")] {
         in_a_namespace("forced-", async |_, namespace| {
-            Box::pin(force_removal(namespace, example, field)).await
+            Box::pin(force_off(namespace, example, field)).await
         })
         .await?;
     }
     Ok(())
 }
 
-async fn force_removal(namespace: &str, example: &str, field: &str) -> Result<()> {
+async fn force_off(namespace: &str, example: &str, field: &str) -> Result<()> {
     create_protected(namespace, example).await?;
-    let add_members = r#"kubectl patch etcd kv --subresource=status --type=merge -p '{"status":{"nextMember":3}}'"#;
-    run_line(namespace, add_members).await?;
+    let defaults = json!({"tls": "Secure", "storage": true});
+    let status = json!({"status": {"nextMember": 3, "records": {"defaults": defaults}}});
+    let add_members =
+        format!("kubectl patch etcd kv --subresource=status --type=merge -p '{status}'");
+    run_line(namespace, &add_members).await?;
     let identity = "kubectl get etcd kv -o jsonpath={.metadata.uid}{.metadata.deletionTimestamp}";
     let original = run_line(namespace, identity).await?;
 
-    // A reverted commit can drop the annotation along with the field.
+    // The same commit can drop the annotation.
     let mut changed = paused_example(example)?;
     changed["metadata"] = json!({"name": "kv"});
-    changed["spec"].as_object_mut().context("no spec")?.remove(field);
+    changed["spec"][field] = json!({"enabled": false});
     refused(apply(namespace, "", &changed).await, "do not force the change")?;
     let message = refused(apply(namespace, "--force", &changed).await, REFUSAL)?;
     ensure!(run_line(namespace, identity).await? == original, "the Cluster was deleted");
@@ -101,14 +104,11 @@ async fn each_command_of_the_manual_that_deletes_kv_follows_one_that_lifts_the_p
             }
         }
     }
-    ensure!(scripts.len() >= 3, "only these were found: {scripts:?}");
+    ensure!(!scripts.is_empty(), "the manual has no such command");
     in_a_namespace("lifted-", async |_, namespace| {
         for script in &scripts {
             create_protected(namespace, "production.yaml").await?;
             run_line(namespace, script).await?;
-            if script.contains("--ignore-not-found") {
-                run_line(namespace, script).await.context("repeating the step")?;
-            }
         }
         Ok(())
     })

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use tests::scenario::{Bucket, Sandbox, TIMEOUT, TestCluster};
 
 use crate::data::{all_keys, delete_and_wait, is_logged, kill_all};
+use crate::recreate::quiet_second;
 
 #[tokio::test]
 async fn the_short_manifest_is_safe_and_one_answer_brings_its_data_back() -> Result<()> {
@@ -50,11 +51,12 @@ async fn plain_source(sandbox: &Sandbox, spec: &Value) -> Result<()> {
     let old = sandbox.cluster("old", spec.clone()).await?;
     let keys = Box::pin(write(&old, "early")).await?;
     sandbox.plugin(&["backup", "old"]).await?;
-    let missed = old.client().await?.put(b"between", b"two backups").await?;
+    old.client().await?.put(b"between", b"two backups").await?;
+    let missed = quiet_second().await?.to_string();
     Box::pin(write(&old, "late")).await?;
     delete_and_wait(sandbox, &old).await?;
 
-    let restore = json!({"backupClusterName": "old", "target": {"revision": missed}});
+    let restore = json!({"backupClusterName": "old", "target": {"time": missed}});
     let earlier = json!({"size": 1, "backup": spec.get("backup"), "restore": restore});
     let copy = sandbox.cluster_with_defaults("copy", earlier).await?;
     sandbox.offers(&copy, "accept-revision").await?;

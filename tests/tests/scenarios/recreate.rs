@@ -62,15 +62,7 @@ async fn mistake_and_put_back(sandbox: &Sandbox, cluster: &TestCluster) -> Resul
     let client = cluster.client().await?;
     let revision = client.put(b"/shop/fig", b"ripe").await?.to_string();
     backup_now(sandbox, "before").await?;
-    // A target has whole seconds, and the change log is exact to half a second.
-    let time = Timestamp::from_second(now().parse::<Timestamp>()?.as_second() + 2)?;
-    until("that second to pass", TIMEOUT, async || {
-        Ok(Poll::ready_if(
-            now().parse::<Timestamp>()? > time + SignedDuration::from_secs(1),
-            String::new,
-        ))
-    })
-    .await?;
+    let time = quiet_second().await?;
     client.put(b"/shop/fig", b"rotten").await?;
     let sidecar = ["exec", "deploy/kv-backup-sidecar", "--", "etcd-backup-sidecar"];
     let put_back = ["put-back", "--at", &revision, "--prefix", "/shop", "--yes"];
@@ -79,6 +71,18 @@ async fn mistake_and_put_back(sandbox: &Sandbox, cluster: &TestCluster) -> Resul
     ensure!(value == b"ripe", "put-back left {}", String::from_utf8_lossy(&value));
     client.put(b"/shop/fig", b"rotten").await?;
     Ok(json!(time.to_string()))
+}
+
+/// Waits, and returns a target that is after all earlier writes and before all later ones.
+pub(crate) async fn quiet_second() -> Result<Timestamp> {
+    // A target has whole seconds, and the change log is exact to half a second.
+    let time = Timestamp::from_second(now().parse::<Timestamp>()?.as_second() + 2)?;
+    until("that second to pass", TIMEOUT, async || {
+        let has_passed = now().parse::<Timestamp>()? > time + SignedDuration::from_secs(1);
+        Ok(Poll::ready_if(has_passed, String::new))
+    })
+    .await?;
+    Ok(time)
 }
 
 async fn is_refused(cluster: &TestCluster, words: &str) -> Result<()> {

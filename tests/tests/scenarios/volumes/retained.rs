@@ -85,6 +85,8 @@ async fn a_restored_namespace_gets_its_data_back_by_the_command_in_the_message()
             Ok(Poll::ready_if(left == (0, 0), || format!("{left:?}")))
         })
         .await?;
+        // These outlive the Cluster, but not its namespace.
+        sandbox.kubectl(&["delete", "secret", "kv-client-ca", "kv-connection"], "").await?;
         sandbox.kubectl(&["create", "-f", "-"], &exported).await?;
         sandbox.say("the objects are restored");
 
