@@ -12,7 +12,7 @@ use jiff::{SignedDuration, Timestamp};
 use kube::{Client, ResourceExt};
 
 use crate::certificates::check;
-use crate::certificates::connection::EtcdUsers;
+use crate::certificates::connection::{self, EtcdUsers};
 use crate::certificates::connections::EtcdConnections;
 use crate::certificates::gateway::Gateway;
 use crate::certificates::in_use::CertificatesInUse;
@@ -124,8 +124,7 @@ struct CertificatePolicy {
     service: Option<ServicePolicy>,
     jwt: Option<JwtPolicy>,
     keeps_data: bool,
-    /// Whether the cluster has served. Then there is a Secret for clients.
-    served: bool,
+    has_connection_secret: bool,
     /// Whether nothing is written for the cluster.
     is_held: bool,
 }
@@ -150,13 +149,25 @@ pub async fn ensure(
 ) -> Result<Arc<Certificates>, Error> {
     let ClusterSpec { auth, service, .. } = cluster.spec.clone();
     let tls = cluster.tls();
-    let served = cluster.status.as_ref().is_some_and(|status| status.served);
+    let has_connection_secret = connection::is_due(cluster);
     let jwt = cluster.spec.etcd.as_ref().and_then(|etcd| etcd.jwt.clone());
     let keeps_data = keeps_data(cluster);
     let tls_progress = tls.as_ref().map(|_| TlsProgress::of(cluster));
-    let policy =
-        CertificatePolicy { tls, tls_progress, auth, service, jwt, keeps_data, served, is_held };
-    if policy.tls.is_none() && policy.auth.is_none() && policy.jwt.is_none() && !served {
+    let policy = CertificatePolicy {
+        tls,
+        tls_progress,
+        auth,
+        service,
+        jwt,
+        keeps_data,
+        has_connection_secret,
+        is_held,
+    };
+    if policy.tls.is_none()
+        && policy.auth.is_none()
+        && policy.jwt.is_none()
+        && !has_connection_secret
+    {
         return Ok(Arc::new(Certificates::plain()));
     }
     // The sidecar may be the first to see a changed password, since the kubelet updates its files.

@@ -4,6 +4,7 @@
 //! authentication is off again.
 
 use api::names::{objects, ports};
+use api::resources::Cluster;
 use etcd::User;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
@@ -30,6 +31,12 @@ pub struct EtcdUsers {
     pub root: User,
     /// The user of the clients. It has the name in their certificate.
     pub clients: User,
+}
+
+/// Whether the cluster has the Secret by now. The first member needs the clients' password before it serves.
+pub fn is_due(cluster: &Cluster) -> bool {
+    let Some(status) = &cluster.status else { return false };
+    status.served || cluster.spec.enables_auth() && !status.member_statuses.is_empty()
 }
 
 /// The Secret, as it was read. Members do not need it, so it is no error if Kubernetes refuses it.

@@ -14,7 +14,7 @@ use kube::{Client, ResourceExt};
 use planner::TlsMode;
 use planner::names::UrlScheme;
 
-use crate::certificates::connection::{ConnectionSecret, EtcdUsers};
+use crate::certificates::connection::{self, ConnectionSecret, EtcdUsers};
 use crate::certificates::gateway::Gateway;
 use crate::certificates::in_use::OutdatedMember;
 use crate::certificates::issued::{self, CertificateIssuer, IssuedCertificates, Validity};
@@ -149,9 +149,7 @@ impl SecretLoader<'_> {
         let (cluster, spec) = (self.validated, &self.cluster.spec);
         let AuthPolicy { enabled, root_secret } = spec.auth.clone().unwrap_or_default();
         let is_needed = enabled == Some(true);
-        let has_served = self.cluster.status.as_ref().is_some_and(|status| status.served);
-        // The first member gets the clients' password before it serves. By then, any saved Secrets have been restored.
-        let connection = if has_served || is_needed && !self.pods().is_empty() {
+        let connection = if connection::is_due(self.cluster) {
             let takes_over = self.cluster.annotations().contains_key(annotations::TAKE_OVER);
             Some(ConnectionSecret::read(store, cluster, takes_over).await?)
         } else {

@@ -41,7 +41,8 @@ async fn a_forced_apply_replaces_a_cluster_only_after_the_command_in_the_refusal
 async fn force_off(namespace: &str, example: &str, field: &str) -> Result<()> {
     create_protected(namespace, example).await?;
     let defaults = json!({"tls": "Secure", "storage": true});
-    let status = json!({"status": {"nextMember": 3, "records": {"defaults": defaults}}});
+    let status =
+        json!({"status": {"nextMember": 3, "served": true, "records": {"defaults": defaults}}});
     let add_members =
         format!("kubectl patch etcd kv --subresource=status --type=merge -p '{status}'");
     run_line(namespace, &add_members).await?;

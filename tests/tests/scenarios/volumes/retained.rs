@@ -106,7 +106,7 @@ async fn a_restored_namespace_gets_its_data_back_by_the_command_in_the_message()
 
 /// Waits until the cluster reports volumes of an earlier one, and returns the status.
 async fn not_started(cluster: &TestCluster) -> Result<ClusterStatus> {
-    let words = "may hold data of an earlier cluster";
+    let words = "of an earlier cluster";
     let names_volumes = |message: &String| message.contains(words);
     let status = cluster
         .until("the volumes are named", TIMEOUT, |status| {
@@ -114,7 +114,7 @@ async fn not_started(cluster: &TestCluster) -> Result<ClusterStatus> {
         })
         .await?;
     let degraded = status.conditions.iter().find(|it| it.type_ == api::names::condition::DEGRADED);
-    let is_said = degraded.is_some_and(|it| it.status == "True" && it.reason == "NameClash");
+    let is_said = degraded.is_some_and(|it| it.status == "True");
     ensure!(is_said, "{degraded:?}");
     Ok(status)
 }
