@@ -7,6 +7,7 @@
 
 mod backoff;
 mod commands;
+mod disk_space;
 mod export_check;
 mod failures;
 mod hurry;

@@ -8,7 +8,7 @@ use futures::{FutureExt, future::BoxFuture};
 use jiff::Timestamp;
 use tokio::time::Instant;
 
-use super::{failures::Work, presence, shared_log::SharedLog};
+use super::{disk_space, failures::Work, shared_log::SharedLog};
 use crate::cluster_archive::{ClusterArchive, Listing};
 use crate::error::BackupError;
 use crate::metrics::Metrics;
@@ -76,7 +76,7 @@ async fn write(TaskInput { archive, now, .. }: TaskInput) -> TaskResult {
 async fn make_room(input: &TaskInput) -> archive::Result<Pruned> {
     let TaskInput { archive, retention, log, volume, now, .. } = input;
     let Some(volume) = volume else { return Ok(Pruned::default()) };
-    let Some((free, capacity)) = presence::space(&volume.url).await else {
+    let Some((free, capacity)) = disk_space::space(&volume.url).await else {
         return Ok(Pruned::default());
     };
     let mut room = Room { free, capacity, backup: volume.backup };
