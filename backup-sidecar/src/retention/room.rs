@@ -81,7 +81,8 @@ pub(crate) async fn make<Listing: Future<Output = Result<Inventory>>>(
         let helps =
             room.free.saturating_add(pieces.map(|it| it.size.max(BLOCK)).sum()) >= room.backup;
         let yields = if helps { yields } else { yields.min(Yields::AllIfBackedUp) };
-        let displaced = || displaced_by_hold(&inventory, rules).filter(|_| room.free < room.backup);
+        let displaced =
+            || displaced_by_hold(&inventory, rules, yields).filter(|_| room.free < room.backup);
         let sizes: Vec<_> = match next(&inventory, archive, rules, yields).or_else(displaced) {
             None => break,
             Some(Deletion::Backup(decision)) => {
@@ -157,11 +158,15 @@ fn next(
     (is_due && !archive_reader::awaits_choice(inventory, archive)).then_some(Deletion::Log(whole))
 }
 
-fn displaced_by_hold(inventory: &Inventory, rules: &Rules) -> Option<Deletion> {
+fn displaced_by_hold(inventory: &Inventory, rules: &Rules, yields: Yields) -> Option<Deletion> {
     let held = u32::try_from(inventory.decide(rules).holds.len()).ok().filter(|held| *held > 0)?;
     // 0 means all.
     let fewer = |number: u32| number.saturating_sub(held).max(number.min(1));
     let mut rules = rules.clone();
+    if yields != Yields::Nothing {
+        // The log has given way already, so no backup stays for the period that it would cover.
+        rules.log = LogRule::Stored;
+    }
     let policy = &mut rules.policy;
     policy.keep_daily.take_if(|_| policy.is_default);
     (policy.keep_last, policy.max_backups) =

@@ -105,8 +105,11 @@ async fn the_default_log_gives_way_on_a_volume_that_just_fits_five_backups() {
     };
     resize(64 << 20);
     let client = cluster.client(0).await;
-    let noise: Vec<_> = std::iter::repeat_with(|| fastrand::u8(..)).take(1 << 20).collect();
-    client.put(b"/noise", &noise).await.unwrap();
+    // Small values, because each write copies the last page of the database, and a backup has both copies.
+    for number in 0..64 {
+        let noise: Vec<_> = std::iter::repeat_with(|| fastrand::u8(..)).take(16 << 10).collect();
+        client.put(format!("/noise/{number}").as_bytes(), &noise).await.unwrap();
+    }
     let site = Site::of(&cluster, &archive, 3600, 5);
     site.change("policy", json!({"backupIntervalInSecond": 3600}));
     site.change("hasDefaults", json!(true));
