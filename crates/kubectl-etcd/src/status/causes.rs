@@ -20,6 +20,13 @@ const UNSEEN: &str =
 pub(super) fn findings(state: &State<'_>, protection: &Protection) -> Findings {
     let (cluster, status, now) = (state.cluster, &state.status, state.now);
     let mut all = Findings::default();
+    // A deletion raises the generation, and the operator then reports nothing but its progress.
+    if cluster.metadata.deletion_timestamp.is_some() {
+        let progress = status.message.as_deref().unwrap_or_default();
+        let text = format!("the Cluster is being deleted, and etcd may refuse writes: {progress}");
+        all.add(Kind::Progress, text);
+        return all;
+    }
     let is_unseen = status.observed_generation != cluster.metadata.generation;
     if is_unseen {
         all.add(Kind::Cause(Rank::Stale), UNSEEN);

@@ -74,9 +74,8 @@ a member     DOWNTIME: a cluster of 2 cannot spare a member
 a node       DOWNTIME: every member is on n1; if their data is lost too, see \"all members\"
              - if the backup volume is there, its backups can be lost too
 a zone       DOWNTIME: a cluster of 2 cannot spare a member
-all members  a recovery that loses about 2 s
+all members  a recovery that loses about 2 s, once you have declared their volumes lost
              - the first store is in this Kubernetes, and must not be lost with the members' nodes
-             - if their nodes are dead, you must confirm that first
              - if the operator may not read nodes, you must approve it
 Kubernetes   NOTHING BACK: backups go only to a volume; add a bucket
 
@@ -105,6 +104,9 @@ fn a_status_that_nobody_updates_is_not_called_fine() {
     let mut changed = cluster(&json!([]));
     changed.metadata.generation = Some(2);
     assert!(attention(&changed, now()).concat().contains("has not seen the last change"));
+    changed.metadata.deletion_timestamp = serde_json::from_value(json!(now())).unwrap();
+    let [only] = &attention(&changed, now())[..] else { panic!("not one entry") };
+    assert!(only.starts_with("the Cluster is being deleted"), "{only}");
 }
 
 #[test]

@@ -100,7 +100,7 @@ impl Backups<'_> {
             (true, false) => "once its manifest and Secrets are applied again",
             (true, true) => "once you have brought back its Secrets",
             (false, _) if policy.encryption.is_some() => "once you have run the Rebuild command",
-            (false, _) => "once you have created it with spec.restore",
+            (false, _) => "once you have applied it again and answered its question",
         };
         let reads_copy =
             needs_copy(sites) || !is_from_manifest && placement.copy == Some(Site::Outside);

@@ -157,8 +157,8 @@ fn only_a_store_outside_kubernetes_outlasts_it() {
 fn settings_that_change_the_result_are_named() {
     let since_backup = "loses the writes since the newest backup (10m ago)";
     for (pointer, value, words) in [
-        ("/spec/backup/changeLog/maxLoss", json!("10s"), "a recovery that loses about 10 s"),
-        ("/spec/backup/changeLog", json!(null), since_backup),
+        ("/spec/backup/changeLog", json!({"maxLoss": "10s"}), "a recovery that loses about 10 s"),
+        ("/spec/backup/changeLog", json!({"enabled": false}), since_backup),
         ("/status/backupServiceStatus/changeLog/since", json!(null), since_backup),
         ("/status/backupServiceStatus/suspended", json!(true), since_backup),
         ("/spec/recovery", json!({"quorumLoss": "Manual"}), "lost and approved it"),
