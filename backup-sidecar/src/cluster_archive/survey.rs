@@ -1,5 +1,5 @@
 //! Surveys what the first store and its copy hold under the cluster's name. From the answer, the operator decides
-//! whether a new Cluster with `spec.restore.ifNoBackup` restores, starts empty or waits.
+//! whether a new Cluster restores, starts empty or waits.
 //!
 //! A list of backups cannot prove that a store is empty: it ignores a missing bucket, a failing copy, and data without
 //! a manifest. So the survey lists all objects.
@@ -123,7 +123,7 @@ pub(crate) async fn survey(
         stores: listed.iter().map(|store| store.holding).collect(),
         clusters: archives
             .into_iter()
-            .map(|archive| describe_cluster(archive, listed, &catalog))
+            .map(|archive| describe_cluster(archive, listed, &catalog, &judge))
             .collect(),
         selection,
         spec_error: spec_error.map(|error| error.to_string()),
@@ -139,6 +139,7 @@ fn describe_cluster(
     archive: &ArchivePath,
     listed: &[StoreListing],
     catalog: &Catalog,
+    judge: &Judge,
 ) -> SurveyedCluster {
     let stores = listed.iter().filter_map(|store| {
         Some(InStore { contents: store.inventory.archives.get(archive)?, now: store.now })
@@ -146,6 +147,7 @@ fn describe_cluster(
     let stores: Vec<_> = stores.collect();
     // Within one archive, the catalog has the highest revision first. It includes damaged backups.
     let newest = catalog.backups.iter().find(|backup| backup.archive == *archive);
+    let is_declined = newest.is_some_and(|it| judge.is_declined(archive.uid(), it.id.revision()));
     let newest = newest.map(|backup| &backup.stored);
     let last_backup =
         newest.map(|backup| LastBackup { reason: &backup.reason, finished: backup.finish_time });
@@ -154,6 +156,7 @@ fn describe_cluster(
         uid: archive.uid().to_owned(),
         silent_seconds: activity.silence().map(|silence| silence.as_secs()),
         is_deleted: activity == Activity::Deleted,
+        is_declined,
         last_backup: newest.map(|backup| SurveyedBackup {
             revision: backup.revision,
             finished: backup.finish_time,

@@ -43,8 +43,10 @@ pub async fn carry_out(client: &Client, caches: &Caches, cluster: &Cluster) -> R
         return Ok(false);
     }
     let Some(earlier) = EarlierCluster::find(caches, cluster) else { return Ok(false) };
-    let may =
-        earlier.is_approved(cluster) && earlier.fits(cluster) && earlier.home(cluster).is_none();
+    let may = earlier.is_approved(cluster)
+        && earlier.fits(cluster)
+        && earlier.home(cluster).is_none()
+        && !earlier.would_be_opened(cluster);
     if !may {
         // A cluster that starts beside the volumes needs other names for its own. Until the user has answered, its
         // spec must stay free to change.

@@ -3,11 +3,12 @@
 //! It names a user once the operator manages etcd's authentication. So it also records that, until
 //! authentication is off again.
 
-use api::names::{objects, ports};
+use api::names::{annotations, objects, ports};
 use api::resources::Cluster;
 use etcd::User;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
+use kube::ResourceExt;
 use planner::names::UrlScheme;
 
 use crate::certificates::problem::CertificateProblem;
@@ -33,10 +34,13 @@ pub struct EtcdUsers {
     pub clients: User,
 }
 
-/// Whether the cluster has the Secret by now. The first member needs the clients' password before it serves.
+/// Whether the cluster has the Secret by now. The first member needs the clients' password before it serves, and only
+/// this Secret says whether volumes that are taken over have passwords.
 pub fn is_due(cluster: &Cluster) -> bool {
     let Some(status) = &cluster.status else { return false };
-    status.served || cluster.spec.enables_auth() && !status.member_statuses.is_empty()
+    let takes_over = cluster.annotations().contains_key(annotations::TAKE_OVER);
+    status.served
+        || (cluster.spec.enables_auth() || takes_over) && !status.member_statuses.is_empty()
 }
 
 /// The Secret, as it was read. Members do not need it, so it is no error if Kubernetes refuses it.

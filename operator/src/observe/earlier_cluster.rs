@@ -11,12 +11,15 @@ use api::resources::status::Choice;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;
-use planner::PodState;
+use planner::{PodState, TlsMode};
 
 use crate::k8s::cache::Head;
 use crate::k8s::owner::is_orphan;
 use crate::k8s::watches::Caches;
+use crate::observe::modes::{annotated_tls, tls_of_pod};
 use crate::observe::pods::state::pod_state;
+use crate::spec::confirmation::is_confirmed;
+use crate::spec::modes::TlsProgress;
 use crate::spec::{SpecProblem, question};
 
 /// The volumes and pods of an earlier cluster of this name that may hold its data.
@@ -65,6 +68,16 @@ impl EarlierCluster {
         cluster.annotations().get(annotations::TAKE_OVER) == Some(&self.uid)
     }
 
+    /// Whether their data needed a certificate, while the spec would serve it without one and the user has not agreed.
+    pub fn would_be_opened(&self, cluster: &Cluster) -> bool {
+        let of_pods = self.pods.iter().map(|pod| Some(tls_of_pod(pod)));
+        let of_claims = self.claims.iter().map(|claim| annotated_tls(claim.annotations()));
+        of_pods.chain(of_claims).all(|mode| mode == Some(TlsMode::Secure))
+            && cluster.spec.tls.is_some()
+            && TlsProgress::of(cluster).wanted != TlsMode::Secure
+            && !is_confirmed(cluster, annotations::ALLOW_PLAIN_CLIENTS)
+    }
+
     /// Whether the cluster has no data but theirs.
     pub fn fits(&self, cluster: &Cluster) -> bool {
         let status = cluster.status.as_ref();
@@ -110,7 +123,7 @@ pub fn take_over(uid: &str, names: &str) -> Choice {
         annotations::TAKE_OVER,
         uid.into(),
         format!("this cluster continues with the data in {names} of the earlier cluster {uid}"),
-        "writes that are missing there, as on volumes from an old snapshot; the backups are kept"
+        "writes that are missing there, as on volumes from an old snapshot; any backups are kept"
             .into(),
     )
 }

@@ -55,6 +55,9 @@ pub struct SurveyedCluster {
     pub silent_seconds: Option<i64>,
     /// Whether it has ended with the backup of its deletion.
     pub is_deleted: bool,
+    /// Whether a later cluster of the name has started without its data, by the user's choice.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_declined: bool,
     /// The time of its latest data, if no backup with a manifest leads there.
     pub remains: Option<Timestamp>,
     /// Its backup with the highest revision. `None` without one.

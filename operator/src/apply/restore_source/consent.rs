@@ -83,14 +83,18 @@ pub(super) fn record_tls(mode: TlsMode, check: &mut StartCheck) -> NoData {
 pub(super) fn more_open(cluster: &Cluster, selected: &Selected) -> Option<Wait> {
     let is_more_open = selected.clients?.requires_tls
         && !ClientSettings::of(&cluster.effective_spec()).requires_tls;
-    (is_more_open && !is_confirmed(cluster, ALLOW_PLAIN_CLIENTS)).then(|| {
-        let problem = format!(
-            "the data in backup {} was served only over TLS, but with this spec clients need no certificate",
-            selected.backup.id
-        );
-        let remedy = format!("remove spec.TLS{}; to serve it without TLS, run", how_to_add_tls(cluster));
-        Wait::ask(cluster, problem, &remedy, vec![plain_clients(cluster)])
-    })
+    (is_more_open && !is_confirmed(cluster, ALLOW_PLAIN_CLIENTS))
+        .then(|| ask_before_opening(cluster, &format!("backup {}", selected.backup.id)))
+}
+
+/// That question. `source` names the backup or the volumes.
+pub(super) fn ask_before_opening(cluster: &Cluster, source: &str) -> Wait {
+    let problem = format!(
+        "the data in {source} was served only over TLS, but with this spec clients need no certificate"
+    );
+    let remedy =
+        format!("remove spec.TLS{}; to serve it without TLS, run", how_to_add_tls(cluster));
+    Wait::ask(cluster, problem, &remedy, vec![plain_clients(cluster)])
 }
 
 /// Returns an addition to the advice to change `spec.TLS`, if admission would refuse that. It does once
@@ -108,7 +112,7 @@ pub(super) fn plain_clients(cluster: &Cluster) -> Choice {
     question::choice(
         ALLOW_PLAIN_CLIENTS,
         cluster.uid().unwrap_or_default(),
-        "the backup is restored, and served without TLS".into(),
+        "the cluster starts, and serves that data without TLS".into(),
         "access control by certificates: anyone who reaches port 2379 can connect, without encryption".into(),
     )
 }

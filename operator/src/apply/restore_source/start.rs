@@ -176,6 +176,7 @@ fn left_behind(cluster: &Cluster, ctx: &BackupContext<'_>) -> Option<LeftBehind>
         other_namespace: earlier.other_namespace(ctx.caches, cluster),
         fits: earlier.fits(cluster),
         has_pods: !earlier.pods.is_empty(),
+        awaits_consent: earlier.is_approved(cluster) && earlier.would_be_opened(cluster),
         uid: earlier.uid,
     })
 }

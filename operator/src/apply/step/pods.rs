@@ -187,6 +187,9 @@ impl StepRunner<'_> {
         if is_owned(&there.metadata, &self.cluster.uid) {
             return Ok(StepOutcome::Done);
         }
+        if there.metadata.deletion_timestamp.is_some() {
+            return Ok(StepOutcome::NotYet(format!("an earlier pod {name} is still terminating")));
+        }
         Err(Error::Clash { kind: "Pod", name: name.to_owned() })
     }
 

@@ -218,7 +218,7 @@ fn conclude(
     let warnings = restored.remarks.iter().filter(|warning| !parts.contains(warning));
     let details: String = warnings.flat_map(|it| ["; ", it]).collect();
     let message = match kind {
-        RestoreKind::Requested => format!("restored, as spec.restore asks: {what}"),
+        RestoreKind::Requested => format!("restored, as requested: {what}"),
         RestoreKind::Copy => format!("copied, as spec.adopt asks: {what}"),
         RestoreKind::InPlace(row) => spec::in_place::restored_by(&row.name) + &what,
         RestoreKind::GivenUp(row) => {

@@ -123,6 +123,28 @@ async fn approved_volumes_and_pods_are_taken_over_and_no_number_is_used_again() 
 
 /// Its members would be mistaken for those that run in the original namespace.
 #[tokio::test]
+async fn volumes_that_needed_a_certificate_are_opened_only_with_consent() {
+    let off = json!({"enabled": false});
+    for (tls, mode, consent, is_taken) in [
+        (&off, "Secure", "", false),
+        (&json!({"plainClients": "Allow"}), "Secure", "", false),
+        (&off, "Secure", "new", true),
+        (&off, "Plain", "", true),
+        (&Value::Null, "Secure", "", true),
+    ] {
+        let mut cluster = cluster(&approval("old"), &json!({}));
+        cluster["metadata"]["annotations"][annotations::ALLOW_PLAIN_CLIENTS] = json!(consent);
+        cluster["spec"]["TLS"] = tls.clone();
+        let mut claim = left("PersistentVolumeClaim", "data-kv-0000", "kv-0000");
+        claim["metadata"]["annotations"][annotations::TLS_MODE] = json!(mode);
+        let path = format!("{CLAIMS}/data-kv-0000");
+        let table = FakeApiServer::with(&[(&format!("{CLUSTERS}/kv"), cluster), (&path, claim)]);
+        let (_, changes) = reconcile(&table).await;
+        assert_eq!(changes.contains(&format!("PATCH {path}")), is_taken, "{tls} {mode} {consent}");
+    }
+}
+
+#[tokio::test]
 async fn what_was_restored_into_another_namespace_is_not_started_there() {
     let table = restored(cluster(&approval("old"), &json!({})));
     let path = format!("{CLAIMS}/data-kv-0000");

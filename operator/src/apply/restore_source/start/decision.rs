@@ -63,6 +63,8 @@ pub(super) struct LeftBehind {
     pub fits: bool,
     /// Whether pods are left. Orphaned members may accept writes after the final backup.
     pub has_pods: bool,
+    /// Whether the user has chosen them, but not yet agreed that their data is served without TLS.
+    pub awaits_consent: bool,
 }
 
 /// What the new cluster does next.
@@ -106,6 +108,9 @@ impl<'a> StartFacts<'a> {
             let key = source::declining_annotation(self.cluster);
             return self.start_without(&format!("the annotation {key} declines any earlier data"));
         }
+        if let Some(left) = self.left_behind.as_ref().filter(|it| it.awaits_consent) {
+            return StartDecision::Blocked(consent::ask_before_opening(self.cluster, &left.names));
+        }
         if let Some(failure) = &self.failure {
             // A rebuild from the copy must not wait for the lost store.
             if origin::wants_latest(self.cluster) && self.left_behind.is_none() {
@@ -141,6 +146,7 @@ impl<'a> StartFacts<'a> {
             );
             let mut choices = vec![self.restore_from(cluster_uid)];
             choices.extend(self.take_over().filter(|_| !self.are_volumes_superseded()));
+            choices.extend(self.declined_sources());
             choices.push(self.empty_start());
             return self.blocked_by(Obstacle { problem, fix: None, choices });
         }
@@ -238,7 +244,8 @@ impl<'a> StartFacts<'a> {
         // A choice also silences `later_data_problem`, so the user must see that problem before choosing.
         let obstacle = match self.selected() {
             Ok(Selected { backup, .. }) => {
-                choices.extend([self.restore_from(&backup.cluster_uid), self.empty_start()]);
+                choices.push(self.restore_from(&backup.cluster_uid));
+                choices.extend(self.declined_sources().chain([self.empty_start()]));
                 self.later_data_problem(backup)
             }
             Err(_) if self.are_stores_empty() => {

@@ -3,7 +3,7 @@
 use api::decisions::rebuild::{ClientSettings, Finding};
 use api::names::annotations::{
     ALLOW_PLAIN_CLIENTS, IGNORE_LATER_DATA, LATEST_REVISION, REPLACES_STATEFULSET, RESTORE_FROM,
-    SOURCE_STOPPED, START_EMPTY,
+    SOURCE_STOPPED, START_EMPTY, TAKE_OVER,
 };
 use api::resources::{Cluster, spec::IfNoBackup, status::StartRecord};
 use api::sidecar_protocol::survey::{Holding, Survey, SurveyedBackup, SurveyedCluster};
@@ -145,6 +145,7 @@ impl Case {
             other_namespace: None,
             fits: true,
             has_pods: self.has_pods,
+            awaits_consent: self.cluster.annotations().contains_key(TAKE_OVER),
         };
         let facts = StartFacts {
             cluster: &self.cluster,
@@ -230,7 +231,12 @@ fn a_manifest_that_does_not_ask_for_the_data_of_its_name_gets_one_question() {
         case.spec("restore", restore).annotated(LATEST_REVISION, "5")
     };
     let down = || empty().with(|it| it.is_store_down = true);
+    let other = |is_declined| SurveyedCluster { is_declined, ..SurveyedCluster::default() };
+    assert!(!short(lost().beside(other(false))).verdict().contains("restore-from-other"));
     check(vec![
+        (short(lost().beside(other(true))), "blocked", "[restore-from-other "),
+        (short(lost().beside(other(true)).volumes()), "blocked", "[restore-from-other "),
+        (short(down().volumes()).annotated(TAKE_OVER, "old"), "blocked", "[allow-plain-clients "),
         (short(empty()), "empty", "there is no data"),
         (short(lost().deleted()), "blocked", "[restore-from-old restore-from=new/old]"),
         (short(lost().deleted()), "blocked", "[start-empty start-empty=new]"),

@@ -69,7 +69,8 @@ impl StartFacts<'_> {
 
     /// The choice to do without all data of this name.
     pub(super) fn empty_start(&self) -> Choice {
-        let mut lost = self.data_besides(None);
+        let location = self.cluster.spec.restore.as_ref().and_then(|it| it.location.as_ref());
+        let mut lost = self.data_besides(location.and_then(|it| it.uid.as_deref()));
         if self.failure.is_some() {
             lost.push("any backups of this name, which cannot be listed now".into());
         } else if lost.is_empty() {
@@ -107,6 +108,12 @@ impl StartFacts<'_> {
         all.iter().map(|it| self.restore_from(&it.uid)).collect()
     }
 
+    /// One choice for each cluster whose data an earlier answer has given up, because that may have been a mistake.
+    pub(super) fn declined_sources(&self) -> impl Iterator<Item = Choice> {
+        let declined = self.newest_first().into_iter().filter(|it| it.is_declined);
+        declined.map(|it| self.restore_from(&it.uid))
+    }
+
     /// The choice of the latest data of the cluster `uid`.
     pub(super) fn restore_from(&self, uid: &str) -> Choice {
         let own = self.survey.clusters.iter().find(|it| it.uid == uid);
@@ -117,8 +124,8 @@ impl StartFacts<'_> {
                 "the writes of the cluster with UID {uid} that only its incomplete backups have"
             )
         }));
-        if lost.is_empty() {
-            lost.push(format!("the writes that the cluster with UID {uid} has not stored"));
+        if lost.is_empty() || own.is_some_and(|it| !it.is_deleted) {
+            lost.push(format!("any writes that the cluster with UID {uid} has not stored"));
         }
         self.source_choice(uid, format!("the latest stored data of {described} is restored"), &lost)
     }
@@ -172,5 +179,6 @@ fn describe(cluster: &SurveyedCluster) -> String {
     let last = cluster.last_backup.map_or_else(String::new, |backup| {
         format!(" (last backup: revision {}, taken {:.0})", backup.revision, backup.finished)
     });
-    format!("the cluster with UID {}{last}", cluster.uid)
+    let declined = if cluster.is_declined { "declined " } else { "" };
+    format!("the {declined}cluster with UID {}{last}", cluster.uid)
 }
