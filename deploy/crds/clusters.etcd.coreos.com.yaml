@@ -354,7 +354,7 @@ spec:
                     - message: "changeLog.maxLoss must be 10m or less, such as 2s; if you can lose more, set changeLog: {enabled: false}"
                       rule: "!has(self.maxLoss) || duration(self.maxLoss) <= duration('10m')"
                     - message: "changeLog with enabled: false takes no other fields: remove maxLoss and keep"
-                      rule: self.?enabled.orValue(true) || !has(self.maxLoss) && !has(self.keep)
+                      rule: "!has(self.enabled) || self.enabled || !has(self.maxLoss) && !has(self.keep)"
                   cleanupBackupsOnClusterDelete:
                     default: false
                     description: |-

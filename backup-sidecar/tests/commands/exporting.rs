@@ -172,7 +172,7 @@ async fn the_copy_and_the_escrow_key_give_the_cluster_and_its_secrets() {
     wanted["restore"] = json!({
         "location": {"clusterName": "kv", "uid": "u-1", "s3": wanted["backup"]["copy"]["s3"]},
         "target": {"revision": 2}, "keySecret": "kv-backup-key",
-        "storageType": "PersistentVolume", "keepRevisions": false,
+        "keepRevisions": false,
     });
     assert_eq!(all[5]["spec"], wanted);
     assert!(run.stderr.starts_with("shop/kv: revision 2 as of "), "{run:?}");

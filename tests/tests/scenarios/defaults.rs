@@ -24,7 +24,7 @@ async fn the_short_manifest_is_safe_and_one_answer_brings_its_data_back() -> Res
 async fn first_installation(sandbox: &Sandbox, spec: &Value) -> Result<TestCluster> {
     let cluster = sandbox.cluster_with_defaults("kv", spec.clone()).await?;
     let ready = sandbox.never_stalled(cluster.ready(1)).await?;
-    let size = ["get", "pvc/data-kv-0000", "-o=jsonpath={.spec.resources.requests.storage}"];
+    let size = ["get", "pvc", "-o=jsonpath={.items[*].spec.resources.requests.storage}"];
     ensure!(sandbox.kubectl(&size, "").await? == "10Gi");
     let stranger =
         async { anyhow::Ok(cluster.without_tls(None).client().await?.get_prefix(b"").await?) };

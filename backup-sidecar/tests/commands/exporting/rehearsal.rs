@@ -4,9 +4,7 @@ use std::fs;
 
 use serde_json::json;
 
-use super::{
-    GOLDEN, MANUAL, Site, assert_refused, entry, export, key_ids, names, objects, restore, spec,
-};
+use super::{GOLDEN, Site, assert_refused, entry, export, key_ids, names, objects, restore, spec};
 use crate::{
     harness::{Archive, output},
     logged::stop,
@@ -68,7 +66,7 @@ async fn a_rehearsal_beside_a_running_cluster_refers_to_it_only_for_its_backups(
         "restore": {
             "location": {"namespace": "shop", "clusterName": "kv", "uid": "u-1", "pv": {"claimName": "kv-pvc"}},
             "target": {"revision": last}, "keySecret": "kv-backup-key",
-            "storageType": "PersistentVolume", "keepRevisions": false,
+            "keepRevisions": false,
         },
     });
     assert_eq!(all[5]["spec"], wanted);
@@ -76,7 +74,7 @@ async fn a_rehearsal_beside_a_running_cluster_refers_to_it_only_for_its_backups(
     assert!(!run.stderr.contains("-n shop ") && !run.stderr.contains("is stopped"), "{run:?}");
     for line in run.stderr.lines().rev().take(4) {
         let (_, command) = line.split_once(": ").unwrap();
-        assert!(MANUAL.contains(command) && CHECKLIST.contains(command), "{command}");
+        assert!(CHECKLIST.contains(command), "{command}");
     }
 
     let stored = archive.files_with_unfinished();

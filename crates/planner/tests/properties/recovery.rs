@@ -381,7 +381,10 @@ fn a_message_that_asks_has_a_question_which_its_answer_ends(input: &Planned) -> 
         |desired: &planner::Desired| planner::plan(desired, observed, &circumstances, now).question;
     let Some(asked) = ask(&input.desired) else {
         let message = &input.plan().message;
-        prop_assert!(!message.contains("kubectl etcd resolve"), "{}", message);
+        // The operator asks whether the clients have moved, and passes the answer as `OldMembers::Leave`.
+        let keeps_old_members = input.desired.adopts == Some(planner::OldMembers::Stay)
+            && message.contains("to remove the old ones");
+        prop_assert!(keeps_old_members || !message.contains("kubectl etcd resolve"), "{}", message);
         return Ok(());
     };
     let answered = planner::Desired { approved: Some(asked.approval), ..input.desired.clone() };

@@ -29,9 +29,11 @@ async fn what_the_first_release_has_stored_is_used_as_it_is() {
         sidecar::ensure(&server, &sidecar::on_volume(), now).await.unwrap();
         assert_eq!(server.changes(), Vec::<String>::new(), "{name}");
         let issued = ensure(&server, &trusts, now).await.unwrap();
+        // The clients' CA loses its owner, because it must last as long as the members' volumes.
         // The members' certificate for clients lacks 127.0.0.1 and ::1. They read the new one without a restart.
         // The clients' Secret gains the certificate for the JSON API.
-        let changed = ["server", "client"].map(|it| format!("PATCH {SECRETS}orders-{it}-tls"));
+        let changed = ["client-ca", "server-tls", "client-tls"]
+            .map(|it| format!("PATCH {SECRETS}orders-{it}"));
         assert_eq!(server.changes(), changed, "{name}");
         assert_eq!(issued.tls.trusts.as_ref(), trusts.first(), "{name}");
         assert!(issued.next_cas.is_empty() && issued.notice.is_none(), "{name}");

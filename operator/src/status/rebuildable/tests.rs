@@ -157,7 +157,8 @@ fn faults_make_the_condition_false_and_steps_are_named() {
         (json!({"storage": {"volumeClaimTemplate": claim}}), false, "False", "32 MiB"),
         (json!({"TLS": {"auto": {}, "plainClients": "Allow"}}), false, "False", "set Refuse"),
     ] {
-        let found = condition(&from_git(spec, &secure), "True", Some(&backups(has_authentication)))
+        let records = if spec.get("TLS").is_some() { &secure } else { &json!({}) };
+        let found = condition(&from_git(spec, records), "True", Some(&backups(has_authentication)))
             .unwrap();
         assert!(found.status == status && found.message.contains(words), "{found:?}");
     }

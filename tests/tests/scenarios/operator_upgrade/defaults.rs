@@ -13,14 +13,14 @@ use tests::scenario::{
     BackupStore, Poll, Sandbox, TIMEOUT, TestCluster, request, restarts, uids, until,
 };
 
-use crate::data::{all_keys, backup_of, delete_and_wait, is_logged, lose, unaided_in_a_bucket};
+use crate::data::{all_keys, backup_of, delete_and_wait, in_a_bucket, is_logged, lose};
 use crate::stuck::{NEVER, replace_after};
 
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn plain_clusters_keep_their_pods_and_their_clients_through_recoveries_and_a_rebuild()
 -> Result<()> {
-    unaided_in_a_bucket("upgrade-plain", async |sandbox, store| {
+    in_a_bucket("upgrade-plain", async |sandbox, store| {
         Box::pin(without_volumes(sandbox, store)).await
     })
     .await
@@ -79,7 +79,7 @@ async fn without_volumes(sandbox: &Sandbox, store: &BackupStore) -> Result<()> {
 #[tokio::test]
 #[ignore = "runs with --all"]
 async fn plain_clients_are_served_after_the_objects_are_restored_without_a_status() -> Result<()> {
-    Sandbox::run_unaided("upgrade-velero", async |sandbox| {
+    Sandbox::run("upgrade-velero", async |sandbox| {
         deploy_from(sandbox, &previous_release::folder()?, &Images::tagged(COMMIT), &[]).await?;
         let claim = json!({"spec": {"resources": {"requests": {"storage": "512Mi"}}}});
         let spec = json!({"size": 1, "storage": {"keep": true, "volumeClaimTemplate": claim}});

@@ -95,7 +95,7 @@ pub(crate) const CHANGE_LOG: [Rule; 2] = [
         message: "changeLog.maxLoss must be 10m or less, such as 2s; if you can lose more, set changeLog: {enabled: false}",
     },
     Rule {
-        rule: "self.?enabled.orValue(true) || !has(self.maxLoss) && !has(self.keep)",
+        rule: "!has(self.enabled) || self.enabled || !has(self.maxLoss) && !has(self.keep)",
         message: "changeLog with enabled: false takes no other fields: remove maxLoss and keep",
     },
 ];

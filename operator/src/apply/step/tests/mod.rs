@@ -583,7 +583,8 @@ async fn a_new_member_s_claim_comes_before_its_pod_which_names_it() {
     assert_eq!(paths(&calls)[1..], posts);
     let claim = &calls[1].body;
     assert_eq!(claim["metadata"]["name"], "data-orders-0007");
-    assert_eq!(claim["metadata"]["ownerReferences"][0]["uid"], "u-1");
+    assert_eq!(claim["metadata"]["labels"][api::names::labels::CLUSTER_UID], "u-1");
+    assert_eq!(claim["metadata"]["ownerReferences"], json!(null), "it outlives the Cluster");
     assert_eq!(claim["spec"]["accessModes"], json!(["ReadWriteOnce"]));
     let volumes = calls[2].body["spec"]["volumes"].to_string();
     assert!(volumes.contains(r#""claimName":"data-orders-0007""#), "{volumes}");
