@@ -52,10 +52,12 @@ impl Run<'_, '_> {
             }
             let is_store_down = self.world.faults.contains(&Fault::Hang);
             let open = open_choices(&view);
-            if open.is_empty() || is_store_down || answer.is_none() {
+            let names: Vec<_> = open.iter().map(|it| text(&it["name"])).collect();
+            // Nobody gives this answer, so `Recovers` fails unless its wait ends by itself.
+            let only_waits = names.iter().all(|name| *name == "source-stopped");
+            if only_waits || is_store_down || answer.is_none() {
                 unasked = Instant::now();
             }
-            let names: Vec<_> = open.iter().map(|it| text(&it["name"])).collect();
             match user {
                 User::Installing if !open.is_empty() => {
                     let details = format!("a first installation offers {names:?}");
