@@ -1,5 +1,5 @@
 # Backups every hour into a bucket, at Amazon or at any store that speaks S3 outside this Kubernetes.
-# Fill in the keys and the endpoint; leave endpoint out for Amazon.
+# Fill in the keys and the endpoint; leave endpoint out for Amazon. The cluster starts once the bucket answers.
 # This example shows only the backup policy. For real data, start from production.yaml.
 apiVersion: v1
 kind: Secret

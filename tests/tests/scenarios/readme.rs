@@ -105,6 +105,12 @@ async fn every_example_applies_as_it_is_and_becomes_ready() -> Result<()> {
         for example in ["cluster", "backups-on-a-volume", "backups-in-s3", "placement"] {
             sandbox.say(example);
             shell.run(&format!("kubectl apply -f deploy/examples/{example}.yaml")).await?;
+            if example == "backups-in-s3" {
+                // Its bucket is a placeholder, and might hold data.
+                let cluster = sandbox.existing_cluster("example-with-backups-in-s3").await?;
+                sandbox.offers(&cluster, "start-empty").await?;
+                sandbox.resolve(&cluster, "start-empty").await?;
+            }
             shell.run("kubectl wait etcd --all --for=condition=Ready --timeout=5m").await?;
             if example == "backups-on-a-volume" {
                 shell.run("kubectl create -f deploy/examples/backup-now.yaml").await?;
