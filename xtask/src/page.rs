@@ -3,8 +3,8 @@
 //! The page is embedded as it is committed, so building the binaries needs no npm.
 //!
 //! To update a package, run `npm install --package-lock-only --omit-lockfile-registry-resolved --save-exact
-//! NAME@VERSION` in `backup-sidecar/ui`, and then `cargo xtask page`. The pinned versions run on Debian 12's Node.js
-//! 18.
+//! NAME@VERSION` in `backup-sidecar/ui`, and then `cargo xtask page`. TypeScript stays at version 6, the newest that
+//! typescript-eslint supports.
 
 use std::fs;
 use std::path::PathBuf;
@@ -46,7 +46,7 @@ pub(crate) async fn run(check: bool, progress: &Progress) -> Result<()> {
     Ok(())
 }
 
-/// Also installs Node.js if there is none.
+/// Installs the packages of the lock file.
 pub(crate) async fn install_packages(progress: &Progress) -> Result<()> {
     Ok(npm::link("history-page", &folder(), progress).await?)
 }

@@ -4,23 +4,19 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::error::Error;
-use super::{cache, files, packages};
-use crate::command::{command, on_path, run};
+use super::{cache, files};
+use crate::command::{command, run};
 use crate::progress::Progress;
 
 const LIMIT: Duration = Duration::from_hours(1);
 
-/// Returns the folder that has the `node_modules` for the lock file in `source`. Installs Debian's Node.js if there is
-/// none.
+/// Returns the folder that has the `node_modules` for the lock file in `source`.
 pub(super) async fn install(
     name: &str,
     source: &Path,
     expected: Duration,
     progress: &Progress,
 ) -> Result<PathBuf, Error> {
-    if on_path("npm").and(on_path("node")).is_none() {
-        packages::install(&["nodejs", "npm"], progress).await?;
-    }
     let names = ["package.json", "package-lock.json"];
     let texts = names.map(|name| files::read(source.join(name)));
     let texts = texts.into_iter().collect::<Result<Vec<_>, _>>()?;
