@@ -21,7 +21,7 @@ jobs:
       CARGO_PROFILE_DEV_DEBUG: "false"
     container:
       # Debian with rustup and a C compiler.
-      image: docker.io/library/rust:1.95-bookworm
+      image: docker.io/library/rust:1.100-bookworm
       # The tests run a Kubernetes, with containers and network namespaces of its own.
       # Their files need a volume: an overlay cannot be mounted on that of this container.
       # --init reaps the processes that they leave behind. The benchmarks keep etcd and stores in /dev/shm.
@@ -45,10 +45,17 @@ jobs:
       - run: rustup toolchain install --no-self-update
       - uses: actions/setup-go@v7
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false
       # It installs the oldest Kubernetes that we promise, the S3 servers, nextest and cargo-deny.
       - uses: mamba-org/setup-micromamba@v3
+      # Debian 12 has older ones. With --sysroot, GCC uses Debian's C library instead of its own.
+      - name: Install Node.js and GCC
+        run: |
+          micromamba create --yes --quiet --override-channels --channel conda-forge --prefix /opt/tools nodejs=26 gcc=16
+          ln --symbolic /opt/tools/bin/node /opt/tools/bin/npm /usr/local/bin
+          printf '#!/bin/sh\nexec /opt/tools/bin/gcc --sysroot=/ "$@"\n' >/usr/local/bin/gcc
+          chmod +x /usr/local/bin/gcc
       # What is installed from conda-forge or built from Go modules: twenty minutes.
       - uses: actions/cache@v6
         with:

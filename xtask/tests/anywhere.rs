@@ -164,7 +164,7 @@ fn both_commands_do_what_the_machine_allows(launcher: &str, why: &str) {
     let (_, left_out) = test.split_once("Not run on this machine:\n").expect(&test);
     assert!(left_out.contains("the check of workflows: Go "), "{test}");
     let last_lines = [
-        "  2 tests that need etcd and other Go programs: Go 1.26 is not on PATH",
+        "  2 tests that need etcd and other Go programs: Go 1.27 is not on PATH",
         &format!("  2 tests that need the local Kubernetes: {why}"),
         "1 passed, 0 failed, 4 skipped\n",
     ];

@@ -2,7 +2,7 @@
 // Change the version here alone; then `go mod tidy` and commit go.sum.
 module etcd-operator.test/programs/actionlint
 
-go 1.26.0
+go 1.27.0
 
 tool github.com/rhysd/actionlint/cmd/actionlint
 

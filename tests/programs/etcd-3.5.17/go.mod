@@ -1,7 +1,7 @@
 // An etcd whose learners answer /readyz with 200, as those of 3.5.11 to 3.5.18 do.
 module etcd-operator.test/programs/etcd-3.5.17
 
-go 1.26.0
+go 1.27.0
 
 tool (
 	go.etcd.io/etcd/etcdctl/v3

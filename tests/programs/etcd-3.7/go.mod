@@ -1,7 +1,7 @@
 // etcd, etcdctl and etcdutl as the clusters under test run them.
 module etcd-operator.test/programs/etcd-3.7
 
-go 1.26.0
+go 1.27.0
 
 tool (
 	go.etcd.io/etcd/etcdctl/v3

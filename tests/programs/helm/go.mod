@@ -1,7 +1,7 @@
 // Helm, with which the charts in deploy/charts are checked, installed and upgraded.
 module etcd-operator.test/programs/helm
 
-go 1.26.0
+go 1.27.0
 
 tool helm.sh/helm/v4/cmd/helm
 

@@ -5,7 +5,7 @@
 // they share is compiled once, and Kubernetes has the libraries that it is released with.
 module etcd-operator.test/programs/kubernetes
 
-go 1.26.0
+go 1.27.0
 
 godebug default=go1.26
 

@@ -1,7 +1,7 @@
 // etcd's own robustness test, for a cluster that the operator changes.
 module etcd-operator.test/programs/robustness
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/anishathalye/porcupine v1.1.0

@@ -2,7 +2,7 @@
 // this requires a commit, which calls itself 4.53. Change it here alone; then `go mod tidy` and commit go.sum.
 module etcd-operator.test/programs/seaweedfs
 
-go 1.26.6
+go 1.27.0
 
 tool github.com/seaweedfs/seaweedfs/weed
 

@@ -11,7 +11,9 @@ const BROWSER: &[&str] =
 const OWN_NETWORK: &str =
     "(binary(commands) and test(/^kubeadm::/)) or test(/^families::with_its_defaults/)";
 
-const USER_NAMESPACES: &[&str] = &[OWN_NETWORK, "package(random-tester) and kind(test)"];
+const RANDOM_TESTER: &str = "package(random-tester) and kind(test)";
+
+const USER_NAMESPACES: &[&str] = &[OWN_NETWORK, RANDOM_TESTER];
 
 const OTHER_USERS: &[&str] = &[
     "binary(commands) and test(/^unreadable::/)",
@@ -34,7 +36,7 @@ fn tests_with(need: Need) -> String {
         Need::Go => &["all()"],
         Need::Node | Need::Kubernetes => &["none()"],
         Need::Browser => BROWSER,
-        Need::Gcc => &["test(the_static_analyzer_finds_nothing)"],
+        Need::Gcc => &["test(the_static_analyzer_finds_nothing)", RANDOM_TESTER],
         Need::UserNamespaces => USER_NAMESPACES,
         Need::Iproute => &[OWN_NETWORK],
         Need::OtherUsers => OTHER_USERS,

@@ -63,7 +63,7 @@ impl Need {
             Self::Go => probes::go(),
             Self::Node => probes::node(),
             Self::Browser => probes::browser(),
-            Self::Gcc => probes::installed("gcc"),
+            Self::Gcc => probes::gcc(),
             Self::UserNamespaces => namespaces::probe(),
             Self::Iproute => probes::installable("ip"),
             Self::OtherUsers => probes::other_users(),

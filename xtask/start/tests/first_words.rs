@@ -29,7 +29,7 @@ fn said(line: &str, has_cached_etcd: bool) -> String {
 }
 
 const COMPILES: &str = "cannot start cargo";
-const NO_GO: &str = "Go 1.26 is not on PATH";
+const NO_GO: &str = "Go 1.27 is not on PATH";
 
 #[test]
 #[ignore = "needs timeout and id"]

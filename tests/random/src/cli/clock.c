@@ -51,7 +51,7 @@ static struct timespec now(const char *path, enum clock clock) {
     fclose(file);
     // The filter applies to us too, and lets this call pass.
     struct timeval real;
-    gettimeofday(&real, NULL);
+    gettimeofday(&real, nullptr);
     return (struct timespec){real.tv_sec + offsets[clock], real.tv_usec * 1000};
 }
 
@@ -80,16 +80,16 @@ static void hide_vdso(pid_t child) {
     char path[64], stat[2048] = {0};
     snprintf(path, sizeof path, "/proc/%d/stat", child);
     int file = open(path, O_RDONLY);
-    require(read(file, stat, sizeof stat - 1) > 0, path);
+    require(file >= 0 && read(file, stat, sizeof stat - 1) > 0, path);
     close(file);
     // Field 28 is the start of the stack, and field 2 ends with the last parenthesis.
     char *field = strrchr(stat, ')');
     for (int number = 2; field && number < 28; number++) field = strchr(field + 1, ' ');
-    require(field != NULL, path);
-    long *word = (long *)strtoul(field, NULL, 10);
-    word += ptrace(PTRACE_PEEKDATA, child, word, NULL) + 2;
-    while (ptrace(PTRACE_PEEKDATA, child, word++, NULL) != 0) {}
-    for (long type; (type = ptrace(PTRACE_PEEKDATA, child, word, NULL)) != AT_NULL; word += 2) {
+    require(field != nullptr, path);
+    long *word = (long *)strtoul(field, nullptr, 10);
+    word += ptrace(PTRACE_PEEKDATA, child, word, nullptr) + 2;
+    while (ptrace(PTRACE_PEEKDATA, child, word++, nullptr) != 0) {}
+    for (long type; (type = ptrace(PTRACE_PEEKDATA, child, word, nullptr)) != AT_NULL; word += 2) {
         if (type == AT_SYSINFO_EHDR) require(ptrace(PTRACE_POKEDATA, child, word, AT_IGNORE) == 0, "ptrace");
     }
 }
@@ -129,17 +129,17 @@ int main(int count, char **arguments) {
     pid_t child = fork();
     require(child >= 0, "fork");
     if (child == 0) {
-        sigprocmask(SIG_SETMASK, &before, NULL);
+        sigprocmask(SIG_SETMASK, &before, nullptr);
         prctl(PR_SET_PDEATHSIG, SIGKILL);
         // The tester is root in its namespace, but the permissions of files must apply to the program.
         require(prctl(PR_SET_SECUREBITS, SECBIT_NOROOT) == 0, "prctl");
-        require(ptrace(PTRACE_TRACEME, 0, NULL, NULL) == 0, "ptrace");
+        require(ptrace(PTRACE_TRACEME, 0, nullptr, nullptr) == 0, "ptrace");
         execv(arguments[2], arguments + 2);
         require(0, arguments[2]);
     }
     require(waitpid(child, &status, 0) == child && WIFSTOPPED(status), "exec");
     hide_vdso(child);
-    require(ptrace(PTRACE_DETACH, child, NULL, NULL) == 0, "ptrace");
+    require(ptrace(PTRACE_DETACH, child, nullptr, nullptr) == 0, "ptrace");
 
     struct pollfd events[] = {{calls, POLLIN, 0}, {signalfd(-1, &handled, 0), POLLIN, 0}};
     for (;;) {

@@ -13,7 +13,7 @@ use serde_json::Value;
 /// The exit code after an abort at a fault point.
 pub const ABORTED: i32 = 134;
 
-const LINTS: [&str; 3] = ["-Wall", "-Wextra", "-Werror"];
+const FLAGS: [&str; 4] = ["-std=c23", "-Wall", "-Wextra", "-Werror"];
 
 /// How the lines start that the programs print on standard error when all is well.
 const USUAL: [&str; 4] = ["note: ", "using revision ", "reading revision", "the deletion of "];
@@ -148,7 +148,7 @@ pub fn tool(command: &mut Command) -> Result<String> {
 pub fn compile(code: &str, launcher: &Path) -> Result<()> {
     let source = launcher.with_extension("c");
     fs::write(&source, code)?;
-    tool(Command::new("cc").args(LINTS).arg("-o").arg(launcher).arg(source)).map(drop)
+    tool(Command::new("gcc").args(FLAGS).arg("-o").arg(launcher).arg(source)).map(drop)
 }
 
 #[cfg(test)]
@@ -161,7 +161,7 @@ mod tests {
         for name in ["clock.c", "service/slow.c"] {
             let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/cli").join(name);
             let flags = ["-O2", "-fanalyzer", "-S", "-o", "-"];
-            tool(Command::new("gcc").args(LINTS).args(flags).arg(source)).unwrap();
+            tool(Command::new("gcc").args(FLAGS).args(flags).arg(source)).unwrap();
         }
     }
 }

@@ -10,9 +10,11 @@ use crate::program::{self, on_path};
 
 pub(super) const CONTAINERS: &str = "/var/lib/etcd-operator-kube/run";
 /// The `go` line of the modules in `tests/programs`.
-const GO_MINOR: u32 = 26;
-/// The oldest Node.js that the packages of the history page support.
-const NODE_MAJOR: u32 = 18;
+const GO_MINOR: u32 = 27;
+/// `engines` in the `package.json` of the history page.
+const NODE_MAJOR: u32 = 26;
+/// It compiles the random tester's launchers, which are C23.
+const GCC_MAJOR: u32 = 16;
 /// Runs in a mount namespace of its own, so nothing stays mounted.
 pub(super) const MOUNT: &str = "mount -t tmpfs tmpfs /etc";
 
@@ -30,10 +32,17 @@ fn can_build_our_modules(settings: &str) -> bool {
 }
 
 pub(super) fn node() -> Result<()> {
-    installable("npm")?;
-    let Ok(version) = output("node --version") else { return installable("node") };
-    let is_new = number_after("v", &version).is_some_and(|major| major >= NODE_MAJOR);
+    installed("npm")?;
+    installed("node")?;
+    let is_new = number_after("v", &output("node --version")?) >= Some(NODE_MAJOR);
     ensure!(is_new, "the Node.js on PATH is older than {NODE_MAJOR}");
+    Ok(())
+}
+
+pub(super) fn gcc() -> Result<()> {
+    installed("gcc")?;
+    let is_new = number_after("", &output("gcc -dumpversion")?) >= Some(GCC_MAJOR);
+    ensure!(is_new, "the GCC on PATH is older than {GCC_MAJOR}");
     Ok(())
 }
 
@@ -124,9 +133,9 @@ mod tests {
     fn an_older_go_is_enough_only_if_it_downloads_a_newer_one() {
         let module = include_str!("../../../../tests/programs/etcd-3.7/go.mod");
         assert!(module.contains(&format!("\ngo 1.{GO_MINOR}.")));
-        assert!(can_build_our_modules("go1.26.8\nlocal\n"));
+        assert!(can_build_our_modules("go1.27.5\nlocal\n"));
         assert!(can_build_our_modules("go1.22.2\nauto\n"));
-        assert!(!can_build_our_modules("go1.25rc1\nlocal\n"));
+        assert!(!can_build_our_modules("go1.26rc1\nlocal\n"));
         assert!(!can_build_our_modules("go1.19.8\n\n"));
     }
 
