@@ -3,9 +3,8 @@
 #   podman build --tag etcd-operator:dev .
 # `cargo xtask images` puts programs that are compiled by then in the place of the stage `build`.
 
-# A Debian whose packages, with its backports, have Rust 1.95 or newer. Or a Debian with rustup, which then compiles with
-# the version in rust-toolchain.toml. Releases pass --build-arg BASE=rust:VERSION-trixie for that.
-ARG BASE=docker.io/library/debian:trixie-backports
+# A Debian with rustup and a C compiler. It compiles with the version in rust-toolchain.toml.
+ARG BASE=docker.io/library/rust:1.100-trixie
 
 # Runs on the builder's own platform and compiles for the one that is asked for. The buildah of Debian 12 (1.28) has to
 # be told which is its own: --build-arg BUILDPLATFORM=linux/amd64
@@ -20,22 +19,18 @@ RUN set -e; \
       *) echo "the image is made for amd64 and arm64, not for $arch" >&2; exit 1 ;; \
     esac; \
     echo $cpu >/cpu; \
-    printf 'Package: *\nPin: release n=*-backports\nPin-Priority: 500\n' >/etc/apt/preferences.d/backports; \
     dpkg --add-architecture $arch; \
     apt-get update; \
-    if command -v rustup; then rust=; else rust="cargo libstd-rust-dev:$arch"; fi; \
     DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends \
-      ca-certificates gcc-$(echo $cpu | tr _ -)-linux-gnu libc6-dev:$arch $rust; \
+      ca-certificates gcc-$(echo $cpu | tr _ -)-linux-gnu libc6-dev:$arch; \
     apt-get clean
 COPY . .
 # Or dev, which compiles in half the time; the programs are large then, and have fault points.
 ARG PROFILE=release
 RUN set -e; \
     cpu=$(cat /cpu); gnu=$cpu-linux-gnu; target=$cpu-unknown-linux-gnu; \
-    if command -v rustup; then \
-      rustup show active-toolchain || rustup toolchain install --no-self-update; \
-      rustup target add $target; \
-    fi; \
+    rustup show active-toolchain || rustup toolchain install --no-self-update; \
+    rustup target add $target; \
     export CARGO_TARGET_$(echo $target | tr a-z- A-Z_)_LINKER=$gnu-gcc CARGO_TARGET_DIR=/target; \
     programs='etcd-operator etcd-restore-init etcd-backup-sidecar'; \
     cargo build --locked --profile $PROFILE --target $target $(printf -- '--package %s ' $programs); \

@@ -23,7 +23,7 @@ jobs:
   fuzz:
     runs-on: ubuntu-24.04
     timeout-minutes: 180
-    container: docker.io/library/rust:1.95-bookworm
+    container: docker.io/library/rust:1.100-bookworm
     env:
       CARGO_INCREMENTAL: "0"
     steps:

@@ -69,8 +69,6 @@ jobs:
           fi
           # Names of images have no capital letters.
           { echo "VERSION=$version"; echo "IMAGE=${REGISTRY,,}/etcd-operator"; echo "CHARTS=${REGISTRY,,}/charts"; } >>"$GITHUB_ENV"
-          # The image is compiled by the same Rust as the tests.
-          echo "BASE=rust:$(sed --quiet 's/^channel = "\(.*\)"$/\1/p' rust-toolchain.toml)-trixie" >>"$GITHUB_ENV"
           mkdir dist
 
       - name: Sign in to the registry
@@ -83,13 +81,13 @@ jobs:
 
       - name: Build and push the image
         run: |
-          docker buildx build --file Containerfile --build-arg "BASE=$BASE" --platform linux/amd64,linux/arm64 --provenance=mode=max \
+          docker buildx build --file Containerfile --platform linux/amd64,linux/arm64 --provenance=mode=max \
             --tag "$IMAGE:$VERSION" --metadata-file "$RUNNER_TEMP/image.json" --push .
           echo "DIGEST=$(jq --raw-output '."containerimage.digest"' "$RUNNER_TEMP/image.json")" >>"$GITHUB_ENV"
 
       - name: Take the programs out of it
         run: |
-          docker buildx build --file Containerfile --build-arg "BASE=$BASE" --platform linux/amd64,linux/arm64 --target programs \
+          docker buildx build --file Containerfile --platform linux/amd64,linux/arm64 --target programs \
             --output "type=local,dest=$RUNNER_TEMP/programs" .
           for arch in amd64 arm64; do
             tar --create --gzip --file "dist/etcd-operator-$VERSION-linux-$arch.tar.gz" \

@@ -243,7 +243,7 @@ fn summary(plan: &RestorePlan, silence: &Silence) -> String {
 
 /// The result of `--check`. `objects` are the names of the objects that a real run would print.
 fn check_passed_note(chosen: &ChosenData, objects: &[String]) -> String {
-    let key = chosen.keys.current().map(|id| format!(" with the key {id}")).unwrap_or_default();
+    let key = chosen.keys.current().map_or_default(|id| format!(" with the key {id}"));
     let objects = match objects {
         [] => String::new(),
         all => format!(", and give {}", all.join(", ")),

@@ -124,7 +124,7 @@ pub(crate) async fn run(args: Options) -> anyhow::Result<()> {
         rate: args.rate,
         // The spec is explicit about encryption.
         guards_encryption: false,
-        attachments: secrets.as_ref().map(|watch| watch.secrets.clone()).unwrap_or_default(),
+        attachments: secrets.as_ref().map_or_default(|watch| watch.secrets.clone()),
         // Never cancelled: the scheduler drops the future of a backup that it aborts.
         stop: CancellationToken::new(),
     };

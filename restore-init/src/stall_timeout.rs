@@ -7,8 +7,7 @@ use archive_reader::StallTimeout;
 pub(crate) fn limit() -> StallTimeout {
     let set = std::env::var("ETCD_RESTORE_INIT_STALLED_AFTER_MS").ok();
     set.and_then(|text| text.parse().ok())
-        .map(|it| std::time::Duration::from_millis(it).into())
-        .unwrap_or_default()
+        .map_or_default(|it| std::time::Duration::from_millis(it).into())
 }
 
 #[cfg(not(debug_assertions))]

@@ -20,7 +20,7 @@ use crate::servers;
 const PACKAGES: &[&str] = &["buildah", "ca-certificates", "debootstrap", "qemu-user-static"];
 /// The Debian release of the `Containerfile`'s base image.
 const RELEASE: &str = "trixie";
-const BASE: &str = "localhost/debian:trixie-backports";
+const BASE: &str = "localhost/rust:trixie";
 const IMAGE: &str = "localhost/etcd-operator:foreign";
 /// The kernel's interface for programs of other formats.
 const BINFMT: &str = "/proc/sys/fs/binfmt_misc";
@@ -60,16 +60,14 @@ impl Storage {
         Ok(run(&mut buildah, LIMIT).await?)
     }
 
-    /// Makes the equivalent of `docker.io/library/debian:trixie-backports` from Debian's packages.
+    /// Makes the equivalent of the `Containerfile`'s base image from Debian's packages. rustup downloads the toolchain.
     async fn base(&self) -> Result<()> {
         let root = self.0.path().join("debian");
         let mut debootstrap = command("debootstrap");
-        debootstrap.args(["--variant=minbase", RELEASE]).arg(&root);
+        debootstrap
+            .args(["--variant=minbase", "--include=rustup,gcc,libc6-dev", RELEASE])
+            .arg(&root);
         run(&mut debootstrap, LIMIT).await?;
-        let sources = root.join("etc/apt/sources.list");
-        let text = std::fs::read_to_string(&sources).context("reading Debian's sources")?;
-        let more = text.replace(RELEASE, &format!("{RELEASE}-backports"));
-        std::fs::write(&sources, text + &more).context("adding Debian's backports")?;
         // The certificate authorities that this machine trusts besides Debian's, such as that of a proxy for
         // package registries.
         let trusted = "/usr/local/share/ca-certificates";

@@ -38,6 +38,8 @@ use std::process::ExitCode;
 
 use ::tests::progress::Progress;
 use clap::Parser;
+// Only its features matter.
+use getrandom as _;
 
 /// Work on the etcd operator: its local Kubernetes, images, tests.
 #[derive(Parser)]

@@ -32,7 +32,7 @@ pub(super) async fn reserve(
     listing: &mut BackgroundListing,
 ) -> Result<Attempt> {
     let listing = listing.wait(LISTING_TIMEOUT).await;
-    let backups = listing.map(|listing| listing.backups.as_slice()).unwrap_or_default();
+    let backups = listing.map_or_default(|listing| listing.backups.as_slice());
     let of_archive = backups.iter().filter(|backup| backup.archive == *archive);
     let start = earliest_start(of_archive.map(|backup| backup.id.start()), now());
     Attempt::begin(store.clone(), archive.clone(), start).await

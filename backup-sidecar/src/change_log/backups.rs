@@ -4,7 +4,6 @@
 //! newest is too old. These backups are deleted when the log starts from a later one.
 
 use std::collections::VecDeque;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -110,7 +109,7 @@ impl Backups {
         let turn = Mutex::new(());
         let renewing = async {
             finish.run_until_cancelled(self.renew(&turn)).await;
-            std::future::pending::<Infallible>().await
+            std::future::pending::<!>().await
         };
         tokio::select! {
             ended = self.take_ordered(orders, &turn, finish) => ended?,
@@ -180,7 +179,7 @@ impl Backups {
         Ok(())
     }
 
-    async fn renew(&self, turn: &Mutex<()>) -> Infallible {
+    async fn renew(&self, turn: &Mutex<()>) -> ! {
         let pause = interval(self.keep).unsigned_abs().clamp(SHORTEST_CHECK, LONGEST_CHECK);
         let mut retry = FIRST_PAUSE;
         while let Err(problem) = self.take_for_new_keys(turn).await {

@@ -1,7 +1,6 @@
 //! Follows one member: forwards the changes from its watch, and records a time mark twice a second.
 
 use std::collections::VecDeque;
-use std::convert::Infallible;
 use std::time::Duration;
 
 use archive::formats::log::{Mark, Position};
@@ -137,11 +136,7 @@ impl Follower {
         end
     }
 
-    async fn follow(
-        &mut self,
-        output: &mut Output,
-        limit: &mut DeliveryLimit,
-    ) -> Result<Infallible, End> {
+    async fn follow(&mut self, output: &mut Output, limit: &mut DeliveryLimit) -> Result<!, End> {
         let ahead = std::mem::take(&mut self.ahead);
         self.forward(ahead, output).await?;
         let mut slow_at = Instant::now() + self.patience;

@@ -1,7 +1,6 @@
 //! Merges small pieces, locks the others, deletes old ones, and computes since when every revision is restorable.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -70,7 +69,7 @@ impl Maintenance {
     }
 
     /// An etcd that keeps pausing gets these backups less and less often, but always one after its last pause.
-    async fn back_up_after_interruptions(&self) -> Infallible {
+    async fn back_up_after_interruptions(&self) -> ! {
         let mut recent = Overloads::default();
         loop {
             self.state.unchecked.notified().await;
@@ -86,7 +85,7 @@ impl Maintenance {
     }
 
     /// Whatever has deleted `run.json` may have deleted pieces, and the log cannot be restored across that gap.
-    async fn back_up_after_deletions(&self) -> Infallible {
+    async fn back_up_after_deletions(&self) -> ! {
         loop {
             self.state.next_deletion().await;
             if !self.has_new_backup_that_reaches_the_end().await {
@@ -116,7 +115,7 @@ impl Maintenance {
         is_continued && restored.is_some_and(|(revision, _)| revision >= stored_revision)
     }
 
-    async fn repeat(&self) -> Infallible {
+    async fn repeat(&self) -> ! {
         let mut locks = Locks::default();
         loop {
             let done = timeout(TIMEOUT, self.maintain(&mut locks)).await;
@@ -147,7 +146,7 @@ impl Maintenance {
     }
 
     /// A backup that the log has ordered makes it restorable, and the status must not wait for the next round.
-    async fn report_after_backups(&self) -> Infallible {
+    async fn report_after_backups(&self) -> ! {
         loop {
             self.state.next_backup().await;
             // The next round reports a store that fails.
@@ -215,7 +214,7 @@ impl Maintenance {
     }
 
     fn runs(&self, inventory: &Inventory) -> Vec<Run> {
-        inventory.archives.get(&self.archive).map(Contents::listed_runs).unwrap_or_default()
+        inventory.archives.get(&self.archive).map_or_default(Contents::listed_runs)
     }
 
     /// Has the log restarted if a backup of another etcd has begun a new history after this writer's run. Later backups

@@ -1,6 +1,5 @@
 //! The members of the cluster whose changes are written.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use etcd::Window;
@@ -33,7 +32,7 @@ pub(crate) async fn find(
 }
 
 /// Sends a read to every member periodically, because etcd expires an unused auth token after five minutes.
-pub(super) async fn keep_signed_in(members: &[ReachableMember]) -> Infallible {
+pub(super) async fn keep_signed_in(members: &[ReachableMember]) -> ! {
     loop {
         sleep(SIGN_IN_INTERVAL).await;
         join_all(members.iter().map(|one| one.client.moment(SLOW_READ))).await;

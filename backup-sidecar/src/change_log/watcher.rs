@@ -1,6 +1,5 @@
 //! Keeps a watch on one member. Chooses the member, switches to another if it is unreachable, and retries after a failure.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use etcd::{Error, MemberClient, WatchEnd};
@@ -104,7 +103,7 @@ impl Watcher {
         sleep(pause).await;
     }
 
-    async fn watch(&mut self) -> Result<Infallible, Interruption> {
+    async fn watch(&mut self) -> Result<!, Interruption> {
         self.opener.find_end().await?;
         let members = find(&self.members, &self.cluster_info).await?;
         let chosen = choice::choose(&members, Purpose::Regular, None);

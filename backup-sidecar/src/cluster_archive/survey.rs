@@ -128,9 +128,7 @@ pub(crate) async fn survey(
         selection,
         spec_error: spec_error.map(|error| error.to_string()),
         is_encrypted: selected.is_some_and(|backup| backup.encryption.is_some()),
-        attachments: attached
-            .map(|files| files.names().map(str::to_owned).collect())
-            .unwrap_or_default(),
+        attachments: attached.map_or_default(|files| files.names().map(str::to_owned).collect()),
     })
 }
 

@@ -1,6 +1,5 @@
 //! Compares etcd with the newest backup, to find out whether anything has changed.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use archive::formats::manifest::{Encryption, Manifest};
@@ -36,9 +35,9 @@ impl Comparison<'_> {
 #[async_trait]
 impl Source for Comparison<'_> {
     type Check = Check;
-    type Error = Infallible;
+    type Error = !;
 
-    async fn fetch(&mut self, check: Check) -> Result<Finding, Infallible> {
+    async fn fetch(&mut self, check: Check) -> Result<Finding, !> {
         let Self { store, newest, members, .. } = *self;
         // Only the most advanced member is sure to have reached the backup's revision.
         let Some(member) = members.iter().max_by_key(|it| it.status.raft_applied_index) else {

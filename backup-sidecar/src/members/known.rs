@@ -26,7 +26,7 @@ impl KnownMembers {
         let Some(cluster) = found.first().map(|one| one.status.cluster_id) else { return };
         let mut known = self.lock();
         let earlier = known.take().filter(|it| it.cluster == cluster && it.urls.len() < MAX_URLS);
-        let mut urls = earlier.map(|it| it.urls).unwrap_or_default();
+        let mut urls = earlier.map_or_default(|it| it.urls);
         urls.extend(found.iter().map(|one| one.url.clone()));
         *known = Some(Known { cluster, urls });
     }

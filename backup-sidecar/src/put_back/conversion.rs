@@ -40,7 +40,7 @@ impl Definition {
         let service = crd.pointer("/spec/conversion/webhook/clientConfig/service");
         Self {
             versions: versions.iter().map(name).collect(),
-            storage: storage.map(name).unwrap_or_default(),
+            storage: storage.map_or_default(name),
             webhook: service.map(|it| [text(it, "/namespace").to_owned(), name(it)]),
         }
     }

@@ -107,7 +107,7 @@ impl<'a> Search<'a> {
         let plan = self.opened.reader.plan(self.at(began)).await.ok();
         // The last revision of a backup is dated by the backup, which may be much later.
         let time = plan.filter(|it| it.manifest.revision != began).and_then(|it| it.time);
-        let time = time.map(|time| format!(", {}", output::time(time))).unwrap_or_default();
+        let time = time.map_or_default(|time| format!(", {}", output::time(time)));
         let when = if beginning.before.state == State::Unreadable { "at or before" } else { "at" };
         output::note(format!("the deletion of {name} began {when} revision {began}{time}"));
     }

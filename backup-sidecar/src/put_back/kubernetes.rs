@@ -66,7 +66,7 @@ impl Kubernetes {
 
     /// Such as `secrets` or `widgets.example.com`; empty without a [`Self::place`].
     pub fn resource<'a>(&self, key: &'a [u8]) -> Cow<'a, str> {
-        self.place(key).map(|place| place.resource()).unwrap_or_default()
+        self.place(key).map_or_default(|place| place.resource())
     }
 
     pub fn has_definition(&self, resource: &str) -> bool {
@@ -117,7 +117,7 @@ impl Kubernetes {
     pub fn json(&self, key: &[u8], value: &[u8]) -> Value {
         let plain = self.at_rest.decrypt(key, value).ok();
         let object = plain.and_then(|plain| kube_objects::decode(&plain).ok());
-        object.map(|object| object.json).unwrap_or_default()
+        object.map_or_default(|object| object.json)
     }
 }
 
@@ -127,5 +127,5 @@ pub(super) fn text<'a>(object: &'a Value, pointer: &str) -> &'a str {
 }
 
 pub(super) fn list<'a>(object: &'a Value, pointer: &str) -> &'a [Value] {
-    object.pointer(pointer).and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default()
+    object.pointer(pointer).and_then(Value::as_array).map_or_default(Vec::as_slice)
 }

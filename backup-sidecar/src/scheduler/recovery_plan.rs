@@ -46,7 +46,7 @@ impl RecoveryPlan {
     ) -> Result<Self> {
         let is_fresh = previous.as_ref().is_none_or(|plan| plan.missing.is_some());
         let intact = previous.as_ref().and_then(|plan| plan.intact);
-        let export = previous.as_ref().map(|plan| plan.export.clone()).unwrap_or_default();
+        let export = previous.as_ref().map_or_default(|plan| plan.export.clone());
         let mut plan = match (log.filter(|_| !backups.is_empty()), previous) {
             (Some(log), Some(plan)) if plan.is_confirmed(archive, log).await => plan,
             (Some(log), _) => {

@@ -1,6 +1,5 @@
 //! Reports how the key file differs from the keys that this process has loaded.
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::path::Path;
 use std::time::Duration;
@@ -16,8 +15,8 @@ const INTERVAL: Duration = Duration::from_secs(5);
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The keys that are read here are never used: they only show what a restarted process would have.
-pub(super) async fn watch(file: Option<&Path>, loaded: &Keys, shared: &SharedState) -> Infallible {
-    let Some(file) = file else { return pending().await };
+pub(super) async fn watch(file: Option<&Path>, loaded: &Keys, shared: &SharedState) -> ! {
+    let Some(file) = file else { pending::<!>().await };
     let mut was_unreadable = false;
     let mut hanging = None;
     loop {

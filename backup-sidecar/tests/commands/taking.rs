@@ -22,7 +22,7 @@ async fn a_backup_under_constant_writes_opens_with_etcdutl_and_is_what_its_manif
     client.put(b"/plum/0", b"again").await.unwrap();
     client.delete(b"/plum/1").await.unwrap();
     let writer = tokio::spawn(async move {
-        for number in 0_u64.. {
+        for number in 0_u64..=u64::MAX {
             let key = format!("/fig/{}", number % 500);
             client.put(key.as_bytes(), &number.to_be_bytes()).await.unwrap();
         }
@@ -148,7 +148,7 @@ async fn only_a_scheduled_backup_without_a_uid_has_etcd_hash_its_keys() {
     fill(&cluster, 1).await;
     let client = cluster.client(0).await;
     let writer = tokio::spawn(async move {
-        for number in 0_u64.. {
+        for number in 0_u64..=u64::MAX {
             client.put(b"/fig", &number.to_be_bytes()).await.unwrap();
         }
     });

@@ -24,7 +24,7 @@ async fn catching_up_on_large_values_needs_no_backup() {
 async fn the_log_restarts_after_huge_revisions_and_takes_a_backup_before_it_pauses() {
     let scene = Scene::new().await;
     // A deletion carries only keys, so the keys are large.
-    for prefix in [b'a', b'b', b'c'] {
+    for prefix in *b"abc" {
         for number in 0..33 {
             scene.client.put(&[vec![prefix], vec![number; 1 << 20]].concat(), b"").await.unwrap();
         }

@@ -34,7 +34,7 @@ impl Writer {
         let write = |(place, client): (usize, MemberClient)| {
             let (acknowledged, awaited) = (acknowledged.clone(), awaited.clone());
             tokio::spawn(async move {
-                for number in 0_u64.. {
+                for number in 0_u64..=u64::MAX {
                     let key = format!("/fig/{place}/{}", number % 100);
                     if let Ok(revision) = client.put(key.as_bytes(), &number.to_be_bytes()).await {
                         let revision = u64::try_from(revision).unwrap();

@@ -140,7 +140,7 @@ fn from_json(value: &[u8]) -> Option<Metadata> {
     let kind = object.get("kind")?.as_str()?;
     let meta = object.get("metadata")?;
     let references = meta.get("ownerReferences").and_then(Value::as_array);
-    let references = references.map(Vec::as_slice).unwrap_or_default();
+    let references = references.map_or_default(Vec::as_slice);
     let owner = |it| Identity::new(["apiVersion", "kind", "name", "uid"].map(|name| of(it, name)));
     let is_controller = |it: &Value| it.get("controller") == Some(&Value::Bool(true));
     let mut metadata = Metadata {

@@ -70,7 +70,7 @@ async fn of_cluster(
         .call("patch clusters.etcd.coreos.com", clusters.patch(&name, &params, &change))
         .await?;
     let cluster = kubernetes.follow(cluster, limit, |it| progress(it, &request)).await?;
-    Ok(cluster.status.map(|status| status.drills).unwrap_or_default())
+    Ok(cluster.status.map_or_default(|status| status.drills))
 }
 
 fn progress(cluster: &Cluster, request: &str) -> Progress {

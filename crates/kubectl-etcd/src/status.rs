@@ -129,7 +129,7 @@ fn members(state: &State<'_>) -> Vec<String> {
 
 fn table(members: &[MemberStatus], is_hibernated: bool) -> Vec<String> {
     let row = |it: &MemberStatus| {
-        let size = |bytes: Option<i64>| bytes.map(output::bytes).unwrap_or_default();
+        let size = |bytes: Option<i64>| bytes.map_or_default(output::bytes);
         let (role, health) = if is_hibernated && it.health != Health::Healthy {
             ("-".to_owned(), "Stopped".to_owned())
         } else {

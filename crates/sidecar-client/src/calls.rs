@@ -290,5 +290,5 @@ impl SidecarClient {
 }
 
 fn query(uid: Option<&str>) -> String {
-    uid.map(|uid| format!("?uid={uid}")).unwrap_or_default()
+    uid.map_or_default(|uid| format!("?uid={uid}"))
 }

@@ -65,20 +65,14 @@ impl DrillRunner<'_> {
     /// reports drills that stay overdue.
     pub async fn apply(&self, phase: Phase) -> DrillState {
         let wanted = validate(&self.current.cluster);
-        let mut rows =
-            self.current.cluster.status.as_ref().map(|it| it.drills.clone()).unwrap_or_default();
+        let mut rows = self.current.cluster.status.as_ref().map_or_default(|it| it.drills.clone());
         let drills = wanted.as_ref().and_then(|wanted| wanted.as_ref().ok());
         rows.retain(|row| {
             wanted.is_some() && drills.is_none_or(|it| it.stores.contains(&row.store.as_str()))
         });
         let there = self.at.cached(&self.at.caches.pods, &objects::drill(&self.current.name.name));
-        let recorded = self
-            .current
-            .cluster
-            .status
-            .as_ref()
-            .map(|it| it.records().drilled_stores)
-            .unwrap_or_default();
+        let recorded =
+            self.current.cluster.status.as_ref().map_or_default(|it| it.records().drilled_stores);
         let mut addresses = match &self.backups.wanted {
             _ if wanted.is_none() => Vec::new(),
             DesiredBackup::Valid(backup) => addresses(backup),

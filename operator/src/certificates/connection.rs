@@ -157,7 +157,7 @@ fn is_written(there: &Secret, wanted: &Data) -> bool {
 /// The URL of the Service for clients, as pods of every namespace reach it.
 fn url(cluster: &ValidatedCluster, reach: &UrlScheme) -> String {
     let service = objects::client_service(&cluster.name.name);
-    let domain = reach.domain.as_ref().map(|domain| format!(".{domain}")).unwrap_or_default();
+    let domain = reach.domain.as_ref().map_or_default(|domain| format!(".{domain}"));
     reach.url(&format!("{service}.{}.svc{domain}", cluster.name.namespace), ports::CLIENT)
 }
 

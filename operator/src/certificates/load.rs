@@ -247,7 +247,7 @@ impl SecretLoader<'_> {
         let tls = issued::settings(cluster);
         if cluster.desired.paused {
             let own = issuer.read().await?;
-            let ending = own.as_ref().map(|own| while_paused(own, now)).unwrap_or_default();
+            let ending = own.as_ref().map_or_default(|own| while_paused(own, now));
             return Ok(LoadedSecrets { tls, own, ..ending });
         }
         match issuer.ensure(now).await {

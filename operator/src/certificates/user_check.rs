@@ -277,7 +277,7 @@ fn lacks_old_names(
     cluster: &ClusterName,
     reach: &UrlScheme,
 ) -> RefusedCertificate {
-    let domain = reach.domain.as_ref().map(|domain| format!(".{domain}")).unwrap_or_default();
+    let domain = reach.domain.as_ref().map_or_default(|domain| format!(".{domain}"));
     let message = format!(
         "the certificate {} in Secret {} does not cover the names that the running members use for each other: issue \
          it for *.{}.{}.svc{domain} as well",

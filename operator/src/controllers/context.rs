@@ -1,7 +1,6 @@
 //! What all reconciles share, and the regular pass over all clusters.
 
 use std::collections::HashSet;
-use std::convert::Infallible;
 
 use jiff::{SignedDuration, Timestamp};
 use kube::runtime::reflector::ObjectRef;
@@ -68,7 +67,7 @@ const EACH: SignedDuration = SignedDuration::from_secs(1);
 
 /// Regularly counts the clusters, and wakes those whose drill may start. Doing so in each reconcile would cost the
 /// square of their number.
-pub async fn count_clusters(ctx: &Context) -> Infallible {
+pub async fn count_clusters(ctx: &Context) -> ! {
     ctx.filled.cancelled().await;
     loop {
         forget_deleted(ctx);

@@ -19,7 +19,7 @@ pub async fn observe(
     ctx: &Context,
     history: &mut History,
 ) -> Result<(), Error> {
-    let nodes = ctx.caches.nodes.as_ref().map(Store::state).unwrap_or_default();
+    let nodes = ctx.caches.nodes.as_ref().map_or_default(Store::state);
     let layout = Layout::of(current, &nodes, spreads_over_zones(cluster));
     let crowded = layout.crowds().into_iter().flat_map(|crowd| crowd.members);
     let crowded = if nodes.is_empty() { Vec::new() } else { crowded.collect() };

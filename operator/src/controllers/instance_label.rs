@@ -6,7 +6,6 @@
 //! removed from Git. New objects are created without the label. Earlier releases wrote it, and a
 //! restored namespace may bring it back, also where the cluster itself is gone.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use api::names::labels::{CLUSTER, INSTANCE, MANAGED_BY, MANAGED_BY_OPERATOR};
@@ -27,11 +26,7 @@ use crate::k8s::watches::{Caches, GuardedCluster};
 const PAUSE: Duration = Duration::from_secs(30);
 
 /// Removes the label wherever it appears, as long as this replica leads.
-pub async fn unlabel(
-    client: &Client,
-    caches: &Caches,
-    other_operators: &OtherOperators,
-) -> Infallible {
+pub async fn unlabel(client: &Client, caches: &Caches, other_operators: &OtherOperators) -> ! {
     let unlabelling = Unlabelling { client, clusters: &caches.clusters, other_operators };
     loop {
         unlabelling.all::<_, PersistentVolumeClaim>(&caches.claims).await;

@@ -5,7 +5,6 @@
 //! that runs (`SyncTerminatingPod` of Kubernetes 1.36).
 
 use std::collections::{BTreeSet, HashMap};
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -40,7 +39,7 @@ const EACH: Duration = Duration::from_secs(1);
 /// Sends its decision to each pod that waits, as long as this replica leads. No reconcile delays
 /// that, however long it takes, so a member learns in time that it is to stay. Members of a cluster
 /// that is gone, or is being deleted, may end.
-pub async fn run(ctx: &Context) -> Infallible {
+pub async fn run(ctx: &Context) -> ! {
     ctx.filled.cancelled().await;
     loop {
         tokio::time::sleep(EACH).await;

@@ -167,7 +167,7 @@ pub fn replaced_by(current: &ClusterState, new: u32) -> Option<u32> {
 }
 
 fn members_by_node(current: &ClusterState) -> Groups<'_> {
-    let listed = current.members().map(planner::Members::numbers).unwrap_or_default();
+    let listed = current.members().map_or_default(planner::Members::numbers);
     let mut nodes = Groups::new();
     for (number, pod) in current.pods.iter().filter(|(number, _)| listed.contains(number)) {
         if let Some(node) = node_name(pod).filter(|_| replaced_by(current, *number).is_none()) {

@@ -106,7 +106,7 @@ struct MemberLabels {
 impl MemberLabels {
     fn of(current: &ClusterState) -> Self {
         let (cluster, name) = (&current.cluster, &current.name);
-        let mut all = cluster.spec.pod.as_ref().map(|pod| pod.labels.clone()).unwrap_or_default();
+        let mut all = cluster.spec.pod.as_ref().map_or_default(|pod| pod.labels.clone());
         all.extend(labels::of_member(&name.name, &cluster.uid().unwrap_or_default(), ""));
         all.remove(labels::NODE);
         Self { namespace: name.namespace.clone(), cluster: name.name.clone(), labels: all }

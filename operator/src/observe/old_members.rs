@@ -37,7 +37,7 @@ pub async fn ask(
     access: &EtcdConnections,
 ) -> EtcdState {
     let recorded = cluster.status.as_ref().and_then(|status| status.adoption.as_ref());
-    let of_spec = cluster.spec.adoption().map(|policy| policy.endpoints).unwrap_or_default();
+    let of_spec = cluster.spec.adoption().map_or_default(|policy| policy.endpoints);
     let urls = recorded.iter().flat_map(|it| &it.endpoints).chain(&of_spec);
     let named: BTreeSet<String> = urls.map(|url| without_slash(url)).collect();
     let known = record::cluster_id(cluster);

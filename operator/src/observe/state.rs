@@ -80,7 +80,7 @@ impl ClusterState {
 
     /// Whether a member has no pod, as far as this reconcile knows.
     pub fn misses_a_pod(&self) -> bool {
-        let listed = self.members().map(Members::numbers).unwrap_or_default();
+        let listed = self.members().map_or_default(Members::numbers);
         let mut all = self.observed.record.members.keys().chain(&listed);
         all.any(|number| !self.pods.contains_key(number))
     }
@@ -148,7 +148,7 @@ pub fn without_service_labels<'a>(
     pods: &'a BTreeMap<u32, Arc<Pod>>,
 ) -> impl Iterator<Item = &'a Arc<Pod>> {
     let status = cluster.status.as_ref().filter(|status| status.restore.is_none());
-    let rows = status.map(|status| status.member_statuses.as_slice()).unwrap_or_default();
+    let rows = status.map_or_default(|status| status.member_statuses.as_slice());
     let is_member = |pod: &Pod| rows.iter().any(|row| row.name == pod.name_any());
     let is_kept_out = |pod: &Pod| pod.labels().get(labels::COMPONENT).is_none_or(|it| it != MEMBER);
     pods.values().filter(move |pod| is_kept_out(pod) && is_member(pod))

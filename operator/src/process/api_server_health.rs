@@ -1,6 +1,5 @@
 //! Checks whether the Kubernetes API still answers, for `/readyz`. A hanging watch does not show that.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use kube::Client;
@@ -12,7 +11,7 @@ use crate::process::http::Readiness;
 const PAUSE: Duration = Duration::from_mins(1);
 
 /// Sends requests for ever, and records whether the API server answers.
-pub async fn check(client: &Client, ready: &Readiness) -> Infallible {
+pub async fn check(client: &Client, ready: &Readiness) -> ! {
     loop {
         let answer = with_timeout("asking for its version", client.apiserver_version()).await;
         ready.set_api_server_answers(answer.is_ok());

@@ -12,7 +12,7 @@ const FILE: &str = "key.pem";
 /// etcd's flag. etcd reads the key only when it starts.
 pub fn etcd_arg(cluster: &ValidatedCluster) -> Option<String> {
     let jwt = cluster.etcd.jwt.as_ref()?;
-    let ttl = jwt.ttl.map(|ttl| format!(",ttl={ttl}")).unwrap_or_default();
+    let ttl = jwt.ttl.map_or_default(|ttl| format!(",ttl={ttl}"));
     let method = jwt.sign_method.as_str();
     Some(format!("--auth-token=jwt,priv-key={FOLDER}/{FILE},sign-method={method}{ttl}"))
 }

@@ -145,7 +145,7 @@ impl SidecarWatches {
     /// The last report of a cluster's sidecar; empty if it is not watched.
     pub fn report(&self, uid: &str) -> SidecarReport {
         let watches = self.watches.lock().unwrap_or_else(PoisonError::into_inner);
-        watches.get(uid).map(SidecarWatch::report).unwrap_or_default()
+        watches.get(uid).map_or_default(SidecarWatch::report)
     }
 
     /// Whether a cluster's sidecar last reported that its backups, keys or copy fail, or that its log waits for the store.

@@ -48,7 +48,7 @@ pub fn phase(request: &EtcdRestore) -> Option<EtcdRestorePhase> {
 
 /// The time since a request was created.
 pub fn age(request: &EtcdRestore, now: Timestamp) -> SignedDuration {
-    request.creation_timestamp().map(|created| now.duration_since(created.0)).unwrap_or_default()
+    request.creation_timestamp().map_or_default(|created| now.duration_since(created.0))
 }
 
 /// A hash of what is requested.

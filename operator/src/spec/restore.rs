@@ -179,13 +179,13 @@ pub fn asked(cluster: &Cluster, defaults: &BackupDefaults) -> Option<String> {
     if let Some(policy) = cluster.spec.copied() {
         // Clients may have written between two freezes, so each needs a copy of its own.
         let frozen = cluster.status.as_ref().and_then(|it| it.adoption.as_ref()?.frozen.as_ref());
-        let since = frozen.map(|it| it.since.0.to_string()).unwrap_or_default();
+        let since = frozen.map_or_default(|it| it.since.0.to_string());
         return Some(hash(&(serde_json::to_string(&policy.without_timeout()).ok()? + &since)));
     }
     let restore = cluster.spec.restore.as_ref()?;
     let own = own_place(cluster, defaults).ok().filter(|_| restore.location.is_none());
     let text = serde_json::to_string(&as_hashed(restore)).ok()? + choice + version;
-    Some(hash(&format!("{text} {}", own.map(|own| own.store).unwrap_or_default())))
+    Some(hash(&format!("{text} {}", own.map_or_default(|own| own.store))))
 }
 
 /// A hash of `spec.restore` alone, which says whether the field has changed since it was carried out.

@@ -144,7 +144,7 @@ fn aws_file(data: &Data, key: &str) -> Result<AwsFile, credentials::Unusable> {
 }
 
 fn bytes<'a>(data: &'a Data, key: &str) -> &'a [u8] {
-    data.get(key).map(|value| value.0.as_slice()).unwrap_or_default()
+    data.get(key).map_or_default(|value| value.0.as_slice())
 }
 
 /// Checks whether the sidecar can read the value of this variable.

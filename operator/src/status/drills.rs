@@ -320,7 +320,7 @@ pub fn event(row: &DrillStatus) -> ClusterEvent {
         "Disproven" => (true, "DrillFailed"),
         _ => (true, "DrillUndecided"),
     };
-    let backup = row.backup.as_ref().map(|id| format!(" of backup {id}")).unwrap_or_default();
+    let backup = row.backup.as_ref().map_or_default(|id| format!(" of backup {id}"));
     let store = if row.store == FIRST { "" } else { " from the second store (spec.backup.copy)" };
     ClusterEvent {
         warning,

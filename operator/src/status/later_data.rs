@@ -89,7 +89,7 @@ pub fn with_later_data(
         Some(_) if is_reported && found.origin.is_none() => Some(unchanged),
         Some(stores) => match finding(cluster, found, stores.as_ref()) {
             Some(finding) if finding.0 == status::TRUE => {
-                let later = stores.as_ref().map(|it| undeclined(cluster, it)).unwrap_or_default();
+                let later = stores.as_ref().map_or_default(|it| undeclined(cluster, it));
                 named = later.first().map(record);
                 let records: Vec<_> = later.iter().take(MOST_NAMED).map(record).collect();
                 asked = Some(ignore_question(cluster, finding.1, &records));

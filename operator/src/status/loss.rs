@@ -136,7 +136,7 @@ fn describe(records: &Records) -> Option<(Timestamp, String)> {
     let dropped = records.dropped_changes.iter().map(|it| (&it.time, it.restored, it.stored));
     let (time, restored, end) = lost.chain(dropped).max()?;
     let time = time.as_ref()?.0;
-    let end = end.map(|end| format!(", up to at least {end}")).unwrap_or_default();
+    let end = end.map_or_default(|end| format!(", up to at least {end}"));
     Some((time, format!("the recovery at {time} lost the changes after revision {restored}{end}")))
 }
 

@@ -173,7 +173,7 @@ async fn a_hundred_drills_under_writes_leases_and_compaction_raise_no_false_alar
     let original = Original::start(V).await;
     let client = original.client().await;
     let writing = async {
-        for number in 0_u32.. {
+        for number in 0_u32..=u32::MAX {
             let key = format!("/trees/{:03}", fastrand::u8(..));
             let revision = client.put(key.as_bytes(), &number.to_be_bytes()).await.unwrap();
             client.delete(format!("/trees/{:03}", fastrand::u8(..)).as_bytes()).await.unwrap();

@@ -10,7 +10,7 @@ use tokio::{
 /// Returns the whole response, with its head.
 pub(crate) async fn post(place: &Place, path: &str, token: Option<&str>, body: &Value) -> String {
     let address = place.client_url.strip_prefix("http://").unwrap();
-    let token = token.map(|token| format!("Authorization: {token}\r\n")).unwrap_or_default();
+    let token = token.map_or_default(|token| format!("Authorization: {token}\r\n"));
     let body = body.to_string();
     let request = format!(
         "POST {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n{token}Content-Length: {}\r\n\r\n{body}",

@@ -269,7 +269,7 @@ impl TestCluster {
         let what = format!("{} with {size} members", self.name);
         until(&what, limit, async || {
             let cluster = self.get().await?;
-            let status = cluster.status.as_ref().map(summary).unwrap_or_default();
+            let status = cluster.status.as_ref().map_or_default(summary);
             Ok(match Box::pin(self.check_ready(cluster, size)).await {
                 Ok(ready) => Poll::Ready(ready),
                 Err(error) => Poll::Pending(format!("{error:#}; {status}")),

@@ -171,9 +171,9 @@ mod tests {
     }
 
     impl Connect for Refusing {
-        async fn connect(&self) -> Result<MemberClient> {
-            ensure!(self.asked.fetch_add(1, Ordering::Relaxed) >= self.times, "it stops");
-            self.then.clone().context("no member serves")
+        fn connect(&self) -> impl Future<Output = Result<MemberClient>> {
+            let is_back = self.asked.fetch_add(1, Ordering::Relaxed) >= self.times;
+            std::future::ready(self.then.clone().filter(|_| is_back).context("no member serves"))
         }
 
         fn salt(&self) -> &'static str {

@@ -25,7 +25,7 @@ async fn rules_use_about_half_of_their_budgets_at_most() -> anyhow::Result<()> {
             Err(kube::Error::Api(status)) => status,
             Err(error) => return Err(error).context("asking the API server"),
         };
-        let causes = status.details.map(|details| details.causes).unwrap_or_default();
+        let causes = status.details.map_or_default(|details| details.causes);
         ensure!(!causes.is_empty(), "{}", status.message);
         // If the total is too high, the most expensive rules are named too, without a figure.
         for cause in causes.iter().filter(|cause| !cause.message.contains("contributed to")) {

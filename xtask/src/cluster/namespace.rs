@@ -1,6 +1,5 @@
 //! A namespace of this program, and the clusters in it.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
@@ -214,7 +213,7 @@ impl Namespace {
 
 /// Kubernetes checks a namespace that is being deleted again after half of its pods' longest grace period, which is
 /// minutes for a sidecar, or when the namespace changes.
-async fn keep_changing(all: &Api<Object>, name: &str) -> Infallible {
+async fn keep_changing(all: &Api<Object>, name: &str) -> ! {
     let params = PatchParams::default();
     let mut round = 0_u32;
     loop {

@@ -100,7 +100,7 @@ impl File<'_> {
         let owners = self.structs.iter().filter(|(name, _)| name.ends_with("Metrics"));
         let mut fields = owners.flat_map(|(_, owner)| &owner.fields);
         let field = fields.find(|it| metric.split(" . ").nth(1) == Some(&text(&it.ident)));
-        for word in field.map(|it| text(&it.ty)).unwrap_or_default().split(' ') {
+        for word in field.map_or_default(|it| text(&it.ty)).split(' ') {
             if let Some(set) = self.structs.get(word).or(structs.get(word)) {
                 labels.extend(set.fields.iter().map(|it| text(&it.ident)));
             } else if word == "Counter" {

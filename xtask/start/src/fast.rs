@@ -80,7 +80,7 @@ impl Plan {
             let path = root.join(file);
             let around = members.iter().filter(|package| path.starts_with(&package.folder));
             let innermost = around.max_by_key(|package| package.folder.components().count());
-            let targets = innermost.map(|package| package.targets_for(&path)).unwrap_or_default();
+            let targets = innermost.map_or_default(|package| package.targets_for(&path));
             match innermost.filter(|_| !targets.is_empty()) {
                 Some(package) => drop(plan.packages.insert(package.name.clone())),
                 None => plan.untested.push(file.clone()),

@@ -1,6 +1,5 @@
 //! Builds only what the demo without Kubernetes runs, and starts it.
 
-use std::convert::Infallible;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -36,7 +35,7 @@ pub fn is_fallback(flags_need_kubernetes: bool) -> Result<bool> {
 }
 
 /// Builds what is missing, and replaces this process with the demo.
-pub fn exec(keep: bool) -> Result<Infallible> {
+pub fn exec(keep: bool) -> Result<!> {
     let workspace = workspace()?;
     let mut binaries = std::env::current_exe().context("/proc is not mounted")?;
     binaries.pop();

@@ -128,7 +128,7 @@ fn table(all: impl Iterator<Item = anyhow::Result<Row>>, width: usize) -> anyhow
     output::lines(all.map(|row| {
         row.map(|Row { difference: Difference { change, key, revision, .. }, patch }| {
             let revision = revision.map_or_else(|| "?".to_owned(), |it| it.to_string());
-            let patch = patch.map(|patch| format!("\n{patch}")).unwrap_or_default();
+            let patch = patch.map_or_default(|patch| format!("\n{patch}"));
             line(&revision, change.word(), &key.key) + &patch
         })
     }))

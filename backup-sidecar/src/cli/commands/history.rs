@@ -1,6 +1,5 @@
 //! `history`: lists every stored change of some keys.
 
-use std::convert::Infallible;
 use std::io::IsTerminal;
 use std::sync::Arc;
 
@@ -191,7 +190,7 @@ fn print(
         let mut changes = changes.peekable();
         // Nothing is printed before the first change, in case the reading fails at once.
         changes.peek();
-        output::json(&output::Streamed::new(changes.map(Ok::<_, Infallible>)))?;
+        output::json(&output::Streamed::new(changes.map(Ok::<_, !>)))?;
     } else {
         let row = |revision: &str, time: &str, change: &str, key: &str| {
             format!("{revision:<10}  {time:<20}  {change:<7}  {key}")

@@ -159,12 +159,7 @@ fn rows(one: &Around) -> impl Iterator<Item = [String; 4]> {
     let shown = one.changes.iter().map(|it| (it.change.word(), it.key.key.clone()));
     let more = (one.more > 0).then(|| ("", format!("and {} more", one.more)));
     shown.chain(more).map(|(change, key)| {
-        [
-            one.revision.to_string(),
-            one.time.map(output::time).unwrap_or_default(),
-            change.to_owned(),
-            key,
-        ]
+        [one.revision.to_string(), one.time.map_or_default(output::time), change.to_owned(), key]
     })
 }
 

@@ -54,7 +54,7 @@ pub(super) async fn run(args: UsageArgs) -> anyhow::Result<()> {
     let typed = |text: &OsStr| parse_key(text.as_encoded_bytes());
     let question = Question {
         by: args.by,
-        prefix: args.prefix.as_deref().map(typed).unwrap_or_default(),
+        prefix: args.prefix.as_deref().map_or_default(typed),
         resource: args.resource.as_deref().map(typed),
         namespace: args.object_namespace.as_deref().map(typed),
         top: args.top.into(),

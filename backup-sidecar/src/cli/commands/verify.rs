@@ -229,7 +229,7 @@ async fn verify_file(args: &VerifyArgs) -> anyhow::Result<()> {
         let result = json!({"file": file, "found": "good", "revision": revision, "hash": hash});
         return output::json(&[result]);
     }
-    let hash = hash.map(|hash| format!(", {}", output::hash(hash))).unwrap_or_default();
+    let hash = hash.map_or_default(|hash| format!(", {}", output::hash(hash)));
     output::line(format!("{file}  good, revision {revision}{hash}"))
 }
 

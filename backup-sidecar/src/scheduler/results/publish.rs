@@ -17,7 +17,7 @@ impl Scheduler {
     /// Makes one update, because a waiting reader wakes at each: it must not see a new backup with an old time.
     pub(in crate::scheduler) fn publish(&self) {
         let metrics = &self.context.metrics;
-        let own = self.listing.as_ref().map(|listing| listing.own.clone()).unwrap_or_default();
+        let own = self.listing.as_ref().map_or_default(|listing| listing.own.clone());
         // Without the operator, an etcd that goes back gets another archive.
         let diverged = archive_reader::divergence(&own)
             .filter(|_| Operator::owns(&self.context.archive))
@@ -42,8 +42,7 @@ impl Scheduler {
             }
             let Some(listing) = &self.listing else { return };
             let stored: u64 = listing.own.iter().map(|known| known.stored.stored_size).sum();
-            let mut earlier =
-                self.shared.copy.as_ref().map(|copy| copy.earlier()).unwrap_or_default();
+            let mut earlier = self.shared.copy.as_ref().map_or_default(|copy| copy.earlier());
             earlier.extend(listing.earlier.iter().map(|known| (known.archive.clone(), known.id)));
             let [own, earlier] =
                 [listing.own.len(), earlier.len()].map(|count| u64::try_from(count).unwrap_or(0));

@@ -57,7 +57,7 @@ impl Hook for Faults {
         }
         if self
             .calls_until_failure
-            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1))
+            .try_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1))
             == Ok(1)
         {
             return Err(Error::Other { what: "a call".into(), detail: "internal error".into() });

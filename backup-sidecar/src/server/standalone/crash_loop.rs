@@ -4,7 +4,6 @@
 //! backup, so a process that dies during each backup would never report it. Each of those attempts has left a folder in
 //! the store, which tells a crash loop from an ordinary restart.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use api::names::condition::reason::NOT_RECOVERABLE;
@@ -29,7 +28,7 @@ const RECENT: SignedDuration = SignedDuration::from_hours(1);
 
 /// Keeps the check [`Subject::Restarts`] up to date. Only attempts from before this call count, so one successful
 /// listing of the store is enough. The store is listed only if an unsaved change also dates from before this call.
-pub(super) async fn watch(shared: &SharedState, clock: Clock) -> Infallible {
+pub(super) async fn watch(shared: &SharedState, clock: Clock) -> ! {
     let watch_start = clock.now();
     let mut attempts = None;
     loop {

@@ -97,7 +97,7 @@ impl RetiredArchives {
         let earlier = marked.keys().filter(|it| **it != first.path() && !concurrent.contains(**it));
         // `last_taken` is the readable backup that was taken last, even if etcd has gone back to a lower revision.
         let last_backup = last_taken(inventory.backups_of(first.path()));
-        let unsettled = last_backup.map(|backup| inventory.unsettled(backup)).unwrap_or_default();
+        let unsettled = last_backup.map_or_default(|backup| inventory.unsettled(backup));
         let retired_at: BTreeMap<_, _> =
             earlier.filter_map(|it| Some(((*it).clone(), retirement_of(it)?))).collect();
         let has_backup = |archive: &ArchivePath| inventory.backups_of(archive).next().is_some();

@@ -3,7 +3,6 @@
 //! If etcd belongs to a Kubernetes that encrypts Secrets at rest, they can be read after a restore only with the API
 //! server's encryption configuration. So this module also checks that this file is attached and can decrypt a sample.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -44,7 +43,7 @@ pub(super) async fn watch(
     shared: &SharedState,
     first_success: &Latch,
     commands: mpsc::Sender<Command>,
-) -> Infallible {
+) -> ! {
     let mut changes = ChangedFiles::default();
     let mut before: Option<Files> = None;
     loop {

@@ -1,6 +1,5 @@
 //! Runs one session: all tasks that back up etcd into one archive.
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
@@ -262,7 +261,7 @@ async fn monitor(
     shared: &SharedState,
     first_success: &Latch,
     commands: mpsc::Sender<Command>,
-) -> Infallible {
+) -> ! {
     let listing = list_regularly(commands.clone());
     tokio::select! {
         never = listing => never,
@@ -273,7 +272,7 @@ async fn monitor(
 }
 
 /// Makes the scheduler list the store at each [`LIST_INTERVAL`].
-async fn list_regularly(commands: mpsc::Sender<Command>) -> Infallible {
+async fn list_regularly(commands: mpsc::Sender<Command>) -> ! {
     loop {
         sleep(LIST_INTERVAL).await;
         drop(commands.try_send(Command::BackupsChanged));

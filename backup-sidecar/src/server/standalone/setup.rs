@@ -6,7 +6,6 @@
 //!
 //! The results go into the status as *evidence*, from which [`super::problems`] derives the problems.
 
-use std::convert::Infallible;
 use std::path::Path;
 use std::time::Duration;
 
@@ -27,7 +26,7 @@ const RETRY: Duration = Duration::from_secs(10);
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Repeats the checks for ever.
-pub(super) async fn watch(options: &Options, shared: &SharedState) -> Infallible {
+pub(super) async fn watch(options: &Options, shared: &SharedState) -> ! {
     let copy_and_v2 = async {
         loop {
             let no_copy = timeout(READ_TIMEOUT, why_no_copy(options)).await;

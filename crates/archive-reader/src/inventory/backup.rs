@@ -159,7 +159,7 @@ impl Backup {
             is_sound: true,
         };
         // An unread row was made without the manifest, so most of these facts are placeholders.
-        let snapshot = Some(snapshot).filter(|_| !stored.is_unread);
+        let snapshot = (!stored.is_unread).then_some(snapshot);
         // The row does not say why the backup cannot be read, so a missing key stands for every reason.
         let unreadable = stored.is_unread.then_some(Usability::Unreadable(Obstacle::KeyMissing));
         Ok(Self {
@@ -296,7 +296,7 @@ fn described_by_id(store_url: &str, archive: &ArchivePath, id: BackupId) -> Stor
         manifest_digest: String::new(),
         start_time: id.start(),
         finish_time: id.start(),
-        location: folder.map(|key| object_url(store_url, &key)).unwrap_or_default(),
+        location: folder.map_or_default(|key| object_url(store_url, &key)),
         verified: None,
         damaged: None,
         is_unread: false,

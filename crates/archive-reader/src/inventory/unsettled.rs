@@ -61,7 +61,7 @@ impl Inventory {
 
     /// The verdicts that are stored in one archive.
     pub fn markers_of(&self, archive: &ArchivePath) -> BTreeSet<Marker> {
-        self.archives.get(archive).map(|contents| contents.markers.clone()).unwrap_or_default()
+        self.archives.get(archive).map_or_default(|contents| contents.markers.clone())
     }
 
     /// The unsettled histories before that of `backup` which are still stored, newest first.

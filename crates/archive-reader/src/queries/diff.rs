@@ -45,7 +45,7 @@ pub fn differences(
         let later = take(&mut after, order.is_ge())?;
         let Some(kind) = kind(earlier.as_ref(), later.as_ref()) else { continue };
         let revision = later.as_ref().map_or(0, |row| row.record.mod_revision);
-        let key = later.or(earlier).map(|row| row.record.key).unwrap_or_default();
+        let key = later.or(earlier).map_or_default(|row| row.record.key);
         sorter.push(&[&revision.to_be_bytes()[..], &key].concat(), kind.word().as_bytes())?;
     }
 }

@@ -134,8 +134,7 @@ pub async fn directions(source: &StoreSource) -> Option<String> {
         archives.retain(has_name);
     }
     let flags = |archive: &ArchivePath| {
-        let uid =
-            scope.uid.as_ref().map(|_| format!(" --uid {}", archive.uid())).unwrap_or_default();
+        let uid = scope.uid.as_ref().map_or_default(|_| format!(" --uid {}", archive.uid()));
         format!("--namespace {} --cluster {}{uid}", archive.namespace(), archive.cluster())
     };
     if let Some(flags) = alternatives(&archives.iter().map(flags).collect()) {
@@ -215,7 +214,7 @@ impl ArchiveSource for StoreSource {
             (Some(namespace), None) => format!(" from the namespace {namespace}"),
             (None, None) => String::new(),
         };
-        let uid = uid.as_ref().map(|uid| format!(" with the UID {uid}")).unwrap_or_default();
+        let uid = uid.as_ref().map_or_default(|uid| format!(" with the UID {uid}"));
         if let Some(folder) = self.skipped_folders().first() {
             let name = self.name();
             return format!(

@@ -248,7 +248,7 @@ impl Store for Keyed {
     }
 
     fn skipped_folders(&self) -> Vec<Key> {
-        self.skipped.as_ref().map(Skipped::folders).unwrap_or_default()
+        self.skipped.as_ref().map_or_default(Skipped::folders)
     }
 
     async fn delete(&self, key: &Key) -> Result<()> {

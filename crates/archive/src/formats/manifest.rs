@@ -190,7 +190,7 @@ impl ImportedFile {
 
     /// Follows the file's name in messages. Empty unless the file is an archive.
     pub fn entry_note(&self) -> String {
-        self.entry.as_ref().map(|entry| format!(" (entry {entry:?})")).unwrap_or_default()
+        self.entry.as_ref().map_or_default(|entry| format!(" (entry {entry:?})"))
     }
 
     /// What users must know before they rely on the data.

@@ -164,7 +164,7 @@ fn options<K: FromStr>(env: &Environment, prefix: &str) -> Result<Vec<(K, String
     for name in env.names() {
         let value = std::env::var_os(env.name(&name)).unwrap_or_default();
         let value = value.to_string_lossy();
-        let key = Some(name.to_ascii_lowercase()).filter(|_| name.starts_with(prefix));
+        let key = name.starts_with(prefix).then_some(name.to_ascii_lowercase());
         let Some(key) = key.and_then(|key| key.parse().ok()) else { continue };
         // A JSON key or a PEM certificate spans several lines.
         if value.trim_start().starts_with('{') || value.trim_start().starts_with("-----BEGIN") {

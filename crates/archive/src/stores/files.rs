@@ -281,7 +281,7 @@ impl Upload for FileUpload {
     }
 
     fn moved(&self) -> Moved {
-        self.upload.as_ref().map(|upload| upload.moved()).unwrap_or_default()
+        self.upload.as_ref().map_or_default(|upload| upload.moved())
     }
 
     async fn finish(mut self: Box<Self>) -> Result<Uploaded> {

@@ -57,7 +57,7 @@ pub(super) fn keys(bytes: &[u8]) -> Result<Vec<Key>, String> {
     let documents: Vec<Configuration> =
         credentials::parse_yaml(&text).map_err(|error| match error {
             YamlError::Invalid { line, .. } => {
-                let line = line.map(|line| format!(" (see line {line})")).unwrap_or_default();
+                let line = line.map_or_default(|line| format!(" (see line {line})"));
                 format!("is not a valid EncryptionConfiguration{line}; {ADVICE}")
             }
             limit @ YamlError::Aliases => format!("is too large: {limit}"),

@@ -120,7 +120,7 @@ async fn fingerprints_cover_all_keys_although_etcd_is_compacted_between_all_page
     let mut reading = Box::pin(async {
         let mut read: Vec<Vec<u8>> = Vec::new();
         loop {
-            let from = read.last().map(|last| [&last[..], &[0]].concat()).unwrap_or_default();
+            let from = read.last().map_or_default(|last| [&last[..], &[0]].concat());
             let page = client.fingerprints(&from, None, revision).await.unwrap();
             read.extend(page.keys.into_iter().map(|it| it.key));
             if !page.more {

@@ -43,7 +43,7 @@ pub(super) fn questions(cluster: &Cluster) -> Result<&[Question]> {
         );
     }
     let records = status.and_then(|it| it.records.as_ref());
-    Ok(records.map(|it| it.questions.as_slice()).unwrap_or_default())
+    Ok(records.map_or_default(|it| it.questions.as_slice()))
 }
 
 /// Records `choice`. `shown` is the Cluster that `question` was read from.

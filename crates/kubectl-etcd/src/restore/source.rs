@@ -147,8 +147,7 @@ impl Source {
             format!("Backup {name} is not stored: {why}")
         })?;
         let (of, revision) = (&backup.spec.cluster_name, status.revision.unwrap_or_default());
-        let time =
-            status.finish_time.map(|time| format!(", taken at {}", time.0)).unwrap_or_default();
+        let time = status.finish_time.map_or_default(|time| format!(", taken at {}", time.0));
         Ok(Self {
             description: format!("Backup {name} of {of} (revision {revision}{time})"),
             selector: selecting(of, &backup.namespace().unwrap_or_default(), &uid, &id),

@@ -66,7 +66,7 @@ pub(super) async fn run(
         return output::object(format, &object).map(|()| !attention.is_empty());
     }
     let etcd = status.report.as_ref().and_then(|report| report.etcd.as_ref());
-    let version = etcd.map(|etcd| format!(" {}", plain(&etcd.version))).unwrap_or_default();
+    let version = etcd.map_or_default(|etcd| format!(" {}", plain(&etcd.version)));
     let title = format!("{namespace}/{name}: backups of an external etcd{version}");
     let details = text::facts(&status.facts(output::now()));
     output::line(&status.verdict().screen(title, &status.findings, details))?;

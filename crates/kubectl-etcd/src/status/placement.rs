@@ -31,8 +31,7 @@ impl Placement {
                 format!("{error:#}")
             }
         });
-        let [first, copy] =
-            cluster.spec.backup.as_ref().map(Address::of_stores).unwrap_or_default();
+        let [first, copy] = cluster.spec.backup.as_ref().map_or_default(Address::of_stores);
         let first_bucket = Box::pin(site(kubernetes, first)).await;
         Self { zones, first_bucket, copy: Box::pin(site(kubernetes, copy)).await }
     }

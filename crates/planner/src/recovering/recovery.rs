@@ -303,7 +303,7 @@ fn record_recovery(observed: &Observed, stage: RestoreStage) -> Option<(Step, u3
 
 /// The IDs of the backups that the recorded recovery could not restore, or has skipped as unusable.
 fn refused_ids(observed: &Observed) -> BTreeSet<String> {
-    observed.record.restore.as_ref().map(|restore| restore.refused.clone()).unwrap_or_default()
+    observed.record.restore.as_ref().map_or_default(|restore| restore.refused.clone())
 }
 
 /// Whether the quorum is lost, and a person has yet to approve the recovery.

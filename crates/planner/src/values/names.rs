@@ -51,7 +51,7 @@ impl ClusterName {
 
     /// The member's host name as URLs and certificates have it.
     pub fn host_by(&self, number: u32, scheme: &UrlScheme) -> String {
-        let domain = scheme.domain.as_ref().map(|domain| format!(".{domain}")).unwrap_or_default();
+        let domain = scheme.domain.as_ref().map_or_default(|domain| format!(".{domain}"));
         format!("{}{domain}", self.host(number))
     }
 

@@ -57,7 +57,7 @@ fn a_survivor_does_not_report(world: &World) -> bool {
 
 /// Whether there is neither a survivor nor an intact backup with enough data.
 fn nothing_is_left(world: &World) -> bool {
-    let numbers = world.home().map(Etcd::numbers).unwrap_or_default();
+    let numbers = world.home().map_or_default(Etcd::numbers);
     let saved = saved(world);
     let holds_enough = |backup: &Backup| {
         let backup = backup.reference();

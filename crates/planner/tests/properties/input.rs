@@ -35,7 +35,7 @@ impl Input {
     }
 
     pub(crate) fn numbers(&self) -> BTreeSet<u32> {
-        self.members().map(Members::numbers).unwrap_or_default()
+        self.members().map_or_default(Members::numbers)
     }
 
     pub(crate) fn member(&self, id: u64) -> Option<&Member> {

@@ -365,7 +365,7 @@ fn no_change_is_over_before_the_member_has_started_again(input: &Planned) -> Tes
 
 /// No member is left with an image that does not start, whatever the spec asks for.
 fn a_changed_member_that_does_not_start_is_not_left_alone(input: &Planned) -> TestCaseResult {
-    let listed = input.members().map(planner::Members::numbers).unwrap_or_default();
+    let listed = input.members().map_or_default(planner::Members::numbers);
     let has_failed =
         |change: &ImageChange| change.failure.is_some() && !change.started && !change.back;
     // A member that was recreated with its own image has no other to return to. An unschedulable one has not been

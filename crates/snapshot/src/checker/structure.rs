@@ -143,7 +143,7 @@ impl Structure {
     }
 
     pub(super) fn take_sample(&mut self) -> KeySample {
-        self.pages.as_mut().map(|pages| std::mem::take(&mut pages.sample)).unwrap_or_default()
+        self.pages.as_mut().map_or_default(|pages| std::mem::take(&mut pages.sample))
     }
 
     pub(super) fn memory(&self) -> usize {

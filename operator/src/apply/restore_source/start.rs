@@ -108,7 +108,7 @@ pub(super) async fn select(
     let has_key = query.as_ref().is_some_and(|query| query.place.key.is_some());
     let facts = StartFacts {
         cluster,
-        stores: query.as_ref().map(store_names).unwrap_or_default(),
+        stores: query.as_ref().map_or_default(store_names),
         survey: &survey,
         failure,
         left_behind: left_behind(cluster, ctx),

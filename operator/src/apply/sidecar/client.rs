@@ -72,7 +72,7 @@ impl BackupContext<'_> {
         let ready = secrets.ensure(backup, &defaults.namespace, defaults.proxy.as_ref(), now);
         let ready = Box::pin(ready).await?;
         let is_same = |known: &CachedSecrets| known.identity == ready.identity;
-        let clients = known.filter(is_same).map(|known| known.clients).unwrap_or_default();
+        let clients = known.filter(is_same).map_or_default(|known| known.clients);
         let found = Some(with(ready.access.clone()));
         let identity = ready.identity;
         let read = CachedSecrets { at: now, key_seen: now, found, identity, clients };

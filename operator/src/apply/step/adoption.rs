@@ -32,7 +32,7 @@ impl StepRunner<'_> {
         let indexes = self.current.etcd.statuses().map(|status| status.raft_applied_index);
         let adoption = AdoptionStatus {
             old_members,
-            endpoints: self.object.spec.adoption().map(|it| it.endpoints).unwrap_or_default(),
+            endpoints: self.object.spec.adoption().map_or_default(|it| it.endpoints),
             raft_index: indexes.min().and_then(|it| i64::try_from(it).ok()).unwrap_or_default(),
             asks_before_removal: true,
             ..AdoptionStatus::default()

@@ -211,7 +211,7 @@ fn conclude(
     let skipped: Vec<String> = refused.into_iter().filter(|id| *id != backup.id).collect();
     let time = Time(restore::whole_seconds(clock::now()));
     let loss = Loss::of(status, kind, last, restored, &skipped);
-    let mut parts = loss.as_ref().map(Loss::sentences).unwrap_or_default();
+    let mut parts = loss.as_ref().map_or_default(Loss::sentences);
     if let Some(loss) = loss {
         loss.record(status.records_mut(), &time);
     }

@@ -215,7 +215,7 @@ async fn a_secret_of_another_owner_is_left_alone() {
         let table = FakeApiServer::with(&[(path.as_str(), other.clone())]);
         let message = match ensure(&table, &[], clock::now()).await {
             Ok(made) => made.notice.filter(|_| !is_needed),
-            Err(error @ Error::Clash { .. }) => Some(error.to_string()).filter(|_| is_needed),
+            Err(error @ Error::Clash { .. }) => is_needed.then_some(error.to_string()),
             Err(error) => panic!("{error}"),
         };
         assert!(message.unwrap().contains(&format!("Secret {name} exists")));
@@ -330,7 +330,7 @@ async fn a_problem_is_reported_in_one_sentence() {
     ];
     for (row, expected) in rows {
         let refused = given(Some(row), &ca, now).await.problem;
-        let sentence = refused.map(|problem| problem.message).unwrap_or_default();
+        let sentence = refused.map_or_default(|problem| problem.message);
         assert!(
             sentence.contains(expected)
                 || expected == "etcd-client" && sentence.contains("operators"),

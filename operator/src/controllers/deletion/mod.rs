@@ -311,7 +311,7 @@ impl Deletion<'_> {
         let etcd_cluster_id =
             self.cluster.status.as_ref().and_then(|status| status.cluster_id.clone());
         let order = BackupOrder { reason: "final".into(), member: None, etcd_cluster_id };
-        let up_to = last_write.map(LastWrite::id).unwrap_or_default();
+        let up_to = last_write.map_or_default(LastWrite::id);
         let id = format!("final-{}-{}{up_to}", self.validated.uid, known.failures);
         let mut request = match client.order(&id, &order, WAIT).await {
             Ok(request) => request,

@@ -72,7 +72,7 @@ pub(super) fn is_first(
     all: &[Arc<GuardedCluster>],
 ) -> Result<(), String> {
     let announced = found.members.iter().flat_map(|(member, _)| &member.client_urls);
-    let named = own.spec.adoption().map(|policy| policy.endpoints).unwrap_or_default();
+    let named = own.spec.adoption().map_or_default(|policy| policy.endpoints);
     let urls: BTreeSet<String> = announced.chain(&named).map(|url| without_slash(url)).collect();
     let age = |it: &Cluster| (it.creation_timestamp(), it.uid());
     let joins = |other: &&Cluster| {

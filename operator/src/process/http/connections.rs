@@ -5,7 +5,6 @@
 //! reads no request bodies.
 
 use std::collections::VecDeque;
-use std::convert::Infallible;
 use std::time::Duration;
 
 use axum::Router;
@@ -40,7 +39,7 @@ impl Default for ConnectionLimits {
 }
 
 /// Serves for ever.
-pub async fn serve(listener: TcpListener, routes: Router, limits: ConnectionLimits) -> Infallible {
+pub async fn serve(listener: TcpListener, routes: Router, limits: ConnectionLimits) -> ! {
     let (mut connections, mut places) = (JoinSet::new(), VecDeque::<AbortHandle>::new());
     loop {
         let accepted = tokio::select! {

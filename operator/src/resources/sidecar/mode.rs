@@ -117,7 +117,7 @@ impl SidecarMode {
         Self {
             name: objects::restore_reader(name),
             tls_secret: objects::restore_reader_tls(name),
-            claim: volume.map(|volume| volume.claim.to_owned()).unwrap_or_default(),
+            claim: volume.map_or_default(|volume| volume.claim.to_owned()),
             labels: labels::of_reader(name, uid),
             selector: labels::reader_selector(name, uid),
             container: "restore-reader",

@@ -72,7 +72,7 @@ pub struct ApiObject {
 }
 
 pub fn key_of(kind: Kind, namespace: Option<&str>, name: &str) -> String {
-    let folder = namespace.map(|it| format!("{it}/")).unwrap_or_default();
+    let folder = namespace.map_or_default(|it| format!("{it}/"));
     format!("{REGISTRY}{}/{folder}{name}", kind.place().1)
 }
 

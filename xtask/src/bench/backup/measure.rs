@@ -157,7 +157,7 @@ impl Bench<'_> {
         let stage = async |args: &[&std::ffi::OsStr], seconds| {
             let mut what = command(&self.programs.stage);
             what.args(args).envs(self.s3.environment());
-            let name = args.first().map(|name| name.to_string_lossy()).unwrap_or_default();
+            let name = args.first().map_or_default(|name| name.to_string_lossy());
             let name = format!("our stage alone: {name}");
             progress.step(&name, Duration::from_secs(seconds), cost::measure(&mut what)).await
         };

@@ -23,7 +23,7 @@ impl Hook for Mortal {
             return Ok(());
         }
         let less = |left: usize| left.checked_sub(1);
-        let is_alive = self.left.fetch_update(Ordering::SeqCst, Ordering::SeqCst, less).is_ok();
+        let is_alive = self.left.try_update(Ordering::SeqCst, Ordering::SeqCst, less).is_ok();
         if is_alive { Ok(()) } else { Err(Error::Unavailable("the process was killed".into())) }
     }
 }

@@ -108,7 +108,7 @@ fn sort_key(revision: Option<u64>, key: &[u8]) -> Vec<u8> {
 /// comment that says what differs.
 fn patch(at_rest: &AtRest, key: &[u8], values: [Option<&[u8]>; 2]) -> String {
     let text = |value| plain::lines(at_rest, key, value);
-    let [old, new] = values.map(|value| value.map(text).unwrap_or_default());
+    let [old, new] = values.map(|value| value.map_or_default(text));
     if old != new {
         let diff = TextDiff::configure().timeout(SEARCH_LIMIT).diff_lines(&old, &new);
         return diff.unified_diff().to_string();

@@ -1,6 +1,5 @@
 //! Prints values as Kubernetes objects.
 
-use std::convert::Infallible;
 use std::io::IsTerminal;
 
 use anyhow::{Context, anyhow, ensure};
@@ -115,7 +114,7 @@ impl Printer {
                 objects.try_for_each(|it| print_yaml(&format!("---\n{}", it.to_yaml()?)))
             }
             Format::Json => {
-                let items = Streamed::new(objects.map(|it| Ok::<_, Infallible>(it.json)));
+                let items = Streamed::new(objects.map(|it| Ok::<_, !>(it.json)));
                 output::json(&List { api_version: "v1", kind: "List", items })
             }
         }

@@ -70,7 +70,7 @@ pub(super) fn too_old(case: &Case<'_>, now: Timestamp) -> Option<Gap> {
 pub(super) fn log_behind(case: &Case<'_>, now: Timestamp) -> Option<Gap> {
     let policy = case.policy.change_log()?;
     let log = case.report.log.as_ref()?;
-    let allowed = allowed_lag(policy.max_loss.map(Duration::get).unwrap_or_default());
+    let allowed = allowed_lag(policy.max_loss.map_or_default(Duration::get));
     let (problem, delay) = match &log.problem {
         Some(problem) => (problem.as_str(), allowed.min(LONGEST_LOG_FAILURE)),
         // Changes can pile up without any error.

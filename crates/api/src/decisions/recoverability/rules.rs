@@ -116,7 +116,7 @@ fn broken(report: &Report, facts: &Facts) -> Vec<Gap> {
 
 /// The gaps in the stored data itself, before any excuse or delay is applied.
 pub fn gaps_in_stores(report: &Report, facts: &Facts) -> Vec<Gap> {
-    let mut gaps = report.store.check().map(|check| of_store(check, facts)).unwrap_or_default();
+    let mut gaps = report.store.check().map_or_default(|check| of_store(check, facts));
     gaps.extend(only_in_copy(report));
     gaps
 }

@@ -178,7 +178,7 @@ pub(crate) fn not_authentic() -> Bytes {
     let mut compressed = Vec::new();
     let mut gzip = flate2::read::GzEncoder::new(&raw[..], flate2::Compression::none());
     // Without its bytes the piece is damaged all the same.
-    gzip.read_to_end(&mut compressed).map(|_| compressed.into()).unwrap_or_default()
+    gzip.read_to_end(&mut compressed).map_or_default(|_| compressed.into())
 }
 
 fn damaged(piece: &str, problem: &str) -> Error {

@@ -61,7 +61,7 @@ impl<T> Default for Field<T> {
 
 impl<T: Serialize> From<Option<T>> for Field<T> {
     fn from(value: Option<T>) -> Self {
-        value.map(Self::new).unwrap_or_default()
+        value.map_or_default(Self::new)
     }
 }
 

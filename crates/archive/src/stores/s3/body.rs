@@ -4,7 +4,6 @@
 //! timeouts for the whole call.
 
 use std::collections::VecDeque;
-use std::convert::Infallible;
 use std::future::Future;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
@@ -74,12 +73,12 @@ struct Pieces {
 
 impl Body for Pieces {
     type Data = Bytes;
-    type Error = Infallible;
+    type Error = !;
 
     fn poll_frame(
         mut self: Pin<&mut Self>,
         _: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+    ) -> Poll<Option<Result<Frame<Bytes>, !>>> {
         let Some(buffer) = self.left.front_mut() else { return Poll::Ready(None) };
         let length = PIECE.min(buffer.len());
         let piece = buffer.split_to(length);

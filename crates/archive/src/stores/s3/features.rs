@@ -15,7 +15,7 @@ pub(super) struct Feature(OnceLock<bool>);
 
 impl Feature {
     fn new(configured: Option<bool>) -> Self {
-        Self(configured.map(OnceLock::from).unwrap_or_default())
+        Self(configured.map_or_default(OnceLock::from))
     }
 
     /// `None` while it is unknown.

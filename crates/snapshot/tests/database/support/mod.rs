@@ -75,7 +75,7 @@ impl Etcd {
 
     pub fn snapshot(&self) -> Vec<u8> {
         let path = self.folder.path().join("snapshot.db");
-        let login = self.user.map(|user| format!(" --user={user}")).unwrap_or_default();
+        let login = self.user.map_or_default(|user| format!(" --user={user}"));
         self.cluster.etcdctl(&format!("snapshot save {}{login}", path.display()));
         std::fs::read(path).unwrap()
     }

@@ -97,7 +97,7 @@ impl Writer {
                 }
         };
         for leaf in self.split(entries, size) {
-            let first = leaf.first().map(|(key, _)| key.clone()).unwrap_or_default();
+            let first = leaf.first().map_or_default(|(key, _)| key.clone());
             level.push((first, self.add(Node::Leaf(leaf))));
         }
         while level.len() > 1 {

@@ -1,7 +1,6 @@
 //! Drives the Go program in `tests/programs/robustness`, whose `main.go` describes the commands.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
@@ -131,11 +130,7 @@ impl MemberFile {
     }
 
     /// If updates keep failing, the clients stay with members that have left, and a step gets too little traffic.
-    pub(super) async fn keep_updated(
-        &mut self,
-        sandbox: &Sandbox,
-        cluster: &TestCluster,
-    ) -> Infallible {
+    pub(super) async fn keep_updated(&mut self, sandbox: &Sandbox, cluster: &TestCluster) -> ! {
         loop {
             tokio::time::sleep(UPDATE_INTERVAL).await;
             if let Err(error) = Box::pin(self.update(cluster)).await {
