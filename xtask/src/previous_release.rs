@@ -14,11 +14,12 @@ use crate::images::{self, PROGRAMS};
 const LIMIT: Duration = Duration::from_hours(1);
 
 /// The tests embed the paths of their source and programs, so they are built where they stay. Only what running them
-/// needs is kept. `programs` is a link to the folder in which they look for the programs.
+/// needs is kept. `programs` is a link to the folder in which they look for the programs. They depend on how
+/// the release's own version of cargo lays out that folder, so rustup installs that version.
 const BUILD: &str = r#"
     commit=$1 source=$2 result=$3 nextest=$4
     shift 4
-    unset CARGO_TARGET_DIR RUSTC_WORKSPACE_WRAPPER
+    unset CARGO CARGO_TARGET_DIR RUSTC_WORKSPACE_WRAPPER RUSTUP_TOOLCHAIN
     export CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false
     mkdir -p "$source"
     git archive --output "$source/source.tar" "$commit"

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::*;
 
 fn binaries() -> PathBuf {
-    std::env::current_exe().unwrap().ancestors().nth(2).unwrap().to_owned()
+    ::tests::plugin::folder_of("etcd-operator").unwrap()
 }
 
 async fn output(line: &str) -> std::process::Output {

@@ -1,7 +1,7 @@
 //! A control plane: one etcd, API servers that use it, a controller manager, and the backups.
 
 use std::fs::File;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
@@ -242,8 +242,5 @@ fn ours(name: &str) -> Result<PathBuf> {
 
 /// The debug build of one of the project's programs. The image may have the release build, which has no fault points.
 fn with_fault_points(name: &str) -> Result<PathBuf> {
-    let tests = std::env::current_exe()?;
-    let program = tests.parent().and_then(Path::parent).context("no target folder")?.join(name);
-    ensure!(program.is_file(), "{} is missing: run `cargo build --workspace`", program.display());
-    Ok(program)
+    Ok(tests::plugin::folder_of(name)?.join(name))
 }
