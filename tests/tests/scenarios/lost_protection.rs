@@ -111,6 +111,8 @@ async fn a_misspelt_copy_and_a_full_volume_are_reported_and_a_recovery_uses_the_
         let copy = json!({"copy": {"s3": server.policy_for(FAR).get("s3")}});
         let spec = json!({"size": 3, "backup": store.policy(&copy)});
         let cluster = sandbox.cluster("kv", spec).await?;
+        sandbox.offers(&cluster, "start-empty").await?;
+        sandbox.resolve(&cluster, "start-empty").await?;
         cluster.ready(3).await?;
         let message = reason(&cluster, "CopyBehind").await?;
         ensure!(message.contains("does not exist"), "{message}");

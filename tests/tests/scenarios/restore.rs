@@ -297,6 +297,8 @@ async fn without_own_backups(sandbox: &Sandbox, restore: Value) -> Result<TestCl
     let policy = BackupStore::Volume.policy(&json!({"suspend": true}));
     let spec = json!({"size": 1, "backup": policy, "restore": restore});
     let cluster = sandbox.cluster("by-time", spec).await?;
+    sandbox.offers(&cluster, "accept-revision").await?;
+    sandbox.resolve(&cluster, "accept-revision").await?;
     cluster.ready(1).await?;
     restore_server_is_gone(sandbox, "by-time", TIMEOUT).await?;
     Ok(cluster)

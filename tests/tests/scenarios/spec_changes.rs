@@ -82,6 +82,8 @@ async fn an_empty_cluster_is_not_restored_in_place_of_one_whose_key_is_lost() ->
         sandbox.kubectl(&["delete", "secret", "kv-backup-key"], "").await?;
 
         let empty = sandbox.cluster("kv", spec).await?;
+        sandbox.offers(&empty, "start-empty").await?;
+        sandbox.resolve(&empty, "start-empty").await?;
         empty.ready(1).await?;
         backup_now(sandbox, "empty").await?;
         delete_and_wait(sandbox, &empty).await?;

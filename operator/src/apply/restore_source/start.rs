@@ -70,7 +70,11 @@ async fn ask_stores(current: &ClusterState, ctx: &BackupContext<'_>) -> Answer {
     }
     let server = match client_for(&query, ctx).await {
         Ok(server) => server,
-        Err(why) => return Answer::Pending(why),
+        // Without the store's credentials the server is never created, so those are the cause.
+        Err(why) => {
+            let access = Box::pin(ctx.with_restore_access(&query.place)).await;
+            return Answer::Pending(access.map_or_else(|error| error.message(), |_| why));
+        }
     };
     match server.survey(&selection::moment(&query), query.uid.as_deref()).await {
         Ok(survey) => Answer::Surveyed(Box::new((query, survey))),

@@ -1,6 +1,6 @@
 //! Errors of a store are reported in a condition, and backups go on by themselves once the error is corrected.
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use api::resources::{Backup, BackupPhase};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, ResourceQuota};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -49,6 +49,10 @@ async fn a_missing_credentials_secret_is_reported_until_the_policy_names_another
         let mut policy = bucket.policy();
         policy["s3"]["credentialsSecret"] = json!("other-keys");
         let cluster = sandbox.cluster("kv", json!({"size": 1, "backup": policy})).await?;
+        sandbox.offers(&cluster, "start-empty").await?;
+        let question = cluster.status().await?.records().questions.pop().context("no question")?;
+        ensure!(question.problem.starts_with("Secret other-keys is missing"), "{question:?}");
+        sandbox.resolve(&cluster, "start-empty").await?;
         cluster.ready(1).await?;
         let condition = unhealthy(&cluster).await?;
         ensure!(condition.reason == "Missing", "{condition:?}");
@@ -117,7 +121,7 @@ async fn a_credentials_secret_without_keys_is_reported_and_one_with_single_keys_
         put(json!({"user": "me"})).await?;
         let mut policy = bucket.policy();
         policy["s3"]["credentialsSecret"] = json!("mine");
-        let cluster = sandbox.cluster("kv", json!({"size": 1, "backup": policy})).await?;
+        let cluster = started(sandbox, json!({"size": 1, "backup": policy})).await?;
         let condition = unhealthy(&cluster).await?;
         ensure!(
             condition.reason == "Unusable" && condition.message.contains("it has user"),
@@ -135,8 +139,7 @@ async fn a_missing_bucket_is_reported_until_it_is_created() -> Result<()> {
     Sandbox::run("no-bucket", async |sandbox| {
         let mut bucket = Bucket::start(sandbox).await?;
         let spec = json!({"size": 1, "backup": bucket.policy_for("not-there")});
-        let cluster = sandbox.cluster("kv", spec).await?;
-        cluster.ready(1).await?;
+        let cluster = started(sandbox, spec).await?;
         let condition = unhealthy(&cluster).await?;
         sandbox.say(&format!("{}: {}", condition.reason, condition.message));
         ensure!(condition.message.contains("not-there"), "{}", condition.message);
