@@ -66,7 +66,7 @@ async fn a_hibernated_cluster_survives_changes_of_its_encryption_and_its_store()
 
 #[tokio::test]
 #[ignore = "runs with --all"]
-async fn an_empty_cluster_is_not_restored_in_place_of_one_whose_key_is_lost() -> Result<()> {
+async fn data_that_was_declined_while_its_key_was_lost_returns_with_that_key() -> Result<()> {
     Sandbox::run("lost-key-restore", async |sandbox| {
         let backup = BackupStore::Volume.policy(&json!({"encryption": encryption().await?}));
         let spec = json!({"size": 1, "backup": backup});
@@ -81,23 +81,21 @@ async fn an_empty_cluster_is_not_restored_in_place_of_one_whose_key_is_lost() ->
         let key = sandbox.kubectl(&["get", "secret", "kv-backup-key", "-o=yaml"], "").await?;
         sandbox.kubectl(&["delete", "secret", "kv-backup-key"], "").await?;
 
-        let empty = sandbox.cluster("kv", spec).await?;
+        let empty = sandbox.cluster("kv", spec.clone()).await?;
         sandbox.offers(&empty, "start-empty").await?;
         sandbox.resolve(&empty, "start-empty").await?;
         empty.ready(1).await?;
         backup_now(sandbox, "empty").await?;
         delete_and_wait(sandbox, &empty).await?;
 
-        let spec = json!({"size": 1, "backup": backup, "restore": {"backupClusterName": "kv"}});
         let restored = sandbox.cluster("kv", spec).await?;
-        let message = until_said(&restored, "may have started empty").await?;
-        ensure!(message.contains(uid.trim()) && message.contains("it needs the key"), "{message}");
-
+        let declined = format!("restore-from-{}", uid.get(..8).context("the UID is short")?);
+        sandbox.offers(&restored, &declined).await?;
         let location =
             json!({"clusterName": "kv", "uid": uid.trim(), "pv": {"claimName": "kv-pvc"}});
-        restored
-            .change(json!({"restore": {"backupClusterName": null, "location": location}}))
-            .await?;
+        restored.change(json!({"restore": {"location": location}})).await?;
+        sandbox.offers(&restored, "ignore-later-data").await?;
+        sandbox.resolve(&restored, "ignore-later-data").await?;
         let message = until_said(&restored, "may be intact").await?;
         ensure!(!message.contains("damaged") && !message.contains("no backup"), "{message}");
 
