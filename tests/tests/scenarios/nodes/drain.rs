@@ -87,20 +87,19 @@ async fn one_or_two_members_with_volumes_leave_a_drained_node_successor_first() 
         let spec = json!({"size": 1, "pod": pod, "storage": storage("64Mi")});
         let cluster = sandbox.cluster("kv", spec).await?;
         ensure!(node_of(cluster.ready(1).await?.leader()?)? == n3(), "the member is not on n3");
+        let writer = cluster.writer();
         for size in [1, 2] {
             cluster.change(json!({"size": size})).await?;
             let before = cluster.ready(size).await?;
             let node = node_of(before.leader()?)?.to_string();
-            let writer = cluster.writer();
             let outcome = drain(&cluster, &node).await;
             sandbox.kubectl(&["uncordon", &node], "").await?;
             outcome?;
             let after = cluster.ready(size).await?;
             ensure!(!after.names().contains(&before.leader()?.name_any()), "it was not replaced");
             ensure!(after.list.cluster_id == before.list.cluster_id, "it is another etcd cluster");
-            writer.finish().await?;
         }
-        Ok(())
+        writer.finish().await.map(drop)
     })
     .await
 }
