@@ -173,7 +173,8 @@ mod tests {
     impl Connect for Refusing {
         fn connect(&self) -> impl Future<Output = Result<MemberClient>> {
             let is_back = self.asked.fetch_add(1, Ordering::Relaxed) >= self.times;
-            std::future::ready(self.then.clone().filter(|_| is_back).context("no member serves"))
+            let why = if is_back { "no member serves" } else { "it stops" };
+            std::future::ready(self.then.clone().filter(|_| is_back).context(why))
         }
 
         fn salt(&self) -> &'static str {
