@@ -121,7 +121,7 @@ fn raise_objections(args: &PutBackArgs, past: &Past, changes: &Changes) -> anyho
     } else {
         changes.cluster_mismatch.iter().for_each(output::warn);
     }
-    consent::warn_or_refuse(&changes.warnings, args.strict)?;
+    consent::warn_or_refuse(&changes.warnings, args.choice.strict)?;
     if let Some(name) = past.dying.as_ref().filter(|_| args.yes) {
         bail!(
             "{name} was already being deleted at revision {}, so nothing was written; pass --encryption-config, or an \

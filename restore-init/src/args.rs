@@ -29,7 +29,12 @@ impl Args {
             if value.is_some_and(|value| value.is_empty()) { arg.env(None) } else { arg }
         };
         let define = || Self::command().mut_subcommands(|command| command.mut_args(unless_empty));
-        help::parse(define, HELP, std::env::args_os())
+        let instead_of = |flag: &str| {
+            (flag == "--to").then_some(
+                "pass the moment as --at. Without a change log, --allow-inexact accepts the last backup before a time",
+            )
+        };
+        help::parse_with_tips(define, HELP, std::env::args_os(), instead_of)
     }
 }
 

@@ -106,7 +106,8 @@ async fn drill(args: &DrillArgs, report: &mut DrillReport) -> Result<String, Fai
         None => None,
     };
     let live = Live::of_members(&args.live)?.or(sidecar.map(Live::Sidecar));
-    let plan = Box::pin(plan(&config, stored)).await?;
+    let with_log = config.target.is_latest();
+    let plan = Box::pin(plan(&config, args.at.is_some(), stored.filter(|_| with_log))).await?;
     report.backup = Some(plan.manifest.id.to_string());
     if live.is_some() && plan.manifest.is_from_file() {
         let why = "a snapshot file does not record its cluster, so it cannot be compared; omit --endpoints";
@@ -119,7 +120,7 @@ async fn drill(args: &DrillArgs, report: &mut DrillReport) -> Result<String, Fai
     }
     let etcd = Box::pin(choose_etcd(&etcd, args.fallback_etcd.as_deref(), &plan.manifest)).await?;
     let trial = Trial { args, etcd, live: live.as_ref(), plan: &plan };
-    let why = match Box::pin(trial.run(true, report)).await {
+    let why = match Box::pin(trial.run(with_log, report)).await {
         Err(Failure::Disproven(Blame::Backup, why))
             if report.revision > Some(plan.manifest.revision) =>
         {
@@ -165,8 +166,17 @@ async fn choose_etcd<'a>(
 }
 
 /// Chooses the backup. The plan is inexact if the log has a gap, or ends before the revision `stored`.
-async fn plan(config: &Config, stored: Option<u64>) -> Result<RestorePlan, Failure> {
+async fn plan(
+    config: &Config,
+    has_moment: bool,
+    stored: Option<u64>,
+) -> Result<RestorePlan, Failure> {
     let (reader, mut pauses) = (source::open(config).await?, PAUSES_FOR_GAP.into_iter());
+    if let Some(id) = config.target.backup.filter(|_| !has_moment)
+        && let Some(why) = reader.ambiguity_of_backup(id).await.map_err(RestoreError::from)?
+    {
+        return Err(Failure::Usage(why));
+    }
     loop {
         let mut plan = reader.plan(config.target).await.map_err(RestoreError::from)?;
         if let Some(stored) = stored.filter(|stored| plan.revision < *stored) {
@@ -193,7 +203,7 @@ fn config(args: &DrillArgs, data_dir: &Path, peer_url: &str) -> Result<Config, R
         initial_cluster,
         ..MemberArgs::default()
     };
-    Config::of_drill(&args.common, data_dir, &member)
+    Config::of_drill(&args.common, args.at, data_dir, &member)
 }
 
 struct Trial<'a> {

@@ -30,7 +30,7 @@ pub(crate) enum RestoreError {
     #[error("{why}. To restore {instead}, pass --allow-inexact")]
     Inexact { why: String, instead: String },
     #[error("{0}")]
-    Strict(String),
+    Doubtful(String),
     #[error(
         "{} was already restored, but not exactly: {why}. To accept it, pass --allow-inexact; to try again, move it away",
         .data_dir.display()
@@ -77,6 +77,7 @@ impl From<archive_reader::Error> for RestoreError {
         match error {
             Error::Store(error) => Self::Archive(error),
             Error::NoBackup(sentence) => Self::NoBackup(sentence),
+            Error::Doubtful(sentence) => Self::Doubtful(sentence),
             Error::Vanished(_) => Self::Vanished(error.to_string()),
             Error::Log { .. } => Self::RebuildFailed(error.to_string()),
             Error::Disk { doing, source } => Self::Disk { doing, source },
@@ -102,7 +103,7 @@ impl RestoreError {
             Self::OtherManifest { .. } => "OtherManifest",
             Self::KnownDamaged { .. } => "Damaged",
             Self::Inexact { .. } | Self::RestoredInexactly { .. } => "Inexact",
-            Self::Strict(_) => "Doubtful",
+            Self::Doubtful(_) => "Doubtful",
             Self::RebuildFailed(_) => "LogDamaged",
             Self::WithoutPasswords(_) => "WithoutPasswords",
             Self::Incompatible(_) => "IncompatibleVersion",
@@ -130,7 +131,7 @@ impl RestoreError {
             Self::Vanished(_)
             | Self::OtherManifest { .. }
             | Self::Inexact { .. }
-            | Self::Strict(_)
+            | Self::Doubtful(_)
             | Self::RestoredInexactly { .. }
             | Self::RebuildFailed(_)
             | Self::KnownDamaged { .. } => Fault::Backup,

@@ -63,7 +63,9 @@ pub(crate) fn report_guard(outcome: anyhow::Result<GuardDecision>, log: &Path) -
 pub(crate) fn report_restore(outcome: &Outcome, log: &Path, json: bool) -> ExitCode {
     let RestoreReport { reason, message, .. } = &outcome.report;
     outcome.waited.into_iter().for_each(print);
-    if reason == RESTORED {
+    if reason == RESTORED && outcome.report.already_restored {
+        print(format_args!("Nothing was restored: {message}"));
+    } else if reason == RESTORED {
         print(format_args!("{reason}: {message}"));
     } else {
         eprintln!("{reason}: {message}");

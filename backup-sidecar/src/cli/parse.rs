@@ -11,7 +11,17 @@ const HELP: &str = include_str!("../help.txt");
 /// Like `Parser::parse`, but an empty variable counts as unset: templates and env files leave them so.
 pub(crate) fn parse() -> Args {
     let define = || with_lenient_variables(Args::command());
-    help::parse_with_tips(define, HELP, std::env::args_os(), etcdctl::instead_of)
+    help::parse_with_tips(define, HELP, std::env::args_os(), instead_of)
+}
+
+fn instead_of(flag: &str) -> Option<&'static str> {
+    match flag {
+        "--revision" => Some("pass the revision as --at"),
+        "--time" => Some(
+            "pass the time as --at. Without a change log, --allow-inexact accepts the last backup before it",
+        ),
+        _ => etcdctl::instead_of(flag),
+    }
 }
 
 fn with_lenient_variables(command: Command) -> Command {

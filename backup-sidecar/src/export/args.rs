@@ -36,7 +36,9 @@ pub(crate) struct ExportArgs {
     #[arg(long)]
     pub(super) allow_inexact: bool,
 
-    #[arg(long, help = moment::STRICT)]
+    #[arg(long, value_name = "BOOL", action = clap::ArgAction::Set, num_args = 0..=1, require_equals = true,
+          default_value_t = true, default_missing_value = "true", hide_possible_values = true,
+          help = moment::STRICT)]
     pub(super) strict: bool,
 
     /// The file with the secret escrow key. It decrypts the key file that is stored with each backup, and takes the

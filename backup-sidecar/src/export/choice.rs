@@ -54,7 +54,8 @@ struct NameInStore<'a> {
 pub(super) async fn choose(args: &ExportArgs, url: &StoreUrl) -> anyhow::Result<ChosenData> {
     let key_source = KeySource::read(args)?;
     // `export` has no `--backup`, but `--at` can name a backup.
-    let exactness = ChoiceArgs { backup: None, allow_inexact: args.allow_inexact };
+    let exactness =
+        ChoiceArgs { backup: None, allow_inexact: args.allow_inexact, strict: args.strict };
     // The default is the latest data. For that, or with `--allow-inexact`, the plan may end before the requested
     // moment. `exactness.check` decides below whether such a plan is accepted.
     let target = exactness.lenient(args.at.unwrap_or_default())?;
@@ -81,7 +82,7 @@ pub(super) async fn choose(args: &ExportArgs, url: &StoreUrl) -> anyhow::Result<
     let keys = ring.of(&archive)?;
     let store = name.keyed(keys.clone());
     let reader = Reader::new(name.source(store.clone(), Some(archive.uid())));
-    let mut plan = reader.plan(target).await?;
+    let mut plan = reader.plan_for_command(target).await?;
     // Without keys, planning accepts any manifest, even if the backup's data cannot be decrypted.
     if keys.is_empty() && plan.manifest.is_encrypted() {
         bail!("backup {} is encrypted; pass --escrow-key or --key-file", plan.manifest.id);
@@ -106,8 +107,10 @@ pub(super) async fn choose(args: &ExportArgs, url: &StoreUrl) -> anyhow::Result<
         }
         _ => None,
     };
-    if let Some(damage) = damage.as_ref().filter(|_| args.check) {
-        bail!("{damage}; take a new backup, or use the other store");
+    if let Some(damage) = damage.as_ref().filter(|_| args.check || args.strict) {
+        bail!(
+            "{damage}; take a new backup, or use the other store. To print the Cluster anyway, pass --strict=false"
+        );
     }
     let judge = Judge::of(&overview.catalog.backups, &[&overview]);
     let same_name =
@@ -128,7 +131,7 @@ pub(super) async fn choose(args: &ExportArgs, url: &StoreUrl) -> anyhow::Result<
     Ok(ChosenData { url: url.clone(), store, keys, reader, listing, same_name, plan, warnings })
 }
 
-/// Implements `--strict`: fails if a warning suggests that the user may mean other data (`is_doubt`), and names the
+/// Fails if a warning suggests that the user may mean other data (`is_doubt`), and names the
 /// flag that confirms the choice. With `--uid`, later data of another UID is accepted.
 ///
 /// `Reader::objection` does not fit: it ignores later data outside the reader's UID, and this reader always has a UID,
@@ -138,6 +141,14 @@ fn enforce_strict(
     plan: &RestorePlan,
     same_name: &SameNameClusters,
 ) -> anyhow::Result<()> {
+    if let Some(newer) = same_name.newer_with_data().filter(|_| args.uid.is_none()) {
+        bail!(
+            "this may not be the data that you mean: the newer cluster with UID {newer} has data, and another key. If \
+             you do want revision {}, pass --uid {}",
+            plan.revision,
+            plan.archive.uid()
+        );
+    }
     for warning in plan.warnings.iter().filter(|warning| warning.is_doubt()) {
         let Some(text) = warning_text(plan, same_name, warning) else { continue };
         let is_of_other_uid =
@@ -149,7 +160,7 @@ fn enforce_strict(
             (false, _) => format!("--at {}", plan.revision),
         };
         bail!(
-            "--strict refuses this data: {text}. If you do want revision {}, pass {flag}",
+            "this may not be the data that you mean: {text}. If you do want revision {}, pass {flag}",
             plan.revision
         );
     }

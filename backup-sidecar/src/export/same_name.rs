@@ -61,6 +61,11 @@ impl SameNameClusters {
         self.newer.iter().any(|newer| newer.archive == *archive)
     }
 
+    /// The UID of a newer cluster that has data.
+    pub(super) fn newer_with_data(&self) -> Option<&str> {
+        self.newer.iter().find(|it| it.revision > NEVER_WRITTEN).map(|it| it.archive.uid())
+    }
+
     /// Tells the user to delete the newest cluster first, and warns of each newer cluster that has data.
     ///
     /// While such a Cluster exists, kubectl applies only a part of the exported manifests. It then advises

@@ -53,11 +53,6 @@ pub(crate) struct PutBackArgs {
     #[arg(long)]
     pub allow_other_cluster: bool,
 
-    /// Refuse instead of warning if this may not be the data that you mean, may undo only a part of a deletion, or may
-    /// break the API server. The message says what settles it
-    #[arg(long)]
-    pub strict: bool,
-
     #[command(flatten)]
     pub at_rest: AtRestArgs,
     #[command(flatten)]

@@ -72,7 +72,7 @@ pub(super) fn select(
     while family.grow(&mut all, kubernetes, named)? {}
     warn_of_unknown_owners(&mut all, kubernetes, &family)?;
     for namespace in &family.namespaces {
-        other_prefixes::warn(keyspace, all_names, namespace)?;
+        other_prefixes::check(keyspace, all_names, namespace, false)?;
     }
     let Family { mut members, namespaces, definitions, .. } = family;
     mark_orphans(&mut members);

@@ -49,7 +49,7 @@ impl Past {
         }
         let (mut warnings, mut dying) = (Vec::new(), None);
         if args.deleted && args.at.is_none() {
-            if args.strict {
+            if args.choice.strict {
                 opened.enforce_strict(&opened.plan(args.choice.lenient(target)?).await?)?;
             }
             let search = Box::pin(Search::new(&opened, args.choice, naming, kubernetes)).await?;
@@ -58,7 +58,7 @@ impl Past {
                 Box::pin(search.finish(&client)).await?;
         }
         let mut plan = opened.plan(args.choice.lenient(target)?).await?;
-        if args.strict {
+        if args.choice.strict {
             opened.enforce_strict(&plan)?;
         }
         let is_own = own.is_some_and(|own| {

@@ -34,7 +34,7 @@ pub(super) async fn select(
     naming: Naming,
 ) -> anyhow::Result<Wanted> {
     if !args.deleted {
-        naming.warn_of_other_prefixes(keyspace).await?;
+        naming.check_other_prefixes(keyspace, args.choice.strict).await?;
         selected.named.extend(naming.learn(keyspace).await?.finish()?);
         let selection = selected.selection();
         return Ok(Wanted {

@@ -1,6 +1,7 @@
 //! What all commands that take a moment share: the flags, and saying which data was used.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use archive::choosing::moment::Moment;
 use archive::formats::layout::{BackupId, LATEST};
@@ -16,41 +17,38 @@ use crate::terminal::progress::Bar;
 pub(crate) const HELP: &str = "A revision, a time such as 2026-11-24T03:00:00Z or '10m ago', a backup's ID, or \
                                `latest`, which is the end of the change log";
 
-pub(crate) const STRICT: &str = "Refuse instead of warning if this may not be the data that you mean. The message names \
-                                 the flag that settles it";
+pub(crate) const STRICT: &str = "Refuse if the result may not be what you mean. The message names the flag that settles \
+                                 that doubt, and --strict=false accepts all doubts";
 
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub(crate) struct ChoiceArgs {
-    /// Use only this backup and the change log after it. Needed for a revision that was written twice. In
-    /// `etcd-restore-init run` without --at, this flag means the backup alone
+    /// Use this backup alone. With a moment, start from this backup, as for a revision that was written twice
     #[arg(long, value_name = "ID")]
     pub backup: Option<BackupId>,
 
     /// If that exact state is not stored, use the last one before it
     #[arg(long)]
     pub allow_inexact: bool,
+
+    #[arg(long, value_name = "BOOL", action = clap::ArgAction::Set, num_args = 0..=1, require_equals = true,
+          default_value_t = true, default_missing_value = "true", hide_possible_values = true, help = STRICT)]
+    pub strict: bool,
 }
 
 impl ChoiceArgs {
-    /// For a command that writes; see [`Self::check`].
-    pub fn exact(self, mut at: Target) -> Result<Target, Usage> {
+    /// `latest` ends before any damage, so that [`Self::check`] can say what there is.
+    pub fn lenient(self, mut at: Target) -> Result<Target, Usage> {
         if at.backup.zip(self.backup).is_some_and(|(one, other)| one != other) {
             return Err(Usage(
                 "two different backups were specified; pass only one of them".into(),
             ));
         }
-        (at.backup, at.or_earlier) = (at.backup.or(self.backup), self.allow_inexact);
+        at.backup = at.backup.or(self.backup);
+        at.or_earlier = self.allow_inexact || at.is_latest();
         Ok(at)
     }
 
-    /// For a command that only prints. `latest` then ends before damage, with a warning.
-    pub fn lenient(self, at: Target) -> Result<Target, Usage> {
-        let mut target = self.exact(at)?;
-        target.or_earlier |= target.is_latest();
-        Ok(target)
-    }
-
-    /// Refuses to write an inexact state without the user's consent.
+    /// Refuses an inexact state without the user's consent.
     pub fn check(self, plan: &RestorePlan) -> anyhow::Result<()> {
         match &plan.inexact {
             Some(why) if !self.allow_inexact => {
@@ -61,16 +59,12 @@ impl ChoiceArgs {
     }
 }
 
-/// The target of `show` and `fetch`, which also take a backup as an argument and a revision as a flag.
-pub(crate) fn combined(
-    id: Option<&str>,
-    revision: Option<u64>,
-    at: Option<Target>,
-) -> Result<Target, Usage> {
+/// The target of `show` and `fetch`, which also take a backup as an argument.
+pub(crate) fn combined(id: Option<&str>, at: Option<Target>) -> Result<Target, Usage> {
     let backup = id.filter(|id| *id != LATEST).map(config::id).transpose()?;
     let latest = (id == Some(LATEST)).then_some(Moment::Latest);
-    let at = at.unwrap_or_else(|| Target::new(None, revision.map(Moment::Revision).or(latest)));
-    ChoiceArgs { backup, allow_inexact: false }.exact(at)
+    let at = at.unwrap_or(Target::new(None, latest));
+    ChoiceArgs { backup, allow_inexact: false, strict: true }.lenient(at)
 }
 
 impl Opened {
@@ -84,12 +78,51 @@ impl Opened {
     }
 
     pub(crate) async fn plan(&self, target: Target) -> anyhow::Result<RestorePlan> {
-        self.reader.plan(target).await.map_err(|error| self.explain(error))
+        self.reader.plan_for_command(target).await.map_err(|error| self.explain(error))
     }
 
-    /// For `--strict`.
+    /// Refuses doubtful data.
     pub(crate) fn enforce_strict(&self, plan: &RestorePlan) -> anyhow::Result<()> {
         self.reader.objection(plan).map_or(Ok(()), |objection| Err(anyhow::anyhow!(objection)))
+    }
+
+    /// Refuses doubtful or inexact data, unless the user accepts it.
+    pub(crate) fn check(&self, plan: &RestorePlan, choice: ChoiceArgs) -> anyhow::Result<()> {
+        if choice.strict {
+            self.enforce_strict(plan)?;
+        }
+        choice.check(plan)
+    }
+
+    /// Like [`Self::check`], for one end of a range. `--backup` would apply to both ends, so it settles nothing.
+    pub(crate) fn check_end(&self, plan: &RestorePlan, choice: ChoiceArgs) -> anyhow::Result<()> {
+        if let Some(doubts) = self.reader.doubts(plan).filter(|_| choice.strict) {
+            anyhow::bail!(
+                "{doubts}. If you do want revision {}, pass --strict=false",
+                plan.revision
+            );
+        }
+        choice.check(plan)
+    }
+
+    /// The checked keys for `keys` and `get`.
+    pub(crate) async fn keys_at(
+        &self,
+        at: Option<Target>,
+        choice: ChoiceArgs,
+    ) -> anyhow::Result<(RestorePlan, Arc<Keyspace>)> {
+        if let Some(id) = choice.backup.filter(|_| at.is_none())
+            && let Some(why) =
+                self.reader.ambiguity_of_backup(id).await.map_err(|it| self.explain(it))?
+        {
+            return Err(Usage(why).into());
+        }
+        let mut plan = self.plan(choice.lenient(at.unwrap_or_default())?).await?;
+        self.check(&plan, choice)?;
+        let keyspace = self.keyspace(&mut plan).await?;
+        // Damage may have shortened the plan.
+        choice.check(&plan)?;
+        Ok((plan, Arc::new(keyspace)))
     }
 
     /// Writes and checks the database.
@@ -104,7 +137,13 @@ impl Opened {
         let on_progress = |done, total| bar.bytes(done, total);
         let mut to = Destination::new(folder, keep_revisions, &on_progress);
         to.leased = leased;
-        Ok(self.reader.write_database(plan, &to).await?)
+        match self.reader.write_database(plan, &to).await {
+            Ok(written) => Ok(written),
+            Err(error @ archive_reader::Error::Log { .. }) if !plan.target.or_earlier => {
+                anyhow::bail!("{error}. To use that, pass --allow-inexact")
+            }
+            Err(error) => Err(Box::pin(self.reader.with_way_around(plan, error)).await.into()),
+        }
     }
 
     /// The keys of a plan, in a file that has no name any more.

@@ -82,7 +82,8 @@ pub(crate) struct Report {
 
 /// A file whose newest transaction is broken is read as of the one before. The report then has a warning.
 pub(crate) async fn open(source: &SourceArgs, scope: &ScopeArgs) -> anyhow::Result<Opened> {
-    Opened::choosing(source, scope, ChoiceArgs { backup: None, allow_inexact: true }).await
+    Opened::choosing(source, scope, ChoiceArgs { backup: None, allow_inexact: true, strict: false })
+        .await
 }
 
 impl Measured {

@@ -1,4 +1,4 @@
-//! `fetch --bump-revision`: a file that continues at a higher revision, whatever restores it.
+//! `fetch` writes a file that continues at a higher revision, whatever restores it.
 
 use std::process::Stdio;
 
@@ -55,7 +55,7 @@ async fn a_raised_file_restores_with_the_plain_etcdutl_and_cancels_old_watches(v
 
 #[tokio::test]
 #[ignore = "needs etcd"]
-async fn a_second_restore_is_raised_beyond_the_first_or_warns() {
+async fn a_second_restore_is_raised_beyond_the_first() {
     let log = Followed::in_a_folder().await;
     let archive = &log.archive;
     let first = archive.take(&log.cluster, &["--uid=first"]).await.id.to_string();
@@ -70,23 +70,24 @@ async fn a_second_restore_is_raised_beyond_the_first_or_warns() {
     archive.json(&["once", "--cluster=other", "--endpoints", url]).await;
 
     let words = ["fetch", &first, "--cluster=kv", "--uid=first", "--force", "-o"];
-    let fetch_with = async |bump: &str| {
-        archive
-            .run(&[&words[..], &[file.to_str().unwrap(), "--bump-revision", bump]].concat())
-            .await
+    let fetch_with = async |more: &[&str]| {
+        archive.run(&[&words[..], &[file.to_str().unwrap()], more].concat()).await
     };
-    let warning = format!("may have seen revision {highest}");
-    for (bump, raised, is_enough) in [
-        ("1000000001", highest, false),
-        ("1000000002", highest + 1, true),
-        ("auto", highest + JUMP, true),
+    for (flags, raised) in [
+        (&[][..], highest + JUMP),
+        (&["--strict", "--bump-revision", "auto"], highest + JUMP),
+        (&["--bump-revision=7"], 9),
     ] {
-        let run = fetch_with(bump).await;
+        let run = fetch_with(flags).await;
         assert!(run.stdout.contains(&format!("continue at revision {raised},")), "{run:?}");
-        assert_eq!(run.stderr.contains(&warning), !is_enough, "{run:?}");
     }
-    assert!(fetch_with("9223372036854775807").await.fails(2).contains("pass a smaller value"));
-    assert_eq!(fetch_with("many").await.code, Some(2));
+    assert!(
+        fetch_with(&["--bump-revision=9223372036854775807"])
+            .await
+            .fails(2)
+            .contains("pass a smaller value")
+    );
+    assert_eq!(fetch_with(&["--bump-revision=many"]).await.code, Some(2));
 }
 
 #[tokio::test]
@@ -152,25 +153,22 @@ async fn the_change_log_counts_and_a_raised_file_can_be_raised_again() {
 }
 
 #[tokio::test]
-async fn a_revision_that_goes_back_is_named_and_strict_refuses_a_low_number() {
+async fn the_revision_stays_only_on_request_and_the_history_has_its_own_flag() {
     let archive = Archive::golden();
     let (oldest, file) = (archive.ids().await.pop().unwrap(), archive.scratch("kv.db"));
-    let words = ["fetch", &oldest, "--strict", "--force", "-o", file.to_str().unwrap()];
-    let run = async |more: &[&str]| archive.run(&[&words, more].concat()).await;
-
-    let refused = run(&["--bump-revision=1"]).await;
-    assert!(
-        refused.fails(1).contains("pass --bump-revision auto") && !file.exists(),
-        "{refused:?}"
-    );
-    for (more, goes_back) in [(&[][..], true), (&["--bump-revision=auto"], false)] {
-        let notes = run(more).await.stderr;
-        assert_eq!(notes.contains("takes etcd's revision back"), goes_back, "{notes}");
-        assert!(notes.contains("a new --initial-cluster-token"), "{notes}");
+    let file = file.to_str().unwrap();
+    let words = ["fetch", "latest", "--backup", &oldest, "--force", "-o", file];
+    for (more, goes_back, has_history) in [
+        (&[][..], false, false),
+        (&["--keep-revisions"], true, true),
+        (&["--keep-history"], true, true),
+        (&["--keep-revisions", "--keep-history=false"], true, false),
+    ] {
+        let run = archive.run(&[&words, more].concat()).await;
+        assert_eq!(run.stdout.contains("etcd will continue at revision"), !goes_back, "{run:?}");
+        assert_eq!(run.stderr.contains("takes etcd's revision back"), goes_back, "{run:?}");
+        assert!(run.stderr.contains("a new --initial-cluster-token"), "{run:?}");
+        let earlier = archive.run(&["keys", "--file", file, "--at=5"]).await;
+        assert_eq!(earlier.code == Some(0), has_history, "{more:?}: {earlier:?}");
     }
-    let help = archive.run(&["--help"]).await.stdout;
-    assert!(
-        help.contains("--bump-revision auto") && help.contains("--initial-cluster-token"),
-        "{help}"
-    );
 }

@@ -44,7 +44,7 @@ fn rehearsed(declined: u64, hour: u8, has_ancestry: bool) -> Archive {
 }
 
 async fn export(archive: &Archive, more: &[&str]) -> Run {
-    let words = ["export", "--namespace=shop", "--cluster=kv", "--trust-store", "--strict"];
+    let words = ["export", "--namespace=shop", "--cluster=kv", "--trust-store"];
     archive.run(&[&words[..], more].concat()).await
 }
 
@@ -62,7 +62,7 @@ async fn the_rebuild_command_and_fetch_pass_over_a_declined_rehearsal() {
             serde_saphyr::from_multiple(&fs::read_to_string(file).unwrap()).unwrap();
         assert_eq!(objects.last().unwrap()["spec"]["restore"]["location"]["uid"], "restored");
 
-        let (fetched, _) = fetch(&archive, &["latest", "--strict", "--namespace=shop"]).await;
+        let (fetched, _) = fetch(&archive, &["latest", "--namespace=shop"]).await;
         assert_eq!(fetched["revision"], PRODUCTION, "{fetched}");
         assert_eq!(fetched["warningCodes"], json!([]), "{fetched}");
     }
@@ -114,7 +114,7 @@ async fn a_change_log_counts_only_beyond_the_declined_revision() {
         let archive = declined_by_other("archive", PLAIN, declined);
         let run = export(&archive, &["--check", "--secrets-only"]).await;
         assert!(run.stderr.contains(&format!("passed: the backups of UID {uid} ")), "{run:?}");
-        let (fetched, _) = fetch(&archive, &["latest", "--strict", "--namespace=shop"]).await;
+        let (fetched, _) = fetch(&archive, &["latest", "--namespace=shop"]).await;
         assert_eq!(fetched["revision"], revision, "{fetched}");
     }
 }
@@ -126,7 +126,7 @@ async fn a_manifest_that_is_not_authentic_declines_nothing() {
         let archive = declined_by_other("encrypted", forged, 99);
         let run = export(&archive, &["--check", "--secrets-only", &key]).await;
         assert!(run.stderr.contains("passed: the backups of UID 0e1f-77 "), "{run:?}");
-        let (fetched, _) = fetch(&archive, &["latest", "--strict", "--namespace=shop", &key]).await;
+        let (fetched, _) = fetch(&archive, &["latest", "--namespace=shop", &key]).await;
         assert_eq!(fetched["time"], "2026-12-27T06:00:56Z", "{fetched}");
     }
 }

@@ -33,7 +33,7 @@ fn url(etcd: &Followed) -> &str {
     &etcd.cluster.members[0].place.client_url
 }
 
-/// Takes a backup, and checks that `once` and `--strict` agree.
+/// Takes a backup, and checks that `once` and `fetch` agree.
 async fn is_reported(archive: &Archive, url: &str, flags: &[&str]) -> bool {
     let once = archive.run(&[&["once", "--cluster=kv", "--endpoints", url], flags].concat()).await;
     assert_eq!(once.code, Some(0), "{once:?}");
@@ -41,7 +41,7 @@ async fn is_reported(archive: &Archive, url: &str, flags: &[&str]) -> bool {
     // This comes first, because reading a backup protects it.
     archive.json(&["prune", "--cluster=kv", "--keep-last=1"]).await;
     let file = archive.scratch("strict.db").display().to_string();
-    let strict = archive.run(&["fetch", "--at=latest", "--strict", "--force", "-o", &file]).await;
+    let strict = archive.run(&["fetch", "--at=latest", "--force", "-o", &file]).await;
     assert_eq!(strict.code != Some(0), has_warned, "{once:?} {strict:?}");
     has_warned
 }

@@ -111,7 +111,7 @@ async fn a_rotation_loses_nothing_and_a_missing_key_is_no_damage() {
 
     let (all, before) = (std::fs::read(&key_file).unwrap(), log.archive.ids().await);
     std::fs::write(&key_file, &files[1]).unwrap();
-    for words in [&["latest"][..], &["--at=latest"], &["--revision", &revisions[5].to_string()]] {
+    for words in [&["latest"][..], &["--at=latest"], &["--at", &revisions[5].to_string()]] {
         let refusal = log.refusal(words).await;
         assert!(refusal.contains("it needs the key "), "{words:?}: {refusal}");
     }
@@ -177,7 +177,7 @@ async fn nothing_forged_is_restored() {
     let (at, archive) = (revision.to_string(), &log.archive);
     let is_refused = async |what: &str| {
         let file = archive.scratch("forged.db");
-        let run = archive.run(&["fetch", "-o", text(&file), "--revision", &at]).await;
+        let run = archive.run(&["fetch", "-o", text(&file), "--at", &at]).await;
         assert!(run.code == Some(1) && !file.exists(), "{what}: {run:?}");
     };
     let (data, piece) = (archive.file("data.db.gz.age"), log.pieces(revision).remove(0));

@@ -33,10 +33,15 @@ async fn run(archive: &Archive, line: &str) -> Run {
     Run::of(command.current_dir(archive.scratch(".")).spawn().unwrap()).await
 }
 
-/// Every command that only prints warns and names what it used. `fetch` writes, so it needs the flag.
+/// Every command refuses, and with the flag it warns and names what it used.
 async fn is_inexact(archive: &Archive, at: &str, why: &str, used: &str) {
     for command in ["keys --at", "get /config --at", "diff --from 4 --to"] {
-        let run = run(archive, &format!("{command} {at}")).await;
+        let refused = run(archive, &format!("{command} {at}")).await;
+        assert!(
+            refused.fails(1).ends_with("--allow-inexact") && refused.stdout.is_empty(),
+            "{refused:?}"
+        );
+        let run = run(archive, &format!("{command} {at} --allow-inexact")).await;
         assert_eq!(run.code, Some(0), "{command}: {run:?}");
         let warning =
             run.stderr.lines().find(|line| line.starts_with("warning: ") && line.contains(why));
@@ -69,7 +74,7 @@ async fn a_time_without_a_log_means_the_backup_before_it_and_says_so() {
 }
 
 #[tokio::test]
-async fn fetch_time_without_a_log_gives_the_backup_before_it_with_a_warning() {
+async fn an_accepted_time_without_a_log_gives_the_backup_before_it_with_a_warning() {
     let archive = Archive::golden();
     remove(&archive, "/log/");
     let second = "0000000000000007-20261226T182139Z";
@@ -78,7 +83,9 @@ async fn fetch_time_without_a_log_gives_the_backup_before_it_with_a_warning() {
         ("2026-12-26T20:00:00Z", second, Some("no change log covers")),
         ("2026-12-26T18:21:28Z", FIRST, None),
     ] {
-        let run = run(&archive, &format!("fetch --time {time} -o kv.db --force --json")).await;
+        let run =
+            run(&archive, &format!("fetch --at {time} --allow-inexact -o kv.db --force --json"))
+                .await;
         assert_eq!(run.code, Some(0), "{run:?}");
         let fetched: serde_json::Value = serde_json::from_str(&run.stdout).unwrap();
         assert_eq!(fetched["id"], id);
@@ -89,46 +96,90 @@ async fn fetch_time_without_a_log_gives_the_backup_before_it_with_a_warning() {
 }
 
 #[tokio::test]
-async fn fetch_time_refuses_all_else_that_is_inexact() {
+async fn fetch_refuses_all_that_is_inexact() {
     let archive = Archive::golden();
     let is_refused = async |flags: &str, why: &str| {
         let run = run(&archive, &format!("fetch {flags} -o kv.db")).await;
         assert!(run.fails(1).contains(why), "{flags}: {run:?}");
     };
-    is_refused("--time 2026-12-26T18:22:30Z", "no change log covers").await;
+    is_refused("--at 2026-12-26T18:22:30Z", "no change log covers").await;
     // A gap, and then a log that starts after that time.
     for piece in ["0000000000000007-0000000000000007", "/0000000000000005-"] {
         remove(&archive, piece);
-        is_refused("--time 2026-12-26T18:21:35Z", "no change log covers").await;
+        is_refused("--at 2026-12-26T18:21:35Z", "no change log covers").await;
     }
     remove(&archive, "/log/");
     is_refused("--at 2026-12-26T18:21:35Z", "no change log covers").await;
-    is_refused("--time 2100-01-01T00:00:00Z", "in the future").await;
-    is_refused("--time 2026-12-26T18:00:00Z", "the first is from").await;
-    is_refused("--time 9", "the nearest is 7").await;
+    is_refused("--at 2100-01-01T00:00:00Z", "in the future").await;
+    is_refused("--at 2026-12-26T18:00:00Z", "the first is from").await;
+    is_refused("--at 9", "the nearest is 7").await;
     let file = archive.file("manifest-0000000000000004").with_file_name("data.db.gz");
     let long_ago = std::time::UNIX_EPOCH + std::time::Duration::from_hours(1);
     std::fs::File::open(&file).unwrap().set_modified(long_ago).unwrap();
-    let of_file = format!("--time 2026-12-26T20:00:00Z --file {}", file.display());
+    let of_file = format!("--at 2026-12-26T20:00:00Z --file {}", file.display());
     is_refused(&of_file, "records no times").await;
     remove(&archive, "20261226T182139Z/data");
-    is_refused("--time latest", "was skipped").await;
-    for flags in ["--at 4 --time 4", "--at 4 --revision 4", "--time 4 --revision 4"] {
-        assert_eq!(run(&archive, &format!("fetch {flags} -o kv.db")).await.code, Some(2));
+    is_refused("--at latest", "was skipped").await;
+}
+
+#[tokio::test]
+async fn a_removed_spelling_is_refused_with_the_new_one() {
+    let archive = Archive::golden();
+    for line in [
+        "fetch --time 4 -o kv.db",
+        "fetch --revision=4 -o kv.db",
+        "show --time 4",
+        "show --revision 4",
+    ] {
+        let refused = run(&archive, line).await;
+        assert!(refused.code == Some(2) && refused.stderr.contains(" as --at"), "{refused:?}");
     }
 }
 
 #[tokio::test]
-async fn fetch_time_needs_the_key_of_an_encrypted_archive() {
+async fn a_revision_that_is_not_stored_is_refused_with_the_flag_that_accepts_the_last_one() {
+    let archive = Archive::golden();
+    let refused = run(&archive, "keys --at 99").await;
+    assert!(refused.fails(1).ends_with("--allow-inexact"), "{refused:?}");
+    let accepted = run(&archive, "keys --at 99 --allow-inexact").await;
+    assert_eq!((accepted.code, accepted.stdout), (Some(0), run(&archive, "keys").await.stdout));
+}
+
+#[tokio::test]
+async fn a_backup_without_a_moment_is_that_backup_alone_or_is_refused() {
+    let archive = Archive::golden();
+    let revision = async |line: &str| {
+        let run = run(&archive, &format!("{line} --backup {FIRST} --json")).await;
+        let json: serde_json::Value = serde_json::from_str(&run.stdout).expect(&run.stderr);
+        json["revision"].as_u64().or(json["manifest"]["revision"].as_u64()).unwrap()
+    };
+    assert_eq!(revision("fetch -o alone.db").await, 4);
+    assert_eq!(revision("show").await, 4);
+    assert!(revision("fetch latest -o logged.db").await > 4);
+    // These used to add the log.
+    for command in ["keys", "get /config"] {
+        let refused = run(&archive, &format!("{command} --backup {FIRST}")).await;
+        let advice = format!("add --at latest to include it, or --at {FIRST} for the backup alone");
+        assert!(refused.fails(2).ends_with(&advice), "{refused:?}");
+    }
+    assert!(revision("get /config --at latest").await > 4);
+    assert_eq!(revision(&format!("get /config --at {FIRST}")).await, 4);
+    remove(&archive, "/log/");
+    assert_eq!(revision("get /config").await, 4);
+}
+
+#[tokio::test]
+async fn a_time_needs_the_key_of_an_encrypted_archive() {
     let golden = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/golden/encrypted");
     let mut archive = Archive::in_a_folder();
     let [from, to] = [golden.join("v1"), archive.scratch("v1")].map(|it| it.display().to_string());
     output("cp", &["-r", &from, &to]);
-    let fetch = "fetch --time 2026-12-27T06:01:30Z -o kv.db";
+    let fetch = "fetch --at 2026-12-27T06:01:30Z -o kv.db";
     archive.use_keys(Some(&golden.join("key.txt")));
     assert!(run(&archive, fetch).await.fails(1).contains("no change log covers"));
     remove(&archive, "/log/");
-    let fetched = run(&archive, fetch).await;
+    let fetch = format!("{fetch} --allow-inexact");
+    let fetched = run(&archive, &fetch).await;
     assert!(fetched.code == Some(0) && fetched.stderr.starts_with("warning: "), "{fetched:?}");
     archive.use_keys(None);
     assert!(run(&archive, &format!("{fetch} --force")).await.fails(1).contains("needs the key"));

@@ -462,7 +462,7 @@ async fn a_backup_from_before_attachments_still_gives_its_key() {
 }
 
 #[tokio::test]
-async fn strict_refuses_to_pass_over_later_data_until_the_uid_is_named() {
+async fn later_data_is_not_passed_over_until_the_uid_is_named() {
     let archive = Archive::in_a_folder();
     output("cp", &["-r", &format!("{GOLDEN}/v1"), archive.scratch(".").to_str().unwrap()]);
     let key = format!("--escrow-key={GOLDEN}/escrow.txt");
@@ -474,14 +474,14 @@ async fn strict_refuses_to_pass_over_later_data_until_the_uid_is_named() {
     fs::create_dir_all(&damaged).unwrap();
     fs::write(damaged.join("data.db.gz.age"), "").unwrap();
     fs::write(damaged.join("manifest-0000000000000009.json"), "{").unwrap();
-    let lenient = run(&[]).await;
+    let lenient = run(&["--strict=false"]).await;
     assert!(objects(&lenient) == expected && lenient.stderr.contains("warning: "), "{lenient:?}");
-    assert_refused(&run(&["--strict"]).await, 1, "pass --uid 0e1f-77");
-    assert_eq!(objects(&run(&["--strict", "--uid=0e1f-77"]).await), expected);
+    assert_refused(&run(&[]).await, 1, "pass --uid 0e1f-77");
+    assert_eq!(objects(&run(&["--uid=0e1f-77"]).await), expected);
 }
 
 #[tokio::test]
-async fn the_check_fails_if_the_only_backup_is_known_to_be_damaged() {
+async fn it_fails_if_the_only_backup_is_known_to_be_damaged() {
     let archive = Archive::in_a_folder();
     output("cp", &["-r", &format!("{GOLDEN}/v1"), archive.scratch(".").to_str().unwrap()]);
     let data = archive.scratch("v1/shop/kv/0e1f-77/snapshots/20261230T043845Z/data.db.gz.age");
@@ -489,4 +489,5 @@ async fn the_check_fails_if_the_only_backup_is_known_to_be_damaged() {
     let key = format!("--escrow-key={GOLDEN}/escrow.txt");
     let checked = export(&archive, &[&key, "--key-id=66bb6ebfa706aca5", "--check"]).await;
     assert_refused(&checked, 1, "is damaged");
+    assert_refused(&export(&archive, &[&key, "--key-id=66bb6ebfa706aca5"]).await, 1, "is damaged");
 }

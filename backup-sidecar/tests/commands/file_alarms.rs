@@ -52,7 +52,6 @@ async fn an_alarm_for_a_member_is_mentioned_and_a_freeze_is_not() {
 async fn fetch_says_how_to_disarm_an_alarm_that_etcdutl_would_keep() {
     let archive = Archive::in_a_folder();
     let (file, output) = (with_alarm(&archive, 9), archive.scratch("out.db"));
-    let run =
-        archive.run(&["fetch", "--strict", "--file", &file, "-o", output.to_str().unwrap()]).await;
+    let run = archive.run(&["fetch", "--file", &file, "-o", output.to_str().unwrap()]).await;
     assert!(run.code == Some(0) && run.stderr.contains("etcdctl alarm disarm"), "{run:?}");
 }

@@ -83,7 +83,7 @@ impl Followed {
 
     /// Asserts that `fetch` returns the keys that etcd had at this revision.
     pub async fn check(&self, revision: i64) {
-        let (_, file) = fetch(&self.archive, &["--revision", &revision.to_string()]).await;
+        let (_, file) = fetch(&self.archive, &["--at", &revision.to_string()]).await;
         assert_eq!(keys(&file), keys_at(&self.client, revision).await.unwrap(), "{revision}");
     }
 
@@ -124,8 +124,11 @@ impl Followed {
     }
 }
 
+/// Unless `words` choose, the revision stays, so that the file can be compared with etcd.
 pub async fn fetch(archive: &Archive, words: &[&str]) -> (Value, PathBuf) {
     let file = archive.scratch("then.db");
-    let words = [&["fetch", "--force", "-o", file.to_str().unwrap()], words].concat();
+    let has_chosen = words.iter().any(|it| it.starts_with("--bump") || it.starts_with("--keep"));
+    let mut words = [&["fetch", "--force", "-o", file.to_str().unwrap()], words].concat();
+    words.extend((!has_chosen).then_some("--bump-revision=0"));
     (archive.json(&words).await, file)
 }

@@ -1,4 +1,4 @@
-//! `fetch` names the locks and leader keys that changed hands later, and can leave them out.
+//! `fetch` makes the user choose if locks and leader keys changed hands later.
 
 use serde_json::json;
 use testbed::programs::Version;
@@ -15,7 +15,7 @@ testbed::on_each_version!(without_leases_etcd_has_all_other_keys_and_the_same_re
 
 async fn warnings(archive: &Archive, words: &[&str]) -> String {
     let file = archive.scratch("then.db");
-    let fetch = ["fetch", "--strict", "--force", "-o", file.to_str().unwrap()];
+    let fetch = ["fetch", "--force", "-o", file.to_str().unwrap()];
     let run = archive.run(&[&fetch, words].concat()).await;
     assert_eq!(run.code, Some(0), "{run:?}");
     run.stderr.lines().filter(|line| line.contains("keys with leases")).collect()
@@ -57,9 +57,20 @@ async fn only_keys_that_changed_hands_are_named() {
 
     let named = format!("back: /leader, /lock/{dead:x}, /queue/{dead:x}, /seized; to leave out");
     for archive in [&log.archive, &later_backup] {
-        let warning = warnings(archive, &[&moment]).await;
-        assert!(warning.contains(&named) && warning.ends_with("--skip-leased"), "{warning}");
-        assert_eq!(fetch(archive, &[&moment]).await.0["warningCodes"], json!(["LeasedKeys"]));
+        let file = archive.scratch("refused.db");
+        let refused = archive.run(&["fetch", &moment, "-o", file.to_str().unwrap()]).await;
+        let why = refused.fails(1);
+        assert!(
+            why.contains(&named) && why.ends_with("--skip-leased=false") && !file.exists(),
+            "{why}"
+        );
+        for flag in ["--skip-leased=false", "--strict=false"] {
+            assert!(warnings(archive, &[&moment, flag]).await.contains(&named), "{flag}");
+            assert_eq!(
+                fetch(archive, &[&moment, flag]).await.0["warningCodes"],
+                json!(["LeasedKeys"])
+            );
+        }
         for words in [&[&*harmless][..], &["latest"], &[&moment, "--skip-leased"]] {
             assert_eq!(warnings(archive, words).await, "", "{words:?}");
         }

@@ -11,11 +11,11 @@ use crate::{
 testbed::on_default_version!(in_a_folder, a_damaged_piece_and_another_history_are_refused,);
 
 async fn is_refused(log: &Followed, revision: i64, nearest: &[i64]) -> String {
-    let sentence = log.refusal(&["--revision", &revision.to_string()]).await;
+    let sentence = log.refusal(&["--at", &revision.to_string()]).await;
     let nearest: Vec<_> = nearest.iter().map(ToString::to_string).collect();
     assert!(sentence.ends_with(&format!(" {}", nearest.join(" and "))), "{nearest:?}: {sentence}");
     for revision in nearest {
-        fetch(&log.archive, &["--revision", &revision]).await;
+        fetch(&log.archive, &["--at", &revision]).await;
     }
     sentence
 }

@@ -88,7 +88,7 @@ async fn any_revision(version: Version, archive: Archive) {
     let last = work(&cluster, 8).await;
     eventually("the log has the last write", async || {
         let file = archive.scratch("last.db");
-        let words = ["fetch", "--force", "-o", file.to_str().unwrap(), "--revision"];
+        let words = ["fetch", "--force", "-o", file.to_str().unwrap(), "--at"];
         let run = archive.run(&[&words[..], &[&last.to_string()]].concat()).await;
         (run.code == Some(0)).then_some(())
     })
@@ -98,17 +98,17 @@ async fn any_revision(version: Version, archive: Archive) {
     let mut random = random();
     let chosen = [(); 3].map(|()| random.i64(begun..last));
     for revision in [begun, begun + 1, last - 3, last - 2, last].into_iter().chain(chosen) {
-        let (fetched, file) = fetch(&archive, &["--revision", &revision.to_string()]).await;
+        let (fetched, file) = fetch(&archive, &["--at", &revision.to_string()]).await;
         assert_eq!(
             (&fetched["revision"], &fetched["unknownLeases"]),
             (&revision.into(), &0.into())
         );
         assert_eq!(keys(&file), keys_at(&client, revision).await.unwrap(), "{revision}");
     }
-    let sentence = archive.run(&["fetch", "--revision", &(last + 1).to_string(), "-o", "x"]).await;
+    let sentence = archive.run(&["fetch", "--at", &(last + 1).to_string(), "-o", "x"]).await;
     assert!(sentence.fails(1).ends_with(&format!("the nearest is {last}")), "{sentence:?}");
 
-    let words = ["--revision", &chosen[0].to_string(), "--keep-revisions"];
+    let words = ["--at", &chosen[0].to_string(), "--keep-revisions"];
     let (_, file) = fetch(&archive, &words).await;
     let restored = Restored::start(version, &std::fs::read(file).unwrap(), &[]).await;
     assert_eq!(
@@ -117,7 +117,7 @@ async fn any_revision(version: Version, archive: Archive) {
     );
     drop(restored);
 
-    let words = ["--revision", &last.to_string(), "--keep-revisions"];
+    let words = ["--at", &last.to_string(), "--keep-revisions"];
     let (_, file) = fetch(&archive, &words).await;
     let restored = Restored::start(version, &std::fs::read(file).unwrap(), &[]).await;
     for revision in [last - 60, last - 200] {
@@ -133,7 +133,7 @@ async fn any_revision(version: Version, archive: Archive) {
 
     // Compares etcd's own hash of all rows that remain after a compaction. Without a restart etcd would return the hash
     // from before the compaction.
-    let (_, file) = fetch(&archive, &["--revision", &last.to_string()]).await;
+    let (_, file) = fetch(&archive, &["--at", &last.to_string()]).await;
     client.compact(last, LIMIT).await.unwrap();
     cluster.members[0].restart();
     let client = cluster.client(0).await;
@@ -164,7 +164,7 @@ async fn any_time(version: Version, archive: Archive) {
     stop(child).await;
     for tenth in [23, 30, 41, 47] {
         let time = start + SignedDuration::from_millis(tenth * 100);
-        let (fetched, _) = fetch(&archive, &["--time", &time.to_string()]).await;
+        let (fetched, _) = fetch(&archive, &["--at", &time.to_string()]).await;
         let revision = fetched["revision"].as_i64().unwrap();
         let second = SignedDuration::from_secs(1);
         let missing = writes.iter().filter(|(_, done, it)| *done < time - second && *it > revision);
@@ -173,7 +173,7 @@ async fn any_time(version: Version, archive: Archive) {
         assert_eq!(later.count(), 0, "begun after {time}");
     }
     let after = start + SignedDuration::from_mins(9);
-    let words = ["fetch", "--time", &after.to_string(), "-o", "x"];
+    let words = ["fetch", "--at", &after.to_string(), "-o", "x"];
     let refused = archive.run(&words).await;
     assert!(refused.fails(1).contains("is in the future"), "{refused:?}");
 }
@@ -212,7 +212,7 @@ async fn the_backup_that_a_change_log_begins_with_is_listed_and_not_pruned() {
     assert_eq!(why(&first), "the change log begins with it", "{pruned:?}");
     assert_eq!(why(&old), "no rule keeps it", "{pruned:?}");
     assert_eq!(archive.ids().await, [last.1, first]);
-    let (fetched, file) = fetch(&archive, &["--revision", &between.to_string()]).await;
+    let (fetched, file) = fetch(&archive, &["--at", &between.to_string()]).await;
     assert_eq!(fetched["revision"], between);
     assert_eq!(keys(&file)[&b"/fig"[..]].0, b"between");
 }
@@ -239,7 +239,7 @@ async fn of_two_histories_a_backup_goes_on_with_the_run_in_its_manifest() {
         }
     }
     for (id, value) in backups {
-        let (_, file) = fetch(&log.archive, &[&id, "--revision=3"]).await;
+        let (_, file) = fetch(&log.archive, &[&id, "--at=3"]).await;
         assert_eq!(keys(&file)[&b"/fig"[..]].0, value.as_bytes());
     }
     let place = log.archive.take(&log.cluster, &[]).await.log.unwrap();
@@ -256,7 +256,7 @@ async fn the_changes_around_a_moment_are_shown_without_values() {
     log.archive.take(&log.cluster, &[]).await;
     assert!(
         log.archive
-            .run(&["show", "--revision=2"])
+            .run(&["show", "--at=2"])
             .await
             .fails(1)
             .contains("`diff` to search the backups")
@@ -269,7 +269,7 @@ async fn the_changes_around_a_moment_are_shown_without_values() {
     Version::V3_6.etcdctl(url, &["del", "--prefix", "/plum"]);
     assert_eq!(log.put("/fig", "secret").await, 16);
 
-    let shown = log.archive.run(&["show", "--revision=15", "--around=2"]).await.stdout;
+    let shown = log.archive.run(&["show", "--at=15", "--around=2"]).await.stdout;
     let without_time = |row: &str| {
         let mut cells: Vec<_> = row.split_whitespace().collect();
         cells.remove(1).parse::<Timestamp>().unwrap();
@@ -279,7 +279,7 @@ async fn the_changes_around_a_moment_are_shown_without_values() {
     assert_eq!(rows[..2], ["14 created /plum/21", "15 deleted /plum/10"], "{shown}");
     assert_eq!(rows[11..], ["15 and 2 more", "16 changed /fig"], "{shown}");
     let shown = eventually("the present means the last revision", async || {
-        let shown = log.archive.json(&["show", "--time", &Timestamp::now().to_string()]).await;
+        let shown = log.archive.json(&["show", "--at", &Timestamp::now().to_string()]).await;
         (shown["revision"] == 16).then_some(shown)
     })
     .await;

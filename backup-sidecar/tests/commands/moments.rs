@@ -57,7 +57,7 @@ async fn any_revision_since_the_first_backup_can_be_fetched(version: Version) {
     }
     let file = archive.scratch("then.db");
     for revision in [2, 9, last / 2, last - 21, last - 3, last] {
-        let words = ["fetch", "--revision", &revision.to_string(), "--force", "-o"];
+        let words = ["fetch", "--at", &revision.to_string(), "--force", "-o"];
         let fetched = archive.json(&[&words[..], &[file.to_str().unwrap()]].concat()).await;
         assert_eq!(fetched["revision"], revision);
         let words = ["snapshot", "status", file.to_str().unwrap(), "-w", "json"];
@@ -89,10 +89,10 @@ async fn what_no_backup_has_is_refused_with_what_can_be_had() {
         archive.run(&words).await.fails(1).to_owned()
     };
     for (words, advice) in [
-        (&["--revision", "5"][..], "revision 5 cannot be restored; the nearest is 6"),
-        (&["--revision", "11"], "revision 11 cannot be restored; the nearest is 10"),
-        (&["--revision", "11", &id], "revision 11 cannot be restored; the nearest is 10"),
-        (&["--time", "2020-01-01T00:00:00Z"], "the first is from 20"),
+        (&["--at", "5"][..], "revision 5 cannot be restored; the nearest is 6"),
+        (&["--at", "11"], "revision 11 cannot be restored; the nearest is 10"),
+        (&["--at", "11", &id], "revision 11 cannot be restored; the nearest is 10"),
+        (&["--at", "2020-01-01T00:00:00Z"], "the first is from 20"),
     ] {
         let sentence = refused(words).await;
         assert!(sentence.contains(advice), "{words:?}: {sentence}");
@@ -101,7 +101,7 @@ async fn what_no_backup_has_is_refused_with_what_can_be_had() {
     let piped = archive.command(&["fetch", "latest", "-o", "-"]).output().await.unwrap();
     archive.json(&["fetch", "latest", "-o", archive.scratch("now.db").to_str().unwrap()]).await;
     assert_eq!(piped.stdout, std::fs::read(archive.scratch("now.db")).unwrap());
-    let tomorrow = ["fetch", "--time", "2100-01-01T00:00:00Z", "-o", file.to_str().unwrap()];
+    let tomorrow = ["fetch", "--at", "2100-01-01T00:00:00Z", "-o", file.to_str().unwrap()];
     assert!(archive.run(&tomorrow).await.fails(1).contains("is in the future"));
     assert_eq!(archive.json(&[&tomorrow[..], &["--allow-inexact"]].concat()).await["id"], *id);
 }

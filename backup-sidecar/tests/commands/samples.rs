@@ -94,7 +94,7 @@ impl Sample {
 
     /// Fetches a moment, which must have this revision and these keys, and give no warning.
     async fn check_moment(&self, archive: &Archive, at: &str, state: &(u64, String)) -> PathBuf {
-        let (result, file) = fetch(archive, &["--at", at, "--strict"]).await;
+        let (result, file) = fetch(archive, &["--at", at]).await;
         let found = (result["revision"].as_u64().unwrap(), self.held.of_file(&file));
         assert_eq!(found, *state, "at {at}");
         assert_eq!(result["warningCodes"], json!([]), "{result}");

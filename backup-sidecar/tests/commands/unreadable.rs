@@ -86,7 +86,7 @@ async fn a_folder_that_may_continue_the_backup_makes_latest_inexact() {
         let _closed = Closed::new(&archive, folder, 0);
         let file = archive.scratch("kv.db");
         let fetch = ["fetch", "-o", file.to_str().unwrap()];
-        for moment in [&["latest"][..], &["--time", "2026-12-26T18:21:42Z"]] {
+        for moment in [&["latest"][..], &["--at", "2026-12-26T18:21:42Z"]] {
             let refused = run(&archive, &[&fetch, moment].concat()).await;
             assert_named(&refused, 1, folder);
             assert!(refused.stderr.contains("--allow-inexact"), "{refused:?}");

@@ -70,7 +70,7 @@ async fn flush_up_to(site: &Site, revision: i64) {
 /// Checks that `fetch` with these flags gives what etcd had at this revision, without a warning.
 async fn assert_restores(scene: &Scene, store: &Archive, flags: &[&str], revision: i64) {
     let file = store.scratch("fetched.db");
-    let fetch = ["fetch", "--strict", "--force", "-o", file.to_str().unwrap()];
+    let fetch = ["fetch", "--force", "-o", file.to_str().unwrap()];
     let result = store.json(&[&fetch, flags].concat()).await;
     assert_eq!(result["warningCodes"], json!([]), "{result}");
 

@@ -45,7 +45,7 @@ async fn check_report(scene: &Scene, is_emptied: bool) {
     let is_reported = once.stderr.contains("does not have the data of the earlier etcd");
     assert_eq!(is_reported, is_emptied, "{once:?}");
     let file = scene.archive.scratch("latest.db");
-    let fetch = ["fetch", "latest", "--strict", "-o", file.to_str().unwrap()];
+    let fetch = ["fetch", "latest", "-o", file.to_str().unwrap()];
     let fetched = scene.archive.run(&fetch).await;
     assert_eq!(fetched.code, Some(is_emptied.into()), "{fetched:?}");
 }

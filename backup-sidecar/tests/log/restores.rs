@@ -180,9 +180,8 @@ async fn a_backup_does_not_hide_that_etcd_has_lost_what_only_the_log_has() {
     assert!(once.stderr.contains("does not have the data of the earlier etcd"), "{once:?}");
     assert_eq!(other_histories(&scene).await, [false, true]);
     let file = scene.archive.scratch("latest.db");
-    let fetch =
-        scene.archive.run(&["fetch", "latest", "--strict", "-o", file.to_str().unwrap()]).await;
-    assert!(fetch.fails(1).contains("--strict refuses"), "{fetch:?}");
+    let fetch = scene.archive.run(&["fetch", "latest", "-o", file.to_str().unwrap()]).await;
+    assert!(fetch.fails(1).contains("may not be the data that you mean"), "{fetch:?}");
 }
 
 #[tokio::test]

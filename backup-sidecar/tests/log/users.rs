@@ -38,7 +38,7 @@ async fn put(client: &MemberClient) -> u64 {
 async fn fetch(archive: &Archive, revision: u64) -> Value {
     let revision = revision.to_string();
     let file = archive.scratch(&revision);
-    archive.json(&["fetch", "--revision", &revision, "-o", file.to_str().unwrap()]).await
+    archive.json(&["fetch", "--at", &revision, "-o", file.to_str().unwrap()]).await
 }
 
 /// An etcd with the user root whose authentication is off.
@@ -98,7 +98,7 @@ async fn a_lockout_after_the_last_change_counts_for_that_revision(version: Versi
     let revision = until_noted(&archive, &cluster.client(0).await, 1).await.to_string();
     cluster.etcdctl("auth enable");
     let file = archive.scratch("kv.db");
-    let words = ["fetch", "--revision", &revision, "--force", "-o", file.to_str().unwrap()];
+    let words = ["fetch", "--at", &revision, "--force", "-o", file.to_str().unwrap()];
     eventually("a restore without passwords is refused", async || {
         archive.run(&words).await.stderr.contains("authentication was enabled after").then_some(())
     })

@@ -53,8 +53,8 @@
 //! # Where a change goes
 //!
 //! - **A warning** about the selected data gets a [`Code`] in `planning/warning.rs`, and a function in
-//!   `planning/caveats/` that `planning/target_to_plan.rs` calls. [`Warning::is_doubt`] decides whether `--strict`
-//!   refuses it. The sidecar's `help.txt` lists the codes.
+//!   `planning/caveats/` that `planning/target_to_plan.rs` calls. [`Warning::is_doubt`] decides whether commands
+//!   refuse it. The sidecar's `help.txt` lists the codes.
 //! - **A kind of snapshot file**, such as another compression, goes into `sources/file/`: `format.rs` recognizes it,
 //!   and `packaging.rs` unpacks it. No higher layer changes, but the sidecar's help and the manual list the formats.
 //! - **A query** is a module in `queries/`, whose result this file exports. It reads the keys of one moment with
@@ -114,10 +114,11 @@ pub use queries::values::{KeyValue, Values};
 pub use queries::versions::{Version, Versions};
 pub use restoring::database::{
     destination::{Destination, Leased},
-    file::DatabaseFile,
+    file::{DatabaseFile, MovedLocks},
     stall::StallTimeout,
     writer::allocate,
 };
+pub use restoring::revision_to_exceed::Jump;
 pub use restoring::verify_backup::{Finding, hash};
 pub use restoring::verify_log::LogFinding;
 pub use sources::file::{FileOptions, FileSource};

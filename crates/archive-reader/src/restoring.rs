@@ -4,6 +4,6 @@
 mod common_backup;
 pub(crate) mod database;
 mod manifest_match;
-mod revision_to_exceed;
+pub(crate) mod revision_to_exceed;
 pub(crate) mod verify_backup;
 pub(crate) mod verify_log;

@@ -1,4 +1,4 @@
-//! What `--strict` does if the stored verdicts cannot be listed.
+//! What commands refuse if the stored verdicts cannot be listed.
 
 use std::sync::Arc;
 

@@ -38,7 +38,7 @@ pub(crate) fn listed_flags(list: &str) -> Vec<(&str, &str)> {
     for line in list.lines() {
         current = heading(line).unwrap_or(current);
         let column = line.strip_prefix("  ").and_then(|row| row.split("  ").next());
-        let words = column.unwrap_or_default().split([' ', ',']);
+        let words = column.unwrap_or_default().split([' ', ',', '=', '[']);
         flags.extend(words.filter_map(|word| word.strip_prefix("--")).map(|flag| (current, flag)));
     }
     flags

@@ -44,9 +44,6 @@ pub(crate) struct Marker {
     pub remarks: Vec<String>,
     #[serde(default, skip_serializing_if = "AlarmRemarks::is_empty")]
     pub alarm_remarks: AlarmRemarks,
-    /// Whether the result is inexact only because the archive had no change log. Earlier releases did not record it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub lacks_only_log: Option<bool>,
     #[serde(default, deserialize_with = "known_codes", skip_serializing_if = "Option::is_none")]
     pub warning_codes: Option<BTreeSet<Code>>,
 }
@@ -138,7 +135,6 @@ pub(crate) fn mark(
     remarks: &[String],
     alarm_remarks: &AlarmRemarks,
     warning_codes: Option<BTreeSet<Code>>,
-    lacks_only_log: bool,
 ) -> Result<(), RestoreError> {
     let marker_of = Marker {
         restore_id: restore.id.clone(),
@@ -146,7 +142,6 @@ pub(crate) fn mark(
         report: report.clone(),
         remarks: remarks.to_vec(),
         alarm_remarks: alarm_remarks.clone(),
-        lacks_only_log: Some(lacks_only_log),
         warning_codes,
     };
     let bytes =

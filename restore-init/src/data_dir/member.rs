@@ -49,7 +49,7 @@ pub(crate) struct MemberArgs {
     #[arg(long, value_name = "URLS")]
     pub initial_advertise_peer_urls: Option<String>,
 
-    /// All members of the new cluster, as `NAME=URL`; by default only this one, with a warning if the backup had more
+    /// All members of the new cluster, as `NAME=URL`; by default only this one, unless this machine was one of several
     #[arg(long, value_name = "MEMBERS")]
     pub initial_cluster: Option<String>,
 
@@ -137,7 +137,7 @@ impl MemberFlags {
 }
 
 /// Names and URLs of `--initial-cluster`.
-pub(super) fn entries(cluster: &str) -> impl Iterator<Item = (&str, &str)> {
+pub(crate) fn entries(cluster: &str) -> impl Iterator<Item = (&str, &str)> {
     cluster.split(',').map(|entry| entry.split_once('=').unwrap_or((entry, "")))
 }
 

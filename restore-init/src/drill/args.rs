@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use archive_reader::input;
+use archive_reader::{Target, input};
 use jiff::SignedDuration;
 
 use crate::restore::args::CommonArgs;
@@ -11,6 +11,10 @@ use crate::restore::args::CommonArgs;
 pub(crate) struct DrillArgs {
     #[command(flatten)]
     pub common: CommonArgs,
+
+    /// With --backup: `latest` for the change log after that backup too, or its ID for the backup alone
+    #[arg(long, value_name = "MOMENT", value_parser = input::moment)]
+    pub at: Option<Target>,
 
     /// The longest acceptable time from the start of the restore to etcd's first write, such as 2m
     #[arg(long, value_name = "TIME", value_parser = input::duration)]

@@ -2,11 +2,10 @@
 
 use std::path::PathBuf;
 
-use super::jump::Jump;
-use crate::data_dir::member::MemberArgs;
+use archive::formats::layout::OUTSIDE_KUBERNETES;
+use archive_reader::Jump;
 
-// The compatibility check reads the default of `--bump-revision` from the source, so it is a literal there.
-const _: () = assert!(api::init_protocol::restore_report::REVISION_JUMP == 1_000_000_000);
+use crate::data_dir::member::MemberArgs;
 
 /// Templates and env files leave variables empty, which means unset.
 fn quota(text: &str) -> Result<i64, std::num::ParseIntError> {
@@ -21,19 +20,17 @@ pub(crate) struct RunArgs {
 
     /// The moment to restore: a revision, a time such as 2026-11-24T03:00:00Z or '10m ago', or `latest`, which is the
     /// end of the change log. With --backup, the restore starts from that backup
-    #[arg(long, value_name = "MOMENT", allow_hyphen_values = true, conflicts_with = "to")]
-    pub at: Option<String>,
-
-    /// Like --at, but if the archive has no change log, a time means the last backup before it, with a warning
     #[arg(long, value_name = "MOMENT", allow_hyphen_values = true)]
-    pub to: Option<String>,
+    pub at: Option<String>,
 
     /// If that exact state cannot be restored, restore the last one before it instead of refusing
     #[arg(long)]
     pub allow_inexact: bool,
 
-    /// Refuse instead of warning if this may not be the data that you mean. The message names the flag that settles it
-    #[arg(long)]
+    /// Refuse if the result may not be what you mean. The message names the flag that settles that doubt, and
+    /// --strict=false accepts all doubts
+    #[arg(long, value_name = "BOOL", action = clap::ArgAction::Set, num_args = 0..=1, require_equals = true,
+          default_value_t = true, default_missing_value = "true", hide_possible_values = true)]
     pub strict: bool,
 
     /// The data directory to create. It must be missing or empty, and must not be a mount point. If etcd runs with
@@ -44,20 +41,21 @@ pub(crate) struct RunArgs {
     #[command(flatten)]
     pub member: MemberArgs,
 
-    /// Add this to the backup's last revision, and mark all older revisions as compacted. A client that saw later
-    /// revisions then gets an error and reads again, instead of missing changes. `auto` adds the default to the
-    /// highest stored revision of the cluster's name, which an earlier restore may have raised
-    #[arg(long, value_name = "N", default_value = "1_000_000_000")]
-    pub bump_revision: Jump,
+    /// Add N to the revision, and mark all older revisions as compacted. A client that saw later revisions then gets an
+    /// error and reads again, instead of missing changes. Default: auto, which continues about 1000000000 after the
+    /// highest stored revision of the cluster's name
+    #[arg(long, value_name = "N")]
+    pub bump_revision: Option<Jump>,
 
-    /// Continue with the revision after the backup's last. Only safe if no client remembers a revision. In
-    /// `etcd-backup-sidecar fetch`, this flag keeps the history instead
+    /// Do not raise the revision. Only safe if no client remembers one
     #[arg(long, conflicts_with = "bump_revision")]
     pub keep_revisions: bool,
 
-    /// Leave out all leases and their keys, such as locks and leader keys, so that no former holder gets one back
-    #[arg(long)]
-    pub skip_leased: bool,
+    /// Leave out all leases and their keys, such as locks and leader keys. If one has changed hands since the moment,
+    /// you must pass this or --skip-leased=false, which gives it back to its former holder
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
+          hide_possible_values = true)]
+    pub skip_leased: Option<bool>,
 
     /// Restore even if the change log shows that etcd required passwords and the backup has none. Anybody can then read
     /// the restored data
@@ -87,8 +85,7 @@ pub(crate) struct CommonArgs {
     #[arg(long, value_parser = credentials::argument, value_name = "URL")]
     pub from: String,
 
-    /// The backup's ID, or `latest`. `run` restores a named backup alone, and the change log after it only with --at.
-    /// In etcd-backup-sidecar, this flag includes the log
+    /// Use the backup with this ID alone. With --at, start from this backup. `latest` includes the change log
     #[arg(long, value_name = "ID", default_value = "latest")]
     pub backup: String,
 
@@ -96,10 +93,9 @@ pub(crate) struct CommonArgs {
     #[arg(long, value_name = "SHA256")]
     pub manifest_digest: Option<String>,
 
-    /// Namespace of the cluster that was backed up; `_` for one outside Kubernetes
-    #[arg(long, value_parser = credentials::argument, value_name = "NAMESPACE",
-          default_value = archive::formats::layout::OUTSIDE_KUBERNETES)]
-    pub namespace: String,
+    /// Namespace of the cluster that was backed up. Default: `_`, for one outside Kubernetes
+    #[arg(long, value_parser = credentials::argument, value_name = "NAMESPACE")]
+    pub namespace: Option<String>,
 
     /// Name of the cluster that was backed up; a sidecar knows its own
     #[arg(long, value_parser = credentials::argument, value_name = "NAME")]
@@ -139,4 +135,10 @@ pub(crate) struct CommonArgs {
     /// /usr/local/bin. For etcd 3.4, this is its etcdctl
     #[arg(long, value_name = "FILE")]
     pub etcdutl: Option<PathBuf>,
+}
+
+impl CommonArgs {
+    pub(crate) fn namespace(&self) -> &str {
+        self.namespace.as_deref().unwrap_or(OUTSIDE_KUBERNETES)
+    }
 }

@@ -6,15 +6,15 @@ use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use api::init_protocol::restore_report::REVISION_JUMP;
 use archive::base::digest::Digest;
 use archive::choosing::moment::Moment;
-use archive::formats::layout::{ArchivePath, BackupId, LATEST, OUTSIDE_KUBERNETES};
+use archive::formats::layout::{ArchivePath, BackupId, LATEST};
 use archive::stores::location::{Location, StoreUrl};
-use archive_reader::{Leased, Target, input};
+use archive_reader::{Jump, Leased, Target, input};
 use url::Url;
 
 use super::args::{CommonArgs, RunArgs};
-use super::jump::Jump;
 use crate::data_dir::alarms::Quota;
 use crate::data_dir::marker::RestoreId;
 use crate::data_dir::member::MemberFlags;
@@ -26,14 +26,14 @@ pub(crate) struct Config {
     pub from: From,
     /// [`Target::or_earlier`] is set if the user accepts an inexact result.
     pub target: Target,
-    /// Whether a time in an archive without a change log means the last backup before it. That is so with `--to`.
-    pub accepts_last_backup: bool,
     /// Whether doubts about the selected data are refusals.
     pub is_strict: bool,
     /// The backup in `--backup`, if no moment was passed with it.
     pub lone_backup: Option<BackupId>,
     pub manifest_digest: Option<Digest>,
     pub uid: Option<String>,
+    /// Whether `--namespace` was passed.
+    pub has_namespace: bool,
     /// An absolute path without a slash at the end.
     pub data_dir: PathBuf,
     pub member: MemberFlags,
@@ -41,6 +41,8 @@ pub(crate) struct Config {
     pub bump: Option<Jump>,
     pub without_passwords: bool,
     pub leased: Leased,
+    /// The value of `--skip-leased`, if the user has chosen.
+    pub skip_leased: Option<bool>,
     pub quota: Quota,
     /// The etcd that will run. `None`: searched on `PATH`.
     pub etcd: Option<PathBuf>,
@@ -82,12 +84,12 @@ impl TryFrom<RunArgs> for Config {
 
     fn try_from(args: RunArgs) -> Result<Self, RestoreError> {
         let (backup, manifest_digest) = named_backup(&args.common)?;
-        let moment = args.at.as_ref().or(args.to.as_ref());
+        let moment = args.at.as_ref();
         let to = moment.map(|text| input::moment(text)).transpose().map_err(usage)?;
         let mut target = to.unwrap_or_default();
         (target.backup, target.or_earlier) = (target.backup.or(backup), args.allow_inexact);
         if backup.is_some_and(|backup| Some(backup) != target.backup) {
-            return Err(usage("--to and --backup name different backups; pass only one of them"));
+            return Err(usage("--at and --backup name different backups; pass only one of them"));
         }
         // A relative time stays as it is written, so that a second run finds its own data directory.
         let at =
@@ -111,7 +113,7 @@ impl TryFrom<RunArgs> for Config {
             },
         };
         let leased = match from {
-            _ if args.skip_leased => Leased::Skip,
+            _ if args.skip_leased == Some(true) => Leased::Skip,
             // A sidecar is asked for later data only with a moment, which the operator always passes.
             From::Sidecar { .. } if moment.is_none() => Leased::Keep,
             _ => Leased::Check,
@@ -120,17 +122,18 @@ impl TryFrom<RunArgs> for Config {
             shared_flags: shared_flags(&args.common),
             from,
             target,
-            accepts_last_backup: args.to.is_some(),
             is_strict: args.strict,
             lone_backup: backup.filter(|_| moment.is_none()),
             manifest_digest,
             data_dir: data_dir(&args.data_dir)?,
             member: MemberFlags::try_from(&args.member)?,
             quota: Quota::of(args.common.quota_backend_bytes),
-            bump: Some(args.bump_revision)
-                .filter(|jump| !args.keep_revisions && *jump != Jump::NONE),
+            bump: Some(args.bump_revision.unwrap_or(Jump::Auto))
+                .filter(|jump| !args.keep_revisions && *jump != Jump::By(0)),
             without_passwords: args.without_passwords,
             leased,
+            skip_leased: args.skip_leased,
+            has_namespace: args.common.namespace.is_some(),
             etcd: None,
             etcdutl: args.common.etcdutl,
             restore_id,
@@ -157,9 +160,11 @@ fn named_backup(args: &CommonArgs) -> Result<(Option<BackupId>, Option<Digest>),
 /// The flags, apart from the source and the moment, that make another data directory.
 fn shaping_flags(args: &RunArgs) -> String {
     let (common, member) = (&args.common, &args.member);
-    let bump = if args.keep_revisions { Jump::NONE } else { args.bump_revision };
+    // The markers of 0.1.2 have this number for the default, and their directories must still be recognized.
+    let default = Jump::By(if args.keep_revisions { 0 } else { REVISION_JUMP });
+    let bump = args.bump_revision.unwrap_or(default);
     let flags = [
-        ("namespace", &Some(common.namespace.clone())),
+        ("namespace", &Some(common.namespace().to_owned())),
         ("cluster", &common.cluster),
         ("uid", &common.uid),
         ("name", &member.name),
@@ -169,7 +174,7 @@ fn shaping_flags(args: &RunArgs) -> String {
         ("bump-revision", &Some(bump.to_string())),
     ];
     let given = flags.iter().filter_map(|(name, it)| Some(format!("--{name}={}", it.as_ref()?)));
-    let skip_leased = args.skip_leased.then(|| "--skip-leased".to_owned());
+    let skip_leased = (args.skip_leased == Some(true)).then(|| "--skip-leased".to_owned());
     given.chain(skip_leased).collect::<Vec<_>>().join(" ")
 }
 
@@ -178,7 +183,7 @@ fn shared_flags(args: &CommonArgs) -> Vec<(&'static str, String)> {
     let quota = args.quota_backend_bytes;
     let flags = [
         ("from", Some(args.from.clone())),
-        ("namespace", Some(args.namespace.clone()).filter(|it| it != OUTSIDE_KUBERNETES)),
+        ("namespace", args.namespace.clone()),
         ("cluster", args.cluster.clone()),
         ("tls-dir", path(&args.tls_dir)),
         ("only", args.only.clone()),
@@ -228,8 +233,8 @@ fn from(args: &CommonArgs) -> Result<From, RestoreError> {
         }
     })?;
     let Some(cluster) = args.cluster.clone() else { return without_cluster(&location) };
-    ArchivePath::folder_of_name(&args.namespace, &cluster).map_err(usage)?;
-    Ok(From::Store { location, namespace: args.namespace.clone(), cluster })
+    ArchivePath::folder_of_name(args.namespace(), &cluster).map_err(usage)?;
+    Ok(From::Store { location, namespace: args.namespace().to_owned(), cluster })
 }
 
 /// Without the name of a cluster, only the URL of a file can be restored.
@@ -290,7 +295,7 @@ mod tests {
         let member = config.member.member(&[], "plum");
         assert_eq!(member.cluster, "fig=http://localhost:2380");
         assert_eq!(member.token.len(), "restored-".len() + 16);
-        assert_eq!(config.bump, Some(Jump::by(1_000_000_000)));
+        assert_eq!(config.bump, Some(Jump::Auto));
         assert_eq!(config.data_dir.to_str(), Some("/var/etcd/data"));
         assert_eq!(config.restore_id.id, "latest of https://kv.shop.svc:19999");
     }
@@ -345,7 +350,7 @@ mod tests {
             (&["--from=file:///backups", "--cluster=../x"], "cannot be part of a path"),
             (&[SIDECAR[0], SIDECAR[1], "--backup=7"], "invalid backup ID"),
             (&[SIDECAR[0], SIDECAR[1], "--name="], "--name is empty"),
-            (&[SIDECAR[0], SIDECAR[1], "--to=soon"], "neither a revision nor a time"),
+            (&[SIDECAR[0], SIDECAR[1], "--at=soon"], "neither a revision nor a time"),
             (
                 &[SIDECAR[0], SIDECAR[1], &format!("--manifest-digest={:064}", 0)],
                 "select it with --backup",

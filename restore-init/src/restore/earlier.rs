@@ -78,11 +78,10 @@ async fn check_source(config: &Config, marker: &Marker) -> Result<(), RestoreErr
     }
 }
 
-/// `--at`, `--to` and `--allow-inexact` give the same ID, but accept different results.
+/// `--allow-inexact` is not part of the ID.
 fn check_exactness(config: &Config, marker: &Marker) -> Result<(), RestoreError> {
     let Some(why) = &marker.report.log_refused else { return Ok(()) };
-    let is_last_backup = config.accepts_last_backup && marker.lacks_only_log != Some(false);
-    if config.target.or_earlier || is_last_backup {
+    if config.target.or_earlier {
         return Ok(());
     }
     Err(RestoreError::RestoredInexactly { data_dir: config.data_dir.clone(), why: why.clone() })

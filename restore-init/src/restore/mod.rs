@@ -25,7 +25,6 @@ pub(crate) mod args;
 mod compatibility;
 pub(crate) mod config;
 mod earlier;
-mod jump;
 mod namesakes;
 mod other_members;
 mod refused;
@@ -80,31 +79,15 @@ pub(crate) async fn restore(config: &Config, report: &mut Report) -> Result<(), 
         report.add_remarks(since);
         return Ok(());
     }
-    let mut failure: Option<(Reader, RestorePlan, RestoreError)> = None;
-    loop {
-        let selecting = async {
-            let Some((reader, plan, problem)) = failure else {
-                return source::select(config).await;
-            };
-            let selected = source::select_again(config, reader, &plan, problem).await?;
-            // The note would stop the next run before it reaches the other backup.
-            refused::forget(&config.data_dir);
-            Ok(selected)
-        };
-        let (member, writer, reader, mut plan) = tokio::select! {
-            biased;
-            problem = signals.next() => return Err(problem),
-            prepared = Box::pin(prepare(config, Box::pin(selecting), report)) => prepared?,
-        };
-        let writing = write(config, &member, &writer, &reader, &mut plan, report, &mut signals);
-        match Box::pin(writing).await {
-            Err(problem) if problem.is_damage() => failure = Some((reader, plan, problem)),
-            written => return written,
-        }
-    }
+    let (member, writer, reader, mut plan) = tokio::select! {
+        biased;
+        problem = signals.next() => return Err(problem),
+        prepared = Box::pin(prepare(config, report)) => prepared?,
+    };
+    Box::pin(write(config, &member, &writer, &reader, &mut plan, report, &mut signals)).await
 }
 
-/// Turns one plan into the data directory.
+/// Turns the plan into the data directory.
 async fn write(
     config: &Config,
     member: &Member,
@@ -140,7 +123,6 @@ async fn write(
             report.remarks(),
             &report.alarm_remarks,
             report.warning_codes.clone(),
-            plan.lacks_only_log,
         )?;
         report.add_remarks(data_dir::owner::keep(&data, &config.data_dir).into_iter().collect());
         let start = Instant::now();
@@ -170,11 +152,10 @@ async fn write(
 /// Finds the backup and the version of etcd, and checks them. Changes nothing.
 async fn prepare(
     config: &Config,
-    selecting: impl Future<Output = Result<(Reader, RestorePlan), RestoreError>>,
     report: &mut Report,
 ) -> Result<(Member, Writer, Reader, RestorePlan), RestoreError> {
     let start = Instant::now();
-    let selecting = async { Ok((selecting.await?, start.elapsed())) };
+    let selecting = async { Ok((Box::pin(source::select(config)).await?, start.elapsed())) };
     // Concurrently, because each can take a tenth of a second.
     let (method, ((reader, mut plan), took)) = tokio::try_join!(
         Method::find(config.etcd.as_deref(), config.etcdutl.as_deref()),
@@ -184,7 +165,9 @@ async fn prepare(
     let machine = rustix::system::uname();
     let member =
         config.member.member(&plan.manifest.members, &machine.nodename().to_string_lossy());
-    if !member.others().is_empty() {
+    if member.others().is_empty() {
+        other_members::check_alone(config, &plan, &member)?;
+    } else {
         let start = Instant::now();
         Box::pin(reader.settle_backup(&mut plan)).await?;
         report.waits.store += start.elapsed();
@@ -192,10 +175,19 @@ async fn prepare(
     let method = method.map_or_else(|| Method::of_backup(&plan), Ok)?;
     plan.warnings.extend(source::left_out(config, &reader).await);
     let by = match config.bump {
-        Some(jump) => Some(jump.distance(&reader, &plan).await?),
+        Some(jump) => {
+            Some(Box::pin(reader.jump_distance(&mut plan, jump, config.is_strict)).await?)
+        }
         None => None,
     };
-    report.planned(&plan, method.bump(by))?;
+    let by = Box::pin(other_members::common_jump(config, &reader, &plan, &member, by)).await?;
+    let bump = method.bump(by);
+    if let Some(remark) = bump.remark.filter(|_| config.is_strict) {
+        return Err(RestoreError::Doubtful(format!(
+            "{remark}. To go ahead, pass --keep-revisions"
+        )));
+    }
+    report.planned(&plan, bump)?;
     compatibility::check(&plan.manifest, method.version())?;
     print(format_args!("for the member {} with the peer URLs {}", member.name, member.peer_urls));
     let raft_index = raft_index::choose(&member, &plan.manifest, config.bump.is_some());
@@ -239,7 +231,10 @@ async fn database(
     (to.is_durable, to.append_up_to) = (is_in_place, is_in_place.then(|| config.quota.max_size()));
     to.leased = config.leased;
     let planned = plan.revision;
-    let mut written = reader.write_database(plan, &to).await.map_err(RestoreError::from);
+    let mut written = match reader.write_database(plan, &to).await {
+        Ok(database) => Ok(database),
+        Err(error) => Err(RestoreError::from(Box::pin(reader.with_way_around(plan, error)).await)),
+    };
     if let Err(problem) = &written
         && (problem.is_damage() || matches!(problem, RestoreError::Vanished(_)))
         && let Some(copy) = source::copy(config).await?
@@ -259,8 +254,8 @@ async fn database(
     if plan.revision != planned || database.other_users.is_some() {
         check_passwords(config, reader, plan, database.other_users).await?;
     }
+    warnings::check_moved_locks(plan, config, &database)?;
     report.written(plan);
-    warnings::note_moved_locks(plan, config, &database);
     report.warn(plan);
     report.add_remarks(database.remarks());
     Ok(database)

@@ -1,13 +1,92 @@
-//! Prints how the other members of the new cluster get the same data.
+//! Makes sure that the members of the new cluster get the same data, and prints the commands for the others.
 //!
 //! etcd lets members with different data form a cluster. A revision alone does not settle the data: leases and users
 //! come from the backup, and a newer backup may have arrived before the next member is restored.
 
-use archive_reader::{Leased, RestorePlan};
+use std::{collections::BTreeSet, fs::File, path::Path};
+
+use api::init_protocol::restore_report::REVISION_JUMP;
+use archive::formats::manifest::EtcdId;
+use archive_reader::{Jump, Reader, RestorePlan};
+use snapshot::Database;
 
 use super::config::{Config, From};
-use crate::data_dir::{Raise, member::Member};
+use crate::data_dir::{Raise, member::Member, member::entries, peers};
 use crate::output::print;
+use crate::problem::RestoreError;
+
+/// The number that each member adds to the revision, if one alone would add `by`.
+///
+/// For `auto`, several members round it to whole jumps, so that they agree although the store grows between their
+/// restores. Only a restored cluster moves the store further. If that has the ID which the token gives, this member may
+/// be the last one of it.
+pub(super) async fn common_jump(
+    config: &Config,
+    reader: &Reader,
+    plan: &RestorePlan,
+    member: &Member,
+    by: Option<u64>,
+) -> Result<Option<u64>, RestoreError> {
+    let is_shared = config.bump == Some(Jump::Auto) && !member.others().is_empty();
+    let Some(by) = by.filter(|_| is_shared) else { return Ok(by) };
+    let rounded = (by + REVISION_JUMP / 2) / REVISION_JUMP * REVISION_JUMP;
+    let was_restored = plan.revision + by > REVISION_JUMP + REVISION_JUMP / 2;
+    if config.is_strict
+        && was_restored
+        && let Ok(cluster) = peers::cluster(member)
+    {
+        let (id, stored) = (Some(String::from(EtcdId(cluster.id()))), reader.overview().await?);
+        if stored.catalog.backups.iter().any(|backup| backup.stored.etcd_cluster_id == id) {
+            return Err(RestoreError::Doubtful(format!(
+                "the store has backups of a restored cluster with this token, whose members have other revisions than \
+                 this one would get. To join them, run the command that the first one has printed. To restore all \
+                 members again, pass a new --initial-cluster-token, or --bump-revision {rounded}"
+            )));
+        }
+    }
+    Ok(Some(rounded))
+}
+
+/// Members that are each restored alone all look healthy, so a cluster of one is a doubt on a machine that was one of
+/// several. The operator, which reads from a sidecar, adds the others itself.
+pub(super) fn check_alone(
+    config: &Config,
+    plan: &RestorePlan,
+    member: &Member,
+) -> Result<(), RestoreError> {
+    if config.member.has_initial_cluster() || matches!(config.from, From::Sidecar { .. }) {
+        return Ok(());
+    }
+    let variable = |name| std::env::var(name).unwrap_or_default();
+    let (name, listed, before) =
+        (variable("ETCD_NAME"), variable("ETCD_INITIAL_CLUSTER"), &plan.manifest.members);
+    let is_listed = entries(&listed).map(|(name, _)| name).collect::<BTreeSet<_>>().len() > 1;
+    if !is_listed && before.len() < 2 {
+        return Ok(());
+    }
+    let problem = if is_listed {
+        "ETCD_INITIAL_CLUSTER has several members".to_owned()
+    } else {
+        format!("the backup had {} members", before.len())
+    };
+    let text = format!(
+        "{problem}, but without --initial-cluster, {} becomes a separate cluster of one",
+        member.name
+    );
+    let was_member =
+        before.iter().any(|it| !it.name.is_empty() && [&member.name, &name].contains(&&it.name));
+    if config.is_strict && (is_listed || was_member) {
+        return Err(RestoreError::Doubtful(format!(
+            "{text}. To restore them together, pass --name, all members in --initial-cluster, and a new \
+             --initial-cluster-token. If you do want a cluster of one, pass {}",
+            flag("initial-cluster", &member.cluster)
+        )));
+    }
+    eprintln!(
+        "warning: {text}; add the others with `etcdctl member add`, or restore all members together"
+    );
+    Ok(())
+}
 
 pub(super) fn announce(
     config: &Config,
@@ -18,7 +97,6 @@ pub(super) fn announce(
 ) {
     let others = member.others();
     if others.is_empty() {
-        warn_of_separate_clusters(config, plan, member);
         return;
     }
     let flags = flags(config, plan, member, raise).join(" ");
@@ -35,22 +113,8 @@ pub(super) fn announce(
         )),
         None => print("etcdutl by itself needs the same data, and no --bump-revision"),
     }
-}
-
-/// Members that are each restored alone all look healthy. The operator, which reads from a sidecar, adds the others itself.
-fn warn_of_separate_clusters(config: &Config, plan: &RestorePlan, member: &Member) {
-    let count = plan.manifest.members.len();
-    if count > 1
-        && !config.member.has_initial_cluster()
-        && !matches!(config.from, From::Sidecar { .. })
-    {
-        eprintln!(
-            "warning: the backup had {count} members, but without --initial-cluster, {} becomes a separate cluster of \
-             one; add the others with `etcdctl member add`, or remove {} and restore again with all members in \
-             --initial-cluster",
-            member.name,
-            config.data_dir.display()
-        );
+    if !has_cleared_alarms {
+        print("if `fetch` writes its file, pass --bump-revision=0 to `fetch`");
     }
 }
 
@@ -78,13 +142,23 @@ fn flags(
         }
         None => "--keep-revisions".to_owned(),
     });
-    if config.leased == Leased::Skip {
-        flags.push("--skip-leased".to_owned());
+    // Keys with leases that this member has restored are no doubt for the others, whatever is stored meanwhile.
+    match config.skip_leased {
+        Some(true) => flags.push("--skip-leased".to_owned()),
+        _ if has_leases(&config.data_dir).unwrap_or(true) => {
+            flags.push("--skip-leased=false".to_owned());
+        }
+        _ => {}
     }
     if config.without_passwords {
         flags.push("--without-passwords".to_owned());
     }
     flags
+}
+
+fn has_leases(data_dir: &Path) -> Option<bool> {
+    let file = File::open(data_dir.join("member/snap/db")).ok()?;
+    Database::open(&file, file.metadata().ok()?.len()).ok()?.has_leases().ok()
 }
 
 /// Quoted for a POSIX shell. Only a NUL cannot be quoted, and no argument has one.

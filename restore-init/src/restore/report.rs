@@ -70,12 +70,10 @@ impl Report {
         }
     }
 
-    /// Adds the facts about the backup, and logs them. They replace those of a backup that was given up.
+    /// Adds the facts about the backup, and logs them.
     pub(crate) fn planned(&mut self, plan: &RestorePlan, bump: Bump) -> Result<(), RestoreError> {
         let Manifest { id, cluster, .. } = &plan.manifest;
-        if self.known.backup.replace(id.to_string()).is_some() {
-            self.remarks.retain(|remark| self.warned.contains(remark) || remark == MORE_WARNINGS);
-        }
+        self.known.backup = Some(id.to_string());
         self.known.cluster_uid = Some(cluster.uid.clone());
         self.known.manifest_digest = Some(plan.digest.to_string());
         self.known.auth_enabled = Some(plan.manifest.auth_enabled);

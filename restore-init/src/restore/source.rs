@@ -2,10 +2,9 @@
 
 use std::{path::Path, sync::Arc};
 
-use archive::choosing::moment::Moment;
 use archive::formats::keyed::Keyed;
 use archive_reader::{
-    Code, FileOptions, FileSource, Reader, RestorePlan, Scope, SidecarSource, StoreSource, Warning,
+    FileOptions, FileSource, Reader, RestorePlan, Scope, SidecarSource, StoreSource, Warning,
     input, with_directions,
 };
 use encryption::Keys;
@@ -16,56 +15,23 @@ use super::config::{Config, From};
 use super::{namesakes, variables};
 use crate::{certificates, problem::RestoreError};
 
-/// Fails if the plan is not exactly what was asked for, unless the user allows that.
+/// Fails if the plan is doubtful, or not exactly what was asked for, unless the user allows that.
 pub(super) async fn select(config: &Config) -> Result<(Reader, RestorePlan), RestoreError> {
     let reader = open(config).await?;
-    let plan = reader.plan(config.target).await?;
-    accept(config, &reader, &plan)?;
-    Ok((reader, plan))
-}
-
-/// For `--to` with a time, damage that shows only now counts as if it had been marked. Fails with `problem` if that is
-/// another error, or if no other backup serves.
-pub(super) async fn select_again(
-    config: &Config,
-    mut reader: Reader,
-    failed: &RestorePlan,
-    problem: RestoreError,
-) -> Result<(Reader, RestorePlan), RestoreError> {
-    let may_skip = config.accepts_last_backup
-        && config.target.backup.is_none()
-        && config.manifest_digest.is_none()
-        && matches!(config.target.moment, Some(Moment::Time(_)));
-    if !may_skip || !problem.is_damage() {
-        return Err(problem);
-    }
-    reader.note_damage(&failed.archive, failed.manifest.id, problem.to_string());
-    let Ok(mut plan) = reader.plan(config.target).await else { return Err(problem) };
-    let warning = format!("{problem}; skipping it");
-    accept(config, &reader, &plan).inspect_err(|_| eprintln!("warning: {warning}"))?;
-    plan.warn(Code::SkippedBackup, warning);
-    Ok((reader, plan))
-}
-
-fn accept(config: &Config, reader: &Reader, plan: &RestorePlan) -> Result<(), RestoreError> {
+    let plan = reader.plan_for_command(config.target).await?;
     if config.manifest_digest.is_some_and(|wanted| wanted != plan.digest) {
         let [backup, found] = [plan.manifest.id.to_string(), plan.digest.to_string()];
         return Err(RestoreError::OtherManifest { backup, found });
     }
+    if let Some(objection) = reader.objection(&plan).filter(|_| config.is_strict) {
+        return Err(RestoreError::Doubtful(objection));
+    }
     if let Some(why) = plan.inexact.clone().filter(|_| !config.target.or_earlier) {
-        if config.is_strict || !(config.accepts_last_backup && plan.lacks_only_log) {
-            return Err(RestoreError::Inexact { why, instead: plan.to_string() });
-        }
-        eprintln!("warning: the archive has no change log, so this restores {plan}");
+        return Err(RestoreError::Inexact { why, instead: plan.to_string() });
     }
-    if config.is_strict
-        && let Some(objection) = reader.objection(plan)
-    {
-        return Err(RestoreError::Strict(objection));
-    }
-    variables::warn_of_uid(&config.from, &plan.manifest.cluster.uid);
-    namesakes::announce(plan);
-    Ok(())
+    variables::check(config, &plan.archive)?;
+    namesakes::announce(&plan);
+    Ok((reader, plan))
 }
 
 /// Warnings about later data than `--backup`. The operator, which reads from a sidecar, says that in the status.

@@ -1,11 +1,13 @@
-//! Warns if a variable of `etcd-backup-sidecar`, which this program ignores, names other data than it restores.
+//! Notices if a variable of `etcd-backup-sidecar`, which this program ignores, names other data than it restores.
 
 use std::{path::Path, sync::Once};
 
+use archive::formats::layout::ArchivePath;
 use archive::stores::location::Location;
 use archive_reader::input;
 
-use super::config::From;
+use super::config::{Config, From};
+use crate::problem::RestoreError;
 
 // A drill selects its data more than once.
 static SOURCE: Once = Once::new();
@@ -24,10 +26,29 @@ pub(super) fn warn_of_source(from: &From) {
     });
 }
 
-pub(super) fn warn_of_uid(from: &From, uid: &str) {
-    if !matches!(from, From::File(_)) {
-        UID.call_once(|| warn("ETCD_BACKUP_UID", "--uid", |text| text == uid));
+/// A flag overrides its variable, but a default that does so is a doubt.
+pub(super) fn check(config: &Config, selected: &ArchivePath) -> Result<(), RestoreError> {
+    if matches!(config.from, From::File(_)) {
+        return Ok(());
     }
+    let has_namespace = config.has_namespace || matches!(config.from, From::Sidecar { .. });
+    for (variable, flag, has_flag, used) in [
+        ("ETCD_BACKUP_NAMESPACE", "--namespace", has_namespace, selected.namespace()),
+        ("ETCD_BACKUP_UID", "--uid", config.uid.is_some(), selected.uid()),
+    ] {
+        if config.is_strict && !has_flag && differs(variable, |text| text == used) {
+            return Err(RestoreError::Doubtful(format!(
+                "{variable} names other data, but this command ignores it; pass its value as {flag}. If you do want \
+                 {selected}, add {flag} {used}"
+            )));
+        }
+    }
+    UID.call_once(|| warn("ETCD_BACKUP_UID", "--uid", |text| text == selected.uid()));
+    Ok(())
+}
+
+fn differs(variable: &str, is_used: impl Fn(&str) -> bool) -> bool {
+    std::env::var(variable).is_ok_and(|value| !value.is_empty() && !is_used(&value))
 }
 
 /// A folder has many paths, and most options of a bucket do not change what is in it.
@@ -48,7 +69,7 @@ fn is_same(one: &Location, other: &Location) -> bool {
 
 /// Leaves out the value, because a mistyped URL may contain a secret.
 fn warn(variable: &str, flag: &str, is_used: impl Fn(&str) -> bool) {
-    if std::env::var(variable).is_ok_and(|value| !value.is_empty() && !is_used(&value)) {
+    if differs(variable, is_used) {
         eprintln!(
             "warning: {variable} names other data, and is ignored; to select that data, pass it as {flag}"
         );

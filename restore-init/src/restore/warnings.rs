@@ -24,12 +24,16 @@ pub(super) fn note_same_id(plan: &mut RestorePlan, cluster: &NewCluster) {
     }
 }
 
-/// The operator, which reads from a sidecar, has no field for the flag.
-pub(super) fn note_moved_locks(plan: &mut RestorePlan, config: &Config, database: &DatabaseFile) {
-    let Some(moved) = &database.moved_locks else { return };
-    let advice = match config.from {
-        From::Sidecar { .. } => "",
-        _ => "; to leave out all keys with leases, restore again with --skip-leased",
-    };
-    plan.warn(Code::LeasedKeys, format!("{moved}{advice}"));
+/// The operator, which reads from a sidecar, shows the warning in a status, where a flag is of no use.
+pub(super) fn check_moved_locks(
+    plan: &mut RestorePlan,
+    config: &Config,
+    database: &DatabaseFile,
+) -> archive_reader::Result<()> {
+    let Some(moved) = &database.moved_locks else { return Ok(()) };
+    if !config.is_strict && matches!(config.from, From::Sidecar { .. }) {
+        plan.warn(Code::LeasedKeys, moved.text.clone());
+        return Ok(());
+    }
+    moved.judge(plan, config.is_strict && config.skip_leased.is_none())
 }

@@ -58,7 +58,7 @@ async fn every_repeated_run_warns_except_that_of_a_members_pod() {
     let sidecar = Sidecar::start(&backup, []).await;
     let id = backup.id();
     for (is_from_sidecar, flag, warns) in [
-        (false, "--strict", true),
+        (false, "--strict=false", true),
         (false, "--restore-id=7", true),
         (true, "--allow-inexact", true),
         (true, "--restore-id=7", false),
@@ -130,25 +130,33 @@ async fn an_inexact_result_needs_the_same_consent_again() {
     };
 
     let target = Target::new();
-    run(&target, &["--to", TIME, "--allow-inexact"]).await.restored();
-    for flag in ["--to", "--at"] {
-        run(&target, &[flag, TIME]).await.failed(3, "Inexact");
-        run(&target, &[flag, TIME, "--allow-inexact"]).await.restored();
-    }
-
-    fs::remove_dir_all(backup.folder.path().join("v1/orchard/quince/0e1f-77/log")).unwrap();
-    let target = Target::new();
-    run(&target, &["--to", TIME]).await.restored();
-    assert!(run(&target, &["--to", TIME]).await.restored().already_restored);
+    run(&target, &["--at", TIME, "--allow-inexact"]).await.restored();
     run(&target, &["--at", TIME]).await.failed(3, "Inexact");
+    assert!(run(&target, &["--at", TIME, "--allow-inexact"]).await.restored().already_restored);
+}
 
-    // As an earlier release wrote it.
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_directory_from_the_previous_release_is_recognized_and_nothing_claims_a_restore() {
+    let (backup, target) = (Stored::of(&small(V).await).await, Target::new());
+    let [first, _] = Program::new(&backup, &target, V).output_texts().await;
+    assert!(first.contains("\nRestored: "), "{first}");
+
     let path = target.data_dir().join("member/etcd-restore.json");
     let mut marker: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
-    marker.as_object_mut().unwrap().remove("lacksOnlyLog").unwrap();
+    marker["flags"] = format!(
+        "--namespace=orchard --cluster=quince --name={} --initial-advertise-peer-urls={} --bump-revision=1000000000",
+        target.place.name, target.place.peer_url
+    )
+    .into();
+    marker["lacksOnlyLog"] = false.into();
     fs::write(&path, marker.to_string()).unwrap();
-    assert!(run(&target, &["--to", TIME]).await.restored().already_restored);
-    run(&target, &["--at", TIME]).await.failed(3, "Inexact");
+    // A unit's `ExecStartPre` has etcd's own variables.
+    let program =
+        Program::new(&backup, &target, V).env("ETCD_INITIAL_CLUSTER", "a=http://a:1,b=http://b:1");
+    let [again, warnings] = program.output_texts().await;
+    assert!(again.starts_with("Nothing was restored: ") && !again.contains("Restored:"), "{again}");
+    assert!(warnings.contains("to restore afresh"), "{warnings}");
 }
 
 #[tokio::test]

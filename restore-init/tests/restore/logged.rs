@@ -168,7 +168,7 @@ async fn what_was_written_after_the_backup_comes_back_too(version: Version) {
             }
             _ => Program::new(backup, &target, version),
         };
-        let program = program.args(to.map(|to| format!("--to={to}")));
+        let program = program.args(to.map(|to| format!("--at={to}")));
         let report = program.run().await.restored();
         assert_eq!(report.log_refused, None);
         assert_eq!((report.revision, report.backup), (Some(expected), Some(backup.id())));
@@ -187,7 +187,7 @@ async fn a_damaged_log_fails_an_exact_restore_and_shortens_a_latest_one() {
     bytes[middle] ^= 1;
     std::fs::write(&logged.piece, bytes).unwrap();
 
-    let program = Program::new(backup, &target, V).args(["--to", &logged.last.to_string()]);
+    let program = Program::new(backup, &target, V).args(["--at", &logged.last.to_string()]);
     let refused = program.run().await.failed(3, "LogDamaged");
     let nearest = format!("the nearest is {}.", logged.first_half);
     assert!(refused.message.contains(&nearest), "{}", refused.message);
@@ -233,7 +233,7 @@ async fn data_that_had_passwords_comes_back_without_them_only_on_request() {
     let target = Target::new();
     let program = || Program::new(&logged.backup, &target, V);
     for to in ["latest".to_owned(), logged.last.to_string()] {
-        let refused = program().args(["--to", &to]).run().await.failed(3, "WithoutPasswords");
+        let refused = program().args(["--at", &to]).run().await.failed(3, "WithoutPasswords");
         assert_ne!(refused.fault, Some(Fault::Backup), "an older backup would be as open");
         assert_eq!(target.files(), Vec::<PathBuf>::new());
     }

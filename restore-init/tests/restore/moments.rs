@@ -21,7 +21,7 @@ async fn any_revision_in_a_backup_comes_back_as_it_was(version: Version) {
     for back in [1, 9, 30, 150] {
         let (target, revision) = (Target::new(), backup.manifest.revision - back);
         let program = Program::new(&backup, &target, version);
-        let report = program.args(["--to", &revision.to_string()]).run().await.restored();
+        let report = program.args(["--at", &revision.to_string()]).run().await.restored();
         assert_eq!(report.revision, Some(revision));
         assert_eq!(report.backup, Some(backup.id()));
         let restored = target.start(version, &[]).await;
@@ -38,7 +38,7 @@ async fn what_no_backup_has_is_refused_with_what_can_be_had() {
     let (backup, target) = (Stored::of(&original).await, Target::new());
     let last = backup.manifest.revision;
     let refused = async |to: &str, more: &[&str]| {
-        let program = Program::new(&backup, &target, V).args(["--to", to]).args(more);
+        let program = Program::new(&backup, &target, V).args(["--at", to]).args(more);
         program.run().await.failed(3, "NoBackup").message
     };
     let id = backup.id();
@@ -56,13 +56,13 @@ async fn what_no_backup_has_is_refused_with_what_can_be_had() {
     assert!(ended.stderr.contains("no change log covers"), "{}", ended.stderr);
     assert_eq!(ended.restored().revision, Some(last));
     // `--to` has another value, so the existing data directory is not the result of this restore.
-    let program = Program::new(&backup, &target, V).args(["--to", &last.to_string()]);
+    let program = Program::new(&backup, &target, V).args(["--at", &last.to_string()]);
     program.run().await.failed(3, "DataDirNotEmpty");
 }
 
 #[tokio::test]
 #[ignore = "needs etcd"]
-async fn a_time_in_to_means_the_last_backup_only_without_a_change_log() {
+async fn a_time_that_no_log_covers_needs_consent() {
     const TIME: &str = "2026-11-22T16:50:00Z";
     let Logged { backup, .. } = &Logged::start(V).await;
     let sidecar = Sidecar::start(backup, []).await;
@@ -74,18 +74,20 @@ async fn a_time_in_to_means_the_last_backup_only_without_a_change_log() {
             program.args(flags).run().await.failed(3, reason);
         }
     };
-    is_refused(["--to", TIME], "Inexact").await;
+    is_refused(["--at", TIME], "Inexact").await;
 
     std::fs::remove_dir_all(backup.folder.path().join("v1/orchard/quince/0e1f-77/log")).unwrap();
 
     is_refused(["--at", TIME], "Inexact").await;
-    is_refused(["--to", "2100-01-01T00:00:00Z"], "Inexact").await;
-    is_refused(["--to", &(backup.manifest.revision + 1).to_string()], "NoBackup").await;
+    is_refused(["--at", "2100-01-01T00:00:00Z"], "Inexact").await;
+    is_refused(["--at", &(backup.manifest.revision + 1).to_string()], "NoBackup").await;
     let target = Target::new();
+    let removed = Program::new(backup, &target, V).args([format!("--to={TIME}")]).run().await;
+    assert!(removed.code == Some(2) && removed.stderr.contains("moment as --at"), "{removed:?}");
     for program in programs(&target) {
-        let ended = program.args(["--to", TIME]).run().await;
+        let ended = program.args(["--at", TIME, "--allow-inexact"]).run().await;
         let warning = ended.stderr.lines().find(|line| line.starts_with("warning: "));
-        assert!(warning.is_some_and(|it| it.ends_with(&backup.id())), "{}", ended.stderr);
+        assert!(warning.is_some_and(|it| it.contains("no change log covers")), "{}", ended.stderr);
         let report = ended.restored();
         assert_eq!(report.revision, Some(backup.manifest.revision));
         assert!(report.log_refused.unwrap().starts_with("no change log covers"));
@@ -100,7 +102,7 @@ async fn a_sidecar_gives_any_revision_too_and_a_kill_is_made_good() {
     let (backup, target) = (Stored::of(&original).await, Target::new());
     let sidecar = Sidecar::start(&backup, []).await;
     let revision = (backup.manifest.revision - 40).to_string();
-    let program = || network::exact(&sidecar, &target).args(["--to", &revision]);
+    let program = || network::exact(&sidecar, &target).args(["--at", &revision]);
     for stage in ["downloaded", "restoring"] {
         let ended = program().dying_at(stage).start().wait().await.unwrap();
         assert!(!ended.success() && !target.data_dir().exists());

@@ -24,7 +24,7 @@ async fn check(folder: &str, version: Version, flags: &[&str]) {
     let fifth = states.iter().find(|state| state["header"]["revision"] == 5);
     for (at, state) in [("--at=latest", states.last()), ("--at=5", fifth)] {
         let target = Target::new();
-        let program = Program::from(&url, &target, version).args(["--cluster=kv", "--strict", at]);
+        let program = Program::from(&url, &target, version).args(["--cluster=kv", at]);
         program.args(flags).run().await.restored();
         let _restored = target.start(version, &[]).await;
         assert_eq!(keys(version, &target.place, &[]), state.unwrap()["kvs"], "{folder} {at}");

@@ -44,7 +44,7 @@ async fn ignored_variables_and_later_data_are_named() {
     assert!(said.contains("orchard/quince/next has a later backup"), "{said}");
 
     // A writer that was killed in a backup is an ordinary disaster.
-    Program::new(&backup, &Target::new(), V).args(["--strict"]).run().await.restored();
+    Program::new(&backup, &Target::new(), V).run().await.restored();
 }
 
 #[tokio::test]
@@ -81,7 +81,7 @@ async fn an_unreadable_folder_is_named_and_only_a_later_one_needs_consent() {
 
 #[tokio::test]
 #[ignore = "needs etcd"]
-async fn a_time_skips_a_backup_that_turns_out_to_be_damaged() {
+async fn a_backup_that_turns_out_to_be_damaged_is_refused_with_the_one_before_it() {
     let original = Original::start(V).await;
     let backup = Stored::of(&original).await;
     backup.add_later(&original).await;
@@ -94,17 +94,15 @@ async fn a_time_skips_a_backup_that_turns_out_to_be_damaged() {
     };
     let snapshots = backup.folder.path().join("v1/orchard/quince/0e1f-77/snapshots");
     flip(&snapshots.join("20261122T165006Z/data.db.gz"));
-    let run = async |flag: &str| {
-        let target = Target::new();
-        let program = Program::new(&backup, &target, V);
-        program.args([flag, "2026-11-22T17:00:00Z", "--allow-inexact"]).run().await
-    };
+    let run =
+        async |flags: &[&str]| Program::new(&backup, &Target::new(), V).args(flags).run().await;
 
-    let report = run("--to").await.restored();
+    let refused = run(&[]).await.failed(3, "Damaged");
 
-    assert_eq!(report.backup, Some(backup.id()));
-    assert!(report.message.contains("skipping it"), "{report:?}");
-    run("--at").await.failed(3, "Damaged");
+    let advice = format!("--backup {} --at latest", backup.id());
+    assert!(refused.message.ends_with(&advice), "{refused:?}");
+    let flags: Vec<_> = advice.split(' ').collect();
+    assert_eq!(run(&flags).await.restored().backup, Some(backup.id()));
     flip(&backup.data());
-    run("--to").await.failed(3, "Damaged");
+    assert!(!run(&flags).await.failed(3, "Damaged").message.contains("--backup"));
 }

@@ -1,7 +1,8 @@
-//! `run` warns of what may break clients, and `--strict` refuses doubtful data.
+//! `run` warns of what may break clients, and refuses doubtful data.
 
 use std::path::PathBuf;
 
+use archive::formats::manifest::Member;
 use testbed::programs::Version;
 
 use crate::{
@@ -26,27 +27,33 @@ async fn a_key_that_changed_hands_is_named_and_can_be_left_out() {
     let backup = &logged.backup;
     let before = format!("--at={}", backup.manifest.revision);
     let run = async |target: &Target, more: &[&str]| {
-        Program::new(backup, target, V)
-            .args([&before, "--strict"])
-            .args(more)
-            .run()
-            .await
-            .restored()
-            .message
+        Program::new(backup, target, V).args([&before]).args(more).run().await.restored().message
     };
-    let message = run(&Target::new(), &[]).await;
+    let target = Target::new();
+    let refused =
+        Program::new(backup, &target, V).args([&before]).run().await.failed(3, "Doubtful");
+    assert!(
+        refused.message.ends_with("--skip-leased=false") && target.files().is_empty(),
+        "{refused:?}"
+    );
+    let message = run(&Target::new(), &["--skip-leased=false"]).await;
     assert!(message.contains("back: /leased; ") && message.ends_with("--skip-leased"), "{message}");
 
     let (sidecar, target) = (Sidecar::start(backup, []).await, Target::new());
-    let of_operator = network::exact(&sidecar, &target).args([&before, "--backup", &backup.id()]);
+    let of_operator = network::exact(&sidecar, &target).args([
+        &before,
+        "--backup",
+        &backup.id(),
+        "--strict=false",
+    ]);
     let remarks = of_operator.run().await.restored().remarks.concat();
     assert!(remarks.contains("back: /leased") && !remarks.contains("--skip"), "{remarks}");
 
     let target = Target::new();
     let message = run(&target, &["--skip-leased"]).await;
     assert!(message.ends_with("1 key with a lease was left out"), "{message}");
-    let without_strict = Program::new(backup, &target, V).args([&before, "--skip-leased"]);
-    assert!(without_strict.run().await.restored().already_restored);
+    let saved = Program::new(backup, &target, V).args([&before, "--strict", "--skip-leased"]);
+    assert!(saved.run().await.restored().already_restored);
     let _restored = target.start(V, &[]).await;
     let (keys, leases) = contents(V, &target.place, &[]);
     assert_eq!((keys.as_array().unwrap().len(), leases.len()), (104, 0));
@@ -73,7 +80,7 @@ async fn the_token_that_etcd_was_started_with_gets_a_warning() {
         for program in
             [Program::new(&backup, &one, V), Program::from(file.to_str().unwrap(), &other, V)]
         {
-            let ended = program.args(["--strict", "--initial-cluster-token", token]).run().await;
+            let ended = program.args(["--initial-cluster-token", token]).run().await;
             assert_eq!(
                 ended.stderr.contains("a cluster ID that it had before"),
                 is_same,
@@ -86,7 +93,7 @@ async fn the_token_that_etcd_was_started_with_gets_a_warning() {
 
 #[tokio::test]
 #[ignore = "needs etcd"]
-async fn strict_refuses_an_unrelated_etcd_before_it_writes_anything() {
+async fn an_unrelated_etcd_is_refused_before_anything_is_written() {
     let original = Original::start(V).await;
     let (backup, target) = (Stored::of(&original).await, Target::new());
     let earlier = backup.manifest.id;
@@ -98,15 +105,15 @@ async fn strict_refuses_an_unrelated_etcd_before_it_writes_anything() {
         .await;
 
     // A run that got as far as its working folder would abort there.
-    let strict = Program::new(&backup, &target, V).args(["--strict"]).dying_at("workspace");
+    let strict = Program::new(&backup, &target, V).dying_at("workspace");
     let refused = strict.run().await.failed(3, "Doubtful");
 
     assert!(refused.message.contains(&format!("--backup {earlier}")), "{refused:?}");
     assert_eq!(target.files(), Vec::<PathBuf>::new());
-    Program::new(&backup, &target, V).run().await.restored();
+    Program::new(&backup, &target, V).args(["--strict=false"]).run().await.restored();
 
     // The flag does not count when a finished run is repeated.
-    let repeated = Program::new(&backup, &target, V).args(["--strict"]).run().await;
+    let repeated = Program::new(&backup, &target, V).run().await;
     assert!(repeated.restored().already_restored);
 }
 
@@ -128,22 +135,51 @@ async fn a_backup_with_an_invalid_lineage_is_restored_with_one_warning() {
 
 #[tokio::test]
 #[ignore = "needs etcd"]
-async fn one_of_several_members_gets_a_warning_without_the_initial_cluster() {
+async fn a_machine_that_was_one_of_several_members_does_not_become_a_cluster_unasked() {
+    const SEVERAL: (&str, &str) = ("ETCD_INITIAL_CLUSTER", "a=http://a:1,b=http://b:1");
     let snapshot = Original::start(V).await.snapshot();
-    for (members, flag, is_due) in
-        [(3, None, true), (3, Some("--initial-cluster=a=http://a:1"), false), (1, None, false)]
-    {
-        let backup = Stored::of_bytes(&snapshot, "3.6.0", |it| {
-            it.members = vec![it.members[0].clone(); members];
+    let of_members = async |names: &[&str]| {
+        Stored::of_bytes(&snapshot, "3.6.0", |it| {
+            let named = |name: &&str| Member { name: (*name).to_owned(), ..it.members[0].clone() };
+            it.members = names.iter().map(named).collect();
         })
-        .await;
+        .await
+    };
+    let (one, three) = (of_members(&["a"]).await, of_members(&["a", "b", "c"]).await);
+    // `None` is a refusal, and otherwise it says whether there is a warning.
+    for (backup, flag, variable, expected) in [
+        (&three, None, Some(SEVERAL), None),
+        (&one, None, Some(SEVERAL), None),
+        (&three, None, Some(("ETCD_NAME", "b")), None),
+        (&three, Some("--name=b"), None, None),
+        (&three, None, None, Some(true)),
+        (&three, Some("--strict=false"), Some(SEVERAL), Some(true)),
+        (&one, Some("--name=a"), Some(("ETCD_INITIAL_CLUSTER", "a=http://a:1")), Some(false)),
+    ] {
         let target = Target::new();
-        let program = Program::for_anybody(&backup.url(), &target, V).args(flag);
-        let ended = program
-            .args(["--namespace=orchard", "--cluster=quince", "--name=a", "--strict"])
-            .run()
-            .await;
-        assert_eq!(ended.stderr.contains("without --initial-cluster"), is_due, "{ended:?}");
+        let program = || {
+            let program = Program::for_anybody(&backup.url(), &target, V).envs(variable.as_slice());
+            program.args(["--namespace=orchard", "--cluster=quince"]).args(flag)
+        };
+        let mut ended = program().run().await;
+        if expected.is_none() {
+            let message = ended.failed(3, "Doubtful").message;
+            let advice = shlex::split(message.rsplit_once("pass ").unwrap().1).unwrap();
+            ended = program().args(advice).run().await;
+        }
+        let has_warned = ended.stderr.contains("without --initial-cluster");
+        assert_eq!(has_warned, expected == Some(true), "{flag:?} {variable:?}: {ended:?}");
         ended.restored();
     }
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_variable_that_names_other_data_is_a_doubt_until_its_flag_is_passed() {
+    let backup = Stored::of(&Original::start(V).await).await;
+    let target = Target::new();
+    let program = || Program::new(&backup, &target, V).env("ETCD_BACKUP_UID", "other");
+    let refused = program().run().await.failed(3, "Doubtful");
+    assert!(refused.message.ends_with("add --uid 0e1f-77"), "{refused:?}");
+    program().args(["--uid", "0e1f-77"]).run().await.restored();
 }

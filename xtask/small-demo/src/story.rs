@@ -51,7 +51,7 @@ async fn undo_a_deletion(shell: &mut Shell, etcd: &MemberClient, backups: &Backu
     say(
         "\n# 4. Put the keys back from the revision before the deletion. Without --yes, you get a preview.",
     )?;
-    let flags = format!("--prefix /shop/cart/ --at {revision} --strict --yes");
+    let flags = format!("--prefix /shop/cart/ --at {revision} --yes");
     shell.run(&format!("etcd-backup-sidecar put-back {flags}")).await?;
     shell.run("etcdctl get --prefix /shop/cart/").await?;
     let after = all_keys(etcd).await?;
@@ -71,7 +71,7 @@ async fn lose_and_restore(shell: &mut Shell, etcd: &MemberClient, backups: &Back
     say(
         "\n# 6. Restore the data directory from the backup and the change log, and start etcd on it.",
     )?;
-    let flags = "--from ./store --cluster demo --name demo --strict --data-dir data";
+    let flags = "--from ./store --cluster demo --name demo --data-dir data";
     shell.run(&format!("etcd-restore-init run {flags}")).await?;
     let restored = servers::etcd(shell).await?;
 

@@ -69,18 +69,23 @@ pub(super) async fn run(args: DiffArgs) -> anyhow::Result<()> {
     let opened = Opened::choosing(&args.store, &args.scope, args.choice).await?;
     let mut from = opened.plan(args.choice.lenient(args.from)?).await?;
     let mut to = opened.plan(args.choice.lenient(args.to)?).await?;
-    check_order(&from, &to)?;
+    let check = |from: &RestorePlan, to: &RestorePlan| {
+        opened.check_end(from, args.choice)?;
+        opened.check_end(to, args.choice)?;
+        check_order(from, to)
+    };
+    check(&from, &to)?;
     let naming = naming.learn_at(&opened, &to).await?.learn_at(&opened, &from).await?;
     selected.named.extend(naming.clone().finish()?);
     // One after the other, because each needs disk space for a database.
     let unmatched = Unmatched(selected.named.clone());
     let keyspace = Arc::new(opened.keyspace(&mut from).await?);
-    naming.warn_of_other_prefixes(&keyspace).await?;
+    naming.check_other_prefixes(&keyspace, args.choice.strict).await?;
     let before = side(&opened, keyspace, &selected, unmatched, args.patch).await?;
     let keyspace = Arc::new(opened.keyspace(&mut to).await?);
     let after = side(&opened, keyspace, &selected, before.unmatched, args.patch).await?;
     // Damage may have shortened `latest`.
-    check_order(&from, &to)?;
+    check(&from, &to)?;
     announce("from", &from);
     announce("to", &to);
     after.unmatched.warn("at either moment");

@@ -9,9 +9,8 @@ use std::io::{ErrorKind, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
-use archive::choosing::moment::Moment;
 use archive::restoring::users::OtherUsers;
-use archive_reader::{Code, DatabaseFile, Leased, RestorePlan, ScratchFolder, Target, input};
+use archive_reader::{DatabaseFile, Jump, Leased, RestorePlan, ScratchFolder, Target, input};
 use serde_json::json;
 
 use crate::error::Usage;
@@ -20,47 +19,48 @@ use crate::reading::moment::{self, ChoiceArgs, announce, blocking};
 use crate::reading::opened::Opened;
 use crate::terminal::output;
 use crate::terminal::progress::Bar;
-use bump::Bump;
 use files::{Created, Extraction};
 
 #[derive(Debug, clap::Args)]
-#[expect(clippy::struct_excessive_bools, reason = "these are flags")]
 pub(crate) struct FetchArgs {
     /// The backup, as `list` shows it, or `latest`, which includes the change log. Optional with --at
-    #[arg(required_unless_present_any = ["revision", "time", "file"])]
+    #[arg(required_unless_present_any = ["at", "backup", "file"])]
     pub id: Option<String>,
 
-    /// The same as --at with a revision
-    #[arg(long, value_name = "N", conflicts_with = "time")]
-    pub revision: Option<u64>,
-
-    #[arg(long, group = "time", value_name = "MOMENT", value_parser = input::moment,
-          allow_hyphen_values = true, help = moment::HELP)]
+    #[arg(long, value_name = "MOMENT", value_parser = input::moment, allow_hyphen_values = true,
+          help = moment::HELP)]
     pub at: Option<Target>,
-
-    /// Like --at, but if the archive has no change log, a time means the last backup before it, with a warning
-    #[arg(long = "time", group = "time", value_name = "MOMENT", value_parser = input::moment,
-          allow_hyphen_values = true)]
-    pub at_or_last_backup: Option<Target>,
-
-    /// Keep the whole history up to the revision. By default, values that the change log overwrites are dropped as in a
-    /// compaction, because the whole history may exceed etcd's quota. In `etcd-restore-init run`, this flag
-    /// means that the revision is not raised
-    #[arg(long)]
-    pub keep_revisions: bool,
 
     /// The file to write; it appears only after every byte was checked. `-` is the standard output
     #[arg(short, long, value_name = "FILE", required_unless_present = "files_to")]
     pub output: Option<PathBuf>,
 
-    /// Add N to the revision in the file, and mark all older revisions as compacted, so that clients read again after
-    /// any tool has restored it. `auto` continues 1000000000 after the highest stored revision of the cluster's name
-    #[arg(long, value_name = "N", requires = "output", conflicts_with = "keep_revisions")]
-    pub bump_revision: Option<Bump>,
+    /// Add N to the revision, and mark all older revisions as compacted. A client that saw later revisions then gets an
+    /// error and reads again, instead of missing changes. Default: auto, which continues 1000000000 after the highest
+    /// stored revision of the cluster's name
+    #[arg(long, value_name = "N", requires = "output", conflicts_with_all = ["keep_revisions", "keep_history"])]
+    pub bump_revision: Option<Jump>,
 
-    /// Leave out all leases and their keys, such as locks and leader keys, so that no former holder gets one back
-    #[arg(long, requires = "output", conflicts_with = "keep_revisions")]
-    pub skip_leased: bool,
+    /// Do not raise the revision. Only safe if no client remembers one
+    #[arg(long)]
+    pub keep_revisions: bool,
+
+    /// Keep the values that the change log overwrites, which may exceed etcd's quota. It implies --keep-revisions, with
+    /// which it is the default
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
+          hide_possible_values = true)]
+    pub keep_history: Option<bool>,
+
+    /// Leave out all leases and their keys, such as locks and leader keys. If one has changed hands since the moment,
+    /// you must pass this or --skip-leased=false, which gives it back to its former holder
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
+          hide_possible_values = true, requires = "output")]
+    pub skip_leased: Option<bool>,
+
+    /// Write the data even if the change log shows that etcd required passwords and the backup has none. Anybody can
+    /// then read the restored data
+    #[arg(long)]
+    pub without_passwords: bool,
 
     /// Write the backup's attachments into this folder. No file is replaced. Without -o, the database is not downloaded
     #[arg(long, value_name = "DIR", conflicts_with = "file")]
@@ -69,9 +69,6 @@ pub(crate) struct FetchArgs {
     /// Replace the database file if it exists
     #[arg(long)]
     pub force: bool,
-
-    #[arg(long, help = moment::STRICT)]
-    pub strict: bool,
 
     #[command(flatten)]
     pub choice: ChoiceArgs,
@@ -89,45 +86,29 @@ pub(super) async fn run(args: FetchArgs) -> anyhow::Result<()> {
         }
         _ => {}
     }
-    let at = args.at.or(args.at_or_last_backup);
-    let at = moment::combined(args.id.as_deref(), args.revision, at)?;
-    let mut opened = Opened::choosing(&args.store, &args.scope, args.choice).await?;
-    let mut plan = opened.plan(args.choice.lenient(at)?).await?;
-    check(&args, &opened, &plan)?;
+    if args.keep_history == Some(true) && args.skip_leased == Some(true) {
+        return Err(
+            Usage("--skip-leased drops the history; omit it, or --keep-history".into()).into()
+        );
+    }
+    let target = args.choice.lenient(moment::combined(args.id.as_deref(), args.at)?)?;
+    let opened = Opened::choosing(&args.store, &args.scope, args.choice).await?;
+    let mut plan = opened.plan(target).await?;
+    opened.check(&plan, args.choice)?;
     // Before the download, which would be in vain if this fails.
-    let mut files = Box::pin(attachments(&args, &opened, &plan)).await?;
+    let files = Box::pin(attachments(&args, &opened, &plan)).await?;
     let Some(path) = &args.output else {
         return files.map_or(Ok(()), |files| write_files_alone(&args, &plan, &files));
     };
     let prefix = format!(".{:.40}.", path.file_name().unwrap_or_default().to_string_lossy());
-    let new_folder = || ScratchFolder::new(&beside(path), &prefix).with_context(|| unwritten(path));
-    let (mut written, _folder) =
-        Box::pin(database(&args, &mut opened, &mut plan, new_folder)).await?;
-    check(&args, &opened, &plan)?;
-    let has_moment = at.moment.is_some() || args.at.or(args.at_or_last_backup).is_some();
-    if let Some(id) = at.backup.filter(|_| !has_moment) {
-        plan.warnings.extend(Box::pin(opened.reader.warnings_if_alone(id)).await);
-    }
-    if written.other_users == Some(OtherUsers::Opened)
-        || opened.reader.lacks_later_passwords(&plan).await?
-    {
-        bail!("revision {} cannot be restored: {}", plan.revision, OtherUsers::Opened);
-    }
-    cautions::note_alarms(&written, &mut plan)?;
-    if let Some(moved) = &written.moved_locks {
-        let advice = "to leave out all keys with leases, pass --skip-leased";
-        plan.warn(Code::LeasedKeys, format!("{moved}; {advice}"));
-    }
-    let bumped = match args.bump_revision {
-        Some(bump) => bump.revision(&opened, &mut plan, args.strict).await?,
-        None => None,
-    };
+    let folder = ScratchFolder::new(&beside(path), &prefix).with_context(|| unwritten(path))?;
+    let mut written = Box::pin(database(&args, &opened, &mut plan, folder.path())).await?;
+    let stays = args.keep_revisions || args.keep_history == Some(true);
+    let jump = if stays { Jump::By(0) } else { args.bump_revision.unwrap_or(Jump::Auto) };
+    let bumped = Box::pin(bump::revision(jump, &opened, &mut plan, args.choice.strict)).await?;
     if let Some(revision) = bumped {
         let _bar = Bar::new("raising the revision", opened.is_quiet);
         bump::apply(&mut written, revision).await.with_context(|| unwritten(path))?;
-    }
-    if files.as_ref().is_some_and(|files| files.backup != plan.manifest.id) {
-        files = Box::pin(attachments(&args, &opened, &plan)).await?;
     }
     let created = files.as_ref().map(Extraction::write).transpose()?.unwrap_or_default();
     let fetched = Fetched { plan, written, bumped, files };
@@ -266,51 +247,32 @@ fn unwritten(path: &Path) -> String {
     format!("cannot write {}; check the folder and its free space", path.display())
 }
 
-/// Writes the database into a new folder. For `--time`, damage that shows only now counts as if it had been marked.
+/// Writes the database into `folder`, and refuses it unless the user accepts what shows only now.
 async fn database(
     args: &FetchArgs,
-    opened: &mut Opened,
+    opened: &Opened,
     plan: &mut RestorePlan,
-    new_folder: impl Fn() -> anyhow::Result<ScratchFolder>,
-) -> anyhow::Result<(DatabaseFile, ScratchFolder)> {
-    let target = plan.target;
-    let may_skip = args.at_or_last_backup.is_some()
-        && target.backup.is_none()
-        && matches!(target.moment, Some(Moment::Time(_)));
-    let leased = if args.skip_leased { Leased::Skip } else { Leased::Check };
-    loop {
-        let folder = new_folder()?;
-        let error = match opened.database(plan, folder.path(), args.keep_revisions, leased).await {
-            Ok(written) => return Ok((written, folder)),
-            Err(error) => error,
-        };
-        let is_damage = matches!(
-            error.downcast_ref(),
-            Some(archive_reader::Error::Store(archive::Error::Damaged { .. }))
-        );
-        if !may_skip || !is_damage {
-            return Err(error);
-        }
-        opened.reader.note_damage(&plan.archive, plan.manifest.id, error.to_string());
-        let Ok(mut other) = opened.plan(target).await else { return Err(error) };
-        let skipped = plan.warnings.iter().filter(|it| it.code == Code::SkippedBackup);
-        let skipped: Vec<_> = skipped.filter(|it| !other.warnings.contains(it)).cloned().collect();
-        other.warnings.extend(skipped);
-        other.warn(Code::SkippedBackup, format!("{error}; skipping it"));
-        check(args, opened, &other)
-            .inspect_err(|_| other.warnings.iter().for_each(output::warn))?;
-        *plan = other;
+    folder: &Path,
+) -> anyhow::Result<DatabaseFile> {
+    let leased = if args.skip_leased == Some(true) { Leased::Skip } else { Leased::Check };
+    let keeps_history = args.keep_history.unwrap_or(args.keep_revisions);
+    let written = opened.database(plan, folder, keeps_history, leased).await?;
+    args.choice.check(plan)?;
+    if let (Some(id), None, None) = (plan.target.backup, plan.target.moment, args.at) {
+        plan.warnings.extend(Box::pin(opened.reader.warnings_if_alone(id)).await);
     }
-}
-
-fn check(args: &FetchArgs, opened: &Opened, plan: &RestorePlan) -> anyhow::Result<()> {
-    if args.strict {
-        opened.enforce_strict(plan)?;
-    } else if args.at_or_last_backup.is_some() && plan.lacks_only_log {
-        // Without a change log, `--time` means the last backup before it.
-        return Ok(());
+    if !args.without_passwords
+        && (written.other_users == Some(OtherUsers::Opened)
+            || opened.reader.lacks_later_passwords(plan).await?)
+    {
+        let (revision, why) = (plan.revision, OtherUsers::Opened);
+        bail!("revision {revision} cannot be restored: {why}, or pass --without-passwords");
     }
-    args.choice.check(plan)
+    cautions::note_alarms(&written, plan)?;
+    if let Some(moved) = &written.moved_locks {
+        moved.judge(plan, args.choice.strict && args.skip_leased.is_none())?;
+    }
+    Ok(written)
 }
 
 fn refuse_existing(args: &FetchArgs, path: &Path) -> anyhow::Result<()> {

@@ -9,7 +9,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::bail;
-use archive::formats::layout::LATEST;
 use archive_reader::{Keyspace, RestorePlan, Target, input, parse_key, printable, show_key};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use encryption::KeyLabel;
@@ -38,16 +37,16 @@ pub(crate) struct GetArgs {
     #[arg(long, value_name = "FILE", conflicts_with = "key", help = selection::KEY_FROM_HELP)]
     pub key_from: Option<PathBuf>,
 
-    #[arg(long, value_name = "MOMENT", default_value = LATEST, value_parser = input::moment,
-          allow_hyphen_values = true, help = moment::HELP)]
-    pub at: Target,
+    #[arg(long, value_name = "MOMENT", value_parser = input::moment, allow_hyphen_values = true,
+          help = format!("{}. Default: latest", moment::HELP))]
+    pub at: Option<Target>,
 
     /// Decode the value as a Kubernetes object. Default: yaml for named objects, and the stored bytes for a key
     #[arg(short, long, value_name = "FORMAT")]
     pub output: Option<Format>,
 
     /// Remove the fields that Kubernetes sets and order the objects, so that `kubectl apply --server-side` can create
-    /// them again. An object with unknown fields needs --allow-inexact
+    /// them again. An object with unknown fields needs --allow-inexact, as it does with -o json
     #[arg(long)]
     pub for_apply: bool,
 
@@ -78,7 +77,7 @@ pub(super) async fn run(args: GetArgs) -> anyhow::Result<()> {
     }
     let naming = args.objects.naming(&args.key)?;
     let (plan, keyspace) = args.open().await?;
-    naming.warn_of_other_prefixes(&keyspace).await?;
+    naming.check_other_prefixes(&keyspace, args.choice.strict).await?;
     let named = naming.learn(&keyspace).await?.finish()?;
     by_name(&args, printer, &plan, keyspace, named).await
 }
@@ -99,9 +98,7 @@ impl GetArgs {
 
     async fn open(&self) -> anyhow::Result<(RestorePlan, Arc<Keyspace>)> {
         let opened = Opened::choosing(&self.store, &self.scope, self.choice).await?;
-        let mut plan = opened.plan(self.choice.lenient(self.at)?).await?;
-        let keyspace = opened.keyspace(&mut plan).await?;
-        Ok((plan, Arc::new(keyspace)))
+        opened.keys_at(self.at, self.choice).await
     }
 
     /// The last change of a key, which may be its deletion.

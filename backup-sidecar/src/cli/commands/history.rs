@@ -3,7 +3,7 @@
 use std::io::IsTerminal;
 use std::sync::Arc;
 
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use api::init_protocol::restore_report::REVISION_JUMP;
 use archive_reader::{Change, Event, Target, input, parse_key};
 use jiff::{SignedDuration, Timestamp};
@@ -52,6 +52,7 @@ pub(super) async fn run(args: HistoryArgs) -> anyhow::Result<()> {
     let bound = async |verb, at: Option<Target>| {
         let Some(at) = at else { return anyhow::Ok(None) };
         let plan = opened.plan(args.choice.lenient(at)?).await?;
+        opened.check_end(&plan, args.choice)?;
         announce(verb, &plan);
         Ok(Some(plan))
     };
@@ -67,17 +68,17 @@ pub(super) async fn run(args: HistoryArgs) -> anyhow::Result<()> {
     let (selection, mut unmatched) = (selected.selection(), Unmatched(selected.named));
     let (folder, (events, received)) = (temporary_folder()?, mpsc::channel(WAITING));
     let bar = Arc::new(Bar::new("reading the history", opened.is_quiet));
-    let (shown, is_json) = (bar.clone(), args.store.json);
+    let (shown, is_json, has_start) = (bar.clone(), args.store.json, from.is_some());
     let file = args.store.file.is_some().then(|| opened.reader.source().name());
     let printing = tokio::spawn(blocking(move || {
-        let counts = print(received, &shown, is_json, file.as_deref(), &mut unmatched)?;
+        let counts = print(received, &shown, is_json, has_start, file.as_deref(), &mut unmatched)?;
         Ok((counts, unmatched))
     }));
     let on_progress = |done, total| bar.bytes(done, total);
     let bounds = [from.as_ref(), to.as_ref()];
     let read = opened.reader.history(&selection, bounds, folder.path(), &on_progress, events).await;
     // A failed output stops the reading, so it is the cause.
-    let (Counts { changes, damaged, inaccessible }, unmatched) = printing.await??;
+    let (Counts { changes, damaged, inaccessible, gaps }, unmatched) = printing.await??;
     bar.clear();
     read?;
     ensure!(
@@ -88,8 +89,12 @@ pub(super) async fn run(args: HistoryArgs) -> anyhow::Result<()> {
         inaccessible == 0,
         "the history is incomplete, because the store does not return some objects"
     );
+    ensure!(
+        gaps == 0 || args.choice.allow_inexact,
+        "the history is incomplete, because etcd had compacted a part of it; to accept that, pass --allow-inexact"
+    );
     if to.is_none() {
-        report_end(&opened, args.choice.lenient(Target::default())?).await;
+        report_end(&opened, args.choice.lenient(Target::default())?).await?;
     }
     unmatched.warn("among the changes in those revisions");
     if changes == 0 && unmatched.0.is_empty() {
@@ -102,13 +107,10 @@ pub(super) async fn run(args: HistoryArgs) -> anyhow::Result<()> {
 }
 
 /// Says where the stored history ends, because etcd may have later changes.
-async fn report_end(opened: &Opened, latest: Target) {
-    let plan = match opened.plan(latest).await {
-        Ok(plan) => plan,
-        Err(error) => return output::warn(format!("the latest changes may be missing: {error:#}")),
-    };
+async fn report_end(opened: &Opened, latest: Target) -> anyhow::Result<()> {
+    let plan = opened.plan(latest).await.context("the latest changes may be missing")?;
     plan.warnings.iter().map(|it| &it.text).chain(&plan.inexact).for_each(output::warn);
-    let Some(time) = plan.time else { return };
+    let Some(time) = plan.time else { return Ok(()) };
     let end =
         format!("the history ends at revision {} as of {}", plan.revision, output::time(time));
     if is_stale(time) {
@@ -116,6 +118,7 @@ async fn report_end(opened: &Opened, latest: Target) {
     } else {
         output::note(end);
     }
+    Ok(())
 }
 
 /// Whether a change log that is being written would have stored a later time by now.
@@ -132,18 +135,22 @@ struct Counts {
     changes: u64,
     damaged: u64,
     inaccessible: u64,
+    /// Compacted revisions within the requested history.
+    gaps: u64,
 }
 
+/// Without `has_start`, the requested history begins with whatever the first source has.
 /// `file` is the name of the file that is read in place of a store.
 fn print(
     mut events: mpsc::Receiver<Event>,
     bar: &Bar,
     is_json: bool,
+    has_start: bool,
     file: Option<&str>,
     unmatched: &mut Unmatched,
 ) -> anyhow::Result<Counts> {
     let (mut count, mut damaged, is_terminal) = (0, 0, std::io::stdout().is_terminal());
-    let mut inaccessible = 0;
+    let (mut inaccessible, mut gaps, mut sources) = (0, 0, 0);
     let changes = std::iter::from_fn(|| events.blocking_recv()).filter_map(|event| {
         let note = match event {
             Event::Change(change) => {
@@ -154,6 +161,7 @@ fn print(
                 return Some(change);
             }
             Event::Reading { source, revisions } => {
+                sources += 1;
                 let source = file.unwrap_or(&source);
                 format!("reading revisions {} to {} from {source}", revisions.start(), revisions.end())
             }
@@ -163,14 +171,16 @@ fn print(
                 revisions.start(),
                 revisions.end(),
             ),
-            Event::Compacted(revisions) => format!(
+            Event::Compacted(revisions) => {
+                gaps += u64::from(has_start || sources > 1);
+                format!(
                 "warning: etcd had compacted revisions {} to {} before {}, so their deletions and overwritten values \
                  are missing{}",
                 revisions.start(),
                 revisions.end(),
                 if file.is_some() { "the file was written" } else { "that backup" },
                 if file.is_some() { "" } else { "; `diff` between two backups shows deleted keys" },
-            ),
+            )}
             Event::Damaged(problem) => {
                 damaged += 1;
                 format!("warning: {problem}")
@@ -203,5 +213,5 @@ fn print(
             if is_terminal { bar.around(|| output::line(text))? } else { output::line(text)? }
         }
     }
-    Ok(Counts { changes: count, damaged, inaccessible })
+    Ok(Counts { changes: count, damaged, inaccessible, gaps })
 }

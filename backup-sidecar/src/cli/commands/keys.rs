@@ -1,8 +1,5 @@
 //! `keys`: lists the keys at a moment.
 
-use std::sync::Arc;
-
-use archive::formats::layout::LATEST;
 use archive_reader::{KeyName, Target, input, show_key};
 use serde::Serialize;
 use snapshot::Record;
@@ -17,9 +14,9 @@ use crate::terminal::progress::Bar;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct KeysArgs {
-    #[arg(long, value_name = "MOMENT", default_value = LATEST, value_parser = input::moment,
-          allow_hyphen_values = true, help = moment::HELP)]
-    pub at: Target,
+    #[arg(long, value_name = "MOMENT", value_parser = input::moment, allow_hyphen_values = true,
+          help = format!("{}. Default: latest", moment::HELP))]
+    pub at: Option<Target>,
 
     #[command(flatten)]
     pub filter: FilterArgs,
@@ -53,10 +50,9 @@ impl From<&Record> for Key {
 pub(super) async fn run(args: KeysArgs) -> anyhow::Result<()> {
     let (mut selected, naming) = args.filter.read()?;
     let opened = Opened::choosing(&args.store, &args.scope, args.choice).await?;
-    let mut plan = opened.plan(args.choice.lenient(args.at)?).await?;
-    let keyspace = Arc::new(opened.keyspace(&mut plan).await?);
+    let (plan, keyspace) = opened.keys_at(args.at, args.choice).await?;
     announce("using", &plan);
-    naming.warn_of_other_prefixes(&keyspace).await?;
+    naming.check_other_prefixes(&keyspace, args.choice.strict).await?;
     selected.named.extend(naming.learn(&keyspace).await?.finish()?);
     let (selection, mut unmatched) = (selected.selection(), Unmatched(selected.named));
     let bar = Bar::new("sorting keys", opened.is_quiet);

@@ -25,18 +25,13 @@ type Fact = (&'static str, String);
 #[derive(Debug, clap::Args)]
 pub(crate) struct ShowArgs {
     /// The backup, as `list` shows it, or `latest` for the newest
-    #[arg(required_unless_present_any = ["revision", "time", "file"])]
+    #[arg(required_unless_present_any = ["at", "backup", "file"])]
     pub id: Option<String>,
-
-    /// The same as --at with a revision
-    #[arg(long, value_name = "N", conflicts_with = "time")]
-    pub revision: Option<u64>,
 
     /// Show the changes around this moment, from the change log: a revision, or a time such as 2026-11-24T03:00:00Z or
     /// '10m ago'
-    #[arg(long = "at", visible_alias = "time", value_name = "MOMENT", value_parser = input::moment,
-          allow_hyphen_values = true)]
-    pub time: Option<Target>,
+    #[arg(long, value_name = "MOMENT", value_parser = input::moment, allow_hyphen_values = true)]
+    pub at: Option<Target>,
 
     /// Number of revisions to show on each side of that moment. With 0, only its revision is printed
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u64).range(0..=1000))]
@@ -52,11 +47,12 @@ pub(crate) struct ShowArgs {
 
 pub(super) async fn run(args: ShowArgs) -> anyhow::Result<()> {
     let opened = Opened::choosing(&args.store, &args.scope, args.choice).await?;
-    if args.revision.is_some() || args.time.is_some() {
-        let at = moment::combined(args.id.as_deref(), args.revision, args.time)?;
-        return changes(&opened, args.choice.lenient(at)?, &args).await;
+    let target = args.choice.lenient(moment::combined(args.id.as_deref(), args.at)?)?;
+    if args.at.is_some() {
+        return changes(&opened, target, &args).await;
     }
-    let mut backup = opened.backup(args.id.as_deref().unwrap_or(LATEST)).await?;
+    let id = target.backup.map_or_else(|| LATEST.to_owned(), |id| id.to_string());
+    let mut backup = opened.backup(&id).await?;
     // The output has the URL of the data in the first store, so it must describe that data.
     if let Some(damage) = opened.substitutes.damage_in_first_store(&backup) {
         let stored = &mut Arc::make_mut(&mut backup).stored;
@@ -117,13 +113,12 @@ fn print(facts: impl IntoIterator<Item = Fact>, manifest: &Manifest) -> anyhow::
 
 async fn changes(opened: &Opened, target: Target, args: &ShowArgs) -> anyhow::Result<()> {
     let plan = opened.plan(target).await?;
+    opened.check(&plan, args.choice)?;
     let moment = |around: &[Around]| {
-        let moment = serde_json::json!({
+        serde_json::json!({
             "revision": plan.revision, "backup": plan.manifest.id, "time": plan.time, "inexact": plan.inexact,
             "around": around
-        });
-        let doubt = opened.reader.objection(&plan).map(|_| serde_json::json!({"doubtful": true}));
-        doubt.into_iter().fold(moment, output::merged)
+        })
     };
     if args.around == 0 {
         if args.store.json {

@@ -158,11 +158,15 @@ impl Naming {
         self.learn(&Arc::new(opened.keyspace(&mut plan.clone()).await?)).await
     }
 
-    /// If a whole namespace is selected, warns of its objects below prefixes that are not.
-    pub async fn warn_of_other_prefixes(&self, keyspace: &Arc<Keyspace>) -> anyhow::Result<()> {
+    /// If a whole namespace is selected, its objects below prefixes that are not are a doubt.
+    pub async fn check_other_prefixes(
+        &self,
+        keyspace: &Arc<Keyspace>,
+        is_strict: bool,
+    ) -> anyhow::Result<()> {
         let Some(namespace) = self.whole.clone() else { return Ok(()) };
         let (keyspace, names) = (keyspace.clone(), self.names.clone());
-        blocking(move || other_prefixes::warn(&keyspace, &names, &namespace)).await
+        blocking(move || other_prefixes::check(&keyspace, &names, &namespace, is_strict)).await
     }
 
     /// Whether every type is known.

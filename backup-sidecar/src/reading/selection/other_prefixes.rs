@@ -12,7 +12,12 @@ use crate::terminal::output;
 const MOST: usize = 8;
 
 /// Reads the database once, and sorts only the keys that have the namespace below another prefix. Blocks.
-pub(crate) fn warn(keyspace: &Keyspace, known: &[Names], namespace: &str) -> anyhow::Result<()> {
+pub(crate) fn check(
+    keyspace: &Keyspace,
+    known: &[Names],
+    namespace: &str,
+    is_strict: bool,
+) -> anyhow::Result<()> {
     let known: Vec<_> = known.iter().map(|names| names.prefix().as_bytes().to_vec()).collect();
     let wanted = namespace.to_owned();
     let elsewhere = Selection::new(Vec::new(), vec![b"/".to_vec()]).filtered(
@@ -37,11 +42,13 @@ pub(crate) fn warn(keyspace: &Keyspace, known: &[Names], namespace: &str) -> any
     if !found.is_empty() {
         let more = if found.len() > MOST { " and more" } else { "" };
         let found: Vec<_> = found.into_iter().take(MOST).collect();
-        output::warn(format!(
+        let text = format!(
             "namespace {namespace} also has objects below {}{more}; to include them, pass --etcd-prefix once for each \
              prefix",
             found.join(", ")
-        ));
+        );
+        anyhow::ensure!(!is_strict, "{text}. To leave them out, pass --strict=false");
+        output::warn(text);
     }
     Ok(())
 }

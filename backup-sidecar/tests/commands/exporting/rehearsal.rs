@@ -31,7 +31,7 @@ async fn a_rehearsal_beside_a_running_cluster_refers_to_it_only_for_its_backups(
     let child = site.log.command().envs(variables).spawn().unwrap();
     let last = site.log.client.put(b"/fig", b"a").await.unwrap();
     let rehearsed = async |revision: i64| {
-        let run = site.export(&id, &["--strict", REHEARSE]).await;
+        let run = site.export(&id, &[REHEARSE]).await;
         let is_current =
             run.code == Some(0) && restore(&objects(&run))["target"]["revision"] == revision;
         is_current.then_some(run)
@@ -39,7 +39,7 @@ async fn a_rehearsal_beside_a_running_cluster_refers_to_it_only_for_its_backups(
     testbed::until("the log has its backup", async || rehearsed(last).await).await;
     let last = site.log.client.put(b"/fig", b"b").await.unwrap();
     let run = testbed::until("the log has the put", async || rehearsed(last).await).await;
-    assert_refused(&site.export(&id, &["--strict"]).await, 1, "may still be running");
+    assert_refused(&site.export(&id, &[]).await, 1, "may still be running");
     stop(child).await;
 
     let all = objects(&run);
@@ -78,7 +78,7 @@ async fn a_rehearsal_beside_a_running_cluster_refers_to_it_only_for_its_backups(
     }
 
     let stored = archive.files_with_unfinished();
-    let checked = site.export(&id, &["--strict", "--check", REHEARSE]).await;
+    let checked = site.export(&id, &["--check", REHEARSE]).await;
     let result = checked.stderr.lines().last().unwrap();
     assert!(objects(&checked).is_empty() && result.starts_with("check passed"), "{checked:?}");
     assert!(result.contains("namespace/shop-rehearsal"), "{result}");

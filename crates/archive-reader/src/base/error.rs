@@ -16,6 +16,9 @@ pub enum Error {
     /// No backup leads to the target.
     #[error("{0}")]
     NoBackup(String),
+    /// The result may not be what the user means. The text names the flag that settles it.
+    #[error("{0}")]
+    Doubtful(String),
     /// The scope has backups of clusters with different names.
     #[error(
         "the store has backups of several clusters ({0}); choose one with --cluster, and with --namespace if two have \

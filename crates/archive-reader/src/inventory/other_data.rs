@@ -7,7 +7,7 @@ use crate::inventory::catalog::Catalog;
 use crate::inventory::items::Inventory;
 use crate::inventory::later_data::{Held, LaterKind};
 
-/// The clusters that `ifNoBackup` or `export --strict` would prefer to the cluster `uid`, or for which they would stop.
+/// The clusters that `ifNoBackup` or `export` would prefer to the cluster `uid`, or for which they would stop.
 /// `catalog` has the backups of all `stores`. Returns `None` if none is of that cluster.
 pub fn rivals(uid: &str, catalog: &Catalog, stores: &[&Inventory]) -> Option<Vec<Rival>> {
     let branches = Branch::all(&catalog.backups, stores);
@@ -20,7 +20,7 @@ pub fn rivals(uid: &str, catalog: &Catalog, stores: &[&Inventory]) -> Option<Vec
 
     let judge = Judge::of(&catalog.backups, stores);
     let for_both = judge.rivals(&own).into_iter().map(|it| (it.uid.clone(), it.revision, false));
-    // `export` takes the last undeclined cluster, and `--strict` refuses it if there is later data.
+    // `export` takes the last undeclined cluster, and refuses it if there is later data.
     let newer = branches.iter().take_while(|it| it.uid != uid);
     let newer = newer.filter(|it| !judge.is_declined(&it.uid, it.revision));
     let newer = newer.map(|it| (it.uid.clone(), it.revision, true));

@@ -33,15 +33,13 @@ pub struct Reader {
     /// Where the data of backups is read.
     pub(crate) data: Arc<dyn ArchiveSource>,
     known: Arc<Mutex<Known>>,
-    /// Damage that the store has no record of.
-    damaged: BTreeMap<(ArchivePath, BackupId), String>,
 }
 
 impl Reader {
     /// Makes no call yet.
     pub fn new(source: impl ArchiveSource + 'static) -> Self {
         let source: Arc<dyn ArchiveSource> = Arc::new(source);
-        Self { data: source.clone(), source, known: Arc::default(), damaged: BTreeMap::new() }
+        Self { data: source.clone(), source, known: Arc::default() }
     }
 
     /// A reader of one archive, for callers that show no URLs.
@@ -61,11 +59,6 @@ impl Reader {
     #[must_use]
     pub fn with_data_of(&self, other: &Self) -> Self {
         Self { data: other.data.clone(), ..self.clone() }
-    }
-
-    /// Treats a backup as if a verification had found this problem. Writes nothing.
-    pub fn note_damage(&mut self, archive: &ArchivePath, id: BackupId, problem: String) {
-        self.damaged.insert((archive.clone(), id), problem);
     }
 
     /// The source of the bytes.
@@ -106,15 +99,7 @@ impl Reader {
     pub(crate) async fn describe_all(&self, rows: Vec<Row>) -> archive::Result<Catalog> {
         let reads = stream::iter(rows).map(|row| self.describe(row)).buffered(CONCURRENT_READS);
         let backups: Vec<_> = reads.boxed().try_collect().await?;
-        let backups = backups.into_iter().flatten().map(|one| self.with_found_damage(one));
-        Ok(Catalog { backups: newest_first(backups.collect(), |one| one) })
-    }
-
-    fn with_found_damage(&self, mut backup: Arc<Backup>) -> Arc<Backup> {
-        if let Some(problem) = self.damaged.get(&(backup.archive.clone(), backup.id)) {
-            Arc::make_mut(&mut backup).stored.damaged = Some(problem.clone());
-        }
-        backup
+        Ok(Catalog { backups: newest_first(backups.into_iter().flatten().collect(), |one| one) })
     }
 
     /// `None` if the backup was deleted since it was listed.

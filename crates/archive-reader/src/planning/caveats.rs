@@ -5,5 +5,5 @@ mod later_data;
 pub(super) mod other_etcd;
 pub(super) mod skipped_backups;
 pub(super) mod snapshot_file;
-pub(super) mod unreadable_folders;
+pub(crate) mod unreadable_folders;
 pub(super) mod wrong_clock;

@@ -59,9 +59,6 @@ pub struct RestorePlan {
     pub is_marked: bool,
     /// Why this is not exactly what was asked for. Callers must tell users, and write nothing without their consent.
     pub inexact: Option<String>,
-    /// Whether the plan is inexact only because the time is in the past and the archive has no change log at all. It is
-    /// then the last backup before that time, which `fetch --time` and `run --to` accept without consent.
-    pub lacks_only_log: bool,
     /// What users should know although the result is exact.
     pub warnings: Vec<Warning>,
     /// The newest backup and its stored size for each other UID of this name, so that users notice a wrong choice.
@@ -92,7 +89,6 @@ impl RestorePlan {
             manifest,
             is_marked: false,
             inexact: None,
-            lacks_only_log: false,
             warnings: Vec::new(),
             namesakes: BTreeMap::new(),
             pieces: Vec::new(),

@@ -65,6 +65,7 @@ impl Reader {
     /// The last stage of every plan, with or without the change log.
     async fn add_common_caveats(&self, plan: &mut RestorePlan, candidates: &Candidates) {
         snapshot_file::note(plan, &*self.source);
+        unreadable_folders::note_other_uids(plan, &self.source.skipped_folders());
         Box::pin(self.warn_if_unrelated_to_earlier_etcd(plan)).await;
         Box::pin(self.warn_if_revision_is_of_replaced_etcd(plan, &candidates.catalog)).await;
         // Only a plan for `latest` has an overview of the store. Any other target is expected to lack later data.
@@ -193,7 +194,6 @@ impl Request<'_> {
 
         let why_inexact =
             self.reader.set_time_and_check(&mut plan, timeline, choice, *moment).await;
-        plan.lacks_only_log = why_inexact.is_some() && route.is_to_time_without_log();
         // A plan holds only one reason for being inexact.
         plan.inexact = route.shortfall().or(why_inexact);
         plan
@@ -204,8 +204,9 @@ impl Request<'_> {
         let catalog = &self.candidates.catalog;
         Box::pin(unlogged::note(self.reader, plan, timeline)).await;
         let runs = route.log().map_or(&[][..], |log| &log.runs);
-        let skipped_folders = self.reader.source.skipped_folders();
-        unreadable_folders::note(plan, route.reached.moment, runs, &skipped_folders);
+        if route.reached.moment == Moment::Latest {
+            unreadable_folders::note(plan, runs, &self.reader.source.skipped_folders());
+        }
         match (self.moment, self.target.backup) {
             (Moment::Latest, _) => {
                 skipped_backups::note_damaged(plan, catalog, backup);
@@ -242,12 +243,6 @@ impl Route<'_> {
     fn log(&self) -> Option<&Log> {
         let uid = self.base.backup.archive.uid();
         self.logs.timeline().logs.iter().find(|log| log.uid == uid)
-    }
-
-    /// Such a route can be inexact only because no change log covers the time.
-    fn is_to_time_without_log(&self) -> bool {
-        matches!(self.reached.moment, Moment::Time(_))
-            && self.log().is_some_and(|log| log.runs.is_empty())
     }
 
     /// Why the route does not lead to the requested moment.

@@ -29,8 +29,6 @@ pub enum Code {
     SnapshotFile,
     /// The backup could not be pinned, so retention may delete it while it is read.
     Unpinned,
-    /// Clients may have seen higher revisions than the restored etcd will have.
-    LowRevision,
     /// The written database file has an etcd alarm, so the restored etcd will refuse writes.
     Alarm,
     /// Restoring keys that have leases may give a lock or a leader key back to an earlier holder.
@@ -61,11 +59,12 @@ impl Warning {
         Self { code, text, later: None }
     }
 
-    /// Whether the warning suggests that the user may mean other data than was selected. `--strict` refuses such a
-    /// plan. `IncompleteData` does not count, because that data cannot be restored instead. `Inexact` has its own flag,
-    /// `--allow-inexact`.
+    /// Whether the user may mean other data than was selected, so that commands refuse the plan. A backup without a
+    /// manifest is no doubt, because every backup is one while it is written. `Inexact` has its own flag.
     pub fn is_doubt(&self) -> bool {
-        matches!(self.code, Code::LaterData | Code::UnrelatedEtcd | Code::SeveralHistories)
+        use Code::{LaterData, SeveralHistories, Unchecked, UnrelatedEtcd};
+        matches!(self.code, LaterData | UnrelatedEtcd | SeveralHistories | Unchecked)
+            || self.later.as_ref().is_some_and(|later| later.kind == LaterKind::LogWithoutBackup)
     }
 }
 

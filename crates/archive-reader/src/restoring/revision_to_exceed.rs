@@ -1,23 +1,89 @@
 //! Finds the revision that a restored etcd must exceed, so that no client sees a known revision with other content.
 
+use std::fmt;
+use std::str::FromStr;
+
+use api::init_protocol::restore_report::REVISION_JUMP;
 use archive::formats::manifest::Follows;
 use archive::{Error, Result};
 
 use crate::base::cluster_name::has_same_name;
 use crate::listing::reader::Reader;
+use crate::planning::caveats::unreadable_folders::{is_later_backup, is_of_other_uid};
 use crate::planning::restore_plan::RestorePlan;
+use crate::planning::warning::Code;
 
 /// No etcd gets this far. Names in a store are not signed, and following such a one would leave etcd few revisions.
 const HIGHEST_PLAUSIBLE: u64 = 1 << 62;
 
+/// The value of `--bump-revision`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Jump {
+    /// From the restored revision.
+    By(u64),
+    /// Beyond every stored revision of the cluster's name. An earlier restore may have raised those far beyond the
+    /// restored one.
+    Auto,
+}
+
+impl FromStr for Jump {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        if text == "auto" {
+            return Ok(Self::Auto);
+        }
+        let by = text.replace('_', "").parse();
+        by.map(Self::By).map_err(|_| "use `auto`, or a number such as 1000000000")
+    }
+}
+
+impl fmt::Display for Jump {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::By(by) => by.fmt(f),
+            Self::Auto => f.write_str("auto"),
+        }
+    }
+}
+
 impl Reader {
+    /// The number to add to the plan's revision. If the store does not show all revisions, that is a doubt.
+    pub async fn jump_distance(
+        &self,
+        plan: &mut RestorePlan,
+        jump: Jump,
+        is_strict: bool,
+    ) -> crate::Result<u64> {
+        let why = match jump {
+            Jump::By(by) => return Ok(by),
+            Jump::Auto => match self.highest_revision(plan).await {
+                Ok(highest) => return Ok(highest - plan.revision + REVISION_JUMP),
+                Err(error @ (Error::Denied { .. } | Error::Other { .. })) => error,
+                Err(error) => return Err(error.into()),
+            },
+        };
+        let text = format!("{why}, so clients may have seen higher revisions than etcd will have");
+        if is_strict {
+            return Err(crate::Error::Doubtful(format!(
+                "{text}. Pass --bump-revision {REVISION_JUMP} if etcd was not restored since this data, and otherwise \
+                 a number that leads beyond its last revision"
+            )));
+        }
+        plan.warn(Code::Unchecked, text);
+        Ok(REVISION_JUMP)
+    }
+
     /// The highest revision in the backups and change logs of all UIDs with the plan's name, including those outside
-    /// the scope. An earlier restore may have raised the revisions of another UID. A sidecar names only its backups.
-    /// The result is at least the plan's revision, and at most 2⁶².
-    pub async fn highest_revision(&self, plan: &RestorePlan) -> Result<u64> {
+    /// the scope. A sidecar names only its backups. The result is at least the plan's revision, and at most 2⁶².
+    async fn highest_revision(&self, plan: &RestorePlan) -> Result<u64> {
         let what = || "finding the highest stored revision".to_owned();
         let stored = self.ends_of_name(plan).await?;
-        if let Some(folder) = self.source.skipped_folders().first() {
+        // Only a restore raises the revision far, and a backup follows it.
+        let mut unread = self.source.skipped_folders().into_iter();
+        if let Some(folder) =
+            unread.find(|it| is_of_other_uid(it, &plan.archive) || is_later_backup(it, plan))
+        {
             let detail = format!("the folder {folder} cannot be read");
             return Err(Error::Other { what: what(), detail });
         }

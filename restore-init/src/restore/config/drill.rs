@@ -9,29 +9,39 @@ use super::{CommonArgs, Config, Jump, MemberFlags, Quota, RestoreError, RestoreI
 use crate::data_dir::member::MemberArgs;
 
 impl Config {
-    /// Restores as a recovery does: as far as the change log reaches, and with raised revisions. It pins nothing.
+    /// Restores as a recovery does: as far as the change log reaches, unless a backup is named alone, and with raised
+    /// revisions. It pins nothing.
     pub(crate) fn of_drill(
         common: &CommonArgs,
+        at: Option<Target>,
         data_dir: &Path,
         member: &MemberArgs,
     ) -> Result<Self, RestoreError> {
         let (backup, manifest_digest) = super::named_backup(common)?;
-        let mut target = Target::new(backup, Some(Moment::Latest));
-        target.or_earlier = true;
+        let Target { backup: named, moment, .. } = at.unwrap_or_default();
+        if moment.is_some_and(|it| it != Moment::Latest)
+            || named.zip(backup).is_some_and(|(a, b)| a != b)
+        {
+            return Err(super::usage(
+                "in a drill, --at takes `latest` or the ID of the one backup",
+            ));
+        }
+        let target = Target { backup: backup.or(named), moment, or_earlier: true };
         Ok(Self {
             from: super::from(common)?,
             target,
-            accepts_last_backup: false,
             is_strict: false,
             lone_backup: None,
             manifest_digest,
             uid: common.uid.clone(),
             data_dir: super::data_dir(data_dir)?,
             member: MemberFlags::try_from(member)?,
-            bump: Some(Jump::by(api::init_protocol::restore_report::REVISION_JUMP)),
+            bump: Some(Jump::By(api::init_protocol::restore_report::REVISION_JUMP)),
             without_passwords: false,
             quota: Quota::of(common.quota_backend_bytes),
             leased: Leased::Keep,
+            skip_leased: None,
+            has_namespace: common.namespace.is_some(),
             etcd: None,
             etcdutl: common.etcdutl.clone(),
             restore_id: RestoreId { id: "drill".to_owned(), flags: None },

@@ -238,7 +238,7 @@ impl<'a> Bench<'a> {
         run_command(&mut command("sync"), LIMIT).await?;
         let (mut restore, to) = (command(&self.programs.restore_init), revision.to_string());
         restore.args(["run", "--from", &self.store(), "--cluster", "kv", "--backup", backup]);
-        restore.args(["--to", &to]).arg("--data-dir").arg(self.folder.path().join(&to));
+        restore.args(["--at", &to]).arg("--data-dir").arg(self.folder.path().join(&to));
         restore.envs(self.s3.environment());
         Ok(cost::measure(&mut restore).await?.seconds)
     }

@@ -75,7 +75,7 @@ impl Bench<'_> {
         let (bucket, _) = self.restore(&["--from", &in_bucket]).await?;
         let to = last.to_string();
         let (with_log, _) =
-            self.restore(&["--from", &in_folder, "--backup", backup, "--to", &to]).await?;
+            self.restore(&["--from", &in_folder, "--backup", backup, "--at", &to]).await?;
         Ok(Round { etcdutl, verify, folder, disk, start, bucket, with_log })
     }
 

@@ -25,8 +25,7 @@ pub(super) fn note_alarms(written: &DatabaseFile, plan: &mut RestorePlan) -> any
 pub(super) fn print(plan: &RestorePlan, is_bumped: bool) {
     if !is_bumped {
         output::note(
-            "note: restoring this file takes etcd's revision back, so watchers can miss changes; pass --bump-revision \
-             auto, or restart all clients",
+            "note: restoring this file takes etcd's revision back, so watchers can miss changes; restart all clients",
         );
     }
     output::note(

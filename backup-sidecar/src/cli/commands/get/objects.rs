@@ -132,7 +132,7 @@ impl Printer {
         let mut object = decoded.with_context(|| key.to_string())?;
         if let Some(summary) = unknown_fields(&object) {
             ensure!(
-                !self.for_apply || self.allow_inexact,
+                self.format == Format::Yaml && !self.for_apply || self.allow_inexact,
                 "{key} has an {summary}, which the manifest would lack; use `put-back`, or pass --allow-inexact"
             );
             output::warn(format!("{key} has an {summary}; -o yaml lists them as comments"));

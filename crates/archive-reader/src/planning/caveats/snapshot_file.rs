@@ -21,9 +21,6 @@ pub(crate) fn note(plan: &mut RestorePlan, source: &dyn ArchiveSource) {
     }
     if let Some(Moment::Time(wanted)) = plan.target.moment {
         let wanted = seconds(wanted);
-        // If `lacks_only_log` stayed set, some commands would accept the plan without consent, as the last backup
-        // before `wanted`.
-        plan.lacks_only_log = false;
         plan.inexact =
             Some(format!("a snapshot file records no times, so the state at {wanted} is unknown"));
     }

@@ -6,55 +6,53 @@
 use archive::base::key::Key;
 use archive::choosing::moment::Moment;
 use archive::formats::{layout::ArchivePath, log::Run};
-use jiff::Timestamp;
 
 use crate::inventory::is_of_log;
 use crate::planning::restore_plan::{RestorePlan, missing_after};
+use crate::planning::warning::Code;
 
-/// Adjusts the plan if one of the unreadable `folders` may hold later data of its archive. `runs` are the archive's
-/// readable runs.
-///
-/// - A plan for `latest` becomes inexact.
-/// - A plan for a time loses `lacks_only_log`, its claim that the archive has no change log and that this is the last
-///   backup before that time. Some commands accept an inexact plan without consent because of that claim. An exact plan
-///   stays exact, because readable data shows etcd's state at that time.
-/// - A plan for a revision has that revision, whatever else is stored.
-pub(crate) fn note(plan: &mut RestorePlan, moment: Moment, runs: &[Run], folders: &[Key]) {
-    let until = match moment {
-        Moment::Revision(_) => return,
-        Moment::Time(time) => Some(time),
-        Moment::Latest => None,
-    };
+/// Makes a plan for `latest` inexact if one of the unreadable `folders` may hold later data of its archive. `runs` are
+/// the archive's readable runs. An exact plan for a revision or a time stays exact, because readable data proves it.
+pub(crate) fn note(plan: &mut RestorePlan, runs: &[Run], folders: &[Key]) {
+    // If the user has named a backup, no other may be used.
     let is_later = |folder: &&Key| {
-        is_later_backup(folder, plan, until) || is_later_log(folder, &plan.archive, runs)
+        plan.target.backup.is_none() && is_later_backup(folder, plan)
+            || is_later_log(folder, &plan.archive, runs)
     };
     let Some(folder) = folders.iter().find(is_later) else { return };
-    plan.lacks_only_log = false;
-    if moment == Moment::Latest {
-        // The full text is "changes after revision N are missing: {problem}", so "them" means those changes.
-        let problem = format!("the folder {folder} cannot be read, and may hold them");
-        plan.inexact.get_or_insert(missing_after(plan.revision, &problem));
+    // The full text is "changes after revision N are missing: {problem}", so "them" means those changes.
+    let problem = format!("the folder {folder} cannot be read, and may hold them");
+    plan.inexact.get_or_insert(missing_after(plan.revision, &problem));
+}
+
+/// Warns if an unreadable folder is of another UID of the name, which may be the one that the user means.
+pub(crate) fn note_other_uids(plan: &mut RestorePlan, folders: &[Key]) {
+    if plan.target.backup.is_none()
+        && !matches!(plan.target.moment, Some(Moment::Revision(_)))
+        && let Some(folder) = folders.iter().find(|folder| is_of_other_uid(folder, &plan.archive))
+    {
+        let text = format!("the folder {folder} cannot be read, and may hold later data");
+        plan.warn(Code::Unchecked, text);
     }
 }
 
-/// Whether `folder` is that of a backup that started after the planned state, and no later than `until`. Always false
-/// if the user has named a backup, because no other backup may then be used.
-fn is_later_backup(folder: &Key, plan: &RestorePlan, until: Option<Timestamp>) -> bool {
+/// Whether `folder` belongs to another UID of the archive's name.
+pub(crate) fn is_of_other_uid(folder: &Key, archive: &ArchivePath) -> bool {
+    let name = ArchivePath::folder_of_name(archive.namespace(), archive.cluster());
+    name.is_ok_and(|name| {
+        folder.below(&name).and_then(|mut path| path.next()).is_some_and(|uid| uid != archive.uid())
+    })
+}
+
+/// Whether `folder` is that of a backup that started after the planned state.
+pub(crate) fn is_later_backup(folder: &Key, plan: &RestorePlan) -> bool {
     // `plan.time` is a time at which etcd was at the planned revision. If none is known, the backup's start counts.
-    let planned_time = plan.time.unwrap_or(plan.manifest.id.start());
-    // The bounds are the folders that backups from those two times would have.
-    let Ok(lower_bound) = plan.archive.backup(planned_time) else { return false };
-    let upper_bound = until.and_then(|time| plan.archive.backup(time).ok());
-    let has_same_parent = folder.folder() == lower_bound.folder();
-    plan.target.backup.is_none()
-        && has_same_parent
-        && *folder > lower_bound
-        && upper_bound.is_none_or(|bound| *folder <= bound)
+    let bound = plan.archive.backup(plan.time.unwrap_or(plan.manifest.id.start()));
+    bound.is_ok_and(|bound| folder.folder() == bound.folder() && *folder > bound)
 }
 
 /// Whether `folder` belongs to the archive's change log, and comes after all readable runs. An earlier unreadable run
-/// needs no check, because it shows as a gap in the log. Unlike a backup, a run counts even if it started after the
-/// requested time, because `lacks_only_log` presumes that the archive has no change log at all.
+/// needs no check, because it shows as a gap in the log.
 fn is_later_log(folder: &Key, archive: &ArchivePath, runs: &[Run]) -> bool {
     let last = runs.iter().filter_map(|run| run.id.folder(archive).ok()).max();
     is_of_log(folder, archive) && last.is_none_or(|last| *folder > last)

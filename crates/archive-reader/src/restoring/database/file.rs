@@ -4,6 +4,10 @@ use std::{path::PathBuf, time::Duration};
 
 use archive::restoring::users::OtherUsers;
 
+use crate::base::error::{Error, Result};
+use crate::planning::restore_plan::RestorePlan;
+use crate::planning::warning::Code;
+
 /// A checked database in the format of `etcdctl snapshot save`; but see
 /// [`Destination::append_up_to`](crate::Destination::append_up_to).
 #[derive(Debug)]
@@ -14,8 +18,8 @@ pub struct DatabaseFile {
     pub size: u64,
     /// The number of leases that keys use but whose TTL is unknown.
     pub unknown_leases: u64,
-    /// A warning that names the locks and leader keys that had another holder after its revision, or may have had one.
-    pub moved_locks: Option<String>,
+    /// Only with [`Leased::Check`](crate::Leased::Check).
+    pub moved_locks: Option<MovedLocks>,
     /// The number of keys that [`Leased::Skip`](crate::Leased::Skip) has left out.
     pub skipped_leased: Option<usize>,
     /// How its users differ from those at its revision.
@@ -24,6 +28,30 @@ pub struct DatabaseFile {
     pub store_wait: Duration,
     /// How long it had to wait for the disk.
     pub disk_wait: Duration,
+}
+
+/// The locks and leader keys that had another holder after the restored revision, or may have had one.
+#[derive(Clone, Debug)]
+pub struct MovedLocks {
+    /// A sentence that names them.
+    pub text: String,
+    /// Whether the store shows that one has changed hands.
+    pub is_certain: bool,
+}
+
+impl MovedLocks {
+    /// Refuses locks that are known to have changed hands if the user `must_choose`. Otherwise adds a warning.
+    pub fn judge(&self, plan: &mut RestorePlan, must_choose: bool) -> Result<()> {
+        let advice =
+            format!("{}; to leave out all keys with leases, pass --skip-leased", self.text);
+        if self.is_certain && must_choose {
+            return Err(Error::Doubtful(format!(
+                "{advice}. To restore them, pass --skip-leased=false"
+            )));
+        }
+        plan.warn(Code::LeasedKeys, advice);
+        Ok(())
+    }
 }
 
 impl DatabaseFile {

@@ -5,6 +5,7 @@ use std::hash::{BuildHasher, RandomState};
 
 use snapshot::Record;
 
+use super::file::MovedLocks;
 use crate::base::key::show_key;
 
 /// The memory for the keys that are followed.
@@ -89,25 +90,27 @@ impl Holders {
     }
 
     /// `unseen_after` is the last revision that was added, if etcd is known to have had later ones.
-    pub(super) fn warning(&self, unseen_after: Option<u64>) -> Option<String> {
+    pub(super) fn moved(&self, unseen_after: Option<u64>) -> Option<MovedLocks> {
         let moved = self.keys.iter().filter(|(key, holder)| self.has_moved(key, holder));
         let limit = match unseen_after {
             Some(revision) => Some(format!("changes after revision {revision} were not checked")),
             None => self.is_incomplete.then(|| "there are too many to check".to_owned()),
         };
         let Some(moved) = names(moved.map(|(key, _)| key)) else {
-            return Some(format!(
+            let text = format!(
                 "keys with leases are restored: if one is a lock or leader key, keep its former holder stopped until the \
                  lease expires. These may have changed hands since ({}): {}",
                 limit?,
                 names(self.keys.keys())?
-            ));
+            );
+            return Some(MovedLocks { text, is_certain: false });
         };
         let others = limit.map(|limit| format!(", and perhaps others ({limit})"));
-        Some(format!(
+        let text = format!(
             "these keys with leases changed hands later, so a former leader or lock holder gets them back: {moved}{}",
             others.unwrap_or_default()
-        ))
+        );
+        Some(MovedLocks { text, is_certain: true })
     }
 
     fn has_moved(&self, key: &[u8], holder: &Holder) -> bool {

@@ -12,7 +12,7 @@ use snapshot::{Database, build};
 use tokio::time::timeout;
 
 use super::destination::{Destination, create};
-use super::file::DatabaseFile;
+use super::file::{DatabaseFile, MovedLocks};
 use super::holders::Holders;
 use super::rebuild::{Counted, read_watched};
 use crate::base::cluster_name::has_same_name;
@@ -65,7 +65,7 @@ impl Reader {
         to: &Destination<'_>,
         file: &DatabaseFile,
         uncut: Option<File>,
-    ) -> Result<Option<String>> {
+    ) -> Result<Option<MovedLocks>> {
         if plan.target.is_latest() && plan.inexact.is_none() && plan.later().next().is_none() {
             return Ok(None);
         }
@@ -108,7 +108,7 @@ impl Reader {
                     seen = last;
                 }
             }
-            holders.warning((seen < later.last_revision).then_some(seen))
+            holders.moved((seen < later.last_revision).then_some(seen))
         })
         .await
     }

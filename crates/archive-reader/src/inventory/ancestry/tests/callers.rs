@@ -68,7 +68,7 @@ impl Store {
         }
     }
 
-    /// Whether `--strict` refuses this cluster's data.
+    /// Whether commands refuse this cluster's data.
     fn has_doubts(&self, uid: &str) -> bool {
         let backup = self.inventory.catalog.backups.iter().find(|it| it.archive.uid() == uid);
         let later = self.inventory.later_undeclined(&Held::of_backup(backup.unwrap()), &self.judge);
