@@ -96,7 +96,7 @@ pub(crate) async fn run(args: ExportArgs) -> anyhow::Result<()> {
     }
     // The sink decides when the notes are printed: after it has written a file, or before it writes to a pipe.
     sink.write(&manifests.to_yaml()?, || print(&notes))?;
-    sink.next_step(is_rehearsal).iter().for_each(output::hint);
+    sink.next_step(is_rehearsal).iter().for_each(output::note);
     Ok(())
 }
 

@@ -42,6 +42,7 @@ use telemetry::LogFormat;
 
 use crate::cli::commands::{Args, Command};
 use crate::error::Usage;
+use crate::terminal::output;
 
 /// The exit code of clap for a wrong command line.
 const EXIT_USAGE: u8 = 2;
@@ -54,11 +55,11 @@ fn main() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) if is_broken_pipe(&error) && may_lose_output => ExitCode::SUCCESS,
         Err(error) if is_broken_pipe(&error) => {
-            eprintln!("error: the output was closed, so the command stopped early");
+            output::note("error: the output was closed, so the command stopped early");
             ExitCode::FAILURE
         }
         Err(error) => {
-            eprintln!("error: {error:#}");
+            output::note(format_args!("error: {error:#}"));
             let is_ambiguous =
                 matches!(error.downcast_ref(), Some(archive_reader::Error::SeveralClusters(_)));
             if error.is::<Usage>() || is_ambiguous { EXIT_USAGE.into() } else { ExitCode::FAILURE }

@@ -103,7 +103,7 @@ async fn serve(args: UiArgs, at_rest: AtRest) -> anyhow::Result<()> {
     output::line(format!("http://{}/{token}/", listener.local_addr()?))?;
     if !answers.is_for_plugin() {
         outline.warnings.iter().for_each(output::warn);
-        output::hint("Open this address in a browser. Press Ctrl-C to stop.");
+        output::note("Open this address in a browser. Press Ctrl-C to stop.");
     }
     drop(outline);
     let server = Server::plain(listener, routes::new(token, answers.clone()));

@@ -103,9 +103,10 @@ fn restore(args: RunArgs) -> ExitCode {
     // A running decompression or call must not delay the exit.
     runtime.shutdown_background();
     let exit = termination::report_restore(&outcome, &termination_log, json);
-    if outcome.exit == 0 {
+    // In a pod, which has a termination log, the operator takes the next step.
+    if outcome.exit == 0 && !termination_log.exists() {
         let is_repeated = outcome.report.already_restored;
-        output::hint(next_step::after_restore(&data_dir, has_others, is_repeated));
+        output::print(next_step::after_restore(&data_dir, has_others, is_repeated));
     }
     exit
 }
@@ -119,7 +120,9 @@ fn drill(args: DrillArgs) -> ExitCode {
     match block_on(async { Ok(Box::pin(drill::run(args)).await) }) {
         Ok((report, exit)) => {
             let exit = termination::report_drill(&report, exit, &termination_log, json);
-            output::hint(next_step::after_drill(&report));
+            if !termination_log.exists() {
+                output::print(next_step::after_drill(&report));
+            }
             exit
         }
         Err(error) => termination::report_error(Err(error)),

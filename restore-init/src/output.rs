@@ -1,14 +1,16 @@
 //! Prints the progress messages of a restore.
 //!
 //! They go to standard output, which is the log of a container. Standard error is for errors only, because cron
-//! sends a mail for each line. With `--json` standard output contains only the report, and messages go to standard
-//! error if that is a terminal.
+//! sends a mail for each line. With `--json` standard output contains only the report, and there are no messages.
+//! All text is escaped, because any of it may come from etcd or a store.
 
 use std::{
     fmt::Display,
-    io::{IsTerminal, Write, stderr, stdout},
+    io::{Write, stderr, stdout},
     sync::atomic::{AtomicBool, Ordering},
 };
+
+use telemetry::printable;
 
 static IS_JSON: AtomicBool = AtomicBool::new(false);
 static IS_QUIET: AtomicBool = AtomicBool::new(false);
@@ -25,19 +27,17 @@ pub(crate) fn set_quiet(is_quiet: bool) {
 
 /// Prints a line. Errors are ignored: the reader may have closed the pipe.
 pub(crate) fn print(line: impl Display) {
-    if IS_QUIET.load(Ordering::Relaxed) {
-        return;
-    }
-    if IS_JSON.load(Ordering::Relaxed) {
-        hint(line);
-    } else {
-        drop(writeln!(stdout(), "{line}"));
+    if !IS_QUIET.load(Ordering::Relaxed) && !IS_JSON.load(Ordering::Relaxed) {
+        drop(writeln!(stdout(), "{}", printable(line.to_string().as_bytes())));
     }
 }
 
-/// Prints a line for a person: on standard error, and only if that is a terminal.
-pub(crate) fn hint(line: impl Display) {
-    if stderr().is_terminal() {
-        drop(writeln!(stderr(), "{line}"));
-    }
+/// Prints a line on standard error, also with `--json`.
+pub(crate) fn note(line: impl Display) {
+    drop(writeln!(stderr(), "{}", printable(line.to_string().as_bytes())));
+}
+
+#[allow(dead_code, reason = "its callers follow")]
+pub(crate) fn warn(text: impl Display) {
+    note(format_args!("warning: {text}"));
 }

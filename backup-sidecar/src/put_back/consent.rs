@@ -4,7 +4,7 @@ use std::io::IsTerminal;
 
 use anyhow::{Context, bail};
 use archive::choosing::moment::Moment;
-use archive_reader::{Code, RestorePlan, Target, Warning};
+use archive_reader::{Code, RestorePlan, Target, Warning, show_key};
 
 use super::args::PutBackArgs;
 use crate::reading::moment::blocking;
@@ -67,7 +67,7 @@ pub(super) async fn confirm(url: &str) -> anyhow::Result<bool> {
     {
         return Ok(false);
     }
-    eprint!("Make these changes in {url}? [y/N] ");
+    eprint!("Make these changes in {}? [y/N] ", show_key(url.as_bytes()));
     blocking(|| {
         let mut answer = String::new();
         std::io::stdin().read_line(&mut answer).context("reading the answer")?;

@@ -1,4 +1,7 @@
 //! What commands print: results to standard output, everything else to standard error.
+//!
+//! All text is escaped here, because any of it may come from etcd or a store. What a command says does not depend on
+//! whether it has a terminal.
 
 use std::cell::RefCell;
 use std::fmt::Display;
@@ -7,23 +10,27 @@ use std::io::{self, BufWriter, IsTerminal, Write};
 use jiff::Timestamp;
 use serde::ser::{Error, Serialize, SerializeSeq, Serializer};
 use serde_json::Value;
+use telemetry::{PrintableJson, printable};
 
 /// Prints a line of the result. Fails when the reader has closed the pipe, as after `| head`.
 pub(crate) fn line(text: impl AsRef<str>) -> anyhow::Result<()> {
-    Ok(writeln!(io::stdout().lock(), "{}", text.as_ref())?)
+    Ok(writeln!(io::stdout().lock(), "{}", printable(text.as_ref().as_bytes()))?)
 }
 
-/// Prints a line on standard error if that is a terminal. Elsewhere standard error is for errors only, since cron
-/// sends a mail for each line.
-pub(crate) fn hint(text: impl AsRef<str>) {
-    if is_terminal() {
-        eprintln!("{}", text.as_ref());
+/// Prints stored data. It is exact except on a terminal, so that it can be piped into `etcdctl put` or `kubectl apply`.
+pub(crate) fn data(bytes: &[u8]) -> anyhow::Result<()> {
+    let mut out = io::stdout().lock();
+    if out.is_terminal() {
+        return line(printable(bytes.strip_suffix(b"\n").unwrap_or(bytes)));
     }
+    out.write_all(bytes)?;
+    Ok(out.flush()?)
 }
 
-/// Prints a line on standard error that users must see, such as which data a command has used.
+/// Prints a line on standard error, such as which data a command has used. cron mails such lines, so a scheduled
+/// command prints none after an ordinary success.
 pub(crate) fn note(text: impl Display) {
-    drop(writeln!(io::stderr(), "{text}"));
+    drop(writeln!(io::stderr(), "{}", printable(text.to_string().as_bytes())));
 }
 
 pub(crate) fn warn(text: impl Display) {
@@ -36,13 +43,13 @@ pub(crate) fn lines<E: Into<anyhow::Error>>(
 ) -> anyhow::Result<()> {
     let mut out = BufWriter::new(io::stdout().lock());
     for line in lines {
-        writeln!(out, "{}", line.map_err(Into::into)?)?;
+        writeln!(out, "{}", printable(line.map_err(Into::into)?.as_bytes()))?;
     }
     Ok(out.flush()?)
 }
 
 pub(crate) fn json(value: &impl Serialize) -> anyhow::Result<()> {
-    let mut out = BufWriter::new(io::stdout().lock());
+    let mut out = PrintableJson(BufWriter::new(io::stdout().lock()));
     serde_json::to_writer_pretty(&mut out, value).map_err(io::Error::from)?;
     writeln!(out)?;
     Ok(out.flush()?)
@@ -86,13 +93,15 @@ pub(crate) fn table<const N: usize>(
     rows: &[[String; N]],
 ) -> anyhow::Result<()> {
     let headings = headings.map(str::to_owned);
+    let one_line = |cell: &String| printable(cell.as_bytes()).replace('\n', r"\n");
+    let rows: Vec<_> = rows.iter().map(|row| row.each_ref().map(one_line)).collect();
     let mut widths = [0; N];
-    for row in std::iter::once(&headings).chain(rows) {
+    for row in std::iter::once(&headings).chain(&rows) {
         for (width, cell) in widths.iter_mut().zip(row) {
             *width = cell.chars().count().max(*width);
         }
     }
-    for row in std::iter::once(&headings).chain(rows) {
+    for row in std::iter::once(&headings).chain(&rows) {
         let cells = row.iter().zip(widths).map(|(cell, width)| format!("{cell:<width$}"));
         line(cells.collect::<Vec<_>>().join("  ").trim_end())?;
     }

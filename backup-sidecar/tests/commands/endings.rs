@@ -1,38 +1,63 @@
-//! On a terminal, commands end by saying whether they worked and what comes next.
+//! What a command says does not depend on a terminal, and no stored text can control one.
 
 use std::time::Duration;
 
-use testbed::until;
+use testbed::{cluster::Cluster, member::Place, programs::Version, until};
 
 use crate::{followed::Followed, harness::Archive, logged::stop};
 
-async fn last_line(archive: &Archive, line: &str) -> String {
-    let shown = archive.on_a_terminal(line, "").await;
-    shown.trim_end().lines().last().unwrap().to_owned()
+/// The lines in sorted order. A progress bar is erased with this sequence before the next line is printed.
+fn lines(text: &str) -> Vec<&str> {
+    let lines = text.lines().filter_map(|line| line.rsplit("\x1b[2K").next());
+    let mut lines: Vec<_> = lines.map(str::trim).filter(|line| !line.is_empty()).collect();
+    lines.sort_unstable();
+    lines
 }
 
 #[tokio::test]
 #[ignore = "needs script"]
-async fn the_last_line_is_the_result() {
+async fn a_terminal_gets_the_same_lines_as_a_pipe() {
     let (archive, far) = (Archive::golden(), Archive::in_a_folder());
     let file = archive.scratch("kv.db").display().to_string();
-    for (line, words) in [
-        (
-            "verify --all --change-log".to_owned(),
-            "verification passed: checked 2 backups and the change log, and rebuilt 1 backup",
-        ),
-        ("prune --keep-last 1 --dry-run".to_owned(), "nothing was deleted"),
-        (format!("copy --to {}", far.url()), "the copy succeeded"),
-        (format!("fetch latest -o {file}"), "is checked and complete"),
-        (format!("import {file} --cluster old"), "`etcd-backup-sidecar verify "),
+    archive.json(&["copy", "--to", far.url()]).await;
+    for line in [
+        "list".to_owned(),
+        "list --cluster other".to_owned(),
+        "verify --all --change-log".to_owned(),
+        "prune --keep-last 1 --dry-run".to_owned(),
+        "prune --keep-last 9".to_owned(),
+        format!("copy --to {}", far.url()),
+        format!("fetch latest --force -o {file}"),
     ] {
-        let last = last_line(&archive, &line).await;
-        assert!(last.contains(words), "{line}: {last}");
-        if let Some((_, command)) = last.split_once("`etcd-backup-sidecar ") {
-            let pasted = last_line(&archive, command.split_once('`').unwrap().0).await;
-            assert!(pasted.contains("verification passed"), "{command}: {pasted}");
-        }
+        let piped = archive.run(&line.split(' ').collect::<Vec<_>>()).await;
+        let shown = archive.on_a_terminal(&line, "").await;
+        assert_eq!(lines(&shown), lines(&(piped.stdout + &piped.stderr)), "{line}");
     }
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn no_text_from_etcd_controls_a_terminal() {
+    const ODD: &str = "a\u{1b}[2J\u{7f}\u{9b}\u{202e}\u{61c}z";
+    let cluster = Cluster::start_at(Version::V3_6, &[Place::new(ODD)], &[]).await;
+    let archive = Archive::in_a_folder();
+    cluster.client(0).await.put(b"/fig", ODD.as_bytes()).await.unwrap();
+    let url = &cluster.members[0].place.client_url;
+    for line in [
+        &*format!("once --cluster=kv --endpoints={url} --json --log=debug"),
+        &format!("once --cluster=kv --endpoints={url} --json --log=debug --log-format=json"),
+        "show latest",
+        "show latest --json",
+        "get /fig --json",
+        &format!("get /fig --store=/{ODD}"),
+    ] {
+        let run = archive.run(&line.split(' ').collect::<Vec<_>>()).await;
+        let said = run.stdout + &run.stderr;
+        assert!(said.contains("[2J") || said.contains("%5B2J"), "{line}: {said}");
+        assert!(said.chars().all(|it| matches!(it, ' '..='~' | '\n')), "{line}: {said:?}");
+    }
+    assert_eq!(archive.json(&["get", "/fig"]).await["value"], ODD);
+    assert_eq!(archive.run(&["get", "/fig"]).await.stdout, ODD);
 }
 
 #[tokio::test]
@@ -52,7 +77,7 @@ async fn a_time_without_a_writer_is_answered_with_the_revisions_of_that_period()
 
     let revisions = format!("(revisions {first} to {last})");
     until("`list` names the revisions", async || {
-        log.archive.on_a_terminal("list", "").await.contains(&revisions).then_some(())
+        log.archive.run(&["list"]).await.stderr.contains(&revisions).then_some(())
     })
     .await;
     stop(child).await;

@@ -79,7 +79,7 @@ async fn nothing_to_list_is_no_failure() {
     assert_eq!(archive.json(&["list"]).await.as_array().unwrap().len(), 0);
     let run = archive.run(&["list"]).await;
     assert_eq!((run.code, run.stdout.as_str()), (Some(0), ""));
-    assert_eq!(run.stderr, "", "nothing went wrong, and nobody watches");
+    assert!(run.stderr.starts_with("no backups in "), "{run:?}");
     assert_eq!(archive.run(&["prune", "--keep-last", "1"]).await.code, Some(0));
 }
 
@@ -143,13 +143,12 @@ async fn check_directions(archive: &Archive, right: &str, query: &str) {
 }
 
 #[tokio::test]
-#[ignore = "needs script"]
 async fn a_folder_without_backups_gives_directions() {
     let archive = Archive::in_a_folder();
     let right = archive.scratch("backups");
     std::fs::create_dir(&right).unwrap();
     check_directions(&archive, right.to_str().unwrap(), "").await;
-    let shown = archive.on_a_terminal("list", "").await;
+    let shown = archive.run(&["list"]).await.stderr;
     assert!(shown.contains(&format!("try `{}`", right.display())), "{shown}");
 }
 

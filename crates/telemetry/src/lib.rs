@@ -1,10 +1,11 @@
-//! Code that all our programs share: logs, metrics, secrets, listening sockets and signals.
+//! Code that all our programs share: logs, escaping, metrics, secrets, listening sockets and signals.
 //!
 //! A program first calls [`install_crypto_provider`], then [`init_logging`]. It creates one [`Metrics`] and gives
 //! parts of its registry to its components; there is no global registry. Secrets are wrapped in [`Secret`], which
 //! does not print them. [`listen`] opens a port for IPv4 and IPv6, because the kubelet and Prometheus may use
 //! either.
 
+mod escape;
 mod listen;
 mod logging;
 mod metrics;
@@ -14,6 +15,7 @@ mod provider;
 mod secret;
 mod stop_signals;
 
+pub use escape::{PrintableJson, is_printable, printable};
 pub use listen::listen;
 pub use logging::{LogFormat, LoggingError, init_logging, init_warnings};
 pub use metrics::{CONTENT_TYPE, EncodeError, Metrics};

@@ -9,14 +9,17 @@ use std::{
 use tracing::Event;
 use tracing_subscriber::{
     EnvFilter, Layer, Registry,
+    field::RecordFields,
     filter::{LevelFilter, ParseError},
     fmt::{
-        FmtContext, FormatEvent, FormatFields, MakeWriter,
+        FmtContext, FormatEvent, FormatFields,
         format::{DefaultFields, Writer},
     },
     layer::SubscriberExt,
     util::{SubscriberInitExt, TryInitError},
 };
+
+use crate::escape::{PrintableJson, printable};
 
 /// The format of log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -80,20 +83,31 @@ pub fn init_logging(format: LogFormat, level: &str) -> Result<(), LoggingError> 
 
 /// Like [`init_logging`], for a command that soon exits. It prints only warnings and errors, as `warning: …`.
 pub fn init_warnings() -> Result<(), LoggingError> {
-    let lines = tracing_subscriber::fmt::layer().with_writer(io::stderr).with_ansi(false);
+    let lines = tracing_subscriber::fmt::layer().with_writer(io::stderr).fmt_fields(Printable);
     Registry::default()
         .with(lines.event_format(Warning).with_filter(LevelFilter::WARN))
         .try_init()?;
     Ok(())
 }
 
+/// Escapes the fields of events and spans. The colours are added around them.
+struct Printable;
+
+impl FormatFields<'_> for Printable {
+    fn format_fields<R: RecordFields>(&self, mut writer: Writer<'_>, fields: R) -> fmt::Result {
+        let mut text = String::new();
+        DefaultFields::new().format_fields(Writer::new(&mut text), fields)?;
+        writer.write_str(&printable(text.as_bytes()).replace('\n', r"\n"))
+    }
+}
+
 /// A line without a time and a module.
 struct Warning;
 
-impl FormatEvent<Registry, DefaultFields> for Warning {
+impl FormatEvent<Registry, Printable> for Warning {
     fn format_event(
         &self,
-        context: &FmtContext<'_, Registry, DefaultFields>,
+        context: &FmtContext<'_, Registry, Printable>,
         mut writer: Writer<'_>,
         event: &Event<'_>,
     ) -> fmt::Result {
@@ -103,20 +117,20 @@ impl FormatEvent<Registry, DefaultFields> for Warning {
     }
 }
 
-fn layer<W>(
+fn layer<W: io::Write + 'static>(
     format: LogFormat,
     level: &str,
-    writer: W,
+    writer: impl Fn() -> W + Send + Sync + 'static,
     colour: bool,
-) -> Result<Box<dyn Layer<Registry> + Send + Sync>, LoggingError>
-where
-    W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
-{
-    let filter = filter(level)?;
-    let lines = tracing_subscriber::fmt::layer().with_writer(writer);
+) -> Result<Box<dyn Layer<Registry> + Send + Sync>, LoggingError> {
+    let (filter, lines) = (filter(level)?, tracing_subscriber::fmt::layer());
     Ok(match format {
-        LogFormat::Text => lines.with_ansi(colour).with_filter(filter).boxed(),
+        LogFormat::Text => {
+            let lines = lines.with_writer(writer).with_ansi(colour);
+            lines.fmt_fields(Printable).with_filter(filter).boxed()
+        }
         LogFormat::Json => {
+            let lines = lines.with_writer(move || PrintableJson(writer()));
             lines.json().flatten_event(true).with_span_list(false).with_filter(filter).boxed()
         }
     })
@@ -187,6 +201,22 @@ mod tests {
         assert_eq!(line["member"], "quince-1");
         assert_eq!(line["password"], "[redacted]");
         assert_eq!(line["span"]["namespace"], "orchard");
+    }
+
+    #[test]
+    fn no_field_controls_a_terminal_or_begins_a_line() {
+        let name = "a\u{1b}[2J\r\n\u{7f}\u{9b}\u{202e}\u{202e}\u{61c}ß";
+        let events = || {
+            let _in_span = tracing::info_span!("backup", member = %name).entered();
+            tracing::info!(member = %name, "{name}");
+        };
+        let [text, json] = [LogFormat::Text, LogFormat::Json].map(|it| logged(it, "info", events));
+        for line in [&text, &json] {
+            assert!(line.trim_end().chars().all(|it| matches!(it, ' '..='~' | 'ß')), "{line:?}");
+        }
+        assert_eq!(text.matches(r"\xe2\x80\xae\xd8\x9cß").count(), 3, "{text}");
+        let line: serde_json::Value = serde_json::from_str(&json).unwrap();
+        assert_eq!([&line["message"], &line["member"], &line["span"]["member"]], [name; 3]);
     }
 
     #[test]

@@ -115,10 +115,7 @@ pub(super) async fn run(args: CopyArgs) -> anyhow::Result<()> {
     print(&done, args.json)?;
     outcome?;
     match done.skipped.len() {
-        0 => {
-            output::hint("the copy succeeded; run this again to copy later backups and changes");
-            Ok(())
-        }
+        0 => Ok(()),
         1 => bail!("1 backup or piece was not copied or repaired"),
         count => bail!("{count} backups or pieces were not copied or repaired"),
     }

@@ -113,12 +113,10 @@ pub(super) async fn run(args: FetchArgs) -> anyhow::Result<()> {
     let created = files.as_ref().map(Extraction::write).transpose()?.unwrap_or_default();
     let fetched = Fetched { plan, written, bumped, files };
     if path == Path::new("-") {
-        fetched.pipe(path, created).await?;
-        output::hint("the database is checked, and all of it was written");
-        return Ok(());
+        return fetched.pipe(path, created).await;
     }
     fetched.keep(&args, path, created, opened.is_quiet).await?;
-    output::hint(format!(
+    output::note(format!(
         "{} is checked and complete; next, restore all members from it with etcdutl or your distribution's tool",
         path.display()
     ));

@@ -112,7 +112,7 @@ pub(crate) async fn run(args: FollowArgs) -> anyhow::Result<()> {
     let flags = BackupFlags { rate: Rate::from_megabytes(args.rate), attachments, accepted };
     loop {
         let archive = &settings.archive;
-        output::hint(format!(
+        output::note(format!(
             "writing the changes of {archive} to {}; press Ctrl-C to stop",
             store.name()
         ));
@@ -122,7 +122,6 @@ pub(crate) async fn run(args: FollowArgs) -> anyhow::Result<()> {
                 if let Some(Ok(Some(refusal))) = guard.join_next().await {
                     bail!(refusal);
                 }
-                output::hint("stopped; to continue the change log, run this again");
                 return Ok(());
             }
             Ending::Crashed => bail!("the change log ended unexpectedly"),

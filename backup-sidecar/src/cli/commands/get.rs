@@ -4,12 +4,11 @@ mod manifests;
 mod objects;
 
 use std::ffi::OsString;
-use std::io::{self, IsTerminal, Write};
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::bail;
-use archive_reader::{Keyspace, RestorePlan, Target, input, parse_key, printable, show_key};
+use archive_reader::{Keyspace, RestorePlan, Target, input, parse_key, show_key};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use encryption::KeyLabel;
 use kube_objects::Keys;
@@ -140,16 +139,10 @@ async fn by_key(args: &GetArgs, printer: Printer) -> anyhow::Result<()> {
     if !printer.at_rest.is_empty() && KeyLabel::of(&row.value).is_some() {
         output::note("these are the stored bytes; pass -o yaml to decrypt them");
     }
-    if io::stdout().is_terminal() {
-        if kube_objects::decode(&row.value).is_ok() {
-            output::hint("this is a Kubernetes object; pass -o yaml to decode it");
-        }
-        return output::line(printable(row.value.strip_suffix(b"\n").unwrap_or(&row.value)));
+    if kube_objects::decode(&row.value).is_ok() {
+        output::note("this is a Kubernetes object; pass -o yaml to decode it");
     }
-    // The exact bytes, so that they can be piped into `etcdctl put`.
-    let mut out = io::stdout().lock();
-    out.write_all(&row.value)?;
-    Ok(out.flush()?)
+    output::data(&row.value)
 }
 
 async fn by_name(

@@ -84,9 +84,7 @@ pub(super) async fn run(args: ImportArgs) -> anyhow::Result<()> {
     }
     imported.and_then(ImportedFile::caveat).iter().for_each(output::warn);
     super::once::warn_of_drop(key_drop.as_deref());
-    super::once::print_result(&opened, &manifest, args.store.json)?;
-    super::once::print_next_step(&opened, &args.store, &manifest);
-    Ok(())
+    super::once::print_result(&manifest, args.store.json)
 }
 
 /// The check of the file has counted the keys, unless it was saved during a compaction, for example. They are then

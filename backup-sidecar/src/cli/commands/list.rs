@@ -57,14 +57,8 @@ pub(super) async fn run(args: ListArgs) -> anyhow::Result<()> {
     let ranges = inventory.restorable();
     drop(bar);
     if catalog.backups.is_empty() {
-        // Scripts do not get the hint, so they need not wait for the search.
-        let advice = if output::is_terminal() { directions(&opened.source).await } else { None };
-        let advice = advice.map(|it| format!("; {it}"));
-        output::hint(format!(
-            "no backups in {}{}",
-            opened.store.name(),
-            advice.unwrap_or_default()
-        ));
+        let advice = directions(&opened.source).await.map_or_default(|it| format!("; {it}"));
+        output::note(format!("no backups in {}{advice}", opened.store.name()));
         return Ok(());
     }
     print_ranges(&ranges)?;
@@ -73,11 +67,8 @@ pub(super) async fn run(args: ListArgs) -> anyhow::Result<()> {
         ["ID", "CLUSTER", "STARTED", "REVISION", "DATABASE", "STORED", "ETCD", "REASON", "STATE"],
         &rows,
     )?;
-    // Scripts do not get the hint, so they need not wait for its downloads.
-    if output::is_terminal() {
-        for (archive, period) in Box::pin(unlogged_periods(&opened.reader, &inventory)).await {
-            output::hint(format!("note: {archive}: {period}"));
-        }
+    for (archive, period) in Box::pin(unlogged_periods(&opened.reader, &inventory)).await {
+        output::note(format!("note: {archive}: {period}"));
     }
     Ok(())
 }

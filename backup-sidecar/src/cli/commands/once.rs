@@ -26,7 +26,6 @@ use crate::members::EtcdConnection;
 use crate::members::cluster_info::ClusterInfoSource;
 use crate::reading::opened::OpenStore;
 use crate::retention::key_drop;
-use crate::shell::quoted;
 use crate::terminal::output;
 use crate::terminal::progress::Bar;
 use crate::terminal::signals::interrupted;
@@ -138,7 +137,7 @@ pub(super) async fn run(args: OnceArgs) -> anyhow::Result<()> {
         }
         BackupOutcome::Stored { manifest, key_drop, .. } => {
             warn_of_drop(key_drop.as_deref());
-            print_result(&opened, manifest, args.store.json)?;
+            print_result(manifest, args.store.json)?;
             if args.reason == ReasonArg::Scheduled {
                 warn_if_first(&opened, manifest);
             }
@@ -157,26 +156,7 @@ pub(super) async fn run(args: OnceArgs) -> anyhow::Result<()> {
     if let Some(problem) = problem {
         bail!("the backup is stored, but without some files: {problem}");
     }
-    if let BackupOutcome::Stored { manifest, .. } = &outcome {
-        print_next_step(&opened, &args.store, manifest);
-    }
     Ok(())
-}
-
-pub(super) fn print_next_step(opened: &OpenStore, args: &StoreArgs, manifest: &Manifest) {
-    // A pipe cannot be read again.
-    let key_file = args.key.key_file.as_deref().filter(|file| file.is_file());
-    let key_file = key_file.and_then(|file| std::path::absolute(file).ok());
-    let key_flag = key_file.map(|file| format!(" --key-file {}", quoted(&file.to_string_lossy())));
-    let (cluster, url) = (&manifest.cluster, opened.location.to_string());
-    let [store, namespace, name, uid] =
-        [&url, &cluster.namespace, &cluster.name, &cluster.uid].map(|word| quoted(word));
-    output::hint(format!(
-        "the backup is stored; to check it, run `etcd-backup-sidecar verify {} --store {store}{} --namespace \
-         {namespace} --cluster {name} --uid {uid}`",
-        manifest.id,
-        key_flag.unwrap_or_default()
-    ));
 }
 
 pub(super) fn warn_of_drop(found: Option<&KeyDrop>) {
@@ -254,27 +234,6 @@ async fn remove_abandoned(opened: &OpenStore, manifest: &Manifest) {
     }
 }
 
-pub(super) fn print_result(
-    opened: &OpenStore,
-    manifest: &Manifest,
-    is_json: bool,
-) -> anyhow::Result<()> {
-    if is_json {
-        return output::json(manifest);
-    }
-    let data = manifest.archive()?.object(manifest.id, &manifest.stored.object)?;
-    let key = manifest.encryption.valid().map(|it| format!(", encrypted with key {}", it.key));
-    output::hint(format!(
-        "stored revision {} of {}: {} as {} at {}{}",
-        manifest.revision,
-        manifest
-            .file
-            .valid()
-            .map_or_else(|| manifest.source.member.clone(), |it| format!("{:?}", it.name)),
-        output::bytes(manifest.raw.size),
-        output::bytes(manifest.stored.size),
-        archive_reader::object_url(&opened.location.to_string(), &data),
-        key.unwrap_or_default(),
-    ));
-    output::line(manifest.id.to_string())
+pub(super) fn print_result(manifest: &Manifest, is_json: bool) -> anyhow::Result<()> {
+    if is_json { output::json(manifest) } else { output::line(manifest.id.to_string()) }
 }

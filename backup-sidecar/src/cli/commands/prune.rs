@@ -46,7 +46,7 @@ pub(super) async fn run(args: PruneArgs) -> anyhow::Result<()> {
         let none = opened.reader.source().why_empty().await;
         ensure!(args.keep_ids.is_empty() && args.unkeep_ids.is_empty(), none);
         bar.clear();
-        output::hint(none);
+        output::note(none);
         return Ok(());
     };
     let store = &*opened.store;
@@ -63,14 +63,14 @@ pub(super) async fn run(args: PruneArgs) -> anyhow::Result<()> {
     drop(bar);
     decision.warnings.iter().chain(&inventory.damage(|_| true)).for_each(output::warn);
     if !decision.concurrent.is_empty() {
-        output::hint(
+        output::note(
             "several running clusters share this name, so the rules apply to each separately",
         );
     }
     print_verdicts(&decision.verdicts, left.len(), args.store.json)?;
     explain_imports(&opened, &inventory)?;
     if args.dry_run {
-        output::hint("nothing was deleted; to apply this plan, run it again without --dry-run");
+        output::note("nothing was deleted; to apply this plan, run it again without --dry-run");
         return Ok(());
     }
     let bar = Bar::new("deleting", opened.is_quiet);
@@ -83,7 +83,8 @@ pub(super) async fn run(args: PruneArgs) -> anyhow::Result<()> {
         keep::release(store, &backup.archive, backup.id, now()).await?;
     }
     drop(bar);
-    print_summary(&pruned, removed?)
+    removed?;
+    check(&pruned)
 }
 
 /// No rule deletes the last backup of a UID, which surprises those who import several files under one name.
@@ -176,22 +177,11 @@ fn print_verdicts(
     Ok(())
 }
 
-fn print_summary(pruned: &Pruned, removed: usize) -> anyhow::Result<()> {
-    let Pruned { deleted, later, failed, .. } = pruned;
-    let leftovers = (removed > 0)
-        .then(|| format!(" and {} from abandoned uploads", output::counted(removed, "object")));
-    let locked = (!later.is_empty()).then(|| {
-        format!(
-            "; {} cannot be deleted yet, so run this again later",
-            output::counted(later.len(), "locked backup")
-        )
-    });
-    output::hint(format!(
-        "deleted {}{}{}",
-        output::counted(deleted.len(), "backup"),
-        leftovers.unwrap_or_default(),
-        locked.unwrap_or_default()
-    ));
+fn check(Pruned { later, failed, .. }: &Pruned) -> anyhow::Result<()> {
+    if !later.is_empty() {
+        let locked = output::counted(later.len(), "locked backup");
+        output::warn(format!("{locked} cannot be deleted yet; run this again later"));
+    }
     match failed.first() {
         Some((id, error)) => bail!("{} could not be deleted, such as {id}: {error}", failed.len()),
         None => Ok(()),

@@ -45,7 +45,7 @@ pub(super) async fn run(args: UndeleteArgs) -> anyhow::Result<()> {
         );
     }
     if report.objects > 0 {
-        output::hint(if args.dry_run {
+        output::note(if args.dry_run {
             "nothing was changed; to bring these back, run it again without --dry-run"
         } else {
             "all of these are back; next, check them with `verify --all`"

@@ -1,7 +1,6 @@
 //! `verify`: reads backups and the change log after them, checks every byte and stores the results.
 
 mod log;
-mod summary;
 mod unrecorded;
 
 use std::collections::BTreeMap;
@@ -18,7 +17,6 @@ use crate::retention::how_to_retire;
 use crate::terminal::output;
 use crate::terminal::progress::Bar;
 use log::{Extent, LogState, log_of, replaced_at, warn_of_unknown_runs};
-use summary::Summary;
 use unrecorded::warn_of_unrecorded;
 
 #[derive(Debug, clap::Args)]
@@ -44,9 +42,7 @@ pub(crate) struct VerifyArgs {
 
 pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
     if args.store.file.is_some() {
-        verify_file(&args).await?;
-        output::hint("verification passed: the file can be restored or imported");
-        return Ok(());
+        return verify_file(&args).await;
     }
     let opened = OpenStore::new(&args.store.of_store(), &args.scope).await?;
     let backups = match &args.id {
@@ -58,7 +54,6 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
     }
     let (mut results, mut bad, mut logs, mut timelines) =
         (Vec::new(), 0, Vec::new(), BTreeMap::new());
-    let mut summary = Summary::default();
     for backup in &backups {
         let finding = verify(&opened, backup, &args).await?;
         // Retention may delete a backup while `--all` reads for hours.
@@ -95,7 +90,6 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
                 line = format!("{line}\n  {}", after.message);
                 result = output::merged(result, json!({"logAfter": after}));
             }
-            summary.add(before.as_ref(), after.as_ref());
             logs.extend(before.into_iter().chain(after).map(|it| it.found));
         }
         bad += usize::from(is_bad);
@@ -121,9 +115,7 @@ pub(super) async fn run(args: VerifyArgs) -> anyhow::Result<()> {
     {
         bail!("the folder {folder} cannot be read, so it was not verified");
     }
-    check_logs(&logs, args.change_log)?;
-    output::hint(summary.to_string());
-    Ok(())
+    check_logs(&logs, args.change_log)
 }
 
 fn check_logs(logs: &[LogState], is_log_required: bool) -> anyhow::Result<()> {

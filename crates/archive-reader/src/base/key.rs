@@ -6,17 +6,13 @@ use std::sync::Arc;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde::Serialize;
-
-/// Whether a terminal shows the character as itself. The others move the cursor or reorder the line.
-fn is_safe(letter: char) -> bool {
-    !letter.is_control()
-        && !matches!(letter, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{200e}' | '\u{200f}')
-}
+use telemetry::is_printable;
+pub use telemetry::printable;
 
 /// A key as one line that is safe on a terminal. [`parse_key`] turns it back into the same bytes.
 pub fn show_key(key: &[u8]) -> Cow<'_, str> {
     match std::str::from_utf8(key) {
-        Ok(text) if text.chars().all(is_safe) => {
+        Ok(text) if text.chars().all(is_printable) => {
             if text.contains('\\') && parse_key(key) != key {
                 text.replace('\\', r"\\").into()
             } else {
@@ -48,22 +44,6 @@ pub fn parse_key(mut text: &[u8]) -> Vec<u8> {
         key.push(byte);
         text = rest;
     }
-}
-
-/// A value as text that is safe on a terminal. Line breaks and tabs stay.
-pub fn printable(value: &[u8]) -> String {
-    let mut text = String::new();
-    for chunk in value.utf8_chunks() {
-        for letter in chunk.valid().chars() {
-            if is_safe(letter) || matches!(letter, '\n' | '\t') {
-                text.push(letter);
-            } else {
-                text.push_str(&letter.to_string().as_bytes().escape_ascii().to_string());
-            }
-        }
-        text.push_str(&chunk.invalid().escape_ascii().to_string());
-    }
-    text
 }
 
 /// A key in JSON: `key` as [`show_key`] gives it, and `keyBase64` if that text is not the key itself.
@@ -170,7 +150,7 @@ mod tests {
         #[test]
         fn a_shown_key_is_safe_and_can_be_typed_again(key in key()) {
             let shown = show_key(&key);
-            prop_assert!(shown.chars().all(is_safe));
+            prop_assert!(shown.chars().all(is_printable));
             prop_assert_eq!(parse_key(shown.as_bytes()), key.clone());
         }
 

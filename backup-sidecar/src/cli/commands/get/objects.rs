@@ -1,9 +1,7 @@
 //! Prints values as Kubernetes objects.
 
-use std::io::IsTerminal;
-
 use anyhow::{Context, anyhow, ensure};
-use archive_reader::{KeyValue, Keyspace, Sorter, printable, show_key};
+use archive_reader::{KeyValue, Keyspace, Sorter, show_key};
 use encryption::AtRest;
 use kube_objects::Object;
 use serde::Serialize;
@@ -171,8 +169,5 @@ fn unknown_fields(object: &Object) -> Option<String> {
 
 fn print_yaml(yaml: &str) -> anyhow::Result<()> {
     let yaml = yaml.strip_suffix('\n').unwrap_or(yaml);
-    if std::io::stdout().is_terminal() {
-        return output::line(printable(yaml.as_bytes()));
-    }
-    output::line(yaml)
+    output::data(format!("{yaml}\n").as_bytes())
 }
