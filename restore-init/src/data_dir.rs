@@ -9,7 +9,7 @@ pub(crate) mod marker;
 pub(crate) mod member;
 pub(crate) mod method;
 pub(crate) mod owner;
-pub(crate) mod peers;
+mod peers;
 pub(crate) mod program;
 pub(crate) mod raft_index;
 pub(crate) mod wal;

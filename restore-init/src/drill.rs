@@ -113,7 +113,7 @@ async fn drill(args: &DrillArgs, report: &mut DrillReport) -> Result<String, Fai
         let why = "a snapshot file does not record its cluster, so it cannot be compared; omit --endpoints";
         return Err(Failure::Usage(why.to_owned()));
     }
-    plan.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
+    plan.warnings.iter().for_each(output::warn);
     if let Some(why) = plan.inexact {
         let blame = if matches!(config.from, From::File(_)) { Blame::Bytes } else { Blame::Log };
         return Err(Failure::Disproven(blame, why));
@@ -246,7 +246,7 @@ impl Trial<'_> {
             let why = is_slow.then(|| format!("the restore {waits}"));
             let full = (status.db_size > config.quota.max_size()).then(|| FULL.to_owned());
             if let Some(full) = &full {
-                eprintln!("warning: {full}");
+                output::warn(full);
             }
             Ok([written, compared]
                 .into_iter()

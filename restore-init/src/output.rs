@@ -37,7 +37,6 @@ pub(crate) fn note(line: impl Display) {
     drop(writeln!(stderr(), "{}", printable(line.to_string().as_bytes())));
 }
 
-#[allow(dead_code, reason = "its callers follow")]
 pub(crate) fn warn(text: impl Display) {
     note(format_args!("warning: {text}"));
 }

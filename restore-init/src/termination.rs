@@ -10,7 +10,7 @@ use serde::Serialize;
 
 use crate::data_dir::marker::AlarmRemarks;
 use crate::guard::GuardDecision;
-use crate::output::print;
+use crate::output::{note, print};
 use crate::restore::{Outcome, Waits};
 
 /// The termination message of the guard. The operator reads `reason` and shows `message`.
@@ -68,7 +68,7 @@ pub(crate) fn report_restore(outcome: &Outcome, log: &Path, json: bool) -> ExitC
     } else if reason == RESTORED {
         print(format_args!("{reason}: {message}"));
     } else {
-        eprintln!("{reason}: {message}");
+        note(format_args!("{reason}: {message}"));
     }
     let warning_codes = outcome.warning_codes.as_ref();
     publish(
@@ -87,7 +87,7 @@ pub(crate) fn report_restore(outcome: &Outcome, log: &Path, json: bool) -> ExitC
 /// Reports the result of a drill. The steps of a successful one are printed already.
 pub(crate) fn report_drill(report: &DrillReport, exit: u8, log: &Path, json: bool) -> ExitCode {
     if report.result != DrillResult::Proven {
-        eprintln!("{}: {}", report.result.as_str(), report.message);
+        note(format_args!("{}: {}", report.result.as_str(), report.message));
     }
     publish(report, log, json);
     ExitCode::from(exit)
@@ -109,14 +109,14 @@ pub(crate) fn report_error(outcome: anyhow::Result<()>) -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("{error:#}");
+            note(format_args!("{error:#}"));
             ExitCode::FAILURE
         }
     }
 }
 
 fn write_message(log: &Path, reason: &str, message: &str) {
-    eprintln!("{reason}: {message}");
+    note(format_args!("{reason}: {message}"));
     if let Some(line) = line(&Message { reason, message }) {
         write(log, &line);
     }

@@ -122,6 +122,9 @@ impl Opened {
         let keyspace = self.keyspace(&mut plan).await?;
         // Damage may have shortened the plan.
         choice.check(&plan)?;
+        if let Some(id) = choice.backup.filter(|_| at.is_none()) {
+            plan.warnings.extend(Box::pin(self.reader.warnings_if_alone(id)).await);
+        }
         Ok((plan, Arc::new(keyspace)))
     }
 

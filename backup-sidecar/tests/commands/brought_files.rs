@@ -105,10 +105,10 @@ async fn a_database_with_a_lost_page_is_inexact() {
         let file = write(&archive, &bytes);
         assert!(archive.run(&["verify", "--file", &file]).await.fails(1).contains("is damaged"));
         for (command, is_accepted) in [
-            (&["get", "/fig", "--file", &file][..], prints),
-            (&["keys", "--file", &file], prints),
-            (&["diff", "--from=3", "--file", &file], prints),
-            (&["history", "/fig", "--file", &file], prints),
+            (&["get", "/fig", "--file", &file][..], false),
+            (&["keys", "--file", &file], false),
+            (&["diff", "--from=3", "--file", &file], false),
+            (&["history", "/fig", "--file", &file], false),
             (&["show", "--file", &file], prints),
             (&["fetch", "--file", &file, "--force", "-o", &fetched], false),
             (&["import", &file, "--cluster", name], false),

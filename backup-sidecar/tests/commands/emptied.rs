@@ -47,7 +47,7 @@ async fn is_reported(archive: &Archive, url: &str, flags: &[&str]) -> bool {
 }
 
 async fn restore(archive: &Archive, backup: &str) -> Restored {
-    let (_, file) = fetch(archive, &[backup, "--bump-revision=auto"]).await;
+    let (_, file) = fetch(archive, &[backup, "--bump-revision=auto", "--strict=false"]).await;
     Restored::start(Version::V3_6, &std::fs::read(file).unwrap(), &[]).await
 }
 

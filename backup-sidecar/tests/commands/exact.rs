@@ -213,7 +213,9 @@ async fn latest_ends_before_a_lost_or_damaged_piece_and_says_so() {
     for archive in [damaged, lost] {
         is_inexact(&archive, "latest", "changes after revision 7 are missing", "revision 7 as of")
             .await;
-        assert!(run(&archive, "keys --at 9").await.fails(1).ends_with("the nearest is 7"));
+        let refused = run(&archive, "keys --at 9").await;
+        let why = refused.fails(1);
+        assert!(why.contains("the nearest is 7. ") && why.ends_with("--allow-inexact"), "{why}");
         let earlier = run(&archive, "get /config --at 9 --allow-inexact").await;
         assert!(
             earlier.stdout == "on" && earlier.stderr.contains("using revision 7 "),
@@ -396,7 +398,10 @@ async fn a_backup_right_after_the_end_of_the_log_is_the_later_state() {
     let moment = format!("--at={}", log.archive.take(&log.cluster, &[]).await.id.start() + second);
     tokio::time::sleep(2 * second).await;
 
-    assert_eq!(log.archive.run(&["get", "/fig", &moment]).await.stdout, "only in the backup");
+    assert_eq!(
+        log.archive.run(&["get", "/fig", &moment, "--allow-inexact"]).await.stdout,
+        "only in the backup"
+    );
     assert!(log.refusal(&[&moment]).await.contains("no change log covers"));
 }
 

@@ -347,10 +347,11 @@ async fn the_key_id_tells_the_lost_cluster_from_an_empty_one() {
         (site.take_from(&empty, archive, "u-2").await.id.start() > lost.id.start()).then_some(())
     };
     testbed::until("the empty cluster has a later backup", is_later).await;
-    let run = site.export(&id, &[]).await;
+    assert_refused(&site.export(&id, &[]).await, 1, "pass --uid u-1");
+    let run = site.export(&id, &["--uid=u-1"]).await;
     assert!(run.stderr.contains("UID u-2") && !run.stderr.contains("add that key"), "{run:?}");
     assert_eq!(run.stderr.matches("warning: ").count(), 1, "{run:?}");
-    for run in [&run, &site.export(&id, &["--at", &lost.id.to_string()]).await] {
+    for run in [&run, &site.export(&id, &["--at", &lost.id.to_string(), "--strict=false"]).await] {
         let notes = ["(UID u-2, with another key)", "do not pass --force-conflicts", "not empty"];
         assert!(notes.iter().all(|note| run.stderr.contains(note)), "{run:?}");
     }

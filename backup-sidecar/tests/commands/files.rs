@@ -85,7 +85,18 @@ async fn every_kind_of_file_is_read_and_imported(version: Version) {
         let manifest = archive.json(&["import", &file, "--cluster", &name]).await;
         assert_eq!(manifest["file"]["hasChecksum"], has_checksum);
         let fetched_name = fetched.to_str().unwrap();
-        archive.json(&["fetch", "latest", "--cluster", &name, "--force", "-o", fetched_name]).await;
+        archive
+            .json(&[
+                "fetch",
+                "latest",
+                "--cluster",
+                &name,
+                "--keep-revisions",
+                "--force",
+                "-o",
+                fetched_name,
+            ])
+            .await;
         assert_eq!(keys(&fetched), expected);
         assert!(!has_checksum || std::fs::read(&fetched).unwrap() == kinds[2]);
         assert_eq!(verified[0]["hash"], etcdutl_restores(version, &fetched)["hash"]);

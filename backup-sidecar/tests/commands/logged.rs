@@ -106,7 +106,7 @@ async fn any_revision(version: Version, archive: Archive) {
         assert_eq!(keys(&file), keys_at(&client, revision).await.unwrap(), "{revision}");
     }
     let sentence = archive.run(&["fetch", "--at", &(last + 1).to_string(), "-o", "x"]).await;
-    assert!(sentence.fails(1).ends_with(&format!("the nearest is {last}")), "{sentence:?}");
+    assert!(sentence.fails(1).contains(&format!("the nearest is {last}. ")), "{sentence:?}");
 
     let words = ["--at", &chosen[0].to_string(), "--keep-revisions"];
     let (_, file) = fetch(&archive, &words).await;

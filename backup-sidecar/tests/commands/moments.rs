@@ -57,7 +57,7 @@ async fn any_revision_since_the_first_backup_can_be_fetched(version: Version) {
     }
     let file = archive.scratch("then.db");
     for revision in [2, 9, last / 2, last - 21, last - 3, last] {
-        let words = ["fetch", "--at", &revision.to_string(), "--force", "-o"];
+        let words = ["fetch", "--at", &revision.to_string(), "--bump-revision=0", "--force", "-o"];
         let fetched = archive.json(&[&words[..], &[file.to_str().unwrap()]].concat()).await;
         assert_eq!(fetched["revision"], revision);
         let words = ["snapshot", "status", file.to_str().unwrap(), "-w", "json"];

@@ -42,6 +42,19 @@ async fn warns(archive: &Archive, line: &str, words: &str) -> Run {
     run
 }
 
+/// Asserts that the command is refused with these words, and that it succeeds with the flags at the end of the message.
+async fn refuses(archive: &Archive, line: &str, words: &str) -> Run {
+    let refused = run(archive, line).await;
+    let why = refused.fails(1);
+    assert!(why.contains(words) && refused.stdout.is_empty(), "{line}: {words}: {refused:?}");
+    let flags = ["add ", "pass "].map(|verb| why.rfind(verb).map(|at| at + verb.len()));
+    let flags = &why[flags.into_iter().max().flatten().unwrap()..];
+    let flags = if line.contains("--at") { flags.trim_end_matches(" --at latest") } else { flags };
+    let accepted = run(archive, &format!("{line} {flags}")).await;
+    assert_eq!(accepted.code, Some(0), "{line} {flags}: {accepted:?}");
+    accepted
+}
+
 async fn latest_is(archive: &Archive, value: &str) {
     let run = run(archive, "get /fig").await;
     assert!(run.stdout == value && !run.stderr.contains("warning"), "{run:?}");
@@ -93,10 +106,10 @@ async fn a_clock_that_is_behind_does_not_hide_the_restored_cluster() {
     }
     warns(&archive, &format!("get /fig --backup {}", old.id), "select it with --uid new").await;
     // At this time, the newer backup would pass for the state before the older one.
-    warns(&archive, &format!("get /fig --at {}", new.id.start()), "a clock was wrong").await;
+    refuses(&archive, &format!("get /fig --at {}", new.id.start()), "a clock was wrong").await;
 
     fs::write(manifest_file(&archive, &new), r#"{"format": 99}"#).unwrap();
-    assert_eq!(warns(&archive, "get /fig", "has format 99").await.stdout, "before");
+    assert_eq!(refuses(&archive, "get /fig", "has format 99").await.stdout, "before");
 }
 
 #[tokio::test]
@@ -114,7 +127,7 @@ async fn a_clock_that_was_ahead_does_not_win_in_a_copy() {
     // Older backups lack these fields.
     (new.fingerprints, new.follows, new.lineage) = Default::default();
     fs::write(manifest_file(&archive, &new), new.to_bytes().unwrap()).unwrap();
-    assert_eq!(warns(&archive, "get /fig", "has a higher revision").await.stdout, "before");
+    assert_eq!(refuses(&archive, "get /fig", "has a higher revision").await.stdout, "before");
 }
 
 #[tokio::test]
@@ -145,7 +158,7 @@ async fn writers_warn_once_if_they_displace_a_higher_revision() {
     assert!(said.contains("is not the latest"), "{said}");
 
     take(&archive, &full, "full", "again").await;
-    assert_eq!(warns(&archive, "get /fig", "two clusters may be running").await.stdout, "again");
+    assert_eq!(refuses(&archive, "get /fig", "two clusters may be running").await.stdout, "again");
     assert!(!run(&archive, "get /fig --uid full").await.stderr.contains("warning"));
     take(&archive, &full, "full", "alone").await;
     latest_is(&archive, "alone").await;
@@ -167,7 +180,12 @@ async fn an_unencrypted_log_behind_an_encrypted_backup_is_named() {
     log.archive.use_keys(Some(&key));
     let advice = format!("--backup {plain} --at latest");
     for line in READERS.into_iter().chain(["list", "list --json", "history /fig"]) {
-        warns(&log.archive, line, &advice).await;
+        // The others describe what is stored, and select no data.
+        if ["get", "keys", "diff", "show --at", "fetch"].iter().any(|it| line.starts_with(it)) {
+            refuses(&log.archive, line, &advice).await;
+        } else {
+            warns(&log.archive, line, &advice).await;
+        }
     }
     log.archive.use_keys(None);
     assert_eq!(run(&log.archive, &format!("get /fig {advice}")).await.stdout, "new");
@@ -192,7 +210,10 @@ async fn a_log_whose_backups_were_not_copied_is_named() {
     fs::create_dir(&other).unwrap();
     fs::rename(archive.scratch(GOLDEN).join("log"), other.join("log")).unwrap();
     let words = "up to revision 10, but no backup to start from";
-    for line in ["keys", "show latest", "list", "fetch latest -o kv.db"] {
+    for line in ["keys", "fetch latest -o kv.db"] {
+        refuses(&archive, line, words).await;
+    }
+    for line in ["show latest", "list"] {
         warns(&archive, line, words).await;
     }
     fs::remove_dir_all(archive.scratch(GOLDEN)).unwrap();
@@ -218,15 +239,15 @@ async fn fetch_latest_follows_the_log_from_a_named_backup_too() {
 }
 
 #[tokio::test]
-async fn fetch_time_skips_a_backup_that_turns_out_to_be_damaged() {
+async fn a_backup_that_turns_out_to_be_damaged_is_refused_with_the_one_before_it() {
     let archive = Archive::golden();
     fs::remove_dir_all(archive.scratch(GOLDEN).join("log")).unwrap();
     let data = |revision: u8| {
         archive.file(&format!("manifest-{revision:016x}")).with_file_name("data.db.gz")
     };
     flip(&data(7), 200);
-    let line = "fetch --time 2026-12-26T20:00:00Z --force -o kv.db";
-    assert!(warns(&archive, line, SECOND).await.stdout.starts_with(FIRST));
+    let line = "fetch --at 2026-12-26T20:00:00Z --allow-inexact --force -o kv.db";
+    assert!(refuses(&archive, line, "is damaged").await.stdout.starts_with(FIRST));
     flip(&data(4), 200);
     assert!(run(&archive, line).await.fails(1).contains("is damaged"));
 }
@@ -236,7 +257,7 @@ async fn an_unreadable_backup_stops_only_the_moments_that_need_it() {
     let archive = Archive::golden();
     let make_unreadable = |name| fs::write(archive.file(name), r#"{"format": 99}"#).unwrap();
     make_unreadable("manifest-0000000000000007");
-    let line = "fetch --time 2026-12-26T18:21:35Z --force -o kv.db";
+    let line = "fetch --at 2026-12-26T18:21:35Z --force -o kv.db";
     warns(&archive, line, SECOND).await;
     for later in ["keys", "keys --at 8", "keys --at 2026-12-26T18:21:42Z"] {
         assert!(run(&archive, later).await.fails(1).contains(SECOND), "{later}");
@@ -250,7 +271,7 @@ async fn import_warns_of_an_ignored_variable_and_of_a_higher_revision() {
     let (golden, archive) = (Archive::golden(), Archive::in_a_folder());
     let import = async |id: &str| {
         let file = golden.scratch(id).display().to_string();
-        golden.json(&["fetch", id, "-o", &file]).await;
+        golden.json(&["fetch", id, "--keep-revisions", "-o", &file]).await;
         let mut command = archive.command(&["import", &file, "--cluster=files"]);
         Run::of(command.env("ETCD_BACKUP_UID", "other").spawn().unwrap()).await.stderr
     };

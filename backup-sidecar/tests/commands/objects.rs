@@ -85,6 +85,7 @@ async fn what_cannot_be_decoded_is_named_and_fails_the_command() {
         ("get secret/locked -n shop", "encrypted at rest"),
         ("get /fig -o yaml", "not a Kubernetes object"),
         ("get secret/later -n shop --for-apply", "unknown field 99 in ."),
+        ("get secret/later -n shop -o json", "unknown field 99 in ."),
         ("get secret/d -n shop", "found no secret/d at revision 5"),
         ("get secret/db secret/d -n shop", "found no secret/d at revision 5"),
         ("get secret/db", "pass -n NAMESPACE"),
@@ -96,7 +97,7 @@ async fn what_cannot_be_decoded_is_named_and_fails_the_command() {
     assert!(lossy.stdout.starts_with("# unknown field 99 in .: 1\n"), "{lossy:?}");
     assert!(lossy.stderr.contains("unknown field 99"), "{lossy:?}");
 
-    let all = scene.run("get -n shop -o json").await;
+    let all = scene.run("get -n shop -o json --allow-inexact").await;
     assert!(
         all.fails(1).contains("lacks 1 object") && all.stderr.contains("shop/locked"),
         "{all:?}"
@@ -199,8 +200,13 @@ async fn custom_resources_are_found_after_their_definition_is_deleted() {
     scene.cluster.etcdctl("compact 6 --physical");
     scene.change(&[]).await;
     assert!(scene.run("history wd -n shop").await.fails(2).contains("PLURAL.GROUP"));
-    for line in ["history widgets.example.com -A", "history wd -A --from 3", "diff wd -A --from 3"]
-    {
+    // etcd had compacted revision 6 before the last backup.
+    assert!(scene.run("history wd -A --from 3").await.fails(1).ends_with("--allow-inexact"));
+    for line in [
+        "history widgets.example.com -A --allow-inexact",
+        "history wd -A --from 3 --allow-inexact",
+        "diff wd -A --from 3",
+    ] {
         assert!(scene.ok(line).await.stdout.contains(&format!("deleted  {key}")), "{line}");
     }
 }
@@ -267,12 +273,14 @@ async fn a_namespace_may_be_below_several_prefixes() {
     let one = "-n shop --at 6 --etcd-prefix /kubernetes.io";
     let both = format!("{one} --etcd-prefix /openshift.io --etcd-prefix kubernetes.io/");
     for command in ["keys", "get", "diff", "put-back"] {
-        let run = scene.ok(&format!("{command} {one}")).await;
+        let refused = scene.run(&format!("{command} {one}")).await;
+        assert!(refused.fails(1).contains("pass --etcd-prefix"), "{command}: {refused:?}");
+        let run = scene.ok(&format!("{command} {one} --strict=false")).await;
         assert!(run.stderr.contains("also has objects below /openshift.io;"), "{command}: {run:?}");
         let run = scene.ok(&format!("{command} {both}")).await;
         assert!(!run.stderr.contains("also has objects"), "{command}: {run:?}");
     }
-    let run = scene.ok("keys -n shop --at 6").await;
+    let run = scene.ok("keys -n shop --at 6 --strict=false").await;
     assert!(run.stderr.contains("below /kubernetes.io, /openshift.io;"), "{run:?}");
     assert_eq!(
         scene.json(&format!("get {both} -o json")).await["items"].as_array().unwrap().len(),

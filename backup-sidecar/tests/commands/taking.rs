@@ -66,7 +66,8 @@ async fn hash_is_that_of_etcdutl(archive: &Archive, manifest: &Manifest, hash: &
     let id = &manifest.id.to_string();
     assert!(hash.is_u64());
     let file = archive.scratch("fetched.db");
-    let fetched = archive.json(&["fetch", id, "-o", file.to_str().unwrap()]).await;
+    let fetched =
+        archive.json(&["fetch", id, "--keep-revisions", "-o", file.to_str().unwrap()]).await;
     assert_eq!(fetched["hash"], *hash);
     let shown = archive.run(&["show", id]).await.stdout;
     assert!(shown.contains("verify --hash"), "nobody has computed it: {shown}");
@@ -174,7 +175,8 @@ async fn a_backup_goes_to_s3_and_comes_back() {
     assert_eq!(archive.run(&["verify", &id]).await.code, Some(0));
     assert!(archive.json(&["list"]).await[0]["verified"].is_string());
     let file = archive.scratch("kv.db");
-    let fetched = archive.run(&["fetch", &id, "-o", file.to_str().unwrap()]).await;
+    let fetched =
+        archive.run(&["fetch", &id, "--keep-revisions", "-o", file.to_str().unwrap()]).await;
     assert_eq!(fetched.code, Some(0), "{}", fetched.stderr);
     assert_eq!(Digest::of(&std::fs::read(&file).unwrap()), manifest.raw.sha256);
     // Without a terminal the program prints a line for people, and the ID for scripts.

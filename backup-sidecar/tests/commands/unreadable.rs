@@ -62,7 +62,13 @@ async fn everything_else_is_listed_read_and_copied() {
         assert!(listed.stdout.contains("0000000000000007-"), "{listed:?}");
 
         let file = archive.scratch("kv.db");
-        let fetched = run(&archive, &["fetch", "latest", "-o", file.to_str().unwrap()]).await;
+        let fetch = ["fetch", "latest", "-o", file.to_str().unwrap()];
+        let mut fetched = run(&archive, &fetch).await;
+        // Another UID of the name may have later data.
+        if folder == "v1/shop/kv/other" {
+            assert_named(&fetched, 1, folder);
+            fetched = run(&archive, &[&fetch[..], &["--strict=false"]].concat()).await;
+        }
         assert_named(&fetched, 0, folder);
         assert!(fetched.stdout.contains("at revision 10"), "{fetched:?}");
 
@@ -91,7 +97,14 @@ async fn a_folder_that_may_continue_the_backup_makes_latest_inexact() {
             assert_named(&refused, 1, folder);
             assert!(refused.stderr.contains("--allow-inexact"), "{refused:?}");
         }
-        let accepted = run(&archive, &[&fetch[..], &["latest", "--allow-inexact"]].concat()).await;
+        let inexact = [&fetch[..], &["latest", "--allow-inexact"]].concat();
+        let mut accepted = run(&archive, &inexact).await;
+        // A later backup may be of a restored etcd, with far higher revisions.
+        if folder == NEWER {
+            assert!(accepted.fails(1).contains("--bump-revision 1000000000"), "{accepted:?}");
+            accepted =
+                run(&archive, &[&inexact[..], &["--bump-revision=1000000000"]].concat()).await;
+        }
         assert_named(&accepted, 0, folder);
     }
 }

@@ -150,7 +150,7 @@ async fn later_changes_and_a_rebuilt_database_are_named() {
     for (revision, is_rebuilt) in [("7", false), ("9", true)] {
         let file = archive.scratch(revision);
         let file = file.to_str().unwrap();
-        archive.json(&["fetch", "--at", revision, "-o", file]).await;
+        archive.json(&["fetch", "--at", revision, "--keep-revisions", "-o", file]).await;
         let run = archive.run(&["usage", "--file", file]).await;
         assert_eq!(run.code, Some(0), "{run:?}");
         assert_eq!(run.stderr.contains("this database was rebuilt"), is_rebuilt, "{run:?}");

@@ -7,6 +7,7 @@ use sidecar_client::{SidecarClient, SidecarError};
 use super::args::LiveArgs;
 use super::failure::Failure;
 use super::server::TIMEOUTS;
+use crate::output;
 
 const DOING: &str = "cannot read the running etcd";
 
@@ -78,7 +79,7 @@ impl Live {
                     address: Address::Url(url.clone()),
                 }),
                 Err(error) => {
-                    eprintln!("warning: {url} is not compared: {error}");
+                    output::warn(format_args!("{url} is not compared: {error}"));
                     failure = Failure::undecided(DOING)(error);
                 }
             }
@@ -93,7 +94,7 @@ impl Live {
             let list = match Box::pin(listing).await {
                 Ok(list) => list,
                 Err(error) => {
-                    eprintln!("warning: {endpoint} does not list the members: {error}");
+                    output::warn(format_args!("{endpoint} does not list the members: {error}"));
                     continue;
                 }
             };
@@ -122,7 +123,7 @@ impl Live {
             }
         }
         for failure in failures {
-            eprintln!("warning: {failure}");
+            output::warn(failure);
         }
         None
     }

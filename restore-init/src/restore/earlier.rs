@@ -7,6 +7,7 @@ use archive_reader::{FileOptions, FileSource};
 use snapshot::Database;
 
 use super::config::{Config, From};
+use crate::output;
 use crate::{
     data_dir::{marker::Marker, wal::has_wal},
     problem::RestoreError,
@@ -26,7 +27,7 @@ pub(super) async fn check(config: &Config, marker: &Marker) -> Result<Vec<String
     let is_used = was_used(&config.data_dir)?;
     let mut remarks = Vec::new();
     if !is_of_operator(config) {
-        eprintln!("warning: {}", nothing_restored(config));
+        output::warn(nothing_restored(config));
         if is_used {
             remarks.push(format!(
                 "etcd has used the directory since, and nothing was restored now; {AFRESH}"

@@ -38,7 +38,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use archive::restoring::users::OtherUsers;
-use archive_reader::{DatabaseFile, Destination, Leased, Reader, RestorePlan};
+use archive_reader::{DatabaseFile, Destination, Jump, Leased, Reader, RestorePlan};
 use tokio::task::spawn_blocking;
 
 pub(crate) use report::{Outcome, Report};
@@ -50,7 +50,10 @@ use crate::data_dir::{
     self, Raise, Writer, member::Member, method::Method, raft_index, workspace::Workspace,
 };
 use crate::{
-    output::print, problem::RestoreError, progress::Progress, stall_timeout,
+    output::{self, print},
+    problem::RestoreError,
+    progress::Progress,
+    stall_timeout,
     stop_signals::StopSignals,
 };
 
@@ -163,7 +166,7 @@ async fn prepare(
     )?;
     report.waits.store += took;
     let machine = rustix::system::uname();
-    let member =
+    let mut member =
         config.member.member(&plan.manifest.members, &machine.nodename().to_string_lossy());
     if member.others().is_empty() {
         other_members::check_alone(config, &plan, &member)?;
@@ -174,13 +177,16 @@ async fn prepare(
     }
     let method = method.map_or_else(|| Method::of_backup(&plan), Ok)?;
     plan.warnings.extend(source::left_out(config, &reader).await);
-    let by = match config.bump {
-        Some(jump) => {
-            Some(Box::pin(reader.jump_distance(&mut plan, jump, config.is_strict)).await?)
-        }
-        None => None,
-    };
-    let by = Box::pin(other_members::common_jump(config, &reader, &plan, &member, by)).await?;
+    let mut by = None;
+    if let Some(jump) = config.bump {
+        let alone = Box::pin(reader.jump_distance(&mut plan, jump, config.is_strict)).await?;
+        let is_shared = jump == Jump::Auto && !member.others().is_empty();
+        by = Some(if is_shared {
+            other_members::agree(config, &plan, &mut member, alone)
+        } else {
+            alone
+        });
+    }
     let bump = method.bump(by);
     if let Some(remark) = bump.remark.filter(|_| config.is_strict) {
         return Err(RestoreError::Doubtful(format!(
@@ -239,7 +245,7 @@ async fn database(
         && (problem.is_damage() || matches!(problem, RestoreError::Vanished(_)))
         && let Some(copy) = source::copy(config).await?
     {
-        eprintln!("warning: {problem}; reading the backup from the copy instead");
+        output::warn(format_args!("{problem}; reading the backup from the copy instead"));
         workspace.empty()?;
         match reader.with_data_of(&copy).write_database(plan, &to).await {
             Err(archive_reader::Error::Vanished(_)) => {}

@@ -6,45 +6,26 @@
 use std::{collections::BTreeSet, fs::File, path::Path};
 
 use api::init_protocol::restore_report::REVISION_JUMP;
-use archive::formats::manifest::EtcdId;
-use archive_reader::{Jump, Reader, RestorePlan};
+use archive::base::digest::Digest;
+use archive_reader::{Leased, RestorePlan};
 use snapshot::Database;
 
 use super::config::{Config, From};
-use crate::data_dir::{Raise, member::Member, member::entries, peers};
-use crate::output::print;
+use crate::data_dir::{Raise, member::Member, member::entries};
+use crate::output::{self, print};
 use crate::problem::RestoreError;
 
-/// The number that each member adds to the revision, if one alone would add `by`.
+/// For `--bump-revision auto` with several members, if one alone would add `by`. Returns the number that all add.
 ///
-/// For `auto`, several members round it to whole jumps, so that they agree although the store grows between their
-/// restores. Only a restored cluster moves the store further. If that has the ID which the token gives, this member may
-/// be the last one of it.
-pub(super) async fn common_jump(
-    config: &Config,
-    reader: &Reader,
-    plan: &RestorePlan,
-    member: &Member,
-    by: Option<u64>,
-) -> Result<Option<u64>, RestoreError> {
-    let is_shared = config.bump == Some(Jump::Auto) && !member.others().is_empty();
-    let Some(by) = by.filter(|_| is_shared) else { return Ok(by) };
-    let rounded = (by + REVISION_JUMP / 2) / REVISION_JUMP * REVISION_JUMP;
-    let was_restored = plan.revision + by > REVISION_JUMP + REVISION_JUMP / 2;
-    if config.is_strict
-        && was_restored
-        && let Ok(cluster) = peers::cluster(member)
-    {
-        let (id, stored) = (Some(String::from(EtcdId(cluster.id()))), reader.overview().await?);
-        if stored.catalog.backups.iter().any(|backup| backup.stored.etcd_cluster_id == id) {
-            return Err(RestoreError::Doubtful(format!(
-                "the store has backups of a restored cluster with this token, whose members have other revisions than \
-                 this one would get. To join them, run the command that the first one has printed. To restore all \
-                 members again, pass a new --initial-cluster-token, or --bump-revision {rounded}"
-            )));
-        }
-    }
-    Ok(Some(rounded))
+/// The same command may run on each machine while the store changes. The number is rounded to whole jumps, so that only
+/// a restored cluster's backups change it. The token then gets a digest of the result, so that a member with other data
+/// or revisions cannot join.
+pub(super) fn agree(config: &Config, plan: &RestorePlan, member: &mut Member, by: u64) -> u64 {
+    let by = (by + REVISION_JUMP / 2) / REVISION_JUMP * REVISION_JUMP;
+    let skips = config.leased == Leased::Skip;
+    let result = format!("{} {} {by} {skips}", plan.digest, plan.revision);
+    member.token = format!("{}-{:.8}", member.token, Digest::of(result.as_bytes()).to_string());
+    by
 }
 
 /// Members that are each restored alone all look healthy, so a cluster of one is a doubt on a machine that was one of
@@ -82,9 +63,9 @@ pub(super) fn check_alone(
             flag("initial-cluster", &member.cluster)
         )));
     }
-    eprintln!(
-        "warning: {text}; add the others with `etcdctl member add`, or restore all members together"
-    );
+    output::warn(format_args!(
+        "{text}; add the others with `etcdctl member add`, or restore all members together"
+    ));
     Ok(())
 }
 
@@ -109,7 +90,8 @@ pub(super) fn announce(
             print("do not use etcdutl by itself: it keeps the alarms that were cleared here");
         }
         Some(Raise { by, .. }) => print(format_args!(
-            "etcdutl by itself needs the same data, and --bump-revision={by} --mark-compacted"
+            "etcdutl by itself needs the same data, and --bump-revision={by} --mark-compacted {}",
+            flag("initial-cluster-token", &member.token)
         )),
         None => print("etcdutl by itself needs the same data, and no --bump-revision"),
     }

@@ -16,6 +16,7 @@ use archive_reader::{Reader, RestorePlan};
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
+use crate::output;
 use crate::problem::RestoreError;
 
 /// Smaller backups are always read again.
@@ -90,7 +91,7 @@ pub(crate) async fn note(
     };
     let written = serde_json::to_vec(&refusal).map_err(io::Error::from);
     if let Err(error) = written.and_then(|bytes| fs::write(file_of(data_dir), bytes)) {
-        eprintln!("warning: cannot write the note about the damaged backup: {error}");
+        output::warn(format_args!("cannot write the note about the damaged backup: {error}"));
     }
 }
 
@@ -108,7 +109,7 @@ pub(crate) fn forget(data_dir: &Path) {
     if let Err(error) = fs::remove_file(file_of(data_dir))
         && error.kind() != io::ErrorKind::NotFound
     {
-        eprintln!("warning: cannot delete the note about a damaged backup: {error}");
+        output::warn(format_args!("cannot delete the note about a damaged backup: {error}"));
     }
 }
 

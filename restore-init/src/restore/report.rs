@@ -12,7 +12,7 @@ use archive_reader::{Code, RestorePlan, Warning};
 use super::waits::{Waits, rounded};
 use crate::data_dir::etcdutl::Bump;
 use crate::data_dir::marker::AlarmRemarks;
-use crate::output::print;
+use crate::output::{self, print};
 use crate::problem::RestoreError;
 use crate::progress;
 
@@ -60,7 +60,7 @@ impl Report {
             if self.warned.contains(warning) {
                 continue;
             }
-            eprintln!("warning: {warning}");
+            output::warn(warning);
             self.warned.push(warning.clone());
             if self.warned.iter().map(String::len).sum::<usize>() <= MAX_WARNINGS {
                 self.remarks.push(warning.clone());
@@ -97,7 +97,7 @@ impl Report {
     /// Says which data is restored. That is certain only after the change log was read.
     pub(crate) fn written(&mut self, plan: &RestorePlan) {
         if let Some(why) = &plan.inexact {
-            eprintln!("warning: {why}");
+            output::warn(why);
             self.remarks.push(why.clone());
         }
         print(format_args!("using {plan}"));

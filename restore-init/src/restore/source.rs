@@ -13,6 +13,7 @@ use url::Url;
 
 use super::config::{Config, From};
 use super::{namesakes, variables};
+use crate::output;
 use crate::{certificates, problem::RestoreError};
 
 /// Fails if the plan is doubtful, or not exactly what was asked for, unless the user allows that.
@@ -48,7 +49,7 @@ pub(crate) async fn open(config: &Config) -> Result<Reader, RestoreError> {
     match &config.from {
         From::Store { location, namespace, cluster } => {
             let store = Keyed::new(location.open(input::store_timeouts()?).await?, keys);
-            let store = store.skipping_unreadable(|warning| eprintln!("warning: {warning}"));
+            let store = store.skipping_unreadable(|warning| output::warn(warning));
             let scope = Scope::new(Some(namespace), Some(cluster), uid);
             let source = StoreSource::new(Arc::new(store), &location.to_string(), scope);
             Ok(Reader::new(with_directions(source)))

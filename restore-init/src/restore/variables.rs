@@ -7,6 +7,7 @@ use archive::stores::location::Location;
 use archive_reader::input;
 
 use super::config::{Config, From};
+use crate::output;
 use crate::problem::RestoreError;
 
 // A drill selects its data more than once.
@@ -70,9 +71,9 @@ fn is_same(one: &Location, other: &Location) -> bool {
 /// Leaves out the value, because a mistyped URL may contain a secret.
 fn warn(variable: &str, flag: &str, is_used: impl Fn(&str) -> bool) {
     if differs(variable, is_used) {
-        eprintln!(
-            "warning: {variable} names other data, and is ignored; to select that data, pass it as {flag}"
-        );
+        output::warn(format_args!(
+            "{variable} names other data, and is ignored; to select that data, pass it as {flag}"
+        ));
     }
 }
 

@@ -81,12 +81,11 @@ impl Stored {
             .await;
     }
 
-    /// Adds a backup of these bytes, from the etcd with this cluster ID, that starts two minutes after the first one.
-    pub(crate) async fn add_of_cluster(&self, raw: &[u8], cluster_id: u64) {
+    /// Adds a backup of these bytes that starts two minutes after the first one.
+    pub(crate) async fn add_bytes(&self, raw: &[u8]) {
         let store = Files::open(self.folder.path(), Timeouts::default()).await.unwrap();
         let start = self.manifest.started + jiff::SignedDuration::from_mins(2);
-        let change = |it: &mut Manifest| it.cluster.etcd_cluster_id = EtcdId(cluster_id);
-        keep_at(start, Arc::new(store), raw, raw, &self.manifest.source.etcd_version, change).await;
+        keep_at(start, Arc::new(store), raw, raw, &self.manifest.source.etcd_version, |_| {}).await;
     }
 
     pub(crate) fn url(&self) -> String {

@@ -99,7 +99,8 @@ async fn etcd_3_4_is_restored_by_its_etcdctl() {
         version.program("etcdutl").display()
     );
     script(&programs.path().join("etcdctl"), &etcdctl);
-    let report = run().await.restored();
-    assert!(report.message.contains("cannot bump revisions"), "{report:?}");
+    assert!(run().await.failed(3, "Doubtful").message.ends_with("pass --keep-revisions"));
+    let program = Program::new(&backup, &target, version).only_with(programs.path());
+    program.env("ETCDCTL_API", "2").args(["--keep-revisions"]).run().await.restored();
     target.check(version, &contents(version, original.place(), &[])).await;
 }

@@ -63,13 +63,18 @@ async fn without_etcdutl_nothing_is_begun() {
 
 #[tokio::test]
 #[ignore = "needs etcd"]
-async fn an_old_etcdutl_restores_without_raising_revisions_and_that_is_said() {
+async fn an_etcdutl_that_cannot_raise_revisions_needs_consent() {
     let original = Original::start(V).await;
     let (backup, target) = (Stored::of(&original).await, Target::new());
     let old = Script::new(
         "case \"$*\" in *--help) $real \"$@\" | grep -v bump;; *) exec $real \"$@\";; esac",
     );
-    let report = old.run(&backup, &target).await.restored();
+    assert!(
+        old.run(&backup, &target).await.failed(3, "Doubtful").message.ends_with("--keep-revisions")
+    );
+    let program = Program::with_etcdutl(&backup.url(), &target, &old.path());
+    let flags = ["--namespace=orchard", "--cluster=quince", "--strict=false"];
+    let report = program.args(flags).run().await.restored();
     assert_eq!(report.bumped_revision, None);
     assert!(report.message.contains("cannot bump revisions"), "{}", report.message);
     target.check(V, &contents(V, original.place(), &[])).await;

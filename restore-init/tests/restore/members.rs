@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path, process::Command};
 
-use snapshot::build::{Builder, NewCluster, bump_revision};
+use snapshot::build::{Builder, bump_revision};
 use snapshot::{Database, Status};
 use testbed::{cluster::Cluster, on_each_version, programs::Version};
 
@@ -109,47 +109,39 @@ async fn a_backup_between_two_members_changes_nothing() {
 
 #[tokio::test]
 #[ignore = "needs etcd"]
-async fn members_agree_on_a_revision_above_all_stored_ones_or_are_refused() {
+async fn the_same_command_gives_equal_members_or_ones_that_cannot_join() {
     const JUMP: u64 = 1_000_000_000;
     let version = Version::V3_6;
     let original = Original::start(version).await;
     let backup = Stored::of(&original).await;
-    let (id, revision) = (backup.id(), backup.manifest.revision);
-    let run = async |target: &Target, token: &str| {
-        let program = Program::for_anybody(&backup.url(), target, version);
-        let cluster = format!(
-            "--initial-cluster={}={},b=http://b:1",
-            target.place.name, target.place.peer_url
-        );
-        let flags = [
-            "--namespace=orchard",
-            "--cluster=quince",
-            "--backup",
-            &id,
-            "--name",
-            &target.place.name,
-        ];
-        program.args(flags).args([&cluster, "--initial-cluster-token", token]).run().await
+    let (at, revision) = (format!("--backup={}", backup.id()), backup.manifest.revision);
+    let run = async |more: &[&str]| {
+        let target = Target::new();
+        let program = Program::for_anybody(&backup.url(), &target, version).args(CLUSTER);
+        let flags = ["--namespace=orchard", "--cluster=quince", "--name=a"];
+        program.args(flags).args(more).run().await.restored();
+        let status = rows(&target.data_dir());
+        // The log begins with the IDs of the member and the cluster.
+        let wal =
+            fs::read(target.data_dir().join("member/wal/0000000000000000-0000000000000000.wal"))
+                .unwrap();
+        (status.revision, wal[..64].to_vec())
     };
-    let first = Target::new();
-    assert_eq!(run(&first, "one").await.restored().bumped_revision, Some(revision + JUMP));
-    let again = || Target { place: first.place.clone(), ..Target::new() };
+    let (first, first_ids) = run(&[]).await;
+    assert_eq!(first, revision + JUMP);
 
     original.cluster.etcdctl("put /plum ripe");
     backup.add_later(&original).await;
-    assert_eq!(run(&again(), "one").await.restored().bumped_revision, Some(revision + JUMP));
+    assert_eq!(run(&[&at]).await, (first, first_ids.clone()));
+    let (later, later_ids) = run(&[]).await;
+    assert!(later == first + 1 && later_ids != first_ids);
 
     // The restored cluster has started without one member, and has been backed up.
-    let members = [(&*first.place.name, &*first.place.peer_url), ("b", "http://b:1")];
-    let members = members.map(|(name, url)| (name.to_owned(), [url.to_owned()].into()));
-    let cluster_id = NewCluster::new("b", &members.into(), "one").unwrap().id();
     let raised = backup.folder.path().join("raised.db");
     fs::write(&raised, original.snapshot()).unwrap();
     let file = fs::File::options().read(true).write(true).open(&raised).unwrap();
-    bump_revision(&file, revision + JUMP + 5).unwrap();
-    backup.add_of_cluster(&fs::read(raised).unwrap(), cluster_id).await;
-
-    let refused = run(&again(), "one").await.failed(3, "Doubtful");
-    assert!(refused.message.contains("a new --initial-cluster-token"), "{refused:?}");
-    assert_eq!(run(&again(), "two").await.restored().bumped_revision, Some(revision + 2 * JUMP));
+    bump_revision(&file, first + 5).unwrap();
+    backup.add_bytes(&fs::read(raised).unwrap()).await;
+    let (again, again_ids) = run(&[&at]).await;
+    assert!(again == revision + 2 * JUMP && again_ids != first_ids);
 }

@@ -44,7 +44,11 @@ async fn what_no_backup_has_is_refused_with_what_can_be_had() {
     let id = backup.id();
     for more in [&[][..], &["--backup", &id]] {
         let beyond = refused(&(last + 1).to_string(), more).await;
-        assert!(beyond.ends_with(&format!("the nearest is {last}")), "{beyond}");
+        assert!(
+            beyond.contains(&format!("the nearest is {last}. "))
+                && beyond.ends_with("--allow-inexact"),
+            "{beyond}"
+        );
         let early = refused("2026-11-22T16:49:05Z", more).await;
         assert!(early.ends_with("the first is from 2026-11-22T16:49:06Z"), "{early}");
     }
@@ -55,7 +59,7 @@ async fn what_no_backup_has_is_refused_with_what_can_be_had() {
     let ended = program().args(["--allow-inexact"]).run().await;
     assert!(ended.stderr.contains("no change log covers"), "{}", ended.stderr);
     assert_eq!(ended.restored().revision, Some(last));
-    // `--to` has another value, so the existing data directory is not the result of this restore.
+    // `--at` has another value, so the existing data directory is not the result of this restore.
     let program = Program::new(&backup, &target, V).args(["--at", &last.to_string()]);
     program.run().await.failed(3, "DataDirNotEmpty");
 }

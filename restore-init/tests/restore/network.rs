@@ -19,9 +19,10 @@ async fn stored() -> Stored {
     Stored::of(&Original::start(V).await).await
 }
 
-/// The sidecar lists a newer backup that is damaged, so the latest state is inexact.
+/// The sidecar lists a newer backup that is damaged, so the latest state is inexact. Like the operator, this names the
+/// number, which saves a listing.
 pub(crate) fn program(sidecar: &Sidecar, target: &Target) -> Program {
-    exact(sidecar, target).args(["--allow-inexact"])
+    exact(sidecar, target).args(["--allow-inexact", "--bump-revision=1000000000"])
 }
 
 pub(crate) fn exact(sidecar: &Sidecar, target: &Target) -> Program {

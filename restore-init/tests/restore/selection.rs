@@ -19,7 +19,11 @@ const V: Version = Version::V3_6;
 async fn ignored_variables_and_later_data_are_named() {
     let backup = Stored::of(&Original::start(V).await).await;
     let stderr = async |variables: &[(&str, &str)]| {
-        let ended = Program::new(&backup, &Target::new(), V).envs(variables).run().await;
+        let ended = Program::new(&backup, &Target::new(), V)
+            .args(["--uid=0e1f-77"])
+            .envs(variables)
+            .run()
+            .await;
         assert_eq!(ended.code, Some(0), "{ended:?}");
         ended.stderr
     };
@@ -72,11 +76,14 @@ async fn an_unreadable_folder_is_named_and_only_a_later_one_needs_consent() {
         assert!(ended.stderr.contains(&format!("quince/{folder} (")), "{ended:?}");
         ended
     };
-    run("other", &[]).await.restored();
     run("0e1f-77/snapshots/20261121T000000Z", &[]).await.restored();
+    run("other", &[]).await.failed(3, "Doubtful");
+    let named = ["--uid=0e1f-77", "--backup", &backup.id(), "--bump-revision=1000000000"];
+    run("other", &named[..3]).await.failed(3, "Doubtful");
+    run("other", &named).await.restored();
     let later = "0e1f-77/snapshots/20261123T000000Z";
-    run(later, &[]).await.failed(3, "Inexact");
-    run(later, &["--allow-inexact"]).await.restored();
+    run(later, &["--strict=false"]).await.failed(3, "Inexact");
+    run(later, &["--strict=false", "--allow-inexact"]).await.restored();
 }
 
 #[tokio::test]

@@ -94,7 +94,7 @@ pub(super) async fn run(args: HistoryArgs) -> anyhow::Result<()> {
         "the history is incomplete, because etcd had compacted a part of it; to accept that, pass --allow-inexact"
     );
     if to.is_none() {
-        report_end(&opened, args.choice.lenient(Target::default())?).await?;
+        report_end(&opened, args.choice).await?;
     }
     unmatched.warn("among the changes in those revisions");
     if changes == 0 && unmatched.0.is_empty() {
@@ -107,8 +107,10 @@ pub(super) async fn run(args: HistoryArgs) -> anyhow::Result<()> {
 }
 
 /// Says where the stored history ends, because etcd may have later changes.
-async fn report_end(opened: &Opened, latest: Target) -> anyhow::Result<()> {
+async fn report_end(opened: &Opened, choice: ChoiceArgs) -> anyhow::Result<()> {
+    let latest = choice.lenient(Target::default())?;
     let plan = opened.plan(latest).await.context("the latest changes may be missing")?;
+    choice.check(&plan)?;
     plan.warnings.iter().map(|it| &it.text).chain(&plan.inexact).for_each(output::warn);
     let Some(time) = plan.time else { return Ok(()) };
     let end =

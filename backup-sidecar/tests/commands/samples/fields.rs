@@ -23,7 +23,7 @@ fn the_revision_of_the_users_is_read() {
 async fn a_stored_verdict_counts() {
     let archive = stored("28d06b8e");
     fs::remove_file(archive.file("succession-")).unwrap();
-    let (result, _) = fetch(&archive, &["latest"]).await;
+    let (result, _) = fetch(&archive, &["latest", "--strict=false"]).await;
     assert_eq!(result["warningCodes"], json!(["UnrelatedEtcd"]), "{result}");
 }
 

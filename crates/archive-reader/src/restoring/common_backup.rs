@@ -10,15 +10,27 @@ use archive::formats::layout::{ArchivePath, BackupId};
 use archive::formats::manifest::Manifest;
 use archive::listing::catalogue::Committed;
 
-use crate::base::error::Result;
+use crate::base::error::{Error, Result};
 use crate::listing::reader::Reader;
 use crate::planning::restore_plan::RestorePlan;
-use crate::restoring::database::log_error;
+use crate::restoring::database::{RELISTS, log_error};
 
 impl Reader {
     /// If the plan uses a backup alone, switches to the first stored way to the same revision that is undamaged. Keeps
     /// a backup that the user has named, and one with users or roles, which may have changed without a revision.
     pub async fn settle_backup(&self, plan: &mut RestorePlan) -> Result<()> {
+        let mut relists = 0..RELISTS;
+        loop {
+            match Box::pin(self.settle_on_listing(plan)).await {
+                Err(Error::Store(error @ archive::Error::NotFound(_))) => {
+                    relists.next().ok_or_else(|| log_error(error))?;
+                }
+                settled => return settled,
+            }
+        }
+    }
+
+    async fn settle_on_listing(&self, plan: &mut RestorePlan) -> Result<()> {
         let newest = &plan.manifest;
         if plan.target.backup.is_some()
             || plan.revision != newest.revision
@@ -81,7 +93,7 @@ impl Reader {
         for step in &way.pieces {
             match marks::check_piece(&*log, *step).await {
                 Err(error) if is_lasting(&error) => return Ok(None),
-                checked => checked.map_err(log_error)?,
+                checked => checked?,
             }
         }
         Ok(Some(committed))

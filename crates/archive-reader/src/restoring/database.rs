@@ -33,7 +33,7 @@ use destination::{Destination, Leased};
 use file::DatabaseFile;
 
 /// How often the log is listed again because the writer has merged pieces meanwhile.
-const RELISTS: usize = 3;
+pub(super) const RELISTS: usize = 3;
 
 impl Reader {
     /// Downloads the backup and checks it, and brings it to the revision of the plan. If the log is damaged and
@@ -93,15 +93,25 @@ impl Reader {
         if plan.manifest.auth_enabled {
             return Ok(false);
         }
-        // If a backup has the whole revision, not even the piece that ends with it is read.
-        let is_alone = plan.revision == plan.manifest.revision;
-        let unread = plan.with_users.iter().filter(|step| {
-            step.piece.first > plan.revision || is_alone && step.piece.last == plan.revision
-        });
-        let (log, unread) = (self.source.log(&plan.archive), unread.copied().collect());
-        match users::last_auth(&*log, unread).await {
-            Ok(auth) => Ok(auth.is_some_and(|auth| auth.enabled)),
-            Err(error) => Err(log_error(error)),
+        let log = self.source.log(&plan.archive);
+        let (mut with_users, mut relists) = (plan.with_users.clone(), 0..RELISTS);
+        loop {
+            // If a backup has the whole revision, not even the piece that ends with it is read.
+            let is_alone = plan.revision == plan.manifest.revision;
+            with_users.retain(|step| {
+                step.piece.first > plan.revision || is_alone && step.piece.last == plan.revision
+            });
+            match users::last_auth(&*log, with_users).await {
+                Ok(auth) => return Ok(auth.is_some_and(|auth| auth.enabled)),
+                Err(archive::Error::NotFound(_)) if relists.next().is_some() => {
+                    let (backup, moment) =
+                        (Some(plan.manifest.id), plan.target.moment.or(Some(Moment::Latest)));
+                    let target = Target { backup, moment, or_earlier: true };
+                    with_users =
+                        Box::pin(self.plan_in(Some(&plan.archive), target)).await?.with_users;
+                }
+                Err(error) => return Err(log_error(error)),
+            }
         }
     }
 

@@ -11,6 +11,7 @@ use archive::restoring::pieces::Pieces;
 use snapshot::{Database, build};
 use tokio::time::timeout;
 
+use super::RELISTS;
 use super::destination::{Destination, create};
 use super::file::{DatabaseFile, MovedLocks};
 use super::holders::Holders;
@@ -74,10 +75,16 @@ impl Reader {
         }
         let restored = plan.revision;
         let mut seen = restored.max(plan.manifest.revision);
-        let later = match timeout(STORE_TIMEOUT, self.later_changes(plan, seen)).await {
+        let look_ahead = async |after: u64| match timeout(
+            STORE_TIMEOUT,
+            self.later_changes(plan, after),
+        )
+        .await
+        {
             Ok(Ok(later)) => later,
             _ => LaterChanges { pieces: Vec::new(), last_revision: u64::MAX },
         };
+        let mut later = Box::pin(look_ahead(seen)).await;
         if later.last_revision == restored {
             return Ok(None);
         }
@@ -99,8 +106,16 @@ impl Reader {
         let folder = tempfile::tempdir_in(to.folder);
         let folder = folder.map_err(Error::disk(format!("writing in {}", to.folder.display())))?;
         let (log, etcd) = (self.source.log(&plan.archive), plan.manifest.cluster.etcd_cluster_id);
-        let download = Pieces::download(&*log, later.pieces.clone(), folder.path(), etcd);
-        let pieces = timeout(STORE_TIMEOUT, download).await;
+        let mut relists = 0..RELISTS;
+        let pieces = loop {
+            let download = Pieces::download(&*log, later.pieces.clone(), folder.path(), etcd);
+            match timeout(STORE_TIMEOUT, download).await {
+                Ok(Err(archive::Error::NotFound(_))) if relists.next().is_some() => {
+                    later = Box::pin(look_ahead(seen)).await;
+                }
+                pieces => break pieces,
+            }
+        };
         blocking(move || {
             if let Ok(Ok(pieces)) = pieces {
                 for step in &later.pieces {
