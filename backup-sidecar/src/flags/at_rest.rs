@@ -5,7 +5,7 @@ use std::io;
 
 use anyhow::{Context, ensure};
 use base64::{Engine, engine::general_purpose::STANDARD};
-use credentials::TextFile;
+use credentials::{TextFile, at_home};
 use encryption::AtRest;
 
 #[derive(Debug, clap::Args)]
@@ -27,8 +27,11 @@ impl AtRestArgs {
         // An empty variable counts as unset.
         for path in self.encryption_config.iter().filter(|path| !path.is_empty()) {
             let name = format!("the encryption configuration {}", path.display());
-            let file =
-                if path == "-" { TextFile::from_reader(io::stdin()) } else { TextFile::read(path) };
+            let file = if path == "-" {
+                TextFile::from_reader(io::stdin())
+            } else {
+                TextFile::read(at_home(path))
+            };
             let bytes = file.map(TextFile::into_bytes);
             ensure!(
                 bytes.is_ok() || !may_be_secret(path),

@@ -41,7 +41,7 @@ impl AttachArgs {
                 let other = &other.name;
                 return Err(bad(&format!("the names {other} and {name} conflict; change one")));
             }
-            all.push(Attachment::new(name, path.into(), is_optional));
+            all.push(Attachment::new(name, credentials::at_home(path), is_optional));
         }
         Ok(Attachments::new(all))
     }

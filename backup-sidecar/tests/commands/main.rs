@@ -31,6 +31,7 @@ mod followed;
 mod harness;
 mod histories;
 mod hold;
+mod home;
 mod interrupted;
 mod key_drops;
 mod known_damage;

@@ -1,7 +1,5 @@
 //! Parses moments, durations and stores as people type them. Every command and route uses these parsers.
 
-use std::path::{Path, PathBuf};
-
 use archive::choosing::moment::Moment;
 use archive::stores::Timeouts;
 use archive::stores::location::{Location, StoreUrl};
@@ -89,18 +87,18 @@ pub fn duration(text: &str) -> Result<SignedDuration> {
 /// The URL of a store, or the path of a folder. The error does not repeat a URL that may contain a secret.
 pub fn store(text: &str) -> Result<StoreUrl> {
     let text = text.trim();
-    let home = std::env::var_os("HOME").filter(|home| !home.is_empty());
-    let home = home.zip(text.strip_prefix("~/")).map(|(home, it)| Path::new(&home).join(it));
+    let path = credentials::at_home(text);
     // Anything else may be a mistyped URL or a bucket's name.
-    let is_path = text.starts_with(['/', '.']) || (!text.contains(':') && Path::new(text).is_dir());
-    let Some(path) = home.or_else(|| is_path.then(|| PathBuf::from(text))) else {
-        if !text.contains(':') && Path::new(text).is_file() {
+    let is_path =
+        path.has_root() || text.starts_with('.') || (!text.contains(':') && path.is_dir());
+    if !is_path {
+        if !text.contains(':') && path.is_file() {
             return Err(Error::BadInput(format!(
                 "{text:?} is a file, not a store; to read a snapshot, pass it as --file, and to store it, use `import`"
             )));
         }
         return text.parse();
-    };
+    }
     let absolute = std::path::absolute(&path);
     absolute
         .map(|path| Location::Files(path).into())

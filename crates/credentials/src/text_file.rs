@@ -2,12 +2,21 @@
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::text::decode;
 
 /// The largest ordinary file is the bundle of all public CAs, with about 200 KiB.
 const MAX_SIZE: u64 = 16 << 20;
+
+/// Replaces a leading `~/` by `HOME`, if that is set. A shell does not do so in `--flag=~/x` or within quotes.
+pub fn at_home(path: impl AsRef<Path>) -> PathBuf {
+    let (path, home) = (path.as_ref(), std::env::var_os("HOME").filter(|home| !home.is_empty()));
+    let (Ok(rest), Some(home)) = (path.strip_prefix("~"), home) else { return path.to_owned() };
+    let expanded = Path::new(&home).join(rest);
+    // A trailing slash says that a folder is meant.
+    if path.as_os_str().as_encoded_bytes().ends_with(b"/") { expanded.join("") } else { expanded }
+}
 
 /// The content of a configuration file. It may be secret, so it does not implement `Debug`.
 pub struct TextFile(Vec<u8>);

@@ -2,8 +2,9 @@
 
 use std::ffi::OsString;
 
+use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::{Command, Error, FromArgMatches};
+use clap::{Command, Error, FromArgMatches, ValueHint};
 
 use crate::guide::Guide;
 use crate::layout;
@@ -25,13 +26,25 @@ pub fn parse_with_tips<T: FromArgMatches>(
     tip: fn(&str) -> Option<&'static str>,
 ) -> T {
     let words: Vec<_> = words.into_iter().collect();
-    let mut command = define();
+    let mut command = with_home(define());
     match command.try_get_matches_from_mut(&words) {
         Ok(matches) => {
             T::from_arg_matches(&matches).unwrap_or_else(|error| error.format(&mut command).exit())
         }
         Err(error) => explain(with_tip(error, tip), define(), Guide(guide), &words).exit(),
     }
+}
+
+/// Expands `~/` in every `PathBuf` argument. One with a parser of its own must set another hint than clap's default.
+fn with_home(command: Command) -> Command {
+    let parser = PathBufValueParser::new().map(credentials::at_home).try_map(|path| {
+        if path.starts_with("~") { Err("HOME is not set; pass the full path") } else { Ok(path) }
+    });
+    let expanding = command.mut_args(|arg| match arg.get_value_hint() {
+        ValueHint::AnyPath => arg.value_parser(parser.clone()),
+        _ => arg,
+    });
+    expanding.mut_subcommands(with_home)
 }
 
 fn with_tip(mut error: Error, tip: fn(&str) -> Option<&'static str>) -> Error {

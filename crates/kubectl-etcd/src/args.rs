@@ -34,7 +34,7 @@ pub(crate) struct Connection {
 
     /// The kubeconfig file to use. Default: KUBECONFIG, or ~/.kube/config
     #[arg(long, global = true, value_name = "FILE", overrides_with = "kubeconfig",
-          value_parser = OsStringValueParser::new().map(PathBuf::from))]
+          value_hint = clap::ValueHint::FilePath, value_parser = OsStringValueParser::new().map(credentials::at_home))]
     pub kubeconfig: Option<PathBuf>,
 }
 

@@ -85,11 +85,11 @@ fn translated(verb: &str, words: &[String], scope: &[String]) -> Result<Translat
             },
             encryption_config::FLAG => {
                 let path = value().with_context(|| format!("{flag} needs a file"))?;
-                encryption_configs.push(path.into());
+                encryption_configs.push(credentials::at_home(path));
             }
             _ if FILES.contains(&flag) => {
                 let path = value().with_context(|| format!("{flag} needs a file"))?;
-                if file.replace(path.to_owned()).is_some() {
+                if file.replace(credentials::at_home(path).display().to_string()).is_some() {
                     bail!(
                         "only one file can be sent to the sidecar; pass either --file or --key-from"
                     );

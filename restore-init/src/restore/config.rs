@@ -218,7 +218,7 @@ fn from(args: &CommonArgs) -> Result<From, RestoreError> {
         return Err(usage("--only applies to a sidecar; pass the store that you want as --from"));
     }
     // Never with --cluster: somebody who can write to a store could replace its folder with a file, which has no MAC.
-    let path = Path::new(&args.from);
+    let path = &credentials::at_home(&args.from);
     if args.cluster.is_none() && !path.is_dir() && (path.exists() || !args.from.contains(':')) {
         return Ok(From::File(path.to_owned()));
     }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use credentials::TextFile;
+use credentials::{TextFile, at_home};
 use object_store::{
     BackoffConfig, Certificate, ClientOptions, ObjectStore, RetryConfig,
     azure::MicrosoftAzureBuilder,
@@ -70,7 +70,8 @@ pub(crate) fn gcs_in(
         .with_retry(retries(timeouts))
         .with_http_connector(connector.clone());
     let variable = env.name(GCS_KEY);
-    let file = key_file.filter(is_named).or(named_file.as_deref().map(Path::new));
+    let named_file = named_file.map(at_home);
+    let file = key_file.filter(is_named).or(named_file.as_deref());
     if let Some(file) = file {
         if builder.get_config_value(&GoogleConfigKey::ServiceAccountKey).is_some() {
             return Err(unusable(file, format!("{variable} also has a key; set only one of them")));
@@ -175,7 +176,8 @@ fn options<K: FromStr>(env: &Environment, prefix: &str) -> Result<Vec<(K, String
             let problem = json_problem(&env.name(&name), &value).filter(|_| name == GCS_KEY);
             problem.map_or(error, Error::NoCredentials)
         })?;
-        options.extend(line.map(|line| (key, line)));
+        // Only a path can begin with `~/`.
+        options.extend(line.map(|line| (key, at_home(line).display().to_string())));
     }
     Ok(options)
 }

@@ -7,7 +7,7 @@ use std::io::ErrorKind;
 use std::os::unix::fs::FileTypeExt;
 use std::path::PathBuf;
 
-use credentials::{AwsFile, TextFile, Unusable};
+use credentials::{AwsFile, TextFile, Unusable, at_home};
 
 use super::ca_bundle::{self, CaBundle};
 use crate::error::{Error, Result};
@@ -66,7 +66,7 @@ impl Environment {
     }
 
     pub(crate) fn path(&self, name: &str) -> Option<PathBuf> {
-        std::env::var_os(self.name(name)).map(PathBuf::from)
+        std::env::var_os(self.name(name)).map(at_home)
     }
 
     /// Reads a variable and trims it; `None` if it is empty.
@@ -206,14 +206,5 @@ fn open(env: &Environment, variable: &str, name: &str) -> Result<AwsFile, Unusab
             Err(Unusable::new(format!("{name} cannot be read ({error})")))
         }
         Err(_) => Ok(AwsFile::default()),
-    }
-}
-
-/// Replaces `~` at the start of a path, as a shell does.
-fn at_home(path: &str) -> PathBuf {
-    let home = std::env::var_os("HOME").filter(|home| !home.is_empty()).map(PathBuf::from);
-    match (path.strip_prefix("~/"), home) {
-        (Some(rest), Some(home)) => home.join(rest),
-        _ => path.into(),
     }
 }

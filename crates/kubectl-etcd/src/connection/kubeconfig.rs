@@ -115,7 +115,7 @@ fn read_all(flags: &args::Connection) -> Result<Vec<File>> {
     let explicit = flags.kubeconfig.as_ref().filter(|path| !path.as_os_str().is_empty());
     let paths = match (explicit, env::var_os("KUBECONFIG").filter(|list| !list.is_empty())) {
         (Some(path), _) => vec![path.clone()],
-        (None, Some(list)) => env::split_paths(&list).collect(),
+        (None, Some(list)) => env::split_paths(&list).map(credentials::at_home).collect(),
         (None, None) => vec![home_file()],
     };
     let mut files = Vec::new();

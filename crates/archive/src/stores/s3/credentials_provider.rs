@@ -99,8 +99,8 @@ pub(super) fn from_other_sources(
         let session = env.word("AWS_ROLE_SESSION_NAME")?;
         let session_name =
             session.unwrap_or_else(|| format!("etcd-backup-{:016x}", fastrand::u64(..)));
-        let role =
-            StaticConfiguration { web_identity_token_file: token.into(), role_arn, session_name };
+        let web_identity_token_file = credentials::at_home(token);
+        let role = StaticConfiguration { web_identity_token_file, role_arn, session_name };
         let provider = WebIdentityTokenCredentialsProvider::builder().configure(config);
         return Ok(CredentialsSource::of(provider.static_configuration(role).build()));
     }
