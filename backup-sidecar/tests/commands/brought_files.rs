@@ -38,7 +38,7 @@ async fn what_tar_and_age_have_written_is_read_with_its_key() {
 
 #[tokio::test]
 #[ignore = "needs etcd"]
-async fn delta_snapshots_are_never_left_out_without_a_warning() {
+async fn delta_snapshots_are_left_out_only_with_consent() {
     let archive = Archive::in_a_folder();
     let (_, snapshot) = saved(V, &archive).await;
     let [folder, full, delta] =
@@ -46,11 +46,15 @@ async fn delta_snapshots_are_never_left_out_without_a_warning() {
             .map(|name| archive.scratch(name).display().to_string());
     std::fs::write(&full, gzip(&snapshot)).unwrap();
     std::fs::write(&delta, gzip(b"[]")).unwrap();
+    for words in [&["verify", "--file", &full][..], &["import", &full, "--cluster=old"]] {
+        let run = archive.run(words).await;
+        assert!(
+            run.fails(1).contains("--allow-inexact") && run.stderr.contains("reach revision 19,")
+        );
+    }
     for words in [
-        &["keys", "--file", &full][..],
-        &["show", "--file", &full],
-        &["verify", "--file", &full],
-        &["import", &full, "--cluster=old"],
+        &["keys", "--file", &full, "--allow-inexact"][..],
+        &["import", &full, "--cluster=old", "--allow-inexact"],
         &["keys", "--cluster=old"],
     ] {
         let run = archive.run(words).await;
@@ -128,7 +132,7 @@ async fn a_database_with_a_lost_page_is_inexact() {
 
 #[tokio::test]
 #[ignore = "needs tar"]
-async fn the_entry_of_an_archive_is_named_and_a_broken_database_beside_it_gets_a_warning() {
+async fn the_entry_of_an_archive_is_named_and_a_broken_database_beside_it_needs_consent() {
     let archive = Archive::golden();
     crate::followed::fetch(&archive, &["latest"]).await;
     std::fs::create_dir_all(archive.scratch("member/snap")).unwrap();
@@ -144,14 +148,18 @@ async fn the_entry_of_an_archive_is_named_and_a_broken_database_beside_it_gets_a
     ] {
         std::fs::write(archive.scratch(name), bytes).unwrap();
         output("tar", &["-cf", &packed, "-C", &folder, name, "then.db"]);
-        for command in ["verify", "show", "keys"] {
-            let run = archive.run(&[command, "--file", &packed]).await;
+        let verified = archive.run(&["verify", "--file", &packed]).await;
+        assert_eq!(verified.code, Some(is_broken.into()), "{verified:?}");
+        let import = ["import", &packed, "--cluster=old"];
+        assert_eq!(archive.run(&import).await.code, Some(is_broken.into()), "{name}");
+        for command in [&import[..], &["keys", "--file", &packed]] {
+            let run = archive.run(&[command, &["--allow-inexact"]].concat()).await;
             assert_eq!(
                 run.stderr.contains(&format!("contains {name:?}, which is")),
                 is_broken,
                 "{run:?}"
             );
-            assert!((run.stdout + &run.stderr).contains("entry \"then.db\""), "{command}");
+            assert!((run.stdout + &run.stderr).contains("entry \"then.db\""), "{command:?}");
         }
     }
 }

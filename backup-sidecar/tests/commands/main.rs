@@ -17,6 +17,7 @@ mod brought_files;
 mod bumping;
 mod copies;
 mod damage;
+mod data_dirs;
 mod declined;
 mod emptied;
 mod encrypted;

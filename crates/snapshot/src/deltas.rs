@@ -37,8 +37,8 @@ impl Deltas {
         Self { last: self.last.max(others.last) }
     }
 
-    /// The warning for a snapshot that ends at `revision`, if they reach further.
-    pub fn warning(self, revision: u64) -> Option<String> {
+    /// What a snapshot lacks that ends at `revision`.
+    pub fn problem(self, revision: u64) -> Option<String> {
         let last = self.last.filter(|last| *last > revision)?;
         Some(format!(
             "etcdbrctl's delta snapshots (Incr-…) beside the snapshot reach revision {last}, but are not applied; to \
@@ -70,8 +70,8 @@ mod tests {
         }
 
         for deltas in [Deltas::beside(&full), Deltas::beside(&link)] {
-            assert!(deltas.warning(4).unwrap().contains("reach revision 100000007,"));
-            assert_eq!(deltas.warning(100_000_007), None);
+            assert!(deltas.problem(4).unwrap().contains("reach revision 100000007,"));
+            assert_eq!(deltas.problem(100_000_007), None);
         }
     }
 }

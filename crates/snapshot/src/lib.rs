@@ -35,6 +35,7 @@ mod meta;
 mod revision;
 mod source;
 mod varint;
+mod wal;
 
 pub use alarm::{Alarm, AlarmKind};
 pub use checker::structure::{DIGEST, Structure};
@@ -54,3 +55,4 @@ pub use hasher::Hasher;
 pub use key_sample::{KeySample, rank};
 pub use revision::Record;
 pub use source::ReadAt;
+pub use wal::Wal;

@@ -32,7 +32,7 @@ pub(crate) struct ImportArgs {
           default_value = archive::formats::layout::OUTSIDE_KUBERNETES)]
     pub namespace: String,
 
-    /// Import a member's database even if it is damaged, and its last changes may be missing
+    /// Import the file even if later changes may be missing, such as those in a member's write-ahead log
     #[arg(long)]
     pub allow_inexact: bool,
 

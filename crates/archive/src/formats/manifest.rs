@@ -205,7 +205,7 @@ impl ImportedFile {
         let checksum = (!self.has_checksum).then(|| {
             format!(
                 "{name:?} has no checksum, like any copy of member/snap/db: damage inside a value cannot be detected, \
-                 and changes that were only in the member's WAL are missing"
+                 nor can later changes in a WAL that did not come with it"
             )
         });
         let all = alarm.into_iter().chain(checksum).chain(self.warnings.iter().cloned());

@@ -14,7 +14,7 @@ use std::path::Path;
 
 use encryption::{ForeignError, KeyError, Keys};
 use flate2::read::ZlibDecoder;
-use snapshot::Deltas;
+use snapshot::{Deltas, Wal};
 
 use super::entries::{self, Content};
 use super::format::{Format, is_part_of_split_zip, mistaken_for_snapshot};
@@ -36,12 +36,15 @@ pub(super) type OnDatabase<'a> =
     &'a mut dyn FnMut(&mut dyn Read, &Limits<'_>) -> Result<(), String>;
 
 /// What a file holds besides its database.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Others {
     pub(super) deltas: Deltas,
+    pub(super) wal: Wal,
     /// The database's name, if it is in an archive.
     pub(super) entry: Option<String>,
-    /// A phrase for each file that cannot be read. It may be another snapshot.
+    /// The phrase for the first file that cannot be read and, by its name, may have later data.
+    pub(super) broken: Option<String>,
+    /// A phrase for each other file that cannot be read.
     pub(super) unreadable: Vec<String>,
 }
 
@@ -67,7 +70,8 @@ pub(super) fn unpack(
     if search.found.is_some() {
         return Ok(search.others);
     }
-    Err(match (search.others.unreadable.into_iter().next(), search.others.deltas.last) {
+    let Others { broken, unreadable, deltas, .. } = search.others;
+    Err(match (broken.or(unreadable.into_iter().next()), deltas.last) {
         (Some(phrase), _) => phrase,
         (None, Some(last)) => format!(
             "holds only delta snapshots of etcdbrctl, up to revision {last}, which cannot be applied; pass a Full-… file"
@@ -104,7 +108,7 @@ impl Search<'_, '_> {
         read.map_err(|error| unread(&error))?;
         let (is_database, format) = (snapshot::is_database(&head), Format::of(&head));
         let mistaken = mistaken_for_snapshot(&head);
-        let is_empty = head.is_empty();
+        let (is_empty, is_wal) = (head.is_empty(), Wal::begins_with(&head));
         let is_blank = head.iter().all(|byte| *byte == 0);
         let mut stream = Cursor::new(head).chain(stream);
         if is_database {
@@ -113,9 +117,13 @@ impl Search<'_, '_> {
         match format? {
             Some(format) => self.layer(format, &mut stream, nesting),
             None if let Some(name) = nesting.entry => {
+                // etcd keeps a copy of a file that it has repaired, and never reads it.
+                if is_wal && !name.ends_with(".broken") {
+                    self.others.wal.add(Ok(&mut stream));
+                }
                 // Read to its end, so that all that a decoder has produced counts against the limits.
                 skip(&mut stream, u64::MAX)?;
-                if !is_meant_as_database(name, is_blank) {
+                if is_wal || !is_meant_as_data(name, is_blank) {
                     return Ok(());
                 }
                 Err(if is_empty { "is empty" } else { mistaken.unwrap_or(NO_SNAPSHOT) }.to_owned())
@@ -233,16 +241,19 @@ impl Search<'_, '_> {
         if self.found.is_some() != had_database || self.limits.refusal().is_some() {
             return Err(phrase);
         }
-        if self.others.unreadable.len() < MAX_UNREADABLE {
+        if is_meant_as_data(&name, true) {
+            self.others.broken.get_or_insert(phrase);
+        } else if self.others.unreadable.len() < MAX_UNREADABLE {
             self.others.unreadable.push(phrase);
         }
         Ok(())
     }
 }
 
-/// Whether a file that is not a database is probably a failed copy of one. `is_blank`: it is empty or starts with zeros.
-fn is_meant_as_database(path: &str, is_blank: bool) -> bool {
-    const WRAPPERS: [&str; 6] = ["gz", "zst", "zlib", "age", "part", "bak"];
+/// Whether a file is probably a failed copy of a database or a WAL. `is_blank`: it is empty or unreadable, or starts with
+/// zeros.
+fn is_meant_as_data(path: &str, is_blank: bool) -> bool {
+    const WRAPPERS: &[&str] = &["gz", "zst", "zlib", "age", "part", "bak", "xz", "bz2", "lz4"];
     let name = path.rsplit('/').next().unwrap_or(path).to_lowercase();
     // The tar of macOS stores the attributes of each file under this prefix.
     if name.starts_with("._") {
@@ -250,6 +261,7 @@ fn is_meant_as_database(path: &str, is_blank: bool) -> bool {
     }
     match name.rsplit('.').find(|suffix| !WRAPPERS.contains(suffix)) {
         Some("db" | "snapshot") => true,
+        Some("wal") => is_blank,
         Some("log" | "err" | "lock") => false,
         _ => {
             is_blank

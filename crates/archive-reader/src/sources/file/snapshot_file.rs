@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt, stream, stream::BoxStream};
 use jiff::Timestamp;
-use snapshot::{CheckedFile, Deltas, FileReader, Transaction};
+use snapshot::{CheckedFile, Contents, Deltas, FileReader, Transaction};
 use tokio::sync::mpsc::{Sender, channel};
 
 use super::input::Input;
@@ -29,10 +29,7 @@ pub(super) struct SnapshotFile {
     pub(super) name: String,
     pub(super) modified: Timestamp,
     pub(super) found: CheckedFile,
-    deltas: Deltas,
-    entry: Option<String>,
-    /// The phrases for other files in its archive that cannot be read.
-    unreadable: Vec<String>,
+    others: Others,
 }
 
 impl SnapshotFile {
@@ -50,7 +47,8 @@ impl SnapshotFile {
         let mut file = Self::check(input, &name, options).map_err(refuse)?;
         // Standard input may be redirected from a file.
         let path = if is_input { Path::new("/dev/stdin") } else { path };
-        file.deltas = file.deltas.and(Deltas::beside(path));
+        file.others.deltas = file.others.deltas.and(Deltas::beside(path));
+        file.others.wal.add_beside(path);
         Ok(file)
     }
 
@@ -77,40 +75,40 @@ impl SnapshotFile {
         let modified = input.modified().ok().and_then(|time| Timestamp::try_from(time).ok());
         let modified = modified.filter(|time| time.as_second() > 0).unwrap_or(now()).min(now());
         let (input, name) = (Arc::new(input), name.to_owned());
-        let Others { deltas, entry, unreadable } = others;
-        Ok(Self { input, options, transaction, name, modified, found, deltas, entry, unreadable })
+        Ok(Self { input, options, transaction, name, modified, found, others })
     }
 
     pub(super) fn description(&self) -> ImportedFile {
         let name = Path::new(&self.name).file_name().unwrap_or_default();
         let members = || self.found.checked.contents.members.iter().map(|member| member.id);
         let mut file = ImportedFile::new(&name.to_string_lossy(), self.found.has_digest);
-        file.entry.clone_from(&self.entry);
+        file.entry.clone_from(&self.others.entry);
         file.has_corrupt_alarm = self.found.alarms.iter().any(|it| it.doubts_any_of(members()));
         file
     }
 
-    /// Why the data may not be the last that etcd had written into the file.
+    /// Why the data may not be the latest that came with the file.
     pub(super) fn inexact(&self) -> Option<String> {
-        let (name, revision) = (&self.name, self.found.checked.contents.revision);
-        let problem = match self.found.lost_meta {
-            Some(page) => format!(
-                "meta page {page} is lost, so changes after revision {revision} may be missing"
-            ),
-            None if self.transaction == Transaction::Previous => format!(
-                "its last transaction cannot be read, so changes after revision {revision} may be missing"
-            ),
-            None => return None,
-        };
-        Some(format!("{name} is damaged: {problem}"))
+        let (name, others) = (&self.name, &self.others);
+        let Contents { revision, raft_applied_index, .. } = self.found.checked.contents;
+        let is_torn = self.transaction == Transaction::Previous;
+        let lost = self.found.lost_meta.map(|page| format!("meta page {page} is lost"));
+        let damage = lost.or_else(|| is_torn.then(|| "its last transaction cannot be read".into()));
+        let missing = format!("changes after revision {revision} may be missing");
+        let problems = [
+            damage.map(|it| format!("{name} is damaged: {it}, so {missing}")),
+            others.broken.as_ref().map(|it| format!("{missing}, because {name} {it}")),
+            // Only a member's own file, which has no digest, belongs to a WAL.
+            others.wal.problem(raft_applied_index).filter(|_| !self.found.has_digest),
+            others.deltas.problem(revision),
+        ];
+        problems.into_iter().flatten().reduce(|all, next| format!("{all}; {next}"))
     }
 
     /// What came with the database and is left out.
     pub(super) fn warnings(&self) -> Vec<String> {
-        let unreadable = self.unreadable.iter();
-        let unreadable = unreadable.map(|it| format!("a file was skipped: {} {it}", self.name));
-        let deltas = self.deltas.warning(self.found.checked.contents.revision);
-        deltas.into_iter().chain(unreadable).collect()
+        let unreadable = self.others.unreadable.iter();
+        unreadable.map(|it| format!("a file was skipped: {} {it}", self.name)).collect()
     }
 
     /// Fails if the receiver is gone.

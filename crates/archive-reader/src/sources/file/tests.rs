@@ -187,17 +187,61 @@ fn the_checksum_of_every_layer_counts() {
 }
 
 #[test]
-fn files_that_are_left_out_get_a_warning() {
-    let files: [(&str, &[u8]); 4] = [
+fn a_file_that_is_left_out_makes_the_data_inexact_if_it_may_have_later_changes() {
+    let files: [(&str, &[u8]); 5] = [
         ("v2/Incr-00000002-00000012-1798000020.gz", &gzip(b"[]")),
         ("v2/Full-00000000-00000001-1798000000.gz", &gzip(&snapshot())),
         ("v2/Incr-00000002-00000007-1798000010.gz", &gzip(b"[]")),
-        ("newer.xz", b"\xfd7zXZ\0"),
+        ("newer.db.xz", b"\xfd7zXZ\0"),
+        ("etcd.log.xz", b"\xfd7zXZ\0"),
     ];
     for bytes in [tar(&files), zip(&files)] {
-        let warnings = check(&bytes, &Keys::default()).unwrap().warnings();
-        assert!(warnings[0].contains("reach revision 12,"), "{warnings:?}");
-        assert!(warnings[1].contains("skipped: it contains \"newer.xz\""), "{warnings:?}");
+        let file = check(&bytes, &Keys::default()).unwrap();
+        let (why, warnings) = (file.inexact().unwrap(), file.warnings());
+        assert!(why.contains("reach revision 12,") && why.contains("\"newer.db.xz\""), "{why}");
+        assert!(
+            matches!(&warnings[..], [one] if one.contains("skipped: it contains \"etcd.log.xz\""))
+        );
+    }
+}
+
+/// A WAL file with these indexes and requests.
+fn wal(entries: &[(u8, &[u8])]) -> Vec<u8> {
+    let length = |bytes: &[u8]| u8::try_from(bytes.len()).unwrap();
+    let records = entries.iter().map(|&(index, request)| {
+        let entry = [&[0x18, index, 0x22, length(request)], request].concat();
+        [vec![8, 2, 0x1a, length(&entry)], entry].concat()
+    });
+    let framed = [vec![8, 4, 0x10, 0]].into_iter().chain(records).map(|record| {
+        let padding = length(&record).wrapping_neg() % 8;
+        let frame = [length(&record), 0, 0, 0, 0, 0, 0, 0x80 | padding];
+        [&frame[..], &record, &vec![0; padding.into()]].concat()
+    });
+    framed.flatten().collect()
+}
+
+#[test]
+fn only_later_changes_in_a_wal_make_a_members_database_inexact() {
+    let (good, keys) = (snapshot(), Keys::default());
+    let own = &good[..good.len() - 32];
+    let [put, login, v2]: [&[u8]; 3] = [b"\x08\x07\x22\0", b"\xa2\x3f\0", b"\x12\0\x22\0"];
+    let (name, later) = ("member/wal/0-0.wal", wal(&[(1, put), (2, b"")]));
+    for (number, (database, name, bytes, words)) in [
+        (own, name, later.clone(), Some("has later changes")),
+        (own, "0-0.wal.gz", gzip(&later), Some("has later changes")),
+        (own, name, wal(&[(1, put)])[..30].to_vec(), Some("cannot be read")),
+        (own, name, vec![0; 100], Some("may be missing")),
+        (own, name, [wal(&[(0, put), (1, b""), (2, login), (3, v2)]), vec![0; 99]].concat(), None),
+        (own, name, wal(&[(1, put), (1, b"")]), None),
+        (own, "member/wal/0-0.wal.broken", later.clone(), None),
+        (&good, name, later, None),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let why = check(&tar(&[(name, &bytes), ("db", database)]), &keys).unwrap().inexact();
+        assert_eq!(why.is_some(), words.is_some(), "{number}: {why:?}");
+        assert!(why.unwrap_or_default().contains(words.unwrap_or_default()), "{number}");
     }
 }
 
