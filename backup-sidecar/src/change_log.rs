@@ -186,10 +186,9 @@ impl Work {
         let (queue, items) = Queue::new(limits, path, state.clone());
         let queue = queue.with_keys(store.keys());
         let (watched, member) = watch::channel(None);
-        let (leases, questions) = Leases::new(events.clone(), member.clone());
-        let asked = leases.asked();
+        let leases = Leases::new(member.clone());
         let (pace, is_locked) = (max_loss / 2, lock.is_some());
-        let packer = Packer { events: self.events, queue: queue.clone(), pace, asked, is_locked };
+        let packer = Packer { events: self.events, queue: queue.clone(), pace, leases, is_locked };
         let shipper = Shipper {
             store: store.clone(),
             archive: archive.clone(),
@@ -221,7 +220,7 @@ impl Work {
             owner: self.owner.unwrap_or_else(|| Owner::Known(archive.clone())),
             archive,
             store,
-            output: Output { events, leases, state: state.clone(), jumps: Jumps::default() },
+            output: Output { events, state: state.clone(), jumps: Jumps::default() },
             snapshots,
             memory: Memory::default(),
             overloads: Overloads::default(),
@@ -230,7 +229,6 @@ impl Work {
         };
         let mut main = Watcher { members, cluster_info, opener, queue, watched };
         let mut stages = JoinSet::new();
-        stages.spawn(questions);
         stages.spawn(users.run());
         stages.spawn(async move {
             if let Err(error) = packer.run().await {

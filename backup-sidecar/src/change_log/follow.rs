@@ -11,7 +11,6 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval, sleep_until};
 
 use super::{
     jump::Jumps,
-    leases::Leases,
     pack::Event,
     state::{Stage, State},
 };
@@ -170,15 +169,13 @@ impl Follower {
         let mut unsent = Vec::new();
         let (mut revisions, mut is_large) = (revisions.into_iter().peekable(), false);
         while let Some(revision) = revisions.next() {
-            for change in &revision.changes {
-                output.leases.see(&self.client, change.lease);
-            }
+            let leases = revision.changes.iter().map(|it| it.lease).filter(|id| *id != 0);
             size += stored_size(&revision);
             let change = change(&revision);
             // The watch has already checked that the revisions are consecutive.
             end = end.after(&change).unwrap_or(end);
             unsent.push((end, stored_size(&revision)));
-            changes.push(change);
+            changes.push((change, leases.collect()));
             is_large |= size >= BATCH_SIZE;
             if size >= BATCH_SIZE || revisions.peek().is_none() {
                 let batch = Event::Changes(std::mem::take(&mut changes));
@@ -231,7 +228,6 @@ impl Follower {
 /// The receivers of what the watch delivers.
 pub(super) struct Output {
     pub(super) events: mpsc::Sender<Event>,
-    pub(super) leases: Leases,
     pub(super) state: State,
     pub(super) jumps: Jumps,
 }

@@ -1,48 +1,44 @@
 //! Records the granted TTL of each lease. A watch event has only the ID of its lease.
 
 use std::collections::HashSet;
-use std::sync::atomic::Ordering;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use archive::formats::log::Lease;
 use etcd::MemberClient;
-use tokio::sync::{mpsc, watch};
-use tokio::time::sleep;
+use tokio::sync::{Semaphore, watch};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout_at};
 
-use super::pack::{Asked, Event};
-
-/// Limits the TTL requests to a hundred per second.
-const PAUSE: Duration = Duration::from_millis(10);
-/// How often a request with an expired token is retried, and the pause in which the watcher logs in again.
-const RETRIES: usize = 20;
+/// How long a piece waits while etcd answers no request for a TTL.
+pub(super) const PATIENCE: Duration = Duration::from_secs(2);
+const CONCURRENT_REQUESTS: usize = 16;
+/// How often a request is sent, and the pause in which etcd elects a leader, or the watcher logs in again.
+const ATTEMPTS: usize = 20;
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
-/// Capacity of the request queue. A lease that does not fit is requested when a change uses the lease again.
-const WAITING: usize = 1024;
-/// The most lease IDs to remember (1 to 2 MB). At this limit the set is cleared, and leases are requested again.
+/// The most lease IDs to remember (1 to 2 MB), and to wait for. At this limit leases are requested again.
 const KNOWN: usize = 100_000;
 
-/// The leases that the watch has seen.
-#[derive(Debug)]
+/// The leases that changes have used.
 pub(super) struct Leases {
     known: HashSet<i64>,
-    ask: mpsc::Sender<(MemberClient, i64)>,
-    asked: Asked,
+    /// Each returns its lease, or the ID if etcd did not answer. `None` if the lease has expired or was revoked.
+    requests: JoinSet<Result<Option<Lease>, i64>>,
+    source: Arc<Source>,
+}
+
+struct Source {
+    watched: watch::Receiver<Option<MemberClient>>,
+    slots: Semaphore,
+    is_retrying: AtomicBool,
 }
 
 impl Leases {
-    /// Creates the set and the task that requests the TTLs. The task ends when the set is dropped.
-    pub(super) fn new(
-        events: mpsc::Sender<Event>,
-        watched: watch::Receiver<Option<MemberClient>>,
-    ) -> (Self, impl Future<Output = ()> + Send) {
-        let (ask, questions) = mpsc::channel(WAITING);
-        let asked = Asked::default();
-        let leases = Self { known: HashSet::new(), ask, asked: asked.clone() };
-        (leases, answer(questions, asked, events, watched))
-    }
-
-    pub(super) fn asked(&self) -> Asked {
-        self.asked.clone()
+    pub(super) fn new(watched: watch::Receiver<Option<MemberClient>>) -> Self {
+        let slots = Semaphore::new(CONCURRENT_REQUESTS);
+        let source = Arc::new(Source { watched, slots, is_retrying: AtomicBool::new(false) });
+        Self { known: HashSet::new(), requests: JoinSet::new(), source }
     }
 
     /// After a restore, a known ID may be granted again with another TTL.
@@ -51,54 +47,49 @@ impl Leases {
     }
 
     /// Requests the TTL of this lease, unless the lease is known.
-    pub(super) fn see(&mut self, client: &MemberClient, lease: i64) {
-        if lease == 0 || self.known.contains(&lease) {
-            return;
-        }
+    pub(super) fn see(&mut self, id: i64) {
         if self.known.len() >= KNOWN {
-            self.known.clear();
+            self.forget();
         }
-        if self.ask.try_send((client.clone(), lease)).is_ok() {
-            self.asked.0.fetch_add(1, Ordering::Relaxed);
-            self.known.insert(lease);
+        if self.requests.len() < KNOWN && self.known.insert(id) {
+            self.requests.spawn(self.source.clone().lease(id));
         }
+    }
+
+    pub(super) fn is_retrying(&self) -> bool {
+        self.source.is_retrying.load(Ordering::Relaxed)
+    }
+
+    /// Waits for the requested leases as long as etcd answers. Later answers are left for the next call.
+    pub(super) async fn answers(&mut self) -> Vec<Lease> {
+        let (mut leases, mut deadline) = (Vec::new(), Instant::now() + PATIENCE);
+        while let Ok(Some(Ok(answer))) = timeout_at(deadline, self.requests.join_next()).await {
+            match answer {
+                Ok(lease) => {
+                    leases.extend(lease);
+                    deadline = Instant::now() + PATIENCE;
+                }
+                Err(id) => _ = self.known.remove(&id),
+            }
+        }
+        leases
     }
 }
 
-async fn answer(
-    mut questions: mpsc::Receiver<(MemberClient, i64)>,
-    asked: Asked,
-    events: mpsc::Sender<Event>,
-    watched: watch::Receiver<Option<MemberClient>>,
-) {
-    while let Some((client, id)) = questions.recv().await {
-        match Box::pin(granted_ttl(client, id, &watched)).await {
-            Ok(Some(ttl)) => drop(events.send(Event::Lease(Lease { id, ttl })).await),
-            // The lease has already expired or been revoked.
-            Ok(None) => {}
-            Err(error) => tracing::debug!("cannot read the TTL of lease {id:x}: {error}"),
-        }
-        asked.0.fetch_sub(1, Ordering::Relaxed);
-        sleep(PAUSE).await;
-    }
-}
-
-/// A watch outlives its token, but other calls do not. Those are retried with the connection of the next login.
-async fn granted_ttl(
-    client: MemberClient,
-    id: i64,
-    watched: &watch::Receiver<Option<MemberClient>>,
-) -> Result<Option<i64>, etcd::Error> {
-    let mut answer = client.granted_ttl(id).await;
-    for retry in 0..RETRIES {
-        if !matches!(answer, Err(etcd::Error::AuthRequired(_))) {
-            break;
-        }
-        if retry > 0 {
+impl Source {
+    /// A watch outlives its token, but other calls do not. So each attempt uses the connection of the latest login.
+    async fn lease(self: Arc<Self>, id: i64) -> Result<Option<Lease>, i64> {
+        let _slot = self.slots.acquire().await;
+        for attempt in 1..=ATTEMPTS {
+            let client = self.watched.borrow().clone().ok_or(id)?;
+            let answer = Box::pin(client.granted_ttl(id)).await;
+            self.is_retrying.store(answer.is_err() && attempt < ATTEMPTS, Ordering::Relaxed);
+            match answer {
+                Ok(ttl) => return Ok(ttl.map(|ttl| Lease { id, ttl })),
+                Err(error) => tracing::debug!("cannot read the TTL of lease {id:x}: {error}"),
+            }
             sleep(RETRY_PAUSE).await;
         }
-        let Some(latest) = watched.borrow().clone() else { break };
-        answer = latest.granted_ttl(id).await;
+        Err(id)
     }
-    answer
 }

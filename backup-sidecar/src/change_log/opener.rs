@@ -252,7 +252,6 @@ impl Opener {
         if why.is_overload() {
             self.overloads.record();
         }
-        self.output.leases.forget();
         self.output.state.restart(run);
         if why != RestartReason::First {
             self.output.state.broke(why.reason());

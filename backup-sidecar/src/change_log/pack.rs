@@ -1,17 +1,17 @@
 //! Packs the events of the watch into pieces.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use archive::formats::log::{
-    Auth, CLOCK_TOLERANCE, Change, Entry, Lease, Mark, Position, Writer, compress,
+    Auth, CLOCK_TOLERANCE, Change, Entry, Mark, Position, Writer, compress,
 };
 use jiff::Timestamp;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 
 use super::{
+    leases::{self, Leases},
     queue::{Queue, QueuedPiece},
     run::Run,
 };
@@ -21,8 +21,6 @@ use crate::clock::now;
 const LARGEST: usize = 8 << 20;
 /// How often a piece is written while nothing changes.
 pub(super) const IDLE: Duration = Duration::from_mins(1);
-/// How much longer a piece stays open while TTL requests for leases are pending.
-const LEASES: Duration = Duration::from_millis(100);
 
 /// The input of the packer, in order.
 #[derive(Debug)]
@@ -32,22 +30,12 @@ pub(super) enum Event {
         run: Arc<Run>,
         at: Position,
     },
-    Changes(Vec<Change>),
+    /// Revisions, each with the IDs of the leases that it uses.
+    Changes(Vec<(Change, Vec<i64>)>),
     Mark(Mark),
-    Lease(Lease),
     Auth(Auth),
     /// Store all events so far, and reply with the last stored revision.
     Flush(oneshot::Sender<u64>),
-}
-
-/// The number of pending TTL requests for leases.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Asked(pub(super) Arc<AtomicUsize>);
-
-impl Asked {
-    fn is_waiting(&self) -> bool {
-        self.0.load(Ordering::Relaxed) > 0
-    }
 }
 
 /// The piece that is being written.
@@ -118,7 +106,7 @@ pub(super) struct Packer {
     pub(super) queue: Queue,
     /// How long a piece is open after its first change.
     pub(super) pace: Duration,
-    pub(super) asked: Asked,
+    pub(super) leases: Leases,
     /// Whether the store locks the log, which limits the length of a run.
     pub(super) is_locked: bool,
 }
@@ -147,17 +135,19 @@ impl Packer {
 
     fn due(&self, open: &Open) -> Instant {
         let due = open.due(self.pace);
-        if self.asked.is_waiting() { due + LEASES } else { due }
+        // The request may need a new login, for which the watcher must not be blocked by `close`.
+        if self.leases.is_retrying() { due + leases::PATIENCE } else { due }
     }
 
     async fn take(
-        &self,
+        &mut self,
         open: &mut Option<Open>,
         event: Event,
     ) -> archive::formats::log::Result<()> {
         let entry = match event {
             Event::Begin { run, at } => {
                 self.close(open).await?;
+                self.leases.forget();
                 self.queue.begin(run.clone());
                 // The ID is later than the clock if an earlier run has a later one.
                 let start = run.info.run.start().min(now());
@@ -174,7 +164,6 @@ impl Packer {
                 self.follow_clock(open, mark.answered).await?;
                 Entry::Mark(mark)
             }
-            Event::Lease(lease) => Entry::Lease(lease),
             Event::Auth(auth) => Entry::Auth(auth),
         };
         open.as_mut().map_or(Ok(()), |open| open.add(&entry))
@@ -182,7 +171,7 @@ impl Packer {
 
     /// Begins a new piece if the clock has gone back. A piece is named after its latest mark, which would hide that.
     async fn follow_clock(
-        &self,
+        &mut self,
         open: &mut Option<Open>,
         time: Timestamp,
     ) -> archive::formats::log::Result<()> {
@@ -197,12 +186,15 @@ impl Packer {
     }
 
     async fn changes(
-        &self,
+        &mut self,
         open: &mut Option<Open>,
-        changes: Vec<Change>,
+        changes: Vec<(Change, Vec<i64>)>,
     ) -> archive::formats::log::Result<()> {
-        for Change { revision, rows, .. } in changes {
+        for (Change { revision, rows, .. }, leases) in changes {
             let Some(writing) = open.as_mut() else { return Ok(()) };
+            for id in leases {
+                self.leases.see(id);
+            }
             for part in Change::cut(revision, rows) {
                 writing.add(&Entry::Change(part))?;
             }
@@ -214,14 +206,20 @@ impl Packer {
     }
 
     /// Hands the piece to the queue and begins the next one. Never waits for the store.
-    async fn close(&self, open: &mut Option<Open>) -> archive::formats::log::Result<()> {
+    async fn close(&mut self, open: &mut Option<Open>) -> archive::formats::log::Result<()> {
         let Some(closed) = open.take() else { return Ok(()) };
         if !closed.has_news() {
             let begun = Instant::now();
             *open = Some(Open { begun, ..closed });
             return Ok(());
         }
-        let Open { run, writer, time, marked, changed, .. } = closed;
+        let Open { run, mut writer, time, marked, changed, .. } = closed;
+        // A restore reads no piece after that of its revision, so a TTL must be in the piece that first uses it.
+        if writer.has_changes() {
+            for lease in self.leases.answers().await {
+                writer.add(&Entry::Lease(lease))?;
+            }
+        }
         let piece = writer.finish()?;
         // Close the next piece soon if the last change has no mark yet: a restore by time needs that mark.
         let idle = if marked == Some(piece.end.revision) { IDLE } else { IDLE.min(self.pace) };

@@ -23,7 +23,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     BackupRequests, ChangeLog, Settings,
-    pack::{Asked, Event, Packer},
+    leases::Leases,
+    pack::{Event, Packer},
     queue::{Limits, Queue},
     run::{CHECK_INTERVAL, Run},
     ship::Shipper,
@@ -62,9 +63,10 @@ impl Stages {
         let (events, received) = mpsc::channel(8);
         let state = State::default();
         let (queue, items) = Queue::new(limits, folder.map(Path::to_owned), state.clone());
-        let (asked, is_locked) = (Asked::default(), lock.is_some());
+        let (leases, is_locked) =
+            (Leases::new(tokio::sync::watch::channel(None).1), lock.is_some());
         let packer =
-            Packer { events: received, queue: queue.clone(), pace: PACE, asked, is_locked };
+            Packer { events: received, queue: queue.clone(), pace: PACE, leases, is_locked };
         let (queued, stored) = (queue.clone(), state.clone());
         let shipper = Shipper {
             store: store.clone(),
@@ -91,7 +93,7 @@ impl Stages {
         let value = (0..length).map(|_| fastrand::u8(..)).collect::<Vec<_>>().into();
         let rows = vec![Row { deletes: false, value }];
         let change = Change { revision: self.revision, rows, more: false };
-        self.send(Event::Changes(vec![change])).await;
+        self.send(Event::Changes(vec![(change, Vec::new())])).await;
     }
 
     async fn mark(&self, second: i64) {

@@ -38,6 +38,7 @@ mod key_drops;
 mod known_damage;
 mod kubeadm;
 mod lagging;
+mod lease_bursts;
 mod leased;
 mod log_kills;
 mod log_refusals;
