@@ -1,7 +1,7 @@
 //! Reads the change log of this cluster, or with a `uid`, that of an earlier cluster of the same name.
 
 use archive::Result;
-use archive::formats::log::{PieceName, Run, RunId};
+use archive::formats::log::{MAX_PIECE_SIZE, PieceName, Run, RunId};
 use archive::listing::log;
 use archive::stores::{Reading, Span};
 
@@ -23,6 +23,7 @@ impl ClusterArchive {
         piece: &PieceName,
         uid: Option<&str>,
     ) -> Result<Reading> {
-        self.store.get(&run.piece(&self.archive_of(uid)?, piece)?, Span::ALL).await
+        let key = run.piece(&self.archive_of(uid)?, piece)?;
+        self.store.get(&key, Span::ALL).await?.at_most(MAX_PIECE_SIZE)
     }
 }

@@ -46,6 +46,7 @@ mod logged;
 mod moments;
 mod newest;
 mod objects;
+mod oversized;
 mod pruning;
 mod put_back;
 mod put_back_guards;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use archive::base::digest::Digest;
 use archive::formats::authenticity;
 use archive::formats::layout::{ArchivePath, BackupId, OUTSIDE_KUBERNETES};
-use archive::formats::log::{Run, Step};
+use archive::formats::log::{MAX_PIECE_SIZE, Run, Step};
 use archive::formats::manifest::Manifest;
 use archive::listing::{catalogue::Committed, log::Source};
 use archive::restoring::download::{Origin, retry};
@@ -163,7 +163,17 @@ impl Source for SidecarSource {
     async fn piece(&self, step: &Step) -> Result<BoxStream<'static, Result<Bytes>>> {
         let (run, piece) = (step.run.to_string(), step.piece.to_string());
         let body = self.client.piece(&run, &piece, self.uid()).await;
-        Ok(self.stream(body.map_err(|error| translate(self.url(), error))?))
+        let stream = self.stream(body.map_err(|error| translate(self.url(), error))?);
+        // The sidecar of an earlier release sends a piece of any size.
+        let mut left = MAX_PIECE_SIZE;
+        let counted = stream.map(move |bytes| {
+            let bytes = bytes?;
+            let rest = u64::try_from(bytes.len()).ok().and_then(|size| left.checked_sub(size));
+            let problem = || format!("it has more than the limit of {MAX_PIECE_SIZE} bytes");
+            left = rest.ok_or_else(|| Error::damaged(format!("{run}/{piece}"), problem()))?;
+            Ok(bytes)
+        });
+        Ok(counted.boxed())
     }
 }
 

@@ -22,7 +22,7 @@ use jiff::Timestamp;
 
 use super::{
     layout::ArchivePath,
-    log::{MAX_PIECE_SIZE, RunId},
+    log::{MAX_INFO_SIZE, MAX_PIECE_SIZE, RunId},
 };
 use crate::{
     base::key::Key,
@@ -167,7 +167,9 @@ impl Keyed {
     }
 
     async fn read(&self, stored_key: &Key) -> Result<Bytes> {
-        let bytes = self.inner.get(stored_key, Span::ALL).await?.bytes(MAX_PIECE_SIZE).await?;
+        let is_info = matches!(Object::parse(stored_key), Some((_, Object::SignedInfo(_))));
+        let limit = if is_info { MAX_INFO_SIZE } else { MAX_PIECE_SIZE };
+        let bytes = self.inner.get(stored_key, Span::ALL).await?.bytes(limit).await?;
         self.decode(stored_key, bytes).await
     }
 

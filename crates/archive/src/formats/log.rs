@@ -64,7 +64,7 @@ pub(crate) use path::{lineage, reach};
 pub use piece::PieceReader;
 pub(crate) use piece::{not_authentic, read_again};
 pub use reader::{Opened, Reader};
-pub(crate) use run::OTHER_HISTORY;
+pub(crate) use run::{MAX_INFO_SIZE, OTHER_HISTORY};
 pub use run::{Place, RunInfo};
 pub(crate) use source::Threads;
 pub use stored::{read_piece, write_piece};

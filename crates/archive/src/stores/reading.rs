@@ -53,14 +53,19 @@ impl Reading {
         }
     }
 
-    /// All bytes in one piece. Fails if there are more than `limit`.
-    pub async fn bytes(mut self, limit: u64) -> Result<Bytes> {
+    /// Fails if more than `limit` bytes are to come.
+    pub fn at_most(self, limit: u64) -> Result<Self> {
         if self.left > limit {
             let problem = format!("it has {} bytes, and the limit is {limit}", self.left);
             return Err(Error::damaged(&self.key, problem));
         }
-        let mut whole = Vec::new();
-        while let Some(bytes) = self.next().await? {
+        Ok(self)
+    }
+
+    /// All bytes in one piece. Fails if there are more than `limit`.
+    pub async fn bytes(self, limit: u64) -> Result<Bytes> {
+        let (mut reading, mut whole) = (self.at_most(limit)?, Vec::new());
+        while let Some(bytes) = reading.next().await? {
             whole.extend_from_slice(&bytes);
         }
         Ok(whole.into())

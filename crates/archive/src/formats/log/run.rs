@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// A `run.json` normally has a few hundred bytes.
-const MAX_SIZE: u64 = 1 << 20;
+pub(crate) const MAX_INFO_SIZE: u64 = 1 << 20;
 
 /// The name of [`RunInfo::is_other_history`] in JSON.
 pub(crate) const OTHER_HISTORY: &str = "otherHistory";
@@ -136,7 +136,7 @@ impl RunInfo {
     /// Reads the `run.json` of a run.
     pub async fn read(store: &dyn Store, archive: &ArchivePath, run: RunId) -> Result<Self> {
         let key = run.info(archive)?;
-        let bytes = store.get(&key, Span::ALL).await?.bytes(MAX_SIZE).await?;
+        let bytes = store.get(&key, Span::ALL).await?.bytes(MAX_INFO_SIZE).await?;
         let value: Value = serde_json::from_slice(&bytes)
             .map_err(|error| Error::damaged(&key, format!("it is not valid JSON: {error}")))?;
         match value.get("format").and_then(Value::as_u64) {

@@ -11,7 +11,7 @@ use crate::{
     error::Result,
     formats::{
         layout::ArchivePath,
-        log::{Run, Step},
+        log::{MAX_PIECE_SIZE, Run, Step},
     },
     stores::{Reading, Span, Store},
 };
@@ -22,7 +22,7 @@ pub trait Source: Send + Sync {
     /// All its runs, oldest first.
     async fn runs(&self) -> Result<Vec<Run>>;
     /// The bytes of a piece, still compressed. The stream must fail if no bytes arrive for too long, as a store's
-    /// `Reading` does.
+    /// `Reading` does. A piece of more than [`MAX_PIECE_SIZE`] is refused as damaged.
     async fn piece(&self, step: &Step) -> Result<BoxStream<'static, Result<Bytes>>>;
 }
 
@@ -43,7 +43,7 @@ impl Source for StoredLog {
 
     async fn piece(&self, step: &Step) -> Result<BoxStream<'static, Result<Bytes>>> {
         let key = step.run.piece(&self.archive, &step.piece)?;
-        let reading = self.store.get(&key, Span::ALL).await?;
+        let reading = self.store.get(&key, Span::ALL).await?.at_most(MAX_PIECE_SIZE)?;
         let next = |mut reading: Reading| async {
             Ok(reading.next().await?.map(|bytes| (bytes, reading)))
         };
