@@ -13,6 +13,7 @@ mod access;
 mod at_rest;
 mod attachments;
 mod auth;
+mod aws_files;
 mod brought_files;
 mod bumping;
 mod copies;

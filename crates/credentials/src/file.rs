@@ -152,6 +152,13 @@ impl AwsFile {
         })
     }
 
+    /// The same file with only the sections of these names.
+    #[must_use]
+    pub fn only(&self, is_wanted: impl Fn(&str) -> bool) -> Self {
+        let sections = self.sections.iter().filter(|section| is_wanted(&section.name));
+        Self { name: self.name.clone(), sections: sections.cloned().collect() }
+    }
+
     /// The cleaned text for tools of AWS. It contains the secrets.
     pub fn to_text(&self) -> String {
         let mut lines = Vec::new();

@@ -146,10 +146,19 @@ fn check_named_sources(profile: &Profile) -> Result<(), Unusable> {
     Ok(())
 }
 
-/// The files for the SDK, as they were read and cleaned here.
+/// The files for the SDK, as they were read and cleaned here. It warns of each section that it cannot use, such as
+/// `[plugins]` of the AWS CLI, so it gets such a section only if that is meant to be the chosen profile.
 pub(super) fn files(profile: &Profile) -> EnvConfigFiles {
+    let is_name = |name: &str| {
+        name == profile.name
+            || name.chars().all(|c| c.is_ascii_alphanumeric() || "_-/.%@:+".contains(c))
+    };
+    let config = profile.config.only(|section| match section.split_once(' ') {
+        Some((_, name)) => is_name(name),
+        None => section == "default" || section == profile.name,
+    });
     EnvConfigFiles::builder()
-        .with_contents(EnvConfigFileKind::Config, profile.config.to_text())
-        .with_contents(EnvConfigFileKind::Credentials, profile.credentials.to_text())
+        .with_contents(EnvConfigFileKind::Config, config.to_text())
+        .with_contents(EnvConfigFileKind::Credentials, profile.credentials.only(is_name).to_text())
         .build()
 }

@@ -113,9 +113,11 @@ impl<'a> Response<'a> {
             return Error::WrongAddress(sentence);
         }
         let what = call.on(key);
+        // The keys and the bucket may be right, but belong to another store than the one that was asked.
+        let answer = format!("{}, from {}", self.words(), endpoint.url);
         match self.code {
             "NoSuchKey" | "NoSuchUpload" | "NoSuchVersion" => Error::NotFound(key.to_owned()),
-            "NoSuchBucket" => Error::NoBucket(store.to_owned()),
+            "NoSuchBucket" => Error::NoBucket(format!("at {}, {store}", endpoint.url)),
             "InvalidAccessKeyId"
             | "SignatureDoesNotMatch"
             | "ExpiredToken"
@@ -124,7 +126,7 @@ impl<'a> Response<'a> {
             | "TokenRefreshRequired"
             | "AuthorizationHeaderMalformed"
             | "InvalidSecurity"
-            | "RequestTimeTooSkewed" => Error::Credentials(self.words()),
+            | "RequestTimeTooSkewed" => Error::Credentials(answer),
             "InvalidObjectState" if call.is_read() => Error::archived(key, &self.words()),
             code if call.is_read() && is_about_kms_key(code) => {
                 Error::kms_key_unusable(key, &self.words())
@@ -155,16 +157,17 @@ impl<'a> Response<'a> {
             {
                 Error::Unsupported("listing versions in the format of S3".to_owned())
             }
-            _ => self.by_status(what, call, key),
+            _ => self.by_status(what, answer, call, key),
         }
     }
 
-    fn by_status(&self, what: String, call: Call, key: &str) -> Error {
-        let detail = self.words();
+    fn by_status(&self, what: String, detail: String, call: Call, key: &str) -> Error {
         match self.status {
             401 => Error::Credentials(detail),
             // Amazon's message already names the permission.
-            403 if detail.contains("s3:") || detail.contains("kms:") => Error::denied(what, detail),
+            403 if self.message.contains("s3:") || self.message.contains("kms:") => {
+                Error::denied(what, detail)
+            }
             403 => Error::denied(what, format!("{detail}; this requires {}", call.rights)),
             404 => Error::NotFound(key.to_owned()),
             412 => Error::AlreadyExists(key.to_owned()),

@@ -109,7 +109,7 @@ fn the_missing_right_is_named_unless_the_store_does_it() {
     };
     let plain = denied("Access Denied");
     assert!(
-        plain.contains("listing x (AccessDenied: Access Denied; this requires s3:ListBucket)"),
+        plain.contains("listing x (AccessDenied: Access Denied, from http://minio:9000; this requires s3:ListBucket)"),
         "{plain}"
     );
     let amazons = denied("not authorized to perform: s3:ListBucket on resource: b");
