@@ -23,6 +23,11 @@ pub struct Front {
 impl Front {
     /// Starts a proxy for the server with this URL, on another port of the same address.
     pub async fn before(endpoint: &str) -> Self {
+        Self::named(endpoint, None).await
+    }
+
+    /// Like [`Self::before`], with a certificate that is also for this host.
+    pub async fn named(endpoint: &str, host: Option<&str>) -> Self {
         let upstream: SocketAddr = endpoint.trim_start_matches("http://").parse().unwrap();
         let listener = TcpListener::bind((upstream.ip(), 0)).await.unwrap();
         let address = listener.local_addr().unwrap();
@@ -32,7 +37,8 @@ impl Front {
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("ca.crt"), authority.pem()).unwrap();
 
-        let params = CertificateParams::new(vec![address.ip().to_string()]).unwrap();
+        let names = host.map(str::to_owned).into_iter().chain([address.ip().to_string()]);
+        let params = CertificateParams::new(names.collect::<Vec<_>>()).unwrap();
         let key = KeyPair::generate().unwrap();
         let certificate = params.signed_by(&key, &authority).unwrap();
         let key = PrivateKeyDer::try_from(key.serialize_der()).unwrap();

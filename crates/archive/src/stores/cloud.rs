@@ -76,7 +76,11 @@ pub(crate) fn gcs_in(
         if builder.get_config_value(&GoogleConfigKey::ServiceAccountKey).is_some() {
             return Err(unusable(file, format!("{variable} also has a key; set only one of them")));
         }
-        builder = builder.with_service_account_key(read_key(file)?);
+        let key = read_key(file)?;
+        builder = match credentials_type(&key).as_deref() {
+            Some("authorized_user") => builder.with_application_credentials(file.to_string_lossy()),
+            _ => builder.with_service_account_key(key),
+        };
     }
     let key = builder.get_config_value(&GoogleConfigKey::ServiceAccountKey);
     let built = builder.build().map_err(|error| {
@@ -138,8 +142,18 @@ fn read_key(file: &Path) -> Result<String> {
     TextFile::read(file).and_then(TextFile::into_text_lossy).map_err(|error| unusable(file, error))
 }
 
-/// Why a key is not JSON, without quoting it. `source` is its file or variable.
+fn credentials_type(key: &str) -> Option<String> {
+    Some(serde_json::from_str::<serde_json::Value>(key).ok()?.get("type")?.as_str()?.to_owned())
+}
+
+/// Why this is not the JSON of a service account's key, without quoting it. `source` is its file or variable.
 fn json_problem(source: &str, key: &str) -> Option<String> {
+    if let Some(kind) = credentials_type(key).filter(|kind| kind != "service_account") {
+        return Some(format!(
+            "{source} has credentials of the type {kind:?}, which is not supported there; set \
+             GOOGLE_APPLICATION_CREDENTIALS to a service account's key or a user's login, not to a federation"
+        ));
+    }
     let error = serde_json::from_str::<serde::de::IgnoredAny>(key).err()?;
     let line = key.lines().nth(error.line().saturating_sub(1));
     let rest =
@@ -288,12 +302,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_that_is_not_json_is_refused_with_the_cause_and_not_shown() {
+    fn an_unusable_key_is_refused_with_the_cause_and_not_shown() {
         for (key, cause) in [
             ("# ours\n{\"private_key\": \"plum\"}", "has a comment in line 1"),
             ("{\n\"private_key\": \"plum\", // ours\n}", "has a comment in line 2"),
             ("{\"private_key\": \"plum\"}\n\n/* ours */", "has a comment in line 3"),
             ("{\"private_key\": \"https://plum\"", "is invalid JSON"),
+            (
+                r#"{"type": "external_account", "audience": "plum"}"#,
+                "\"external_account\", which is not supported",
+            ),
+            (r#"{"type": "impersonated_service_account"}"#, "which is not supported"),
         ] {
             let file = tempfile::NamedTempFile::new().unwrap();
             std::fs::write(&file, key).unwrap();

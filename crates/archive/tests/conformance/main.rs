@@ -19,6 +19,7 @@ mod cloud;
 mod credentials;
 mod disk;
 mod faults;
+mod google_login;
 mod hung;
 mod leftovers;
 mod minio;
