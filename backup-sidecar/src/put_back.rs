@@ -70,7 +70,6 @@ use sending::Done;
 pub(crate) async fn run(mut args: PutBackArgs) -> anyhow::Result<()> {
     let at_rest = args.at_rest.read()?;
     args.no_delete |= args.deleted;
-    args.settle |= args.deleted;
     let (mut selected, naming) = if args.deleted {
         (Selected::default(), deletion::naming(&args.selection)?)
     } else {
@@ -99,27 +98,25 @@ pub(crate) async fn run(mut args: PutBackArgs) -> anyhow::Result<()> {
     if !is_json {
         let revision = past.plan.revision;
         changes = blocking(move || {
-            report::preview(
-                &mut changes.reviewed,
-                &changes.layout,
-                revision,
-                changes.skipped_leased,
-            )?;
+            report::preview(&mut changes.reviewed, &changes.layout, revision, &changes.leased)?;
             Ok(changes)
         })
         .await?;
     }
     let outcome = Box::pin(write_or_offer(&args, &destination, &past, &mut changes)).await?;
     let plan = past.plan;
-    blocking(move || report::result(changes.reviewed, outcome, &plan, changes.token, is_json)).await
+    blocking(move || {
+        report::result(changes.reviewed, &changes.leased, outcome, &plan, changes.token, is_json)
+    })
+    .await
 }
 
 /// Prints what speaks against the changes. Fails if `--yes` or `--strict` cannot accept it.
 fn raise_objections(args: &PutBackArgs, past: &Past, changes: &Changes) -> anyhow::Result<()> {
-    if args.yes {
-        consent::check_flags(args, &past.plan, changes.cluster_mismatch.as_deref())?;
-    } else {
-        changes.cluster_mismatch.iter().for_each(output::warn);
+    match consent::check_cluster(args, changes.cluster_mismatch.as_deref()) {
+        Err(error) if args.yes => return Err(error),
+        Err(error) => output::warn(error),
+        Ok(()) => {}
     }
     consent::warn_or_refuse(&changes.warnings, args.choice.strict)?;
     if let Some(name) = past.dying.as_ref().filter(|_| args.yes) {
@@ -144,13 +141,12 @@ async fn write_or_offer(
     let has_work = changes.reviewed.differences.count() > 0;
     let may_offer = has_work && !args.store.json && dying.is_none();
     let may_ask =
-        may_offer && consent::check_flags(args, plan, changes.cluster_mismatch.as_deref()).is_ok();
+        may_offer && consent::check_cluster(args, changes.cluster_mismatch.as_deref()).is_ok();
     let has_agreed = args.yes || may_ask && consent::confirm(&destination.member.url).await?;
     if !has_agreed {
         changes.remembered.write(token);
         if may_offer {
-            let flags =
-                consent::more_flags(args, opened, plan, changes.cluster_mismatch.is_some()).await;
+            let flags = consent::fixed_moment(args, opened, plan).await;
             output::line(format!(
                 "to make exactly these changes, run it again with {flags}--yes --preview {token}"
             ))?;

@@ -97,7 +97,6 @@ impl Undo {
         };
         words.extend(moment(at));
         words.extend(only_missing.then(|| "--no-delete".to_owned()));
-        words.extend(["--skip-leased", "--settle", "--strict"].map(str::to_owned));
         words.extend_from_slice(&self.object_flags);
         self.line("put-back", cluster, &words)
     }
@@ -125,7 +124,6 @@ impl Undo {
                 .map(str::to_owned),
         );
         words.extend_from_slice(&self.object_flags);
-        words.push("--strict".to_owned());
         Some(self.line("put-back", cluster, &words))
     }
 
@@ -135,7 +133,7 @@ impl Undo {
         if self.is_plugin() {
             return self.line("restore", cluster, &words);
         }
-        words.extend(["--strict", "-o", "etcd.db"].map(str::to_owned));
+        words.extend(["-o", "etcd.db"].map(str::to_owned));
         self.line("fetch", cluster, &words)
     }
 
@@ -265,12 +263,12 @@ mod tests {
         let configs = [config.path().into(), "-".into()];
         let store = "s3://b/p?endpoint=http://s3:9000&region=x";
         let undo = Undo::direct(store, &key, &scope, &prefixes("/registry"), &configs).unwrap();
-        let expected = "etcd-backup-sidecar fetch --at 5 --strict -o etcd.db --cluster kv --namespace shop \
+        let expected = "etcd-backup-sidecar fetch --at 5 -o etcd.db --cluster kv --namespace shop \
                         --store 's3://b/p?endpoint=http://s3:9000&region=x' --key-file \"/keys/it's.txt\"";
         assert_eq!(undo.restore("kv", at(5)), expected);
         let config = quoted(config.path().to_str().unwrap());
         let put_back = undo.put_back("kv", &Keys::One(b"/a".into()), at(5));
-        assert!(put_back.contains(&format!("--strict --encryption-config {config} --cluster")));
+        assert!(put_back.contains(&format!("--at 5 --encryption-config {config} --cluster")));
     }
 
     #[test]

@@ -22,7 +22,9 @@ pub(super) async fn run(
 ) -> anyhow::Result<Outcome> {
     let mut done = writing::write(keyspace, client, differences, objects, is_quiet).await?;
     let failed = "the keys were written, but checking them has failed; run it without --yes to see what differs now";
-    let conflicts = Conflicts::find(client, objects, &mut done.changed).await.context(failed)?;
+    let conflicts = Conflicts::find(client, objects, &mut done.changed, args.no_delete)
+        .await
+        .context(failed)?;
     done.changed = conflicts.without_expected(done.changed).context(failed)?;
     let mut settled = None;
     if args.settle && objects.count() > 0 {

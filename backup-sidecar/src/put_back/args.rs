@@ -19,16 +19,17 @@ pub(crate) struct PutBackArgs {
     pub at: Option<Target>,
 
     /// Undo the last deletion of the named Kubernetes objects, such as namespace/shop, and bring back all that was
-    /// deleted with them. It finds the moment unless you pass --at, and implies --no-delete and --settle
+    /// deleted with them. It finds the moment unless you pass --at, and implies --no-delete
     #[arg(long, conflicts_with_all = ["prefix", "key_from", "all_namespaces"])]
     pub deleted: bool,
 
     /// Skip Kubernetes objects that cannot last, and check afterwards that the others stay. Exits with 1 if any are
     /// skipped or lost
-    #[arg(long)]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
+          default_value_t = true, hide_possible_values = true, action = clap::ArgAction::Set)]
     pub settle: bool,
 
-    /// With --settle: the check ends when no object has been deleted for this long, at most 50
+    /// The check of --settle ends when no object has been deleted for this long, at most 50
     #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = clap::value_parser!(u64).range(..=50))]
     pub settle_seconds: u64,
 
@@ -36,8 +37,10 @@ pub(crate) struct PutBackArgs {
     #[arg(long)]
     pub no_delete: bool,
 
-    /// Leave keys alone that have a lease now or had one at the moment, such as locks and leader keys
-    #[arg(long)]
+    /// Leave keys alone that have a lease now or had one at the moment, such as locks and leader keys. Exits with 1
+    /// if you have named such a key
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
+          default_value_t = true, hide_possible_values = true, action = clap::ArgAction::Set)]
     pub skip_leased: bool,
 
     /// Write the changes. If the same command was run without --yes on this machine, only what that preview showed is

@@ -9,6 +9,7 @@ use super::comparison::{self, Comparison, Request};
 use super::destination::Destination;
 use super::identity::has_same_id;
 use super::kubernetes::Kubernetes;
+use super::leases::Leases;
 use super::live::READ_TIMEOUT;
 use super::past::Past;
 use super::preview::{Remembered, Token};
@@ -21,8 +22,7 @@ use crate::terminal::output;
 pub(super) struct Changes {
     pub reviewed: Reviewed,
     pub layout: Layout,
-    /// The number of keys that `--skip-leased` leaves alone.
-    pub skipped_leased: u64,
+    pub leased: Leases,
     /// Stands for exactly these changes.
     pub token: Token,
     /// Whether `--yes` is tied to an earlier preview. That preview had the same token.
@@ -100,11 +100,11 @@ impl Changes {
             ));
         }
         warnings.append(&mut reviewed.warnings);
-        warnings.extend(found.leased.warnings());
+        warnings.extend(found.leased.warning());
         Ok(Self {
             reviewed,
             layout,
-            skipped_leased: found.leased.skipped,
+            leased: found.leased,
             token,
             was_previewed: earlier_token.is_some(),
             remembered,

@@ -33,6 +33,8 @@ pub(super) struct Request {
     /// Whether all Kubernetes objects that stay are among the differences, and all changed ones count as contested.
     pub is_thorough: bool,
     pub skips_leased: bool,
+    /// The keys and objects that the command line names one by one.
+    single: BTreeSet<Vec<u8>>,
     /// The keys, prefixes and objects that nothing has matched so far.
     keys: BTreeSet<Vec<u8>>,
     prefixes: Vec<(String, Selection)>,
@@ -48,6 +50,7 @@ impl Request {
             is_quiet,
             is_thorough: false,
             skips_leased: false,
+            single: BTreeSet::new(),
             keys: BTreeSet::new(),
             prefixes: Vec::new(),
             objects: Unmatched(Vec::new()),
@@ -56,6 +59,9 @@ impl Request {
 
     /// Has the comparison report which of these arguments match no key.
     pub fn look_for(&mut self, Selected { keys, prefixes, named }: Selected) {
+        self.single.extend(keys.iter().chain(named.iter().flat_map(|it| &it.key)).cloned());
+        let parts = named.iter().filter(|it| it.is_required).flat_map(|it| &it.parts);
+        self.single.extend(parts.filter(|it| it.is_single()).map(|it| it.start().to_vec()));
         self.objects = Unmatched(named);
         self.keys = keys.into_iter().collect();
         let one = |it: &OsString| {
@@ -282,7 +288,7 @@ impl Join<'_> {
         let was_leased = then.is_some_and(|row| row.record.lease != 0);
         let changes_leased_key = (was_leased || is_leased_now) && !difference.is_kept;
         if changes_leased_key && self.request.skips_leased {
-            self.leased.skipped += 1;
+            self.leased.skip(&difference.key, self.request.single.contains(&difference.key));
             return Ok(());
         }
         if let Some(KeyRow { record, .. }) = then {
@@ -293,7 +299,7 @@ impl Join<'_> {
             }
         }
         if changes_leased_key {
-            self.leased.see(&difference, is_leased_now, self.has_objects);
+            self.leased.change(&difference, self.has_objects);
         }
         Ok(self.found.push(&difference.key, &difference.encode())?)
     }

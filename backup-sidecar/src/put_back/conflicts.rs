@@ -16,7 +16,7 @@ use crate::terminal::output;
 enum Conflict {
     /// An interrupted run has written it.
     AlreadyBack,
-    /// It was missing, and is one of the objects that Kubernetes creates in every namespace.
+    /// Only missing objects are wanted, and Kubernetes creates this one in every namespace.
     Recreated,
     /// Somebody else has written or deleted it.
     Unexpected,
@@ -24,7 +24,12 @@ enum Conflict {
 
 impl Conflict {
     /// `live` is what etcd has under the object's key now.
-    fn of(object: &Object, live: Option<&KeyValue>, kubernetes: &Kubernetes) -> Self {
+    fn of(
+        object: &Object,
+        live: Option<&KeyValue>,
+        kubernetes: &Kubernetes,
+        only_missing: bool,
+    ) -> Self {
         let was_missing = object.edit.difference.present == 0;
         let has_same_uid = |live: &KeyValue| {
             let metadata = kubernetes.metadata(&live.key, &live.value);
@@ -34,7 +39,7 @@ impl Conflict {
             Some(live) if live.value == object.edit.value => Self::AlreadyBack,
             // A controller has updated it since it came back.
             Some(live) if was_missing && has_same_uid(live) => Self::AlreadyBack,
-            _ if was_missing && object.is(Metadata::is_namespace_default) => Self::Recreated,
+            _ if only_missing && object.is(Metadata::is_namespace_default) => Self::Recreated,
             _ => Self::Unexpected,
         }
     }
@@ -49,6 +54,7 @@ impl Conflicts {
         client: &MemberClient,
         objects: &mut Objects,
         changed: &mut Sorted,
+        only_missing: bool,
     ) -> anyhow::Result<Self> {
         let mut conflicts = HashMap::new();
         if objects.count() == 0 || changed.count() == 0 {
@@ -61,7 +67,7 @@ impl Conflicts {
                 continue;
             }
             let live = client.get(object.key()).await.map_err(unreadable)?;
-            let conflict = Conflict::of(&object, live.as_ref(), &objects.kubernetes);
+            let conflict = Conflict::of(&object, live.as_ref(), &objects.kubernetes, only_missing);
             if conflict == Conflict::Recreated {
                 output::warn(format!(
                     "Kubernetes has already recreated {}; to overwrite it, put it back with --at",

@@ -2,7 +2,7 @@
 
 use std::io::IsTerminal;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use archive::choosing::moment::Moment;
 use archive_reader::{Code, RestorePlan, Target, Warning, show_key};
 
@@ -11,10 +11,9 @@ use crate::reading::moment::blocking;
 use crate::reading::opened::Opened;
 use crate::terminal::output;
 
-/// Fails if writing needs a flag that is missing.
-pub(super) fn check_flags(
+/// Fails if the running etcd may be a different cluster, and the user has not accepted that.
+pub(super) fn check_cluster(
     args: &PutBackArgs,
-    plan: &RestorePlan,
     cluster_mismatch: Option<&str>,
 ) -> anyhow::Result<()> {
     if let Some(cluster_mismatch) = cluster_mismatch.filter(|_| !args.allow_other_cluster) {
@@ -22,15 +21,14 @@ pub(super) fn check_flags(
             "{cluster_mismatch}. Check the endpoints; to write to it anyway, pass --allow-other-cluster"
         );
     }
-    args.choice.check(plan)
+    Ok(())
 }
 
-/// What the command needs besides `--yes`.
-pub(super) async fn more_flags(
+/// The flags that select the previewed data again, if the user's `--at` can move. They accept nothing new.
+pub(super) async fn fixed_moment(
     args: &PutBackArgs,
     opened: &Opened,
     plan: &RestorePlan,
-    has_cluster_mismatch: bool,
 ) -> String {
     let moves = !matches!(args.at.and_then(|at| at.moment), None | Some(Moment::Revision(_)));
     let by_revision = Target::new(plan.target.backup, Some(Moment::Revision(plan.revision)));
@@ -39,26 +37,22 @@ pub(super) async fn more_flags(
     let flags = [
         moves.then(|| format!("--at {} (in place of your --at) ", plan.revision)),
         is_ambiguous.then(|| format!("--backup {} ", plan.manifest.id)),
-        (plan.inexact.is_some() && !moves && !args.choice.allow_inexact)
-            .then(|| "--allow-inexact ".to_owned()),
-        (has_cluster_mismatch && !args.allow_other_cluster)
-            .then(|| "--allow-other-cluster ".to_owned()),
     ];
     flags.into_iter().flatten().collect()
 }
 
-/// Keys with leases are part of any ordinary recovery, so `--strict` passes them.
+/// `--strict` passes keys with leases, because only `--skip-leased=false` changes them.
 pub(super) fn warn_or_refuse(warnings: &[Warning], is_strict: bool) -> anyhow::Result<()> {
-    let refused = warnings.iter().find(|it| is_strict && it.code != Code::LeasedKeys);
-    for warning in warnings.iter().filter(|it| Some(*it) != refused) {
-        output::warn(&warning.text);
-    }
-    match refused {
-        Some(Warning { text, .. }) => {
-            bail!("--strict refuses this: {text}. To write it anyway, omit --strict")
-        }
-        None => Ok(()),
-    }
+    let (doubts, others): (Vec<_>, Vec<_>) =
+        warnings.iter().partition(|it| is_strict && it.code != Code::LeasedKeys);
+    others.into_iter().for_each(output::warn);
+    let doubts: Vec<_> = doubts.into_iter().map(|it| it.text.as_str()).collect();
+    ensure!(
+        doubts.is_empty(),
+        "{}. To go ahead anyway, pass --strict=false",
+        doubts.join(". Also, ")
+    );
+    Ok(())
 }
 
 /// Asks only if a person has seen the preview and can answer.

@@ -51,7 +51,7 @@ pub(super) struct BeforeDeletion {
     /// The moment before the earliest of the deletions.
     pub target: Target,
     pub named: Vec<Named>,
-    /// Why that moment may be too late.
+    /// Why that moment may be the wrong one.
     pub warnings: Vec<Warning>,
     /// An object whose deletion had begun by then.
     pub dying: Option<String>,
@@ -75,7 +75,13 @@ impl<'a> Search<'a> {
     ) -> anyhow::Result<Self> {
         let latest = Target::new(None, Some(Moment::Latest));
         let mut plan = opened.plan(choice.lenient(latest)?).await?;
+        // The usual advice includes `--at`, which would replace the search.
+        if let Some(doubts) = opened.reader.doubts(&plan).filter(|_| choice.strict) {
+            let (uid, backup) = (plan.archive.uid(), plan.manifest.id);
+            bail!("{doubts}. To search this data anyway, add --uid {uid} --backup {backup}");
+        }
         let keyspace = Arc::new(opened.keyspace(&mut plan).await?);
+        choice.check(&plan)?;
         plan.inexact.iter().for_each(output::warn);
         let named = naming.learn(&keyspace).await?.finish()?;
         let kubernetes = Arc::new(kubernetes.clone());
@@ -90,16 +96,19 @@ impl<'a> Search<'a> {
         }
         let stored = self.latest.0.revision;
         let unstored = Box::pin(Unstored::read(client, stored, &self.named)).await;
-        let mut deleted = Vec::new();
+        let (mut deleted, mut doubts) = (Vec::new(), Vec::from_iter(unstored.doubt()));
+        // A user who passes a file asks for the last deletion in that file.
+        if self.opened.store.is_none() {
+            doubts.drain(..).for_each(output::warn);
+        }
         for (named, created) in self.named.iter().zip(present) {
             let mut walk = Walk::new(created, unstored.deletions(named));
-            let beginning = self.beginning(named, &mut walk).await?;
+            let beginning = self.beginning(named, &mut walk, &mut doubts).await?;
             Box::pin(self.note_beginning(&named.text, beginning)).await;
             let lacks_mark = self.is_always_marked(named) && !walk.has_seen_mark;
             deleted.push(Deleted { beginning, lacks_mark });
         }
-        unstored.warn();
-        self.conclude(&deleted)
+        self.conclude(&deleted, doubts)
     }
 
     async fn note_beginning(&self, name: &str, beginning: Beginning) {
@@ -112,8 +121,12 @@ impl<'a> Search<'a> {
         output::note(format!("the deletion of {name} began {when} revision {began}{time}"));
     }
 
-    /// Words the risks of the common moment.
-    fn conclude(self, deleted: &[Deleted]) -> anyhow::Result<BeforeDeletion> {
+    /// Words the risks of the common moment. `doubts` say why it may hold older versions than the user means.
+    fn conclude(
+        self,
+        deleted: &[Deleted],
+        mut doubts: Vec<String>,
+    ) -> anyhow::Result<BeforeDeletion> {
         let moment = before_all(deleted);
         let mut warnings = Vec::new();
         let mut dying = None;
@@ -124,7 +137,7 @@ impl<'a> Search<'a> {
                     Risk::CreatedLater => {
                         bail!("{name} was created after the first of these deletions; {SEPARATELY}")
                     }
-                    Risk::ChangedLater => output::warn(format!(
+                    Risk::ChangedLater => doubts.push(format!(
                         "{name} was changed after the first of these deletions; to keep that change, {SEPARATELY}"
                     )),
                     Risk::Unreadable => {
@@ -141,6 +154,11 @@ impl<'a> Search<'a> {
                     }
                 }
             }
+        }
+        if !doubts.is_empty() && dying.is_none() {
+            let text =
+                format!("{}. To use revision {moment}, add --at {moment}", doubts.join(". Also, "));
+            warnings.push(Warning::new(Code::PartlyUndone, text));
         }
         Ok(BeforeDeletion { target: self.at(moment), named: self.named, warnings, dying })
     }
@@ -171,7 +189,12 @@ impl<'a> Search<'a> {
     }
 
     /// The start of the last deletion.
-    async fn beginning(&self, named: &Named, walk: &mut Walk) -> anyhow::Result<Beginning> {
+    async fn beginning(
+        &self,
+        named: &Named,
+        walk: &mut Walk,
+        doubts: &mut Vec<String>,
+    ) -> anyhow::Result<Beginning> {
         let name = &named.text;
         let (mut plan, mut keyspace) = self.latest.clone();
         let mut may_be_terminating = false;
@@ -186,7 +209,7 @@ impl<'a> Search<'a> {
             let known_from = match walk.step(stored) {
                 Step::ReadBefore(revision) => revision,
                 Step::Found(beginning) => {
-                    self.warn_of_risks(name, &plan, walk.gap);
+                    doubts.extend(self.doubt(name, &plan, walk.gap));
                     if let Some(earlier) = beginning.earlier {
                         output::note(format!(
                             "{name} had been deleted before; to undo that deletion instead, add --at {}",
@@ -241,20 +264,20 @@ impl<'a> Search<'a> {
     }
 
     /// Says why a deletion that was found in `plan` may not be the one that the user means.
-    fn warn_of_risks(&self, name: &str, plan: &RestorePlan, gap: Option<(u64, u64)>) {
+    fn doubt(&self, name: &str, plan: &RestorePlan, gap: Option<(u64, u64)>) -> Option<String> {
         let history =
             |plan: &RestorePlan| (plan.archive.clone(), plan.manifest.cluster.etcd_cluster_id);
         if history(plan) != history(&self.latest.0) {
-            output::warn(format!(
+            return Some(format!(
                 "the last stored deletion of {name} is from before etcd was restored or replaced, so the objects \
                  may be from a history that was undone"
             ));
-        } else if let Some((from, to)) = gap {
-            output::warn(format!(
-                "the changes between revisions {from} and {to} are not stored; if {name} was deleted again then, \
-                 this is an older version"
-            ));
         }
+        let (from, to) = gap?;
+        Some(format!(
+            "the changes between revisions {from} and {to} are not stored; if {name} was deleted again then, this \
+             is an older version"
+        ))
     }
 
     /// The last stored state before this revision.

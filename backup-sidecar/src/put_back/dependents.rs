@@ -12,7 +12,7 @@ use super::kubernetes::{DEFINITIONS, Id, Kubernetes, NAMESPACES};
 use super::left_out::Containers;
 use crate::reading::selection::objects::Named;
 use crate::reading::selection::other_prefixes;
-use crate::terminal::output::{self, counted};
+use crate::terminal::output::counted;
 
 /// What becomes of an object that was deleted along with the named ones.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -66,13 +66,14 @@ pub(super) fn select(
     kubernetes: &Kubernetes,
     named: &[Named],
     all_names: &[kube_objects::Names],
+    is_strict: bool,
 ) -> anyhow::Result<(Selection, Option<String>, Containers)> {
     let mut all = index(keyspace, kubernetes)?;
     let mut family = Family::default();
     while family.grow(&mut all, kubernetes, named)? {}
-    warn_of_unknown_owners(&mut all, kubernetes, &family)?;
+    let unreadable = possible_dependents(&mut all, kubernetes, &family)?;
     for namespace in &family.namespaces {
-        other_prefixes::check(keyspace, all_names, namespace, false)?;
+        other_prefixes::check(keyspace, all_names, namespace, is_strict)?;
     }
     let Family { mut members, namespaces, definitions, .. } = family;
     mark_orphans(&mut members);
@@ -94,7 +95,7 @@ pub(super) fn select(
     Ok((
         selection,
         Some(skipped.join(", ")).filter(|text| !text.is_empty()),
-        Containers { namespaces, definitions },
+        Containers { namespaces, definitions, unreadable },
     ))
 }
 
@@ -192,16 +193,17 @@ fn mark_orphans(members: &mut [Relations]) {
     }
 }
 
-/// An owner's dependents are in its namespace, or anywhere if it has none.
-fn warn_of_unknown_owners(
+/// The unselected objects whose owners cannot be read. An owner's dependents are in its namespace, or anywhere if it
+/// has none.
+fn possible_dependents(
     all: &mut Sorted,
     kubernetes: &Kubernetes,
     family: &Family,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<Vec<Vec<u8>>> {
     let places = family.members.iter().filter_map(|it| kubernetes.place(&it.key));
     let places = places.filter(|place| place.resource() != NAMESPACES);
     let namespaces: HashSet<_> = places.map(|place| place.namespace).collect();
-    let mut count = 0_u64;
+    let mut keys = Vec::new();
     each(all, |object| {
         let is_near = |place: kube_objects::Place<'_>| {
             namespaces.contains(&None) || namespaces.contains(&place.namespace)
@@ -209,14 +211,7 @@ fn warn_of_unknown_owners(
         let may_belong = object.class == Class::Opaque
             && !family.keys.contains(&Id::of(&object.key))
             && kubernetes.place(&object.key).is_some_and(is_near);
-        count += u64::from(may_belong);
+        keys.extend(may_belong.then_some(object.key));
     })?;
-    if count > 0 {
-        output::warn(format!(
-            "cannot read the owners of {}, so any dependents among them are left out; if they are encrypted at rest, \
-             pass --encryption-config with their keys, or name them too",
-            counted(count, "other object")
-        ));
-    }
-    Ok(())
+    Ok(keys)
 }

@@ -1,4 +1,4 @@
-//! `--deleted`: warns of objects that plainly went with the deletion, but are not selected.
+//! `--deleted`: finds objects that plainly went with the deletion, but are not selected.
 //!
 //! `helm uninstall` and `kubectl delete -f` can delete the contents of a namespace or a CRD first. And the API server
 //! deletes a Service's Endpoints, although they have no owner.
@@ -32,6 +32,8 @@ const SHORT_LIVED: [&str; 4] = ["endpoints", "endpointslices", "events", "leases
 pub(super) struct Containers {
     pub namespaces: BTreeSet<String>,
     pub definitions: BTreeSet<String>,
+    /// The keys of the objects that may depend on a selected one, but cannot be read.
+    pub unreadable: Vec<Vec<u8>>,
 }
 
 #[derive(Clone, Copy)]
@@ -50,6 +52,8 @@ pub(super) struct LeftOut {
     last_change: u64,
     /// The Endpoints of selected Services without a selector, which no controller recreates.
     endpoints: BTreeSet<Vec<u8>>,
+    /// See [`Containers::unreadable`].
+    pub unreadable: Vec<Vec<u8>>,
 }
 
 impl LeftOut {
@@ -159,6 +163,13 @@ impl LeftOut {
             texts.push(format!(
                 "these Endpoints were deleted with their Service, and no controller recreates them: {keys}. Name them \
                  too, as endpoints/NAME"
+            ));
+        }
+        let keys = missing(client, self.unreadable.iter().map(Vec::as_slice).collect()).await?;
+        if !keys.is_empty() {
+            texts.push(format!(
+                "these objects are missing too, and stay away because their owners cannot be read: {keys}. If they \
+                 are encrypted at rest, pass --encryption-config with their keys, or name them too"
             ));
         }
         Ok(texts.into_iter().map(|text| Warning::new(Code::PartlyUndone, text)).collect())

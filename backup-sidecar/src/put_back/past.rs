@@ -24,7 +24,7 @@ pub(super) struct Past {
     pub keyspace: Arc<Keyspace>,
     /// Why the running etcd may be a different cluster, judging by IDs alone.
     pub cluster_mismatch: Option<String>,
-    /// Why the moment that `--deleted` has found may be too late. They are not printed yet.
+    /// Why the moment that `--deleted` has found may be the wrong one. They are not printed yet.
     pub warnings: Vec<Warning>,
     /// A named object whose deletion had begun by the moment. If there is one, nothing is written.
     pub dying: Option<String>,
@@ -49,27 +49,24 @@ impl Past {
         }
         let (mut warnings, mut dying) = (Vec::new(), None);
         if args.deleted && args.at.is_none() {
-            if args.choice.strict {
-                opened.enforce_strict(&opened.plan(args.choice.lenient(target)?).await?)?;
-            }
             let search = Box::pin(Search::new(&opened, args.choice, naming, kubernetes)).await?;
             let client = destination.reconnect().await?;
             BeforeDeletion { target, named: selected.named, warnings, dying } =
                 Box::pin(search.finish(&client)).await?;
         }
         let mut plan = opened.plan(args.choice.lenient(target)?).await?;
-        if args.choice.strict {
-            opened.enforce_strict(&plan)?;
-        }
+        opened.check(&plan, args.choice)?;
         let is_own = own.is_some_and(|own| {
             (&*own.namespace, &*own.name) == (plan.archive.namespace(), plan.archive.cluster())
         });
         let cluster_mismatch =
             if is_own { None } else { why_other_cluster(&opened, &plan, member).await? };
         if args.yes {
-            consent::check_flags(args, &plan, cluster_mismatch.as_deref())?;
+            consent::check_cluster(args, cluster_mismatch.as_deref())?;
         }
         let keyspace = Arc::new(opened.keyspace(&mut plan).await?);
+        // Damage may have shortened the plan.
+        args.choice.check(&plan)?;
         announce("using", &plan);
         Ok(Self { opened, plan, keyspace, cluster_mismatch, warnings, dying })
     }

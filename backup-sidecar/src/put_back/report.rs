@@ -7,6 +7,7 @@ use archive_reader::{Code, KeyName, RestorePlan, Sorted, show_key};
 use serde::Serialize;
 
 use super::findings::{Finding, Findings};
+use super::leases::Leases;
 use super::review::Reviewed;
 use super::settle::Settled;
 use super::{difference::Difference, preview::Token, sending::Done};
@@ -25,7 +26,7 @@ pub(super) fn preview(
     reviewed: &mut Reviewed,
     layout: &Layout,
     revision: u64,
-    skipped_leased: u64,
+    Leases { skipped: leased, .. }: &Leases,
 ) -> anyhow::Result<()> {
     let count = reviewed.differences.count();
     let (mut deletions, mut expired) = (0, 0);
@@ -51,12 +52,12 @@ pub(super) fn preview(
         let line = |it: Finding| format!("skip    {}: {}", it.key.key, it.reason);
         output::lines(skipped.all()?.map(|it| it.map(line)))?;
     }
-    if skipped_leased > 0 {
-        output::line(format!("skipped: {} with a lease", counted(skipped_leased, "key")))?;
+    if !leased.is_empty() {
+        output::line(format!("skipped: {} with a lease: {leased}", counted(leased.count, "key")))?;
     }
     if count == 0 {
         let has_skipped = reviewed.skipped.as_ref().is_some_and(|it| it.count() > 0);
-        let other = if has_skipped || skipped_leased > 0 {
+        let other = if has_skipped || !leased.is_empty() {
             "there is nothing else to put back from"
         } else if matches!(layout, Layout::Kinds(_)) {
             "no object is missing, compared with"
@@ -72,7 +73,7 @@ pub(super) fn preview(
     }
     if expired > 0 {
         output::line(format!(
-            "{expired} of these keys had a lease that has expired, so they will be permanent; --skip-leased leaves them out"
+            "{expired} of these keys had a lease that has expired, so they will be permanent"
         ))?;
     }
     let writes = counted(count - deletions, "key");
@@ -125,6 +126,7 @@ struct Json<'a> {
     preview: String,
     refused: Streamed<'a, Refused>,
     revision: u64,
+    skipped_leased: usize,
     time: Option<jiff::Timestamp>,
     warning_codes: BTreeSet<Code>,
     written: u64,
@@ -151,6 +153,7 @@ pub(super) struct Outcome {
 /// Fails unless every difference that was meant to be written was written, and has stayed.
 pub(super) fn result(
     Reviewed { mut differences, mut skipped, .. }: Reviewed,
+    leased: &Leases,
     Outcome { done, is_final, mut settled }: Outcome,
     plan: &RestorePlan,
     token: Token,
@@ -177,6 +180,7 @@ pub(super) fn result(
             preview: token.to_string(),
             refused: Streamed::new(failed),
             revision: plan.revision,
+            skipped_leased: leased.skipped.count,
             time: plan.time,
             warning_codes: plan.warning_codes(),
             written,
@@ -215,8 +219,14 @@ pub(super) fn result(
     let skipped = skipped.filter(|_| is_final).map_or(0, |it| it.errors);
     ensure!(
         skipped == 0,
-        "{} cannot be put back; see the reasons above",
+        "{} cannot be put back; see the reasons above. To write such objects anyway, pass --settle=false",
         counted(skipped, "object")
+    );
+    ensure!(
+        leased.named.is_empty(),
+        "skipped {}, because a key with a lease may be a lock or a leader key; to put it back anyway, pass \
+         --skip-leased=false",
+        leased.named
     );
     Ok(())
 }

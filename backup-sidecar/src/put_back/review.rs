@@ -1,6 +1,6 @@
 //! Decides which Kubernetes objects can last, and in which order they are written.
 //!
-//! With `--settle`, those that cannot last are skipped. Without it they are written, with a warning.
+//! Those that cannot last are skipped. With `--settle=false` they are written, with a warning.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -55,7 +55,7 @@ pub(super) struct Reviewed {
     pub kinds: BTreeMap<String, u64>,
     /// The keys of those that grant access.
     pub access: Sorted,
-    /// `None` without `--settle`.
+    /// `None` with `--settle=false`.
     pub skipped: Option<Findings>,
     /// About objects that the API server probably cannot read. They are not printed yet.
     pub warnings: Vec<Warning>,
@@ -110,14 +110,9 @@ pub(super) async fn review(
     let survivors = survivors(&mut objects, &named, rules.settles).await?;
     let left_out = if rules.settles { named } else { HashSet::new() };
     let is_made = move |it: &Difference| !it.is_kept && !left_out.contains(&Id::of(&it.key));
-    let Survey { order, kinds, access, may_be_collected, warnings } =
+    let Survey { order, kinds, access, warnings } =
         Box::pin(survey(&mut objects, &is_made, &prerequisites, &rules)).await?;
     drop(prerequisites);
-    if may_be_collected && !rules.settles {
-        output::warn(
-            "Kubernetes can delete objects that have owners again; pass --settle to check that they stay",
-        );
-    }
     blocking(move || {
         let access = access.finish()?;
         let objects = in_order(objects, order, &is_made)?;
@@ -286,9 +281,6 @@ fn warn(found: &mut Findings) -> anyhow::Result<()> {
         let more = counted(found.count() - SHOWN, "more object");
         output::warn(format!("there are such warnings for {more}"));
     }
-    if found.errors > 0 {
-        output::warn("pass --settle to list and skip the objects that cannot last");
-    }
     Ok(())
 }
 
@@ -297,7 +289,6 @@ struct Survey {
     order: Order,
     kinds: BTreeMap<String, u64>,
     access: Sorter,
-    may_be_collected: bool,
     warnings: Vec<Warning>,
 }
 
@@ -321,7 +312,6 @@ async fn survey(
         decryption.see(&object, prerequisites);
         conversion.see(&object, prerequisites);
         add_to_order(&mut survey.order, &object, prerequisites);
-        survey.may_be_collected |= !object.is(|it| it.owners.is_empty());
         let resource = prerequisites.kubernetes.resource(object.key());
         if GRANT_ACCESS.contains(&&*resource) {
             survey.access.push(object.key(), &[])?;

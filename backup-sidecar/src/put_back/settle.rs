@@ -17,7 +17,6 @@ use super::live::READ_TIMEOUT;
 use super::objects::{Object, Objects};
 use super::prerequisites::Prerequisites;
 use super::writing::Writer;
-use crate::terminal::output;
 use crate::terminal::progress::Bar;
 
 const LONGEST: Duration = Duration::from_mins(1);
@@ -61,11 +60,10 @@ pub(super) async fn check(
         let revision = client.moment(READ_TIMEOUT).await?.revision;
         let (lost, again) = check.round([objects, survivors], revision, !is_last).await?;
         rewritten += again;
-        if is_last {
-            output::warn("the objects have not settled within a minute, so more may be deleted");
-        }
         // The first round does not count, because it takes long for many objects even if all stay.
-        let end = *deadline.get_or_insert_with(|| Instant::now() + LONGEST);
+        let end = deadline.unwrap_or_else(|| Instant::now() + LONGEST);
+        // What was written again must also stay for `quiet`. This ends, because no object is written a third time.
+        let end = *deadline.insert(if again > 0 { end.max(Instant::now() + quiet) } else { end });
         let until = (Instant::now() + quiet).min(end);
         let is_settled = again == 0
             && timeout_at(until, Box::pin(check.next_deletion(revision + 1))).await.is_err()

@@ -7,7 +7,6 @@ use tokio::time::timeout;
 
 use super::live::READ_TIMEOUT;
 use crate::reading::selection::objects::Named;
-use crate::terminal::output;
 
 pub(super) struct Unstored {
     stored: u64,
@@ -49,13 +48,14 @@ impl Unstored {
         self.deletions.get(&named.text).copied().unwrap_or_default()
     }
 
-    pub fn warn(&self) {
-        if !self.is_complete {
-            output::warn(format!(
+    /// Why the last stored deletion may not be the last one.
+    pub fn doubt(&self) -> Option<String> {
+        (!self.is_complete).then(|| {
+            format!(
                 "the changes after revision {} are not stored, and cannot be read from etcd; if the objects were \
                  deleted again since, these are older versions",
                 self.stored
-            ));
-        }
+            )
+        })
     }
 }

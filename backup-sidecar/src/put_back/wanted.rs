@@ -20,7 +20,7 @@ pub(super) struct Wanted {
     /// The keys of those arguments, and with `--deleted` those of their dependents.
     pub selection: Selection,
     pub layout: Layout,
-    /// Empty unless `--deleted` has searched for the moment.
+    /// Empty without `--deleted`.
     pub left_out: LeftOut,
 }
 
@@ -49,15 +49,16 @@ pub(super) async fn select(
     }
     let (keyspace, kubernetes) = (keyspace.clone(), kubernetes.clone());
     let all_names = args.selection.objects.all_names()?;
-    let has_chosen_moment = args.at.is_some();
+    let (has_chosen_moment, is_strict) = (args.at.is_some(), args.choice.strict);
     blocking(move || {
         let (selection, skipped, containers) =
-            dependents::select(&keyspace, &kubernetes, &selected.named, &all_names)?;
-        let left_out = if has_chosen_moment {
+            dependents::select(&keyspace, &kubernetes, &selected.named, &all_names, is_strict)?;
+        let mut left_out = if has_chosen_moment {
             LeftOut::default()
         } else {
             LeftOut::read(&keyspace, &kubernetes, &selection, &containers)?
         };
+        left_out.unreadable = containers.unreadable;
         Ok(Wanted { arguments: selected, selection, layout: Layout::Kinds(skipped), left_out })
     })
     .await

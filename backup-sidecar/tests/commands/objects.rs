@@ -181,7 +181,8 @@ async fn put_back_warns_of_an_object_that_was_already_being_deleted() {
     let key = "/registry/secrets/shop/db";
     let scene = Scene::with(&[(key, SECRET), (key, DELETING), (key, b"")]).await;
     for (revision, warns) in [(3, true), (2, false)] {
-        let run = scene.ok(&format!("put-back secret/db -n shop --at {revision}")).await;
+        let run =
+            scene.ok(&format!("put-back secret/db -n shop --at {revision} --settle=false")).await;
         assert_eq!(run.stderr.contains("has a deletionTimestamp"), warns, "{run:?}");
     }
 }

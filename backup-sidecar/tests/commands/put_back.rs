@@ -39,7 +39,7 @@ async fn keys_become_what_they_were_and_others_are_left_alone(version: Version) 
     client.put(b"/fig/new", b"x").await.unwrap();
     let last = client.put(b"/plum", b"eaten").await.unwrap();
 
-    let preview = archive.run(&words(&cluster, &good, &[])).await;
+    let preview = archive.run(&words(&cluster, &good, &["--skip-leased=false"])).await;
     assert_eq!(preview.code, Some(0), "{preview:?}");
     let rows = |word: &str| preview.stdout.lines().filter(|row| row.starts_with(word)).count();
     assert_eq!((rows("write "), rows("delete ")), (105, 1), "{}", preview.stdout);
@@ -47,7 +47,7 @@ async fn keys_become_what_they_were_and_others_are_left_alone(version: Version) 
     assert!(!preview.stdout.contains("/plum") && !preview.stdout.contains("/fig/again"));
     assert_eq!(client.put(b"/peas", b"x").await.unwrap(), last + 1, "a preview writes nothing");
 
-    let done = archive.json(&words(&cluster, &good, &["--yes"])).await;
+    let done = archive.json(&words(&cluster, &good, &["--skip-leased=false", "--yes"])).await;
     assert_eq!((&done["written"], &done["deleted"]), (&105.into(), &1.into()));
     let now = client.get_prefix(b"/fig").await.unwrap();
     let pairs = |keys: &[etcd::KeyValue]| -> Vec<_> {
@@ -107,5 +107,6 @@ async fn another_etcd_is_distinguished() {
     let run = archive.run(&words(&other, "latest", &[])).await;
     assert!(run.stderr.contains("is a different cluster"), "{run:?}");
     assert!(run.stdout.contains("write   /fig\n"), "{run:?}");
+    assert!(!run.stdout.contains("--allow-other-cluster"), "{run:?}");
     assert_eq!(other.client(0).await.get(b"/fig").await.unwrap(), None);
 }

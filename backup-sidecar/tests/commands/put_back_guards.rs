@@ -141,12 +141,15 @@ async fn a_time_that_no_log_covers_is_not_written_without_the_flag() {
     let shop = Shop::new(&[], &["/app/a"]).await;
     let start = shop.archive.take(&shop.cluster, &[]).await.id.start();
     shop.cluster.etcdctl("put /app/b now");
-    let line =
-        format!("--prefix /app/ --at {} --yes", start + jiff::SignedDuration::from_millis(1));
-    let refused = shop.put_back(&line).await;
-    assert!(refused.fails(1).contains(&format!("revision 2 as of {start}")), "{refused:?}");
+    let line = format!("--prefix /app/ --at {}", start + jiff::SignedDuration::from_millis(1));
+    for more in ["", " --yes", " --yes --strict=false"] {
+        let refused = shop.put_back(&format!("{line}{more}")).await;
+        assert!(refused.fails(1).contains(&format!("revision 2 as of {start}")), "{refused:?}");
+        assert!(refused.fails(1).ends_with("pass --allow-inexact"), "{refused:?}");
+        assert_eq!(refused.stdout, "", "no command is offered");
+    }
     assert_eq!(shop.all(), "/app/a then /app/b now");
-    assert_eq!(shop.put_back(&format!("{line} --allow-inexact")).await.code, Some(0));
+    assert_eq!(shop.put_back(&format!("{line} --yes --allow-inexact")).await.code, Some(0));
     assert_eq!(shop.all(), "/app/a then");
 }
 
@@ -190,7 +193,7 @@ async fn leases_are_compared_and_come_back_if_they_are_alive() {
         shop.cluster.etcdctl(&format!("put /m/{key} then --lease {new}"));
     }
 
-    let done = shop.put_back("--prefix /m/ --yes").await.stdout;
+    let done = shop.put_back("--prefix /m/ --skip-leased=false --yes").await.stdout;
 
     assert!(
         done.contains("/m/gone  (without its lease") && done.contains("/m/lock  (with its lease"),
@@ -235,7 +238,7 @@ async fn it_works_within_the_limits_of_the_server_and_names_what_never_fits() {
 
 #[tokio::test]
 #[ignore = "needs etcd"]
-async fn a_lock_is_not_moved_in_silence() {
+async fn a_lock_is_moved_only_on_request_and_with_a_warning() {
     let shop = Shop::new(&[], &["/app/setting"]).await;
     let [dead, living] = [(); 2].map(|()| shop.grant());
     let event = r#"{"apiVersion":"v1","kind":"Event","metadata":{}}"#;
@@ -247,22 +250,47 @@ async fn a_lock_is_not_moved_in_silence() {
     shop.cluster.etcdctl(&format!("put /registry/events/shop/new {event} --lease {living}"));
     shop.cluster.etcdctl("del /app/setting");
 
-    let events = shop.put_back("--prefix /registry/ --json").await;
+    let events = shop.put_back("--prefix /registry/ --skip-leased=false --json").await;
     assert!(events.code == Some(0) && !events.stdout.contains("LeasedKeys"), "{events:?}");
-    let run = shop.put_back("--prefix /app/ --strict --json").await;
+    let run = shop.put_back("--prefix /app/ --skip-leased=false --json").await;
     assert!(run.code == Some(0) && run.stdout.contains("LeasedKeys"), "{run:?}");
     for lease in [&dead, &living] {
-        assert!(
-            run.stderr.contains(&format!("/app/leader/{lease}; pass --skip-leased")),
-            "{run:?}"
-        );
+        assert!(run.stderr.contains(&format!("/app/leader/{lease}")), "{run:?}");
     }
 
-    let run = shop.put_back("--prefix /app/ --skip-leased").await;
+    let run = shop.put_back("--prefix /app/").await;
     assert!(
         run.stdout.contains("skipped: 2 keys with a lease") && !run.stderr.contains("warning"),
         "{run:?}"
     );
     assert_eq!(shop.put_back("--prefix /app/ --skip-leased --yes").await.code, Some(0));
     assert!(shop.all().starts_with(&format!("/app/leader/{living} second /app/setting then")));
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn the_living_leader_stays_and_a_named_key_is_not_skipped_in_silence() {
+    let shop = Shop::new(&[], &["/app/a", "/app/b"]).await;
+    let [dead, living] = [(); 2].map(|()| shop.grant());
+    for key in ["/app/leader", "secret"] {
+        shop.cluster.etcdctl(&format!("put {key} dead --lease {dead}"));
+    }
+    shop.back_up().await;
+    shop.cluster.etcdctl(&format!("lease revoke {dead}"));
+    shop.cluster.etcdctl(&format!("put /app/leader living --lease {living}"));
+    shop.cluster.etcdctl("del /app/a");
+
+    let run = shop.put_back("--prefix /app/ --yes --json").await;
+    assert!(run.code == Some(0) && run.stdout.contains(r#""skippedLeased": 1"#), "{run:?}");
+    shop.cluster.etcdctl("del /app/b");
+    // The key `secret` can also be read as a Kubernetes type.
+    for line in ["/app/leader", "secret --yes --json", "/app/b /app/leader --yes"] {
+        let run = shop.put_back(line).await;
+        assert!(run.fails(1).ends_with("pass --skip-leased=false"), "{line}: {run:?}");
+    }
+    assert_eq!(shop.all(), "/app/a then /app/b then /app/leader living");
+    assert_eq!(shop.lease("/app/leader").await, living);
+
+    assert_eq!(shop.put_back("/app/leader secret --skip-leased=false --yes").await.code, Some(0));
+    assert!(shop.all().ends_with("/app/leader dead"));
 }

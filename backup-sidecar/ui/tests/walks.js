@@ -85,7 +85,7 @@ const WALKS = {
     await clickSpike(page);
     await page.getByRole("button", { name: "/registry/secrets/shop/db" }).click();
     await shows(page, "#deleted code", /put-back --deleted secrets\/db --object-namespace shop --encryption-config /);
-    await shows(page, "#put-back code", / --settle /);
+    await shows(page, "#put-back code", /put-back \/registry\/secrets\/shop\/db --at \d+ (--backup \S+ )?--encryption-config /);
     await copy(page, "deleted");
     await page.getByRole("button", { name: "Show values" }).click();
     await shows(page, ".line.removed", /^kind: Secret$/);

@@ -66,13 +66,19 @@ async fn dependents_return_unless_their_owner_has_been_recreated() {
     let texts = [
         "widgets/shop/blue: it has been recreated, and is left alone",
         "secrets/shop/blue: its owner Widget/blue has a new UID",
-        "cannot read the owners of 1 other object",
         "all 5 objects are still there",
         "1 object cannot be put back",
     ];
     says(&run, 1, &texts);
     assert!(shop.written(&password).await.is_some() && shop.written(&orphan).await.is_none());
     assert!(shop.written(&blue.recreated()).await.is_some());
+
+    shop.client.delete(b"/registry/secrets/shop/opaque").await.unwrap();
+    let line = "--deleted deploy/web -n shop";
+    let doubt = "their owners cannot be read: /registry/secrets/shop/opaque";
+    says(&shop.run(line).await, 1, &[doubt, "name them too"]);
+    shop.back_up().await;
+    says(&shop.run(&format!("{line} secret/opaque")).await, 0, &["1 key to write"]);
 }
 
 #[tokio::test]
@@ -135,9 +141,16 @@ async fn an_older_deletion_is_never_taken_for_the_last_one() {
 
     let revision = shop.client.put(b"/fig", b"x").await.unwrap();
     shop.cluster.etcdctl(&format!("compact {revision} --physical"));
-    says(&shop.run(line).await, 0, &["are not stored, and cannot be read from etcd"]);
+    says(
+        &shop.run(line).await,
+        1,
+        &["are not stored, and cannot be read from etcd", "add --at 3."],
+    );
     shop.back_up().await;
-    says(&shop.run(line).await, 0, &["if secret/db was deleted again then"]);
+    let doubt = "if secret/db was deleted again then";
+    says(&shop.run(&format!("{line} --yes")).await, 1, &[doubt, "add --at 3."]);
+    says(&shop.run(&format!("{line} --strict=false")).await, 0, &[doubt]);
+    says(&shop.run(&format!("{line} --at 3 --yes")).await, 0, &["1 key was written"]);
 }
 
 #[tokio::test]
@@ -174,7 +187,7 @@ async fn changes_between_the_deletions_of_several_objects_are_named() {
     shop.back_up().await;
 
     let run = shop.run("--deleted secret/first secret/changed -n shop").await;
-    says(&run, 0, &["secret/changed was changed after the first"]);
+    says(&run, 1, &["secret/changed was changed after the first", "add --at 4."]);
     let run = shop.run("--deleted secret/first secret/late -n shop").await;
     says(&run, 1, &["secret/late was created after the first"]);
 }
@@ -195,18 +208,18 @@ async fn an_unreadable_namespace_does_not_return_in_the_middle_of_its_deletion()
     shop.back_up().await;
 
     let doubt = "cannot tell when the deletion of namespace/shop began";
-    let preview = shop.run("--deleted -n shop --json").await;
+    let preview = shop.run("--deleted -n shop --strict=false --json").await;
     says(&preview, 0, &[doubt, "PartlyUndone"]);
     assert!(!preview.stderr.contains("just before"), "{preview:?}");
-    says(&shop.run("--deleted -n shop --strict").await, 1, &[doubt]);
-    says(&shop.run("--deleted -n shop --yes").await, 1, &["was already being deleted"]);
+    says(&shop.run("--deleted -n shop").await, 1, &[doubt]);
+    says(
+        &shop.run("--deleted -n shop --strict=false --yes").await,
+        1,
+        &["was already being deleted"],
+    );
     assert_eq!(shop.client.get_prefix(b"/").await.unwrap(), []);
 
-    says(
-        &shop.run(&format!("--deleted -n shop --at {good} --strict --yes")).await,
-        0,
-        &["all 3 objects"],
-    );
+    says(&shop.run(&format!("--deleted -n shop --at {good} --yes")).await, 0, &["all 3 objects"]);
     let all = shop.client.get_prefix(b"/").await.unwrap();
     assert!(all.iter().all(|it| it.mod_revision >= all[2].mod_revision), "the Namespace is first");
 }
@@ -228,21 +241,21 @@ async fn what_went_with_the_deletion_but_is_not_selected_is_named() {
 
     let named =
         format!("stay away: {}, {}. To include them, add --at {good};", claim.key, secret.key);
-    says(&shop.run("--deleted -n shop --strict --yes").await, 1, &[&named]);
-    says(&shop.run("--deleted -n shop --yes").await, 0, &[&named, "3 keys were written"]);
+    says(&shop.run("--deleted -n shop --yes").await, 1, &[&named]);
     says(
-        &shop.run(&format!("--deleted -n shop --strict --yes --at {good}")).await,
+        &shop.run("--deleted -n shop --strict=false --yes").await,
+        0,
+        &[&named, "3 keys were written"],
+    );
+    says(
+        &shop.run(&format!("--deleted -n shop --yes --at {good}")).await,
         0,
         &["2 keys were written"],
     );
-    says(&shop.run("--deleted -n shop --strict").await, 0, &["no object is missing"]);
+    says(&shop.run("--deleted -n shop").await, 0, &["no object is missing"]);
 
     shop.delete([&service, &endpoints]).await;
     shop.back_up().await;
-    says(&shop.run("--deleted svc/db -n shop --strict").await, 1, &[&endpoints.key]);
-    says(
-        &shop.run("--deleted svc/db endpoints/db -n shop --strict").await,
-        0,
-        &["2 keys to write"],
-    );
+    says(&shop.run("--deleted svc/db -n shop").await, 1, &[&endpoints.key]);
+    says(&shop.run("--deleted svc/db endpoints/db -n shop").await, 0, &["2 keys to write"]);
 }

@@ -6,7 +6,7 @@ use super::{Object, SEEDS, Shop, apps, core, definition, namespace, says, widget
 
 #[tokio::test]
 #[ignore = "needs etcd"]
-async fn objects_without_their_owner_are_skipped_only_with_settle() {
+async fn objects_without_their_owner_are_skipped_unless_settle_is_off() {
     let shop = Shop::new(&[]).await;
     let (gone, replaced) = (apps("StatefulSet", "gone"), widget("replaced"));
     let child = core("ConfigMap", "child").owned_by(&gone);
@@ -28,16 +28,24 @@ async fn objects_without_their_owner_are_skipped_only_with_settle() {
         "shop/late: it has a deletionTimestamp",
     ];
 
-    let line = "secrets cm widgets -n shop --at latest --settle";
+    let line = "secrets cm widgets -n shop --at latest";
     says(&shop.run(line).await, 0, &reasons);
     let run = shop.run(&format!("{line} --yes")).await;
-    says(&run, 1, &["shop/replaced: it has been recreated", "5 objects cannot be put back"]);
+    says(
+        &run,
+        1,
+        &[
+            "shop/replaced: it has been recreated",
+            "5 objects cannot be put back",
+            "pass --settle=false",
+        ],
+    );
     assert!(shop.written(&all[3]).await.is_some() && shop.written(&all[4]).await.is_none());
     assert!(shop.written(&replaced.recreated()).await.is_some());
 
-    let run = shop.run("secrets cm -n shop --at latest --yes").await;
+    let run = shop.run("secrets cm -n shop --at latest --settle=false --yes").await;
     says(&run, 0, &reasons);
-    says(&run, 0, &["4 keys were written", "pass --settle"]);
+    says(&run, 0, &["4 keys were written"]);
 }
 
 #[tokio::test]
@@ -48,13 +56,13 @@ async fn objects_need_their_namespace_and_their_definition() {
     shop.put([&namespace(), &definition(), &red, &stuck]).await;
     shop.back_up().await;
     shop.delete([&red, &definition()]).await;
-    let line = "widget/red -n shop --at latest --settle --yes";
+    let line = "widget/red -n shop --at latest --yes";
     says(&shop.run(line).await, 1, &["its CRD widgets.example.com does not exist"]);
 
     shop.put([&definition(), &namespace().marked()]).await;
     says(&shop.run(line).await, 1, &["its namespace shop is being deleted"]);
     let left = "is still being deleted, and has 1 object left (/registry/pods/shop/stuck)";
-    for line in ["--deleted -n shop --yes", "-n shop --at latest --settle --yes"] {
+    for line in ["--deleted -n shop --yes", "-n shop --at latest --yes"] {
         says(&shop.run(line).await, 1, &[left]);
     }
     assert!(shop.written(&namespace().marked()).await.is_some());
@@ -62,7 +70,7 @@ async fn objects_need_their_namespace_and_their_definition() {
     shop.delete([&namespace()]).await;
     says(&shop.run(line).await, 1, &["its namespace shop does not exist"]);
     assert_eq!(shop.written(&red).await, None);
-    let released = shop.run("widget/red -n shop --at latest --yes").await;
+    let released = shop.run("widget/red -n shop --at latest --settle=false --yes").await;
     says(&released, 0, &["its namespace shop does not exist", "1 key was written"]);
     let nothing = shop.run("-n other --at latest --yes").await;
     assert!(nothing.stdout.starts_with("nothing matches the selection"), "{nothing:?}");
@@ -100,7 +108,7 @@ async fn volumes_addresses_and_jobs_are_checked() {
     shop.delete(&all).await;
     shop.put([&volume("taken", "other"), &service("new", "10.0.0.1", 30002)]).await;
 
-    let run = shop.run("-n shop --at latest --no-delete --settle --yes").await;
+    let run = shop.run("-n shop --at latest --no-delete --yes").await;
 
     let texts = [
         "shop/gone: its volume gone was deleted; its files are not in etcd",
@@ -129,7 +137,7 @@ async fn collected_dependents_are_written_again_and_other_losses_are_reported() 
     let all = [&owner, &child, &grandchild, &synced, &replaced, &marked, &pod];
     shop.put(all.into_iter().chain([&namespace()])).await;
     shop.back_up().await;
-    let line = "-n shop --at latest --settle --yes";
+    let line = "-n shop --at latest --yes";
 
     shop.delete(all).await;
     let collect = async || {
@@ -211,7 +219,7 @@ async fn encrypted_objects_are_written_as_stored_and_get_a_second_try() {
     );
     assert!(!known.stderr.contains("pass --encryption-config"), "{known:?}");
 
-    let line = "secret/db -n shop --at latest --settle --yes";
+    let line = "secret/db -n shop --at latest --yes";
     let run = shop.run_with(line, "before-settle", async || shop.delete(&all[..1]).await).await;
     let unused = r#"none of the present secrets is encrypted with the aesgcm key "key16""#;
     says(&run, 0, &["pass --encryption-config", unused, "wrote 1 object a second time"]);
@@ -232,15 +240,13 @@ async fn no_advice_costs_a_volume() {
     shop.put([&namespace(), &claim, &volume("Delete")]).await;
     shop.back_up().await;
     shop.put([&claim.marked(), &namespace().marked()]).await;
-    for line in
-        ["--deleted pvc/db -n shop", "--deleted -n shop", "pvc -n shop --at latest --settle --yes"]
-    {
+    for line in ["--deleted pvc/db -n shop", "--deleted -n shop", "pvc -n shop --at latest --yes"] {
         says(&shop.run(line).await, 1, &["first run `kubectl patch pv disk -p"]);
     }
     shop.put([&volume("Retain")]).await;
     says(&shop.run("--deleted pvc/db -n shop").await, 1, &["still being deleted; wait until"]);
 
     shop.put([&claim.recreated(), &namespace().recreated()]).await;
-    let run = shop.run("-n shop --at latest --no-delete --settle").await;
+    let run = shop.run("-n shop --at latest --no-delete").await;
     assert_eq!(run.stdout.matches("keep the new one").count(), 2, "{run:?}");
 }

@@ -26,7 +26,7 @@ async fn a_family_is_split_only_if_etcd_requires_it() {
         shop.back_up().await;
         shop.cluster.etcdctl("del --prefix /registry");
 
-        says(&shop.run("--prefix /registry --at latest --yes").await, 0, &["pass --settle"]);
+        says(&shop.run("--prefix /registry --at latest --yes").await, 0, &["are still there"]);
 
         let start = shop.written(&first[0]).await.unwrap();
         assert_eq!(shop.written(&namespace()).await, Some(start));
@@ -59,7 +59,7 @@ async fn a_small_selection_is_one_transaction_even_with_a_cycle() {
     shop.cluster.etcdctl("del --prefix /");
     let before = shop.client.put(b"/plum", b"new").await.unwrap();
 
-    let run = shop.run("--prefix / --at latest --settle --yes").await;
+    let run = shop.run("--prefix / --at latest --yes").await;
 
     says(&run, 0, &["4 keys were written and 1 deleted", "all 3 objects are still there"]);
     assert_eq!(shop.client.put(b"/plum", b"next").await.unwrap(), before + 2);
@@ -97,20 +97,29 @@ async fn the_same_command_finishes_after_an_interruption() {
 
 #[tokio::test]
 #[ignore = "needs etcd"]
-async fn objects_that_kubernetes_recreates_in_every_namespace_are_no_conflict() {
+async fn objects_that_kubernetes_recreates_in_every_namespace_are_a_conflict_only_for_a_reset() {
     let shop = Shop::new(&[]).await;
     let all = [core("ServiceAccount", "default"), core("Secret", "db")];
     shop.put(all.iter().chain([&namespace()])).await;
     shop.back_up().await;
     shop.delete(&all).await;
-    let preview = shop.run("-n shop --at latest").await;
-    says(&preview, 0, &["revoked on purpose:\n  /registry/serviceaccounts/shop/default\n"]);
-    shop.put([&all[0].recreated()]).await;
+    for (flag, code, text) in [
+        ("--no-delete", 0, "has already recreated /registry/serviceaccounts/shop/default"),
+        ("--settle", 1, "changed in the meantime: /registry/serviceaccounts/shop/default"),
+    ] {
+        shop.client.delete(all[0].key.as_bytes()).await.unwrap();
+        let line = format!("-n shop --at latest {flag}");
+        says(
+            &shop.run(&line).await,
+            0,
+            &["on purpose:\n  /registry/serviceaccounts/shop/default\n"],
+        );
+        shop.put([&all[0].recreated()]).await;
+        says(&shop.run(&format!("{line} --yes")).await, code, &[text]);
+    }
 
-    let run = shop.run("-n shop --at latest --yes").await;
-
-    says(&run, 0, &["has already recreated /registry/serviceaccounts/shop/default"]);
-    says(&shop.run("-n shop --at latest --settle --yes").await, 0, &["1 key was written"]);
+    says(&shop.run("-n shop --at latest").await, 0, &["1 key to write"]);
+    says(&shop.run("-n shop --at latest --yes").await, 0, &["1 key was written"]);
     assert!(shop.written(&all[0]).await.is_some());
 }
 

@@ -19,21 +19,25 @@ async fn a_dropped_key_is_named_once_for_all_types() {
     }
     shop.back_up().await;
     shop.delete(&all).await;
-    let line = "-n shop --at latest --no-delete";
-    let strict = format!("{line} --strict");
-    says(&shop.run(&strict).await, 0, &["none of the present configmaps, secrets is"]);
+    let strict = "-n shop --at latest --no-delete";
+    says(&shop.run(strict).await, 0, &["none of the present configmaps, secrets is"]);
 
-    let texts = ["listing all configmaps, secrets may fail", "etcdctl del KEY", &all[0].key];
+    let texts = [
+        "listing all configmaps, secrets may fail",
+        "etcdctl del KEY",
+        &all[0].key,
+        "--strict=false",
+    ];
     let config = format!("--encryption-config={SEEDS}/at-rest-config/every-provider");
     says(&shop.run(&format!("{strict} {config} --yes")).await, 1, &texts);
     encrypt(&core("Secret", "other"), "new").await;
-    says(&shop.run(&strict).await, 1, &texts);
-    let run = shop.run(&format!("{line} --json")).await;
+    says(&shop.run(strict).await, 1, &texts);
+    let run = shop.run(&format!("{strict} --strict=false --json")).await;
     says(&run, 0, &["UnreadableObject"]);
     assert_eq!(run.stderr.matches("listing").count(), 1, "{run:?}");
 
     encrypt(&core("Secret", "other"), "dropped").await;
-    let run = shop.run(&strict).await;
+    let run = shop.run(strict).await;
     says(&run, 0, &["2 keys to write"]);
     assert!(!run.stderr.contains("listing"), "{run:?}");
 }
@@ -74,6 +78,6 @@ async fn a_version_that_cannot_be_converted_is_named() {
         (crd(&["v2"]), "resourceclaim/v1alpha2", 1, "listing all resourceclaims may fail"),
     ] {
         shop.put([&present]).await;
-        says(&shop.run(&format!("{names} -n shop --at latest --strict")).await, code, &[text]);
+        says(&shop.run(&format!("{names} -n shop --at latest")).await, code, &[text]);
     }
 }
