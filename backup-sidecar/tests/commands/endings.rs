@@ -9,6 +9,8 @@ use crate::{followed::Followed, harness::Archive, logged::stop};
 /// The lines in sorted order. A progress bar is erased with this sequence before the next line is printed.
 fn lines(text: &str) -> Vec<&str> {
     let lines = text.lines().filter_map(|line| line.rsplit("\x1b[2K").next());
+    // A warning may follow a bar on its line.
+    let lines = lines.filter_map(|line| line.rsplit("warning: ").next());
     let mut lines: Vec<_> = lines.map(str::trim).filter(|line| !line.is_empty()).collect();
     lines.sort_unstable();
     lines
@@ -49,11 +51,11 @@ async fn no_text_from_etcd_controls_a_terminal() {
         "show latest",
         "show latest --json",
         "get /fig --json",
-        &format!("get /fig --store=/{ODD}"),
+        &format!("get /fig --file=/{ODD}"),
     ] {
         let run = archive.run(&line.split(' ').collect::<Vec<_>>()).await;
         let said = run.stdout + &run.stderr;
-        assert!(said.contains("[2J") || said.contains("%5B2J"), "{line}: {said}");
+        assert!(said.contains("[2J"), "{line}: {said}");
         assert!(said.chars().all(|it| matches!(it, ' '..='~' | '\n')), "{line}: {said:?}");
     }
     assert_eq!(archive.json(&["get", "/fig"]).await["value"], ODD);
