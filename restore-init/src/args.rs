@@ -34,7 +34,7 @@ impl Args {
                 "pass the moment as --at. Without a change log, --allow-inexact accepts the last backup before a time",
             )
         };
-        help::parse_with_tips(define, HELP, std::env::args_os(), instead_of)
+        help::parse_with_tips(define, HELP, help::with_attached_names(define), instead_of)
     }
 }
 

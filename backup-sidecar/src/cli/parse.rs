@@ -11,7 +11,7 @@ const HELP: &str = include_str!("../help.txt");
 /// Like `Parser::parse`, but an empty variable counts as unset: templates and env files leave them so.
 pub(crate) fn parse() -> Args {
     let define = || with_lenient_variables(Args::command());
-    help::parse_with_tips(define, HELP, std::env::args_os(), instead_of)
+    help::parse_with_tips(define, HELP, help::with_attached_names(define), instead_of)
 }
 
 fn instead_of(flag: &str) -> Option<&'static str> {

@@ -16,6 +16,7 @@ pub(super) struct Undo {
     program: Program,
     /// The flags with which `put-back` finds and reads Kubernetes objects.
     object_flags: Vec<String>,
+    prefixes: Vec<String>,
 }
 
 /// The program that the commands run.
@@ -42,7 +43,7 @@ impl Undo {
     pub fn plugin(command: &str, installation: Option<&str>, prefixes: &EtcdPrefixArgs) -> Self {
         let installation = installation.map(str::to_owned);
         let program = Program::Plugin { command: command.to_owned(), installation };
-        Self { program, object_flags: prefixes.words() }
+        Self { program, object_flags: prefixes.words(), prefixes: prefixes.etcd_prefix.clone() }
     }
 
     pub fn direct(
@@ -67,7 +68,8 @@ impl Undo {
             let file = absolute(file)?.display().to_string();
             object_flags.extend(["--encryption-config".to_owned(), file]);
         }
-        Ok(Self { program: Program::Direct(set.flatten().collect()), object_flags })
+        let program = Program::Direct(set.flatten().collect());
+        Ok(Self { program, object_flags, prefixes: prefixes.etcd_prefix.clone() })
     }
 
     /// Makes the commands select one archive. The plugin chooses the UID itself.
@@ -90,7 +92,7 @@ impl Undo {
     /// Without `--yes`, so that it shows a preview and asks.
     pub fn put_back(&self, cluster: &str, keys: &Keys, at: Target) -> String {
         let (mut words, only_missing) = match keys {
-            Keys::One(key) => (vec![typed(key)], false),
+            Keys::One(key) => (vec![self.key_argument(key)], false),
             Keys::Below { prefix, only_missing } => {
                 (vec!["--prefix".to_owned(), typed(prefix)], *only_missing)
             }
@@ -99,6 +101,17 @@ impl Undo {
         words.extend(only_missing.then(|| "--no-delete".to_owned()));
         words.extend_from_slice(&self.object_flags);
         self.line("put-back", cluster, &words)
+    }
+
+    /// `put-back nodes` also selects all Nodes, unless the key has an escape.
+    fn key_argument(&self, key: &[u8]) -> String {
+        let text = typed(key);
+        let mut all = self.prefixes.iter().flat_map(|it| Names::new(it, Namespaces::Unspecified));
+        let is_object = all.any(|names| names.resolve(&text).is_ok());
+        match key.split_first().filter(|_| is_object) {
+            Some((first, rest)) => format!(r"\x{first:02x}{}", typed(rest)),
+            None => text,
+        }
     }
 
     /// Undoes the last deletion of a Kubernetes object. `None` unless the object's name leads back to this key.
@@ -238,6 +251,13 @@ mod tests {
         ];
         let expected = include_str!("../../../crates/kubectl-etcd/tests/page-commands.txt");
         assert_eq!(Vec::from(all), expected.lines().collect::<Vec<_>>());
+    }
+
+    #[test]
+    fn a_key_that_looks_like_objects_gets_an_escape() {
+        let undo = Undo::plugin("kubectl etcd", None, &prefixes("/registry"));
+        let typed = ["nodes", "ns/shop", "shop/ns"].map(|it| undo.key_argument(it.as_bytes()));
+        assert_eq!(typed, [r"\x6eodes", r"\x6es/shop", "shop/ns"]);
     }
 
     #[test]

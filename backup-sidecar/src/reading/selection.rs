@@ -73,8 +73,10 @@ impl SelectionArgs {
             return Ok((Selected::default(), self.objects.naming(&self.keys)?));
         }
         let mut selected = Selected { prefixes: self.prefix.clone(), ..Selected::default() };
-        for key in self.keys.iter().map(|key| parse_key(key.as_encoded_bytes())) {
-            match self.objects.second_reading(&key) {
+        for typed in self.keys.iter().map(|key| key.as_encoded_bytes()) {
+            let key = parse_key(typed);
+            // No name of an object needs an escape, so one marks the argument as a key.
+            match self.objects.second_reading(typed).filter(|_| key == typed) {
                 Some(named) => selected.named.push(named),
                 None => selected.keys.push(key),
             }

@@ -110,3 +110,35 @@ async fn another_etcd_is_distinguished() {
     assert!(!run.stdout.contains("--allow-other-cluster"), "{run:?}");
     assert_eq!(other.client(0).await.get(b"/fig").await.unwrap(), None);
 }
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn whatever_etcd_accepts_comes_back() {
+    let cluster = Cluster::start(V, 1).await;
+    let (archive, client) = (Archive::in_a_folder(), cluster.client(0).await);
+    // No request can hold two of the long keys.
+    let long = (0..10).map(|last| [vec![b'k'; 1_100_000], vec![last]].concat());
+    let odd: [&[u8]; 6] = [b"\0", b"--yes", br"\x41", b"A", b"nodes", b"\xff\xff"];
+    let keys: Vec<_> = odd.map(<[u8]>::to_vec).into_iter().chain(long).collect();
+    for key in &keys {
+        client.put(key, b"").await.unwrap();
+    }
+    let node = br#"{"apiVersion":"v1","kind":"Node","metadata":{"name":"n1","uid":"1"}}"#;
+    client.put(b"/registry/minions/n1", node).await.unwrap();
+    archive.take(&cluster, &[]).await;
+    let url = &cluster.members[0].place.client_url;
+    let put_back = ["put-back", "--endpoints", url, "--at=latest", "--settle-seconds=0", "--yes"];
+    let written = async |selection| {
+        let done = archive.json(&[&put_back[..], &[selection]].concat()).await;
+        (done["written"].as_u64().unwrap(), done["deleted"].as_u64().unwrap())
+    };
+    assert_eq!(written("--prefix=").await, (0, 0));
+
+    for key in keys.iter().take(9).map(Vec::as_slice).chain([&b"/registry/minions/n1"[..]]) {
+        client.delete(key).await.unwrap();
+    }
+    assert_eq!(written(r"\x6eodes").await, (1, 0), "the key, and not the Node");
+    assert_eq!(written("--prefix=").await, (9, 0));
+    let now = client.get_prefix(b"").await.unwrap();
+    assert_eq!(now.iter().filter(|it| it.value.is_empty() && keys.contains(&it.key)).count(), 16);
+}

@@ -209,3 +209,19 @@ async fn a_flag_that_only_etcdctl_has_is_answered_with_what_to_do() {
         assert!(run.code == Some(2) && run.stderr.contains(tip), "{run:?}");
     }
 }
+
+#[tokio::test]
+async fn a_name_may_begin_with_a_dash_but_a_flag_is_no_name() {
+    let archive = Archive::golden();
+    let file = archive.scratch("kv.db").display().to_string();
+    archive.json(&["fetch", "latest", "-o", &file]).await;
+    let other = Archive::in_a_folder();
+    other.json(&["import", &file, "--cluster=-kv", "--namespace=--shop"]).await;
+    let refusal = other.run(&["keys", "--cluster=kv"]).await;
+    let advice = refusal.fails(1).split('`').nth(1).unwrap();
+    assert_eq!(advice, "--namespace --shop --cluster -kv");
+    other.json(&["keys"].into_iter().chain(advice.split(' ')).collect::<Vec<_>>()).await;
+    for flag in ["--json", "--at=latest", "-A"] {
+        assert_eq!(other.run(&["keys", "--cluster", flag]).await.code, Some(2), "{flag}");
+    }
+}

@@ -21,6 +21,8 @@ const SMALL_PAGE_SIZE: usize = 128 << 10;
 const MAX_PAGE_SIZE: usize = 16 << 20;
 /// The same for [`Pages::between`], where several pages are in memory at once.
 const MAX_PART_SIZE: usize = 2 * PAGE_SIZE;
+/// The longest end of a range that is sent. A key may fill a whole request, and etcd reads only 512 KiB more.
+const LONGEST_END: usize = 64 << 10;
 
 /// The keys with a prefix, in order and at one revision.
 pub struct Pages<'a> {
@@ -130,7 +132,8 @@ impl Pages<'_> {
             let hint = hint.filter(|hint| *hint > &from[..] && hint.starts_with(&self.bound));
             let end = hint.map_or_else(|| end_of_prefix(&self.bound), <[u8]>::to_vec);
             let end = self.until.clone().filter(|until| end == [0] || *until < end).unwrap_or(end);
-            let options = GetOptions::new().with_range(end.clone()).with_revision(self.revision);
+            let sent_end = end.get(..LONGEST_END).map_or_else(|| end.clone(), end_of_prefix);
+            let options = GetOptions::new().with_range(sent_end).with_revision(self.revision);
             let largest = if self.limit > 1 { self.largest } else { MAX_ANSWER_SIZE };
             let mut answer =
                 match self.member.read_keys(from, options.with_limit(self.limit), largest).await {
@@ -144,8 +147,9 @@ impl Pages<'_> {
             if self.revision == 0 {
                 self.revision = self.current_revision.unwrap_or_default();
             }
-            let keys = take_keys(&mut answer);
-            match keys.first().zip(keys.last()).filter(|_| answer.more()) {
+            let mut keys = take_keys(&mut answer);
+            let beyond = keys.extract_if(.., |it| end != [0] && it.key >= end).count();
+            match keys.first().zip(keys.last()).filter(|_| answer.more() && beyond == 0) {
                 Some((first, last)) => {
                     self.from = Some([&last.key[..], &[0]].concat());
                     if hint.is_none() && answer.count() > 8 * self.limit {

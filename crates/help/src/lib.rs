@@ -15,7 +15,9 @@
 mod check;
 mod guide;
 mod layout;
+mod names;
 mod parse;
 
 pub use check::faults;
+pub use names::with_attached_names;
 pub use parse::{parse, parse_with_tips};
