@@ -13,13 +13,14 @@ testbed::on_default_version!(in_a_folder, a_damaged_piece_and_another_history_ar
 async fn is_refused(log: &Followed, revision: i64, nearest: &[i64]) -> String {
     let sentence = log.refusal(&["--at", &revision.to_string()]).await;
     let nearest: Vec<_> = nearest.iter().map(ToString::to_string).collect();
-    assert!(
-        sentence.contains(&format!(" {}. To use ", nearest.join(" and "))),
-        "{nearest:?}: {sentence}"
-    );
-    let (accepted, _) =
-        fetch(&log.archive, &["--at", &revision.to_string(), "--allow-inexact"]).await;
-    assert_eq!(accepted["revision"].to_string(), nearest[0]);
+    let (problem, advice) = sentence.split_once(". To use ").unwrap_or((&sentence, ""));
+    assert!(problem.ends_with(&format!(" {}", nearest.join(" and "))), "{nearest:?}: {sentence}");
+    if nearest[0].parse::<i64>().unwrap() < revision {
+        assert!(advice.ends_with("--allow-inexact"), "{sentence}");
+        let (accepted, _) =
+            fetch(&log.archive, &["--at", &revision.to_string(), "--allow-inexact"]).await;
+        assert_eq!(accepted["revision"].to_string(), nearest[0]);
+    }
     for revision in nearest {
         fetch(&log.archive, &["--at", &revision]).await;
     }

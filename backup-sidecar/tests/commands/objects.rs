@@ -202,7 +202,9 @@ async fn custom_resources_are_found_after_their_definition_is_deleted() {
     scene.change(&[]).await;
     assert!(scene.run("history wd -n shop").await.fails(2).contains("PLURAL.GROUP"));
     // etcd had compacted revision 6 before the last backup.
-    assert!(scene.run("history wd -A --from 3").await.fails(1).ends_with("--allow-inexact"));
+    assert!(
+        scene.run("history widgets.example.com -A").await.fails(1).ends_with("--allow-inexact")
+    );
     for line in [
         "history widgets.example.com -A --allow-inexact",
         "history wd -A --from 3 --allow-inexact",

@@ -41,10 +41,10 @@ async fn commands_about_backups() {
             "show latest",
             "verify --all --hash --change-log",
             "prune --keep-last 1 --dry-run",
-            &format!("fetch {FIRST} -o kv.db"),
+            &format!("fetch {FIRST} --keep-revisions -o kv.db"),
             "fetch latest -o kv.db",
-            "fetch --revision 6 -o kv.db",
-            &format!("fetch --time {TIME} -o kv.db"),
+            "fetch --at 6 --bump-revision 0 -o kv.db",
+            &format!("fetch --at {TIME} -o kv.db"),
         ])
         .await
     );
@@ -54,8 +54,8 @@ async fn commands_about_backups() {
 async fn commands_about_keys() {
     insta::assert_snapshot!(
         transcript(&[
-            "show --revision 7 --around 2",
-            &format!("show --time {TIME} --around 1"),
+            "show --at 7 --around 2",
+            &format!("show --at {TIME} --around 1"),
             "keys",
             &format!("keys --at {TIME} --prefix /shop/cart"),
             "keys --at 11",

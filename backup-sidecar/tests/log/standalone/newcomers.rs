@@ -47,12 +47,12 @@ async fn fetch(store: &Archive, flags: &[&str]) -> Run {
         .await
 }
 
-async fn fetch_strictly(store: &Archive) -> Run {
-    fetch(store, &["--at=latest", "--strict"]).await
+async fn fetch_latest(store: &Archive) -> Run {
+    fetch(store, &["--at=latest"]).await
 }
 
-pub async fn passes_strictly(store: &Archive) {
-    until("--strict passes", async || (fetch_strictly(store).await.code == Some(0)).then_some(()))
+pub async fn has_no_doubt(store: &Archive) {
+    until("fetch has no doubt", async || (fetch_latest(store).await.code == Some(0)).then_some(()))
         .await;
 }
 
@@ -81,7 +81,7 @@ async fn reports_data_in(running: &Standalone, store: &Archive) -> String {
 }
 
 async fn is_unchecked(store: &Archive) -> bool {
-    fetch(store, &["--at=latest"]).await.stdout.contains("\"Unchecked\"")
+    fetch(store, &["--at=latest", "--strict=false"]).await.stdout.contains("\"Unchecked\"")
 }
 
 #[tokio::test]
@@ -112,32 +112,32 @@ async fn an_emptied_etcd_is_reported_and_the_earlier_data_stays_until_it_is_acce
         running.stop().await;
         for store in [&scene.archive, &copy] {
             assert_eq!(earlier_value(store, &message).await, "real", "{message}");
-            let refused = fetch_strictly(store).await;
+            let refused = fetch_latest(store).await;
             assert!(refused.fails(1).contains("does not have the data"), "{refused:?}");
             assert!(!store.scratch("fetched.db").exists());
             assert_printed_fetch_is_exact(store, &message).await;
-            let warned = fetch(store, &["--at=latest"]).await;
+            let warned = fetch(store, &["--at=latest", "--strict=false"]).await;
             assert!(warned.stdout.contains("\"UnrelatedEtcd\""), "{warned:?}");
             let mut settling = words(&refused.stderr, "add", 5).split_off(1);
             let backup: archive::formats::layout::BackupId = settling[3].parse().unwrap();
             let needs_log =
                 !refused.stderr.contains(&format!("want revision {},", backup.revision()));
             assert_eq!(
-                refused.stderr.contains("together with --at latest"),
+                refused.stderr.trim_end().ends_with("--at latest"),
                 needs_log,
                 "{refused:?}"
             );
-            settling.extend(["--at=latest", "--strict"]);
+            settling.extend(["--at=latest"]);
             assert_eq!(fetch(store, &settling).await.code, Some(0));
         }
 
         let accepting = [flags.to_vec(), words(&message, "--accept-uid", 2)].concat();
         let running = Standalone::start(&scene, WITH_LOG, &accepting).await;
-        passes_strictly(&scene.archive).await;
-        passes_strictly(&copy).await;
+        has_no_doubt(&scene.archive).await;
+        has_no_doubt(&copy).await;
         assert_eq!(running.status().await.problems, []);
         if puts_before_backup > 0 {
-            let refused = fetch(&scene.archive, &["--at=6", "--strict"]).await;
+            let refused = fetch(&scene.archive, &["--at=6"]).await;
             assert!(refused.fails(1).contains("from an earlier etcd"), "{refused:?}");
         }
         // The flag does not accept the next mishap.
@@ -238,10 +238,10 @@ async fn one_backup_of_the_right_etcd_ends_all_warnings_about_another() {
     until("the service has a backup", async || scene.backups().await.pop()).await;
     scene.archive.take(&other.cluster, &[]).await;
     running.reports("SharedName").await;
-    fetch_strictly(&scene.archive).await.fails(1);
+    fetch_latest(&scene.archive).await.fails(1);
 
     scene.archive.take(&scene.cluster, &[]).await;
-    assert_eq!(fetch_strictly(&scene.archive).await.code, Some(0));
+    assert_eq!(fetch_latest(&scene.archive).await.code, Some(0));
     running.wait("nothing needs attention", |status| status.problems.is_empty()).await;
     running.stop().await;
 }
@@ -257,7 +257,7 @@ async fn a_restore_of_the_earlier_data_ends_the_problem() {
     running.reports("UnrelatedEtcd").await;
     scene.is_logged("stray").await;
     restore_saved(&mut scene, &["--bump-revision=1000", "--mark-compacted"]).await;
-    passes_strictly(&scene.archive).await;
+    has_no_doubt(&scene.archive).await;
     running.wait("nothing needs attention", |status| status.problems.is_empty()).await;
     running.stop().await;
 }
@@ -270,7 +270,7 @@ async fn once_notices_an_emptied_etcd_that_has_passed_the_earlier_revision() {
     let taken = back_up_and_prune(&scene).await;
     assert_eq!(earlier_value(&scene.archive, &taken.stderr).await, "real", "{taken:?}");
     scene.archive.take(&scene.cluster, &words(&taken.stderr, "--accept-uid", 2)).await;
-    assert_eq!(fetch_strictly(&scene.archive).await.code, Some(0));
+    assert_eq!(fetch_latest(&scene.archive).await.code, Some(0));
 }
 
 #[tokio::test]
@@ -288,11 +288,11 @@ async fn an_etcd_that_is_emptied_twice_with_the_same_first_write_is_reported_bot
         let message = running.reports("UnrelatedEtcd").await;
         running.stop().await;
         assert_eq!(earlier_value(&scene.archive, &message).await, "real", "{message}");
-        fetch_strictly(&scene.archive).await.fails(1);
+        fetch_latest(&scene.archive).await.fails(1);
 
         restore_saved(&mut scene, &["--bump-revision=1000", "--mark-compacted"]).await;
         let running = Standalone::start(&scene, WITHOUT_LOG, &[]).await;
-        passes_strictly(&scene.archive).await;
+        has_no_doubt(&scene.archive).await;
         running.stop().await;
     }
 }
@@ -426,13 +426,10 @@ async fn put_back_uses_the_history_of_production_and_not_that_of_a_rehearsal() {
     production.stop().await;
     rehearsal.stop().await;
 
-    let warned = fetch(&scene.archive, &[&at]).await;
+    let warned = fetch(&scene.archive, &[&at, "--strict=false"]).await;
     assert!(warned.stdout.contains("\"SeveralHistories\""), "{warned:?}");
     let url = &scene.cluster.members[0].place.client_url;
-    scene
-        .archive
-        .json(&["put-back", &at, "--prefix=/", "--endpoints", url, "--strict", "--yes"])
-        .await;
+    scene.archive.json(&["put-back", &at, "--prefix=/", "--endpoints", url, "--yes"]).await;
     let values = scene.client.get_prefix(b"/").await.unwrap().into_iter().map(|it| it.value);
     assert_eq!(values.collect::<Vec<_>>(), [b"real", b"paid"]);
 }
@@ -453,16 +450,16 @@ async fn an_etcd_that_is_emptied_together_with_the_first_store_is_compared_with_
     let running = Standalone::start(&scene, WITHOUT_LOG, &flags).await;
     let message = reports_data_in(&running, &copy).await;
     running.stop().await;
-    let refused = fetch_strictly(&scene.archive).await;
+    let refused = fetch_latest(&scene.archive).await;
     assert!(refused.fails(1).contains("in the copy"), "{refused:?}");
     assert_eq!(earlier_value(&copy, &message).await, "real");
-    fetch_strictly(&copy).await.fails(1);
+    fetch_latest(&copy).await.fails(1);
 
     // The earlier log has higher revisions, but is not later.
     scene.put("afresh").await;
     let accepting = [flags.to_vec(), words(&message, "--accept-uid", 2)].concat();
     let running = Standalone::start(&scene, WITHOUT_LOG, &accepting).await;
-    passes_strictly(&copy).await;
+    has_no_doubt(&copy).await;
     running.stop().await;
 }
 
@@ -496,7 +493,7 @@ async fn an_emptied_etcd_that_has_passed_the_log_is_compared_with_it() {
         running.stop().await;
         let flags = [vec!["get", "/fig", "--allow-inexact"], words(&message, "--uid", 6)].concat();
         assert_eq!(store.run(&flags).await.stdout, "real");
-        fetch_strictly(&copy).await.fails(1);
+        fetch_latest(&copy).await.fails(1);
     }
 }
 
@@ -520,6 +517,7 @@ async fn a_copy_that_was_unreachable_at_the_first_backup_is_compared_when_it_ans
         let running = Standalone::spawn(&scene, WITHOUT_LOG, &flags).await;
         running.wait("etcd is backed up", |status| status.sidecar.recent_backup.is_some()).await;
         assert!(is_unchecked(&scene.archive).await);
+        assert!(fetch_latest(&scene.archive).await.fails(1).contains("it was not checked"));
         running.reports("CopyBehind").await;
         std::fs::rename(&away, folder).unwrap();
         running
@@ -538,8 +536,8 @@ async fn a_copy_that_was_unreachable_at_the_first_backup_is_compared_when_it_ans
             std::fs::rename(copy.scratch("saved.db"), scene.archive.scratch("saved.db")).unwrap();
             restore_saved(&mut scene, &[OTHER_ID]).await;
         }
-        passes_strictly(&scene.archive).await;
-        passes_strictly(&copy).await;
+        has_no_doubt(&scene.archive).await;
+        has_no_doubt(&copy).await;
         running.wait("all is well", |status| status.ready && status.problems.is_empty()).await;
         running.stop().await;
     }
@@ -564,7 +562,7 @@ async fn a_backup_whose_listing_has_failed_does_not_end_a_warning() {
     for is_provisional in [true, false] {
         scene.archive.json(&["prune", "--cluster=kv", "--keep-last=1"]).await;
         assert_eq!(is_unchecked(&scene.archive).await, is_provisional);
-        let refused = fetch_strictly(&scene.archive).await;
+        let refused = fetch_latest(&scene.archive).await;
         let message = refused.fails(1).replace("latest.", "latest");
         assert_eq!(earlier_value(&scene.archive, &message).await, "real", "{message}");
         scene.archive.take(&scene.cluster, &[]).await;

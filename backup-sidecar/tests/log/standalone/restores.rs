@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use testbed::until;
 
-use super::newcomers::passes_strictly;
+use super::newcomers::has_no_doubt;
 use super::process::{Standalone, WITH_LOG, WITHOUT_LOG};
 use crate::{
     harness::{Archive, add_key, output},
@@ -289,7 +289,7 @@ async fn after_a_rollback_together_with_the_first_store_the_copy_has_the_present
         let (scene, copy) = reverted_with_the_first_store(is_store_lost).await;
         let running = Standalone::start(&scene, WITH_LOG, &["--copy-to", copy.url()]).await;
         has_latest(&copy, "present", &[]).await;
-        passes_strictly(&copy).await;
+        has_no_doubt(&copy).await;
         running.stop().await;
     }
 }

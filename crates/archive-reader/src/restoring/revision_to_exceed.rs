@@ -77,22 +77,13 @@ impl Reader {
     /// The highest revision in the backups and change logs of all UIDs with the plan's name, including those outside
     /// the scope. A sidecar names only its backups. The result is at least the plan's revision, and at most 2⁶².
     async fn highest_revision(&self, plan: &RestorePlan) -> Result<u64> {
-        let what = || "finding the highest stored revision".to_owned();
         let stored = self.ends_of_name(plan).await?;
-        // Only a restore raises the revision far, and a backup follows it.
-        let mut unread = self.source.skipped_folders().into_iter();
-        if let Some(folder) =
-            unread.find(|it| is_of_other_uid(it, &plan.archive) || is_later_backup(it, plan))
-        {
-            let detail = format!("the folder {folder} cannot be read");
-            return Err(Error::Other { what: what(), detail });
-        }
         // The manifest also knows the archives that have expired since, or that this store never had.
         let ends = [stored, plan.manifest.follows.valid().cloned().unwrap_or_default()];
         let highest = ends.iter().filter_map(Follows::highest_revision);
         let highest = highest.fold(plan.revision, u64::max);
         if highest > HIGHEST_PLAUSIBLE {
-            return Err(Error::Other { what: what(), detail: format!("{highest} is implausible") });
+            return Err(unknown(format!("{highest} is implausible")));
         }
         Ok(highest)
     }
@@ -101,7 +92,14 @@ impl Reader {
         if let Some(mut listing) = self.source.names().await? {
             listing.backups.retain(|one| has_same_name(&one.archive, &plan.archive));
             listing.archives.retain(|archive, _| has_same_name(archive, &plan.archive));
-            return Ok(Follows::of(&listing));
+            // Only a restore raises the revision far, and a backup follows it.
+            let mut unread = listing.archives.values().flat_map(|it| &it.unreadable_folders);
+            return match unread
+                .find(|it| is_of_other_uid(it, &plan.archive) || is_later_backup(it, plan))
+            {
+                Some(folder) => Err(unknown(format!("the folder {folder} cannot be read"))),
+                None => Ok(Follows::of(&listing)),
+            };
         }
         let mut ends = Follows::default();
         for row in self.source.list().await? {
@@ -112,4 +110,8 @@ impl Reader {
         }
         Ok(ends)
     }
+}
+
+fn unknown(detail: String) -> Error {
+    Error::Other { what: "finding the highest stored revision".to_owned(), detail }
 }
