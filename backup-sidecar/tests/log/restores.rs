@@ -307,12 +307,14 @@ async fn a_backup_alone_is_not_continued_by_the_log_of_the_earlier_etcd() {
     let scene = backed_up_inside_the_earlier_log().await;
     let get = async |flags: &[&str]| scene.archive.run(&[&["get", "/fig"], flags].concat()).await;
     assert_eq!(get(&["--at=latest", "--strict=false"]).await.stdout, "restored");
-    assert_eq!(get(&["--at=6"]).await.stdout, "last undone");
-    assert!(get(&["--at=3"]).await.fails(1).contains("revision 3 was written twice"));
+    assert_eq!(get(&["--at=6", "--strict=false"]).await.stdout, "last undone");
+    assert!(
+        get(&["--at=3", "--strict=false"]).await.fails(1).contains("revision 3 was written twice")
+    );
 
     scene.put("second").await;
     scene.archive.take(&scene.cluster, &["--uid=u1"]).await;
-    assert_eq!(get(&["--at=latest"]).await.stdout, "second");
+    assert_eq!(get(&["--at=latest", "--strict=false"]).await.stdout, "second");
     assert_eq!(other_histories(&scene).await, [false, true]);
 
     let follow = scene.follow(&["--uid=u1"]).await;
