@@ -69,3 +69,18 @@ async fn both_sources_resolve_every_moment_alike() {
         sidecar.stop().await;
     }
 }
+
+#[tokio::test]
+async fn a_sidecar_does_not_send_a_piece_that_is_past_its_limit() {
+    let archive = Archive::golden();
+    let is_piece =
+        |file: &&std::path::PathBuf| file.to_str().unwrap().contains("0000000000000008-");
+    for file in archive.files().iter().filter(is_piece) {
+        std::fs::File::options().write(true).open(file).unwrap().set_len(1 << 30).unwrap();
+    }
+    let site = Site::new(&archive, &[], 3600, 5);
+    let sidecar = site.start(&archive, &["--read-only"]).await;
+    let refusal = answer(&Reader::new(SidecarSource::new(site.client(), None)), "9", false).await;
+    assert!(refusal.contains("it has 1073741824 bytes, and the limit is"), "{refusal}");
+    sidecar.stop().await;
+}
