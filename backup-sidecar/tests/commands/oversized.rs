@@ -13,6 +13,7 @@ fn grow(file: &Path, size: u64) {
 async fn a_piece_past_its_limit_is_refused_by_its_size() {
     let log = Followed::in_a_folder().await;
     let mut writer = log.begin().await;
+    log.put("/fig", "green").await;
     let revision = log.put("/fig", "ripe").await;
     writer.kill().await.unwrap();
     log.pieces(revision).iter().for_each(|piece| grow(piece, 1 << 30));
@@ -30,4 +31,6 @@ async fn a_piece_past_its_limit_is_refused_by_its_size() {
         let said = format!("{}{}", run.stdout, run.stderr);
         assert!(said.contains("it has 1073741824 bytes, and the limit is"), "{words:?}: {run:?}");
     }
+    let earlier = log.archive.run(&["get", "/fig", "--allow-inexact"]).await;
+    assert_eq!(earlier.stdout, "green", "{earlier:?}");
 }

@@ -31,6 +31,8 @@ const CONCURRENT_READS: usize = 4;
 pub struct Pieces {
     folder: PathBuf,
     steps: Vec<Step>,
+    /// The pieces that were too large to download, with the reason. The pieces before them can still be used.
+    refused: Vec<(Step, String)>,
     etcd_cluster: Option<EtcdId>,
     joint: Option<Position>,
 }
@@ -45,11 +47,16 @@ impl Pieces {
     ) -> Result<Self> {
         let one = |step: Step| async move {
             let path = path(folder, &step);
-            retry(|| fetch(source, &step, &path)).await
+            match retry(|| fetch(source, &step, &path)).await {
+                Err(Error::Damaged { problem, .. }) => Ok(Some((step, problem.to_string()))),
+                fetched => fetched.map(|()| None),
+            }
         };
         let all: Vec<_> = steps.iter().copied().map(one).collect();
-        stream::iter(all).buffer_unordered(CONCURRENT_READS).try_collect::<()>().await?;
-        Ok(Self { folder: folder.to_owned(), steps, etcd_cluster: Some(etcd_cluster), joint: None })
+        let all: Vec<_> =
+            stream::iter(all).buffer_unordered(CONCURRENT_READS).try_collect().await?;
+        let (folder, refused) = (folder.to_owned(), all.into_iter().flatten().collect());
+        Ok(Self { folder, steps, refused, etcd_cluster: Some(etcd_cluster), joint: None })
     }
 
     /// Requires the pieces to pass through [`Choice::joint`](crate::choosing::timeline::Choice::joint). Otherwise a rebuild
@@ -63,7 +70,7 @@ impl Pieces {
     /// completely, because a piece is verified only at its end.
     pub fn sound_until(&self, until: u64) -> u64 {
         let mut unread = self.steps.iter();
-        let files = unread.by_ref().map(|step| open(&self.folder, step));
+        let files = unread.by_ref().map(|step| self.file(step));
         if Reader::new(files, self.after(until), None, until).all(|entry| entry.is_ok()) {
             return until;
         }
@@ -89,8 +96,18 @@ impl Pieces {
 
     /// Opens one of the pieces.
     pub fn open(&self, step: &Step) -> log::Result<PieceReader<File>> {
-        let Opened { run, name, bytes } = open(&self.folder, step)?;
+        let Opened { run, name, bytes } = self.file(step)?;
         PieceReader::open(run, name, bytes)
+    }
+
+    fn file(&self, step: &Step) -> log::Result<Opened<File>> {
+        if let Some((_, problem)) = self.refused.iter().find(|(refused, _)| refused == step) {
+            let piece = format!("{}/{}", step.run, step.piece);
+            return Err(log::Error::Damaged { piece, problem: problem.clone() });
+        }
+        let path = path(&self.folder, step);
+        let bytes = File::open(&path).map_err(|error| failed(&path, &error))?;
+        Ok(Opened { run: step.run, name: step.piece, bytes })
     }
 
     /// The revision before the first piece.
@@ -118,7 +135,7 @@ impl Pieces {
         threads: Threads,
         outbox: &mut Outbox,
     ) -> Result<(), Stop> {
-        let files = self.steps.iter().map(|step| open(&self.folder, step));
+        let files = self.steps.iter().map(|step| self.file(step));
         let mut reader =
             Reader::new(files, self.after(until), None, until).through(self.joint).on(threads);
         let mut rows = Rows::default();
@@ -149,7 +166,7 @@ impl Pieces {
             if wanted.is_empty() {
                 break;
             }
-            let Opened { run, name, bytes } = open(&self.folder, step)?;
+            let Opened { run, name, bytes } = self.file(step)?;
             for entry in log::read_again(threads, format!("{run}/{name}"), bytes) {
                 match entry? {
                     Entry::Change(change) if !wanted.contains(&change.revision) => {}
@@ -160,12 +177,6 @@ impl Pieces {
         }
         Ok(())
     }
-}
-
-fn open(folder: &Path, step: &Step) -> log::Result<Opened<File>> {
-    let path = path(folder, step);
-    let bytes = File::open(&path).map_err(|error| failed(&path, &error))?;
-    Ok(Opened { run: step.run, name: step.piece, bytes })
 }
 
 fn path(folder: &Path, step: &Step) -> PathBuf {
