@@ -78,6 +78,16 @@ spec:
             runbook_url: {{ print . "/runbook.md#etcdexternalcopybehind" | toJson }}
             {{- end }}
         {{- end }}
+        - alert: EtcdExternalKeysVanished
+          expr: max by (namespace, name) (etcd_backup_held_backups{ {{- $pod -}} }) > 0
+          for: 1m
+          labels: {severity: warning}
+          annotations:
+            summary: "Most keys of {{ $title }} have vanished between two backups."
+            description: "The backup that has them is held for 14 days, and the backup pod's log names it. Put the keys back if you need them, and then release it."
+            {{- with $manual }}
+            runbook_url: {{ print . "/runbook.md#etcdexternalkeysvanished" | toJson }}
+            {{- end }}
         - alert: EtcdExternalBackupProblem
           expr: max by (namespace, name, reason) (etcd_backup_problem{ {{- $pod }},reason!~"LogFailing|CopyBehind"}) > 0
           for: 15m

@@ -71,6 +71,8 @@ async fn each_alert_fires_for_its_fault_alone_and_is_in_the_manual() -> Result<(
         ((age, neighbor.as_str(), "50000x90"), None),
         (("etcd_backup_log_failing", POD, "1x90"), Some("EtcdExternalChangeLogFailing")),
         (("etcd_backup_copy_lag_seconds", POD, "0+60x90"), Some("EtcdExternalCopyBehind")),
+        (("etcd_backup_held_backups", POD, "0x90"), None),
+        (("etcd_backup_held_backups", POD, "1x90"), Some("EtcdExternalKeysVanished")),
         (("etcd_backup_problem", missing.as_str(), "1x90"), Some("EtcdExternalBackupProblem")),
         (("etcd_backup_problem", behind.as_str(), "1x90"), None),
         ((SUCCEEDED, FIRST, "50x90"), Some("EtcdExternalDrillFailing")),
